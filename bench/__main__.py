@@ -28,6 +28,7 @@ from .places import CHECKOUT, PROGRAM
 from .report import markdown, paper
 from .report import report as report_run
 from .report.results import OUT, save
+from .runs import _failover_beside, recovery, sweep, table1, workloads
 from .runs import against as against_run
 from .runs import catchup as catchup_run
 from .runs import churn as churn_run
@@ -42,13 +43,13 @@ from .runs import load as load_run
 from .runs import peers as peers_run
 from .runs import quick as quick_run
 from .runs import reads as reads_run
-from .runs import recovery, sweep, table1, workloads
 from .runs import scale as scale_run
 from .runs import scripts as scripts_run
 from .runs import snapshot as snapshot_run
 from .runs import stages as stages_run
 from .runs import tls as tls_run
 from .runs.hotpath import HotpathError
+from .systems import programs
 from .systems.commits import CommitError
 from .systems.faults import Fault
 
@@ -357,6 +358,10 @@ def cost(
             _fail(f"instructions above {require:g} of {against}: {', '.join(dear)}", 1)
 
 
+class _Beside(StrEnum):
+    valkey = "valkey"
+
+
 @app.command()
 def failover(
     as_json: AsJson = False,
@@ -367,12 +372,28 @@ def failover(
     ] = Fault.kill,
     replicas: Annotated[int, typer.Option(min=3, max=9, help="Size of the cell.")] = 3,
     loaded: Annotated[bool, typer.Option("--loaded", help="Under full write load.")] = False,
+    beside: Annotated[_Beside | None, typer.Option(help="Then compare clients in Sentinel mode.")] = None,
+    valkey: Annotated[str, typer.Option(help="Path of valkey-server; by default the newest in PATH.")] = "",
+    fill: Annotated[int, typer.Option(min=0, metavar="MIB", help="First store that much, as strings of 1 KB.")] = 0,
 ) -> None:
     """Measure how long writes pause when the master fails. Fail if an acknowledged write is lost."""
-    result = _run(
-        lambda console: failover_run.run(fault, times, replicas, loaded, console), failover_run.show, as_json, out, ()
-    )
-    if lost := result["summary"]["lost"]:
+    if beside and (fault is not Fault.kill or replicas != 3 or loaded or fill):
+        _fail("--beside compares idle, empty cells of three whose master is killed: leave out the other options", 2)
+
+    def measure(console: Console) -> dict[str, Any]:
+        program = programs.find("Valkey", "valkey-server", valkey) if beside else None
+        if beside and program is None:
+            raise LoadError("valkey-server is not installed (conda-forge: valkey-server); --valkey names its path")
+        found = failover_run.run(fault, times, replicas, loaded, console, fill)
+        return found | {"beside": _failover_beside.run(program, times, console)} if program else found
+
+    def show(result: dict[str, Any], console: Console) -> None:
+        failover_run.show(result, console)
+        if beside:
+            _failover_beside.show(result, console)
+
+    result = _run(measure, show, as_json, out, ())
+    if lost := result["summary"]["lost"] or beside and result["beside"][_failover_beside.CELL]["lost"]:
         _fail(f"acknowledged writes are lost: {', '.join(lost[:5])}", 1)
 
 

@@ -13,7 +13,7 @@ from rich.console import Console
 from rich.table import Table
 
 from . import choice
-from .figures import Axis, Bars, to_png
+from .figures import Axis, Bars, Dots, to_png
 from .intervals import _deviation_text
 from .kinds import Result, sweep_curves
 from .report import ReportError, need, read
@@ -59,6 +59,8 @@ def make(paths: Sequence[Path], out: Path, shows: Mapping[str, Show] | None = No
             to_png(_ratios_picture(run), out)
         if run := _newest(runs, "sweep", _has_intervals):
             to_png(sweep_curves(run["rows"])[0], out).replace(out / "sweep.png")
+        if run := _newest(runs, "failover", lambda run: "beside" in run):
+            to_png(_failover_picture(run), out)
     except (KeyError, TypeError) as error:
         raise ReportError(f"a result is incomplete: {error}") from None
     except OSError as error:
@@ -98,8 +100,11 @@ def _tables(runs: Sequence[Result]) -> dict[str, str]:
         tables |= {"lone": _lone(run), "tails": _tails(run)}
     if distant := {run["settings"]["delay_ms"]: run for run in runs if run["kind"] == "latency" and "distance" in run}:
         tables["distance"] = _distance([distant[delay] for delay in sorted(distant)])
-    if faults := {run["settings"]["fault"]: run for run in runs if run["kind"] == "failover"}:
+    empty = [run for run in runs if run["kind"] == "failover" and not run["settings"].get("fill_mib")]
+    if faults := {run["settings"]["fault"]: run for run in empty}:
         tables["failover"] = _failover(faults)
+    if run := _newest(runs, "failover", lambda run: "beside" in run):
+        tables["sentinels"] = _sentinels(run)
     if run := _newest(runs, "cost", lambda run: len(run["settings"]["parts"]) > 1):
         tables["operation"] = _operation(run)
     return tables
@@ -303,6 +308,29 @@ def _operation(run: Result) -> str:
 
 def _count(value: float | None) -> str:
     return "" if value is None else _rounded(value) if value >= 0.01 else "< 0.01"
+
+
+def _failover_lines(run: Result) -> dict[str, dict[str, Any]]:
+    errors = sum(row["survivors_not_acknowledged"] for row in run["rows"])
+    summary = run["summary"]
+    lines = {"cell of 3, at a follower": summary["survivors"] | {"errors": errors, "lost": summary["lost"]}}
+    return lines | {f"{name}, Sentinel mode": of for name, of in run["beside"].items()}
+
+
+def _sentinels(run: Result) -> str:
+    rows = (
+        [name, f"{of['median_ms']:,.0f}", f"{of['max_ms']:,.0f}", str(of["errors"]), str(len(of["lost"]))]
+        for name, of in _failover_lines(run).items()
+    )
+    return _table(["clients", "median pause, ms", "longest", "writes without OK", "acknowledged and lost"], rows)
+
+
+def _failover_picture(run: Result) -> Dots:
+    lines, (*_, (rival, theirs)) = _failover_lines(run), run["beside"].items()
+    labels = [f"{name}: {of['errors']} errors, {len(of['lost'])} lost" for name, of in lines.items()]
+    title = f"The master is killed {run['settings']['times']} times under writes. {rival}: {theirs['settings']}."
+    values = {name: [of[f"{name}_ms"] for of in lines.values()] for name in ("median", "max")}
+    return Dots("failover", title, labels, {**values}, Axis("pause of writes, ms", log=True))
 
 
 def _failover(runs: dict[str, Result]) -> str:

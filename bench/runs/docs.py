@@ -10,7 +10,8 @@ from . import catchup, collections, hotpath, reads, recovery, scale, snapshot, s
 
 COMMANDS = (
     "peers", "sweep --quick", *(f"latency --rounds 3 --seconds 1{more}" for more in ("", " --delay 1", " --delay 10")),
-    *(f"failover --times 5 --fault {fault}" for fault in ("kill", "stop", "cut", "hang", "transfer")),
+    "failover --times 10 --beside valkey",
+    *(f"failover --times 5 --fault {fault}" for fault in ("stop", "cut", "hang", "transfer")),
     "collections", "tls", "reads", "recovery", "snapshot --pairs 5 --seconds 4", "catchup --seconds 5",
     "scale --rounds 1 --seconds 1", "table1 --quick --replicas 5 --no-snapshots", "hotpath --seconds 0.05", "stages",
     "cost --seconds 8 --loads SET:50x1,SET:50x64,GET:50x16,SET:16x1:64K,SET:4x1:1M,HSET:50x16,ZADD:50x16", "large",

@@ -25,6 +25,7 @@ from ..systems.faults import TEXTS, Fault, Faulty, faulty_cell
 INTERVAL_S = 0.002  # between a reply and the writer's next request
 TIMEOUT_S = 1.0  # a writer that has no reply for so long tries the next replica
 SETTLE_S = 0.5  # of undisturbed writing before the next fault
+RETURN_S = 300  # a replica with much data takes long to load it
 MGET_KEYS = 1000
 PRESSURE = Load(Shape(16, 16))  # of the full load, at each replica
 PRESSURE_S = 1.0  # after so long, clients whose connections were lost come back
@@ -141,12 +142,13 @@ def pressure(cell: Cell) -> Iterator[None]:
             thread.join()
 
 
-def run(fault: Fault, times: int, replicas: int, loaded: bool, console: Console) -> dict[str, Any]:
+def run(fault: Fault, times: int, replicas: int, loaded: bool, console: Console, fill_mib: int = 0) -> dict[str, Any]:
     """Make the master fail `times` times. `summary` has the distribution, and the keys of lost writes."""
     rows = []
     with results.workspace() as (directory, facts):
         with faulty_cell(fault, directory, replicas) as faulty:
             cell = faulty.cell
+            _fill(cell, fill_mib, console)
             with Writers(cell) as writers, Steps(times, console) as step:
                 with pressure(cell) if loaded else nullcontext():
                     for n in range(times):
@@ -165,6 +167,7 @@ def run(fault: Fault, times: int, replicas: int, loaded: bool, console: Console)
         "writers": replicas,
         "interval_ms": INTERVAL_S * 1000,
         "times": times,
+        "fill_mib": fill_mib,
     }
     summary = {
         **distribution([row["gap_ms"] for row in rows]),
@@ -174,6 +177,15 @@ def run(fault: Fault, times: int, replicas: int, loaded: bool, console: Console)
         "lost": missing,
     }
     return results.result("failover", facts, settings, rows, summary=summary)
+
+
+def _fill(cell: Cell, mib: int, console: Console) -> None:
+    if not mib:
+        return
+    with cell.client(cell.master()) as client, console.status(f"storing {mib:,} MiB"):
+        for n in range(mib):
+            client.mset({f"fill:{n}:{i}": bytes(1000) for i in range(1024)})
+    cell.wait_equal()
 
 
 def _fail_master(faulty: Faulty, writers: Writers) -> dict[str, Any]:
@@ -190,6 +202,7 @@ def _fail_master(faulty: Faulty, writers: Writers) -> dict[str, Any]:
         "survivors_": [writer for writer in writers.all if writer.home != cell.ports[victim]],
         "victims_": [writer for writer in writers.all if writer.home == cell.ports[victim]],
     }
+    survivors_before = sum(writer.failed for writer in groups["survivors_"])
     struck = time.monotonic()
     faulty.strike(victim)
     master = wait_until(lambda: _successor(cell, victim), "another master")
@@ -198,10 +211,11 @@ def _fail_master(faulty: Faulty, writers: Writers) -> dict[str, Any]:
     row = {f"{name}gap_ms": 1000 * gap(acknowledged_by(group), struck) for name, group in groups.items()}
     row |= {"failed_elections": _rounds(cell, master) - rounds - 1, "victim": victim, "master": master}
     row["not_acknowledged"] = writers.failed() - failed_before
+    row["survivors_not_acknowledged"] = sum(writer.failed for writer in groups["survivors_"]) - survivors_before
     faulty.mend(victim)
     wait_until(
         lambda: cell.info(cell.master())["failures_tolerated"] == (len(cell.ids) - 1) // 2,
-        "the replica that failed to be back",
+        "the replica that failed to be back", RETURN_S,
     )
     return row
 
@@ -264,7 +278,8 @@ def show(result: dict[str, Any], console: Console) -> None:
         f"{settings['replicas']} replicas; lease {lease['replica_ms']} ms, election timeout {lease['patience_ms']} ms "
         f"plus up to {lease['election_ms']} ms, heartbeat every {lease['beat_ms']} ms",
         f"{settings['writers']} writers, one write every {settings['interval_ms']:g} ms each",
-        f"writes without OK: {sum(row['not_acknowledged'] for row in result['rows'])}",
+        f"writes without OK: {sum(row['not_acknowledged'] for row in result['rows'])}; "
+        f"of clients of other replicas: {sum(row.get('survivors_not_acknowledged', 0) for row in result['rows'])}",
         f"elections that failed: {sum(row['failed_elections'] for row in result['rows'])}",
         f"acknowledged writes: {summary['acknowledged']:,}; lost: {len(summary['lost'])}",
         *machine.lines(result),

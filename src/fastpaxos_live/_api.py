@@ -329,7 +329,7 @@ class Notice(NamedTuple):
 
     kind: int  # NOTICE_MESSAGE and so on
     conn: int  # that made the operation; or the change, if it is tracked. Else NOBODY_ID
-    detail: int  # the flags of a message, the event of a change, or for an operation CACHING_THIS and so on
+    detail: int  # the flags of a message, the event of a change, CACHING_... of an operation, or LOST_... of a loss
     database: int  # of a change
     key: bytes  # or the channel
     data: bytes  # the message, or the operation
@@ -514,6 +514,15 @@ class LogInterface(Protocol):
         """Note which disk a peer has, and whether its `highest` was above 0 when it said so.
 
         Call this after each handshake of channel 0, before `open_peer`.
+        """
+
+    def _sub_lease_wait(self) -> int:
+        """Return how long (us) this replica, as the master, waits for the end of a sub-lease; 0: it lends none."""
+
+    def _note_death(self, peer: int, wait_us: int) -> None:
+        """Note that the process of the newest channel 0 will never run again, and take a turn.
+
+        `wait_us`, at most SPAN_US_MAX, is its `_sub_lease_wait`.
         """
 
     def open_peer(self, peer: int, channel: int) -> None:

@@ -13,7 +13,7 @@ import pytest
 import typer
 from bench.__main__ import Beside, _run
 from bench.load.redis_benchmark import LoadError, Shape
-from bench.report import results
+from bench.report import markdown, results
 from bench.runs import churn, duels, failover, hotpath, latency, load, peers, scale, workloads
 from bench.runs.failover import Acknowledged
 from bench.systems import etcd
@@ -172,12 +172,22 @@ def test_failover(tmp_path: Path, fault: str, times: int) -> None:
     lease = result["settings"]["lease"]
     for row in result["rows"]:
         assert row["victim"] != row["master"]
-        assert row["gap_ms"] > lease["replica_ms"] / 2  # no replica is elected while the former master's lease may hold
+        assert fault == "kill" or row["gap_ms"] > lease["replica_ms"] / 2  # the lease of a live master is waited for
         assert row["gap_ms"] <= min(row["survivors_gap_ms"], row["victims_gap_ms"]) + 0.001
     gaps = [row["gap_ms"] for row in result["rows"]]
     summary = result["summary"]
     assert (summary["min_ms"], summary["max_ms"]) == (min(gaps), max(gaps))
     assert summary["acknowledged"] > 100 and summary["lost"] == []
+
+
+@pytest.mark.long
+def test_failover_beside_valkey(tmp_path: Path) -> None:
+    require_tool("valkey-server")
+    result = result_of(tmp_path, "failover", "--times", "2", "--beside", "valkey")
+    ours, theirs = result["beside"].values()
+    assert [len(of["gaps_ms"]) for of in (ours, theirs)] == [2, 2] and ours["acknowledged"] > 100 and not ours["lost"]
+    assert theirs["min_ms"] > 500 and "down-after-milliseconds 600" in theirs["settings"]
+    assert "Sentinel mode" in markdown.make([tmp_path], tmp_path)["sentinels"] and (tmp_path / "failover.png").exists()
 
 
 @pytest.mark.long

@@ -17,6 +17,7 @@ import pytest
 import redis
 from bench.systems.disks import NEW_LOGS, Call, Disks, Fault
 from tests.cell.test_memory import KEY, VALUE, flip
+from tests.kit.programs import children_of, waiting_watcher
 
 from fastpaxos_live.host.exits import AGAIN
 from fastpaxos_live.spec.limits import SLOTS
@@ -159,6 +160,22 @@ def test_a_signal_during_a_restart_ends_it_cleanly(tmp_path: Path, moment: str, 
         corrupt(cell, int(children.read_text()) if wrapper else process.pid)
         assert process.wait(60) == 0
         assert len(lines(cell.log(1), "serving")) == len(lines(cell.log(1), "restarting")) == 1
+
+
+@pytest.mark.long
+def test_the_watcher_of_process_1_of_a_container_reports_its_death(tmp_path: Path) -> None:
+    if not shutil.which(AS_INIT[0]) or subprocess.run([*AS_INIT, "true"]).returncode:
+        pytest.skip("no namespace of processes can be made")
+    cell = Cell(tmp_path, env=JSON)
+    cell.start(2, 3)
+    try:
+        with serving(cell, [*AS_INIT, *SERVE]) as process:
+            [replica] = wait_until(lambda: children_of(process.pid), "the replica")
+            wait_until(lambda: waiting_watcher(replica) and cell.client(2).set("k", 1), "a watcher")
+            os.kill(replica, signal.SIGKILL)
+            wait_until(lambda: lines(cell.log(2), "peer has died") or lines(cell.log(3), "peer has died"), "the token")
+    finally:
+        cell.kill(2, 3)
 
 
 @pytest.mark.long

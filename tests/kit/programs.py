@@ -3,10 +3,20 @@
 import shutil
 import subprocess
 import sys
+from pathlib import Path
 
 import pytest
 
 from fastpaxos_live.testing import WAIT_S
+
+
+def children_of(pid: int) -> list[int]:
+    return [int(one) for task in Path(f"/proc/{pid}/task").iterdir() for one in (task / "children").read_text().split()]
+
+
+def waiting_watcher(pid: int) -> int:
+    """Return the process id of a replica's watcher once that waits for the mutex, and 0 before."""
+    return next((one for one in children_of(pid) if "futex" in Path(f"/proc/{one}/wchan").read_text()), 0)
 
 
 def require_tool(name: str) -> str:

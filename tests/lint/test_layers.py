@@ -482,11 +482,11 @@ def reaches_of_the_core(code: str) -> list[str]:
 
 
 def reaches_of_the_reference(code: str) -> list[str]:
-    """Do the same for Python: return each attribute that is no public method of `PaxosLog`."""
+    """Do the same for Python: return each attribute that is no method of `PaxosLog`."""
     return [
         node.attr
         for node in ast.walk(ast.parse(code))
-        if isinstance(node, ast.Attribute) and node.attr not in public(PaxosLog)
+        if isinstance(node, ast.Attribute) and not callable(getattr(PaxosLog, node.attr, None))
         and getattr(node.value, "attr", getattr(node.value, "id", "")) in ("log", "_log")
     ]  # fmt: skip
 

@@ -4,6 +4,7 @@ from fastpaxos_live.mutants import (
     in_catchup,
     in_collections,
     in_disk,
+    in_failover,
     in_feed,
     in_follower_reads,
     in_health,
@@ -60,6 +61,8 @@ CONNECTION_PLAN_OF = {
 # Chance hardly reaches these: 20 to 30 steps in one order, in a cell of five. The model check finds them.
 UNSIMULATED = {
     "the release of an older number ends a newer grant",  # a frame would have to outlast two changes of master
+    "a token names a replica, and no number",  # the same
+    "a token ends a grant at once, though the master has lent",
     "an attempt goes on with the promise of a lost disk",
     "a reign goes on with the promise of a lost disk",
     "values are proposed above a change that is not chosen",
@@ -81,7 +84,7 @@ RAISES = {"one promise is a majority": "IndexError"}
 AROUND = tuple(
     one for part in (
         in_log, in_catchup, in_store, in_replica, in_host, in_disk, in_levels, in_follower_reads, in_health, in_members,
-        in_scripts, in_feed, in_pushes, in_collections, in_slips)
+        in_scripts, in_feed, in_pushes, in_collections, in_slips, in_failover)
     for one in part.MUTANTS)
 
 # Names that bugs had in a release: `sim --mutant` takes them, too.

@@ -32,4 +32,7 @@ MUTANTS = (
         "                own[name] = None\n",
         "                own[name] = None\n"
         "                self.receivers[kind].setdefault(name, {})[listener] = None\n"),
+    _in(
+        "a gap in the messages closes no subscriber", "reference/replica/pushes",
+        "self.log.level() >= LEVEL_GAPS and self._shows_gap(frame)", "False"),
 )

@@ -162,12 +162,12 @@ MUTANTS = (
     ),
     Mutant(
         "forget what a stream owed at its end", "reference/replica/forward",
-        "            self._end(client, min(frame.flags - 1, CUT_OFF))\n", "            stream.unanswered = 0\n",
-        "partitions",
+        "            (self._leave if reason == MASTER_CHANGED else self._end)(client, reason)\n",
+        "            stream.unanswered = 0\n", "partitions",
     ),
     Mutant(
         "report forwarded requests as not done", "reference/replica/forward",
-        "            self.replies.fail_unknown(client, reason)\n        elif unsent:\n",
+        "            self.replies.fail_unknown(client, reason)\n        elif was_away:\n",
         "            unsent, client.stream.unanswered = unsent + client.stream.unanswered, 0\n        if unsent:\n",
         "open_loop",
     ),
@@ -193,11 +193,11 @@ MUTANTS = (
     ),
     Mutant(
         "forward the requests of all clients as of the newer protocol", "reference/replica/forward",
-        "flags=client.resp | client.database << 4", "flags=3 | client.database << 4", "open_loop",
+        "flags=resp | client.database << 4", "flags=resp | 1 | client.database << 4", "open_loop",
     ),
     Mutant(
         "forward the requests of all clients for database 0", "reference/replica/forward",
-        "flags=client.resp | client.database << 4", "flags=client.resp", "open_loop",
+        "flags=resp | client.database << 4", "flags=resp", "open_loop",
     ),
     Mutant(
         "choose a database before earlier requests have left", "reference/replica/requests",

@@ -26,6 +26,8 @@ SCOPE_OF = {
     "the grants are released before the reign has ended": "hand-over",
     "the grants are released when a hand-over begins": "hand-over",
     "the release of an older number ends a newer grant": "hand-over, elected again",
+    "a token names a replica, and no number": "token, elected again",
+    "a token ends a grant at once, though the master has lent": "token and sub-lease",
     "a boost goes on after a foreign entry": "boost",
     "a boost counts a promise without its entries": "boost",
     "a replica with a new disk votes at once": "rebuild of three",
@@ -47,7 +49,7 @@ UNEXPLORED = {"a refused propose raises the refuser"}
 # Messages that make no difference to the correct protocol may make one to these.
 NOTHING_FORGOTTEN = {
     "accepted below the promise", "acknowledgements of an older number count",
-    "the release of an older number ends a newer grant",
+    "the release of an older number ends a newer grant", "a token names a replica, and no number",
 }  # fmt: skip
 
 

@@ -156,6 +156,14 @@ MUTANTS = (
         "when(m.number >= a.promised, owner(m.number) == a.master)", "when(owner(m.number) == a.master)",
     ),
     SpecMutant(
+        "a token names a replica, and no number", "acceptor",
+        "when(m.number >= a.promised, m.number > a.ended, owner", "when(m.number > a.ended, owner",
+    ),
+    SpecMutant(
+        "a token ends a grant at once, though the master has lent", "acceptor",
+        "max(a.bound, m.now + m.lease))", "max(a.bound, m.now))",
+    ),
+    SpecMutant(
         "a boost goes on after a foreign entry", "boost",
         "return m.commit > own.acceptor.chosen or b.newest > own.reign.number", "return m.commit > own.acceptor.chosen",
     ),

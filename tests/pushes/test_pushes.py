@@ -12,7 +12,7 @@ from fastpaxos_live.codec.reply import bulk
 from fastpaxos_live.host.pushes import audience, hub, tracking
 from fastpaxos_live.host.pushes.patterns import Patterns
 from fastpaxos_live.spec.errors import ERR_LEVEL
-from fastpaxos_live.spec.pushes import NOTICES_BYTES_MAX
+from fastpaxos_live.spec.pushes import HELD_BYTES_MAX, NOTICES_BYTES_MAX
 from fastpaxos_live.testing import request
 
 ALL_INVALID = b">2\r\n$10\r\ninvalidate\r\n_\r\n"
@@ -90,9 +90,73 @@ def test_late_messages_of_an_earlier_master_are_dropped(cell: Talking) -> None:
     cell.cut |= {(old, peer, 0) for peer in (cell.follower, cell.other)}
     cell.idle(200)
     assert cell.ask("other", "PUBLISH c 2") == b":1\r\n"
+    assert cell.heard("follower") == message(b"c", b"2")
     cell.stuck.clear()
     cell.idle()
-    assert cell.heard("follower") == message(b"c", b"2")
+    assert cell.heard("follower") == b"" and cell.is_closed("follower")
+
+
+@pytest.mark.parametrize("later", ["", "PUBLISH other 2"])
+@pytest.mark.parametrize("earlier", ["", "PUBLISH other 0"])
+def test_a_gap_in_the_messages_closes_subscribers(cell, earlier, later):
+    cell.ask("follower", "SUBSCRIBE c")
+    cell.ask("other", "SUBSCRIBE c")
+    cell.ask("master", earlier or "PING")
+    cell.cut.add((cell.serving, cell.follower, 1))
+    cell.ask("master", "PUBLISH c 1")
+    cell.cut.clear()
+    cell.ask("master", later or "PING")
+    cell.idle(0 if later else 30)
+    assert cell.is_closed("follower") and not cell.is_closed("other")
+    cell.ask("at follower", "SUBSCRIBE c")
+    cell.idle(60)
+    cell.ask("master", "PUBLISH c 3")
+    assert cell.heard("at follower") == message(b"c", b"3")
+
+
+def test_a_new_epoch_is_no_gap(cell):
+    cell.ask("follower", "SUBSCRIBE c")
+    for number, to in enumerate((cell.other, cell.serving, cell.other)):
+        cell.ask("at other", f"PUBLISH c {number}")
+        assert cell.heard("follower") == message(b"c", b"%d" % number)
+        cell[cell.master()].hand_over(to)
+        cell.idle(60)
+        assert cell.master() == to and not cell.is_closed("follower")
+
+
+def test_a_replica_that_is_cut_off_closes_its_subscribers(cell):
+    cell.ask("follower", "SUBSCRIBE c")
+    cell.cut |= {(peer, cell.follower, channel) for peer in cell.ids for channel in (0, 1)}
+    cell.idle(100)
+    assert not cell.is_closed("follower")
+    with capture_logs() as logs:
+        cell.idle(500)
+    assert cell.is_closed("follower") and any("wait_master_ms" in line["event"] for line in logs)
+
+
+def test_a_message_waits_for_the_users_that_its_master_had(cell):
+    cell.ask("master", "ACL SETUSER u on nopass +@all &c")
+    cell.ask("follower", "AUTH u x; SUBSCRIBE c")
+    cell.ask("at follower", "SUBSCRIBE c")
+    cell.stuck.add((cell.serving, cell.follower, 0))
+    assert cell.ask("master", "ACL DELUSER u; PUBLISH c 1; PUBLISH c 2").startswith(b":1")
+    assert cell.heard("follower") == cell.heard("at follower") == b""
+    cell.stuck.clear()
+    cell.idle()
+    assert cell.heard("follower") == b"" and cell.is_closed("follower")
+    assert cell.heard("at follower") == message(b"c", b"1") + message(b"c", b"2")
+
+
+def test_the_messages_that_wait_for_users_have_a_bound(cell):
+    cell.ask("follower", "SUBSCRIBE c")
+    cell.stuck.add((cell.serving, cell.follower, 0))
+    cell.ask("master", "ACL SETUSER u on")
+    id, conn = cell.places["master"]
+    for _ in range(HELD_BYTES_MAX >> 19):
+        assert not cell.is_closed("follower")
+        cell[id].feed_client(conn, request(b"PUBLISH", b"other", bytes(1 << 19)))
+        cell.run(2)
+    assert cell.is_closed("follower")
 
 
 def test_a_message_is_sent_although_its_publisher_has_gone(cell: Talking) -> None:
@@ -347,3 +411,11 @@ def test_the_index_agrees_with_testing_every_pattern() -> None:
     globs = {text: Glob(text) for at, text in enumerate(texts) if at % 3}
     for name in (bytes(name) for size in range(4) for name in product(b"ab]-", repeat=size)):
         assert sorted(patterns.matching(name, 1 << 30)) == [text for text, glob in globs.items() if glob.matches(name)]
+
+
+@pytest.mark.parametrize("place", ["master", "follower"])
+def test_a_job_follows_the_invalidations_of_what_was_written_before_it(cell: Talking, place: str) -> None:
+    cell.ask(place, "HELLO 3; CLIENT TRACKING ON; GET k")
+    assert cell.ask(place, "BLPOP q 0; PING") == b""
+    cell.ask("at other", "SET k new; RPUSH q job")
+    assert cell.heard(place) == invalid(b"k") + b"*2\r\n" + bulk(b"q") + bulk(b"job") + b"+PONG\r\n"

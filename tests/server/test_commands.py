@@ -92,7 +92,6 @@ def test_a_refused_bgsave_has_no_effect(solo: Solo) -> None:
     ("line", "reply"),
     [
         ("PING", "+PONG"),
-        ("client id", ":1"),
         ("CLIENT GETNAME", "$-1"),
         ("CLIENT SETNAME me", "+OK"),
         ("CLIENT SETINFO lib-name redis-py", "+OK"),
@@ -206,10 +205,14 @@ def test_a_refused_hello_changes_nothing_but_the_name_before_its_error(solo: Sol
     assert solo.ask("CLIENT GETNAME") == b"$2\r\nme\r\n"
 
 
+def id_of(solo: Solo, conn: int) -> int:
+    return solo.commands.context.clients[conn].id
+
+
 def test_calls_keep_their_order(solo: Solo) -> None:
     lines = (b"SET a 1", b"CLIENT ID", b"GET a", b"WAIT 0 0")
     replies = solo.send(b"".join(request(*line.split()) for line in lines))
-    assert replies == b"+OK\r\n:1\r\n$1\r\n1\r\n:0\r\n"
+    assert replies == b"+OK\r\n:%d\r\n$1\r\n1\r\n:0\r\n" % id_of(solo, 1)
 
 
 def test_quit_closes_after_its_reply(solo: Solo) -> None:
@@ -223,15 +226,16 @@ def test_clients_are_listed(solo: Solo) -> None:
     solo.ask("CLIENT SETNAME second", conn=2)
     lines = solo.ask("CLIENT LIST").decode().splitlines()[1:]
     fields = [dict(pair.split("=", 1) for pair in line.split()) for line in lines if line]
-    assert [(row["id"], row["name"]) for row in fields] == [("1", ""), ("2", "second")]
+    first, second = id_of(solo, 1), id_of(solo, 2)
+    assert [(int(row["id"]), row["name"]) for row in fields] == [(first, ""), (second, "second")]
     assert fields[1]["addr"] == "127.0.0.1:50002"
     assert fields[1]["cmd"] == "client|setname"
-    assert b"id=2 " in solo.ask("CLIENT LIST ID 2 7")
-    assert b"id=1 " not in solo.ask("CLIENT LIST ID 2 7")
+    assert b"id=%d " % second in solo.ask(f"CLIENT LIST ID {second} 7")
+    assert b"id=%d " % first not in solo.ask(f"CLIENT LIST ID {second} 7")
     solo.replica.close_client(2)
     solo.commands.on_close(2)
     solo.open(2)
-    assert solo.ask("CLIENT ID", conn=2) == b":3\r\n", "numbers are not reused, connections are"
+    assert int(solo.ask("CLIENT ID", conn=2)[1:]) > second, "numbers are not reused, connections are"
 
 
 def test_a_client_that_is_gone_is_not_listed(solo: Solo) -> None:
@@ -568,7 +572,7 @@ def test_more_clients_than_can_be_listed(solo: Solo) -> None:
     for conn in range(2, CLIENTS_LISTED_MAX + 2):
         solo.open(conn)
     assert b"-ERR more than 2000 clients" in solo.ask("CLIENT LIST")
-    assert solo.ask("CLIENT LIST ID 5 5 4").count(b"\nid=") == 3
+    assert solo.ask(f"CLIENT LIST ID {id_of(solo, 5)} {id_of(solo, 5)} {id_of(solo, 4)}").count(b"\nid=") == 3
     solo.commands.on_close(2)
     assert solo.ask("CLIENT LIST").startswith(b"$")
 

@@ -41,10 +41,11 @@ def test_a_value_has_the_level_of_its_highest_part() -> None:
 
 
 def test_frames_have_the_level_of_their_values_and_of_parts() -> None:
-    whole = frame_encode(1, STREAM_DATA, 1, 1, instance=1, payload=b"PING\r\n")
+    whole = frame_encode(1, STREAM_DATA, 1, 1, flags=2, instance=1, payload=b"PING\r\n")
     assert level_of_frames(whole + frame_encode(1, ACCEPT, 1, 1, payload=members(1))) == 1
     assert level_of_frames(whole + frame_encode(1, ACCEPT, 1, 1, payload=members(2))) == 2
-    assert level_of_frames(frame_encode(1, STREAM_DATA, 1, 1, payload=b"PI")) == 2
+    assert level_of_frames(frame_encode(1, STREAM_DATA, 1, 1, flags=2, payload=b"PI")) == 2
+    assert level_of_frames(frame_encode(1, STREAM_DATA, 1, 1, instance=1, payload=b"PING\r\n")) == 3
 
 
 def test_a_format_counts_only_when_it_is_durable() -> None:

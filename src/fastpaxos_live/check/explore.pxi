@@ -304,6 +304,7 @@ cdef void world_act(World *w, uint32_t kind, uint32_t r, uint32_t arg) noexcept 
         world_sync(w, n)
     elif kind == CRASH:
         w.used.crashes += 1
+        world_send_token(w, n)
         world_crash(w, n)
     elif kind == STAND:
         w.used.stands += 1

@@ -23,6 +23,9 @@ SNAPSHOT = {
 # No time passes, so only a RELEASE ends a grant.
 HAND_OVER = {"lease": 3, "master": 1, "founded": 1, "instances": 3, "coordinators": 2, "leaves": 1, "teach": 0}
 
+# No time passes, so only a token ends a grant.
+_TOKEN = {**HAND_OVER, "leaves": 0, "tokens": 1, "crashes": 1}
+
 CHANGE = {
     "instances": 3, "rounds": 3, "coordinators": 2, "stands": 1, "crashes": 0, "submits": 1, "founded": 1, "changes": 1,
     "head_start": 1,
@@ -73,6 +76,11 @@ FIVE_TO_THREE = {
 LENT = (("tick", 1, 0), ("deliver", 3, "Heartbeat"), ("deliver", 1, "Borrow"))
 HOLDING = (*LENT, ("deliver", 3, "Lend"))
 RESTARTED = (*HOLDING, ("submit", 1, 0), ("deliver", 3, "Accept"), ("crash", 3, 0))
+_DIED_LENDING = (*HOLDING, ("crash", 1, 0))
+_RETURNED = (
+    ("crash", 1, 0), *(("pass", replica, 0) for replica in (1, 2, 3) * 3), ("tick", 1, 0), ("teach", 1, 2),
+    ("stand", 1, 0), ("deliver", 2, "Propose"),
+)  # fmt: skip
 _TWO_TICKS = tuple(("pass", replica, 0) for replica in (1, 2, 3)) * 2  # the first grants end with the next one
 
 
@@ -164,6 +172,24 @@ SCOPES = (
     Scope(
         "hand-over, elected again", "a master hands over and is elected again, while its RELEASE is still under way",
         {**HAND_OVER, "rounds": 3, "stands": 2, "crashes": 0, "opening": RELEASED},
+    ),
+    Scope(
+        "token", "a master with a write in flight dies while all grants last; an election",
+        {**_TOKEN, "rounds": 2, "stands": 1, "submits": 1},
+    ),
+    Scope(
+        "token, boost", "a master boosts and dies; an election",
+        {**_TOKEN, "rounds": 3, "stands": 1, "boosts": 1},
+    ),
+    Scope(
+        "token, elected again", "a master has died and is elected again, while its token is still under way",
+        {**_TOKEN, **TIME, "rounds": 3, "stands": 2, "ticks": 3, "beats": 0, "until_lost": 0, "teach": voters(1),
+         "opening": _RETURNED},
+    ),
+    Scope(
+        "token and sub-lease", "a master that has lent has died; an election",
+        {**SUB_LEASE, "tokens": 1, "crashes": 1, "ticks": 3, "coordinators": 2, "stands": 1, "teach": voters(1),
+         "opening": _DIED_LENDING},
     ),
     Scope(
         "sub-lease and writes", "a tick, a request for a sub-lease, a write",

@@ -103,6 +103,7 @@ cdef struct Bounds:
     uint8_t cuts           # logs are compacted, up to this number of times
     uint8_t installs       # replicas get another one's snapshot, up to this number of times
     uint8_t leaves         # masters begin a hand-over, up to this number of times
+    uint8_t tokens         # when a master crashes, its token may reach the others
     uint8_t mistake        # a Mistake
 
 cdef enum Mistake:         # about snapshots; they are the host's, so no mutant of the machines has them
@@ -575,6 +576,14 @@ cdef void world_crash(World *w, Node *n) noexcept nogil:
         fail(b"a promise was forgotten in a crash")
 
 
+cdef void world_send_token(World *w, Node *n) noexcept nogil:
+    # The process is about to die. Its peers may know the number of its reign.
+    cdef Message m = node_event(n, M_GONE)
+    m.number, m.lease = n.machines.reign.number, n.machines.sub_lease_wait if bounds.sub_lease else 0
+    if bounds.tokens and n.machines.reign.state != REIGN_IDLE:
+        world_send(w, n, OTHERS, &m, 0)
+
+
 cdef void world_lose(World *w, Node *n) noexcept nogil:
     # The replica starts with an empty disk. Others may have counted its lost entries before.
     memset(n.disk, 0, sizeof(n.disk))
@@ -605,7 +614,7 @@ cdef bint world_is_obsolete(World *w, uint64_t x) noexcept nogil:
         return True
     if s.me == bounds.loser and w.used.losses < bounds.losses:
         return False               # its promises may be lost
-    if m.type == M_RELEASE:
+    if m.type == M_RELEASE or m.type == M_GONE:
         return m.number < n.disk_promised
     if m.type == M_LEND or m.type == M_BORROW:
         return sub_leases_is_obsolete(n, &m)

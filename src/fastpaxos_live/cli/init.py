@@ -17,7 +17,7 @@ from ..server.access.password import read_password
 from ..server.access.secret import make_secret, read_secret
 from ..server.config import CellConfig, ConfigError, parse_cell_id, parse_config, parse_fsync, parse_listen
 from ..server.layout import PORT, Place, parse_places
-from ..server.settings import NAME
+from ..server.settings import _SENTINEL_NAME, NAME
 from ..text import escape, quoted
 from ..text.hosts import is_loopback
 from ..text.passwords import PASSWORD
@@ -284,4 +284,6 @@ def instructions(said: dict[str, Any], places: list[Place], out: Path) -> list[s
         status = f"{CA_FILE}={shlex.quote(said['ca_file'])} {status}"
         lines += ["", f"A client needs only {said['ca_file']}. Keep {out / TLS_DIR / 'ca.key'} off the replicas' "
                   "machines: it issues certificates."]
+    clients = ",".join(replica["client"] for replica in said["replicas"])
+    lines += ["", f"Clients that survive a failover take {clients} as Sentinels, for the master {_SENTINEL_NAME}."]
     return [*lines, "", f"The cell begins once all its replicas run. `{status}` shows it."]

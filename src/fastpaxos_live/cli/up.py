@@ -346,6 +346,7 @@ class Supervisor:
         clients = ",".join(str(replica.client) for replica in self.cell.replicas)
         shown = next((each for each in self.cell.replicas if each.name == result["master"]), self.cell.replicas[0])
         self.print_line(f"page: {scheme}://{shown.admin}/")
+        self.print_line(f"sentinels: {clients}, for the master {self.cell.sentinel_name}")
         self.print_line(f"ready: {clients}")
         with self.screen() as screen:
             while not self.signals.wait(self.pause(REFRESH_S)):

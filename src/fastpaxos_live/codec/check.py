@@ -9,6 +9,7 @@ from ..spec.formats import ITEM_BYTES, OP_BYTES, VALUE_BYTES, ItemHead, Operatio
 from ..spec.limits import DATABASES_MAX
 from ..spec.operations import (
     CONTAINERS,
+    ENDS_ENTRY,
     IN_SESSION,
     LEAST,
     MULTIOP_PLAIN,
@@ -34,11 +35,13 @@ _ITEM = packing(ItemHead)
 
 
 def operations_are_sound(value: bytes, count: int, checks: Checks | None = None) -> bool:
-    """Return whether a log entry consists of that many complete writes."""
+    """Return whether a log entry consists of that many complete writes, and perhaps their marks."""
     at = VALUE_BYTES
     while at < len(value):
+        if not count:
+            return sound_size(value, at, ENDS_ENTRY, {}) == len(value) - at
         size = sound_size(value, at, WRITES, checks or {})
-        if not size or not count:
+        if not size:
             return False
         at += size
         count -= 1

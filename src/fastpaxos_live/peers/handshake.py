@@ -45,6 +45,7 @@ from ..spec.formats import (
 )
 from ..spec.levels import LEVEL_MEMBERS, RELEASES
 from ._lineage import LOST, REFUSED, Dispute, is_recovered
+from ._tokens import Tokens
 from .notes import Forgotten, Notes, Past, past_lines, past_of
 from .refusals import Refusals
 from .seats import LINES_BYTES_MAX, Membership, Seat, listing, membership_lines, membership_of
@@ -353,6 +354,7 @@ class Greeter:
         Without a roster, the members are always those of the terms.
         """
         self.refusals = Refusals() if roster is None else roster.refusals
+        self._tokens = Tokens()
         self._roster = roster
         self._name = roster.name if roster is not None else terms.names[own - 1]
         self._on_outdated = on_outdated
@@ -399,7 +401,8 @@ class Greeter:
 
     def _own_hello(self) -> Hello:
         terms = self._terms
-        hello = Hello(terms.cell_id, self._own, self._name, self._incarnation, terms.said(), members=self._known())
+        lines = terms.said() | self._tokens.lines
+        hello = Hello(terms.cell_id, self._own, self._name, self._incarnation, lines, members=self._known())
         if self._roster is not None and hello.members is not None:
             hello = hello._replace(is_applied=self._roster.is_applied)
         if self._notes is None:

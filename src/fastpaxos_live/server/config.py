@@ -26,10 +26,10 @@ from ..text.hosts import ANY, is_loopback, is_unspecified, parse_endpoint, split
 from ..text.toml import CONFIDENTIAL, check_keys, convert, explain, read_toml
 from .access.gate import configured_login
 from .memory import SHARE, data_limit, memory_bytes
+from .settings import _SENTINEL_NAME, ROLES, _Cell, _Replica
 from .settings import HOMES as HOMES
 from .settings import LEASE_MS_MAX as LEASE_MS_MAX
 from .settings import NAME as NAME
-from .settings import ROLES, _Cell, _Replica
 from .settings import TABLES as TABLES
 from .settings import Lease as Lease
 from .settings import Limits as Limits
@@ -117,6 +117,7 @@ class CellConfig:
     tls_optional: bool = False
     tls_auth_clients: bool = False
     keyspace_events: str = ""
+    sentinel_name: str = _SENTINEL_NAME
 
     def __post_init__(self) -> None:
         if isinstance(self.reads, Limits):  # the first release takes `limits` and `lease` in these two positions
@@ -246,6 +247,7 @@ def config_of(
         redirect=cell.redirect,
         reads=cell.reads,
         keyspace_events=cell.keyspace_events,
+        sentinel_name=cell.sentinel_name,
         align=cell.align,
         secret=None if cell.secret is None else parse_secret(cell.secret, base),
         limits=convert(data.get("limits", {}), Limits, "[limits]", HOMES),

@@ -40,7 +40,8 @@ LINKS = re.compile(r"_(SERVICE_HOST|SERVICE_PORT(_\w+)?|PORT(_\d+_(TCP|UDP|SCTP)
 
 NO_FILE = Path(os.devnull)
 WITHOUT_FILE = {"name": "fastpaxos", "bootstrap": "all"}  # of `[cell]`
-TUNING = ("reads", "redirect", "keyspace_events", "align")  # of `[cell]`: these fit any cell, like `[limits]`
+# Of `[cell]`: these fit any cell, like `[limits]`.
+TUNING = ("reads", "redirect", "keyspace_events", "align", "sentinel_name")
 
 
 class Setting(NamedTuple):

@@ -25,6 +25,7 @@ from typing import Any
 import structlog
 
 from ..host.roster import Roster
+from ..peers._tokens import MESSAGE_BYTES, token_in
 from ..peers.handshake import CHANNELS, NONCE_BYTES, Greeter, Handshake, Hello, Inquiry, Refused
 from ..peers.notes import Forgotten
 from ..text import InputError, parse_address
@@ -105,7 +106,15 @@ class Links:
         self._greetings: list[Greeting] = []  # the oldest first
         self._warned: set[tuple[str, str]] = set()
         self._since: dict[tuple[int, int], float] = {}  # when the last connection of a channel began
+        self._on_death: Callable[[int, int], None] = lambda peer, wait_us: None
+        self._on_endpoints: Callable[[int, list[Endpoint]], None] | None = None
         self._listener = Listener(loop, listen or addresses[own - 1], self._on_socket, ACCEPTS_MAX)
+
+    def _use_tokens(
+        self, on_death: Callable[[int, int], None], on_endpoints: Callable[[int, list[Endpoint]], None]
+    ) -> None:
+        """Report the deaths that tokens prove, and where each peer would take the token of this process."""
+        self._on_death, self._on_endpoints = on_death, on_endpoints
 
     def start(self) -> None:
         """Accept connections, and dial the other replicas."""
@@ -160,13 +169,33 @@ class Links:
     def _address_of(self, peer: int) -> str:
         return address_text(self._addresses[peer]) if peer in self._addresses else f"replica {peer}"
 
-    def _connected(self, peer: int, channel: int, name: str) -> None:
+    def _connected(self, peer: int, channel: int, hello: Hello) -> None:
+        if not channel:
+            self._meet_token(peer, hello)
         # Problems from now on are logged again.
-        self._open[peer, channel] = name
+        self._open[peer, channel] = hello.name
         self._since[peer, channel] = self._loop.time()
         place = self._address_of(peer)
         self._warned = {each for each in self._warned if each[0] != place or each[1] == BAD_FRAMES}
         self._warned.add((place, os.strerror(errno.ECONNREFUSED)))  # "peer lost" says that
+
+    def _meet_token(self, peer: int, hello: Hello) -> None:
+        knows_tokens = self._greeter._tokens.meet(peer, hello.settings)
+        if self._on_endpoints is not None:
+            self._on_endpoints(peer, [])
+            if knows_tokens and peer in self._addresses:
+                self._spawn(self._report_endpoints(peer, self._resolvers[self._addresses[peer]], self._on_endpoints))
+
+    async def _report_endpoints(
+        self, peer: int, resolver: Resolver, report: Callable[[int, list[Endpoint]], None]
+    ) -> None:
+        with suppress(OSError):  # another peer will pass the news on
+            report(peer, await resolver.endpoints())
+
+    def _take_token(self, token: bytes) -> None:
+        if (death := self._greeter._tokens.take(token)) is not None:
+            self._on_death(*death)
+            log.info("peer has died", peer=death.peer)
 
     async def close(self) -> None:
         """Stop accepting and dialling. Connections that the edge owns stay open."""
@@ -201,7 +230,7 @@ class Links:
             except Exception as error:  # such as a lack of threads or memory: keep trying
                 self._warn_once(place, repr(error))
             else:
-                self._connected(peer, channel, hello.name)
+                self._connected(peer, channel, hello)
                 event = self._lost[peer, channel] = asyncio.Event()
                 self._hand_on(stream, peer, channel)
                 await event.wait()
@@ -328,6 +357,9 @@ class Links:
         stream = Stream(self._loop, sock)
         try:
             async with asyncio.timeout(HANDSHAKE_S):
+                if (token := token_in(await stream._peek(MESSAGE_BYTES))) is not None:
+                    self._take_token(token)
+                    return
                 _tune_peer(sock, self._timeout_ms)
                 if self._tls is not None:
                     await self._tls.answer(stream)
@@ -348,7 +380,7 @@ class Links:
             self._forgotten(str(error))
             return
         greeting.sock = None
-        self._connected(hello.replica, hello.channel, hello.name)
+        self._connected(hello.replica, hello.channel, hello)
         if hello.channel == 0:
             self._meet(hello.replica, hello.disk_id, hello.begun)
         self._hand_on(stream, hello.replica, hello.channel)

@@ -28,17 +28,22 @@ from ..host.drain import Drain
 from ..host.exits import AGAIN, STAY_DOWN, Fatal, LogDiverged, Moved, Removed
 from ..host.host import Host
 from ..host.limits import HostLimits
+from ..peers._tokens import TOKEN_BYTES
 from ..peers.handshake import handshake_key
 from ..peers.seats import Membership, Seat
 from ..peers.secret import Secret
 from ..spec.limits import REPLAY_WORK_MAX, REPLICAS_MAX
 from ..text import escape
+from ._prober import Prober
+from ._watcher import Watcher, reap_earlier
 from .access.changes import Loopback, UserChanges
 from .access.password import with_password
 from .access.secret import cell_secret
 from .admin.http import Admin
 from .admin.starting import answering_probes
 from .changes import Changes
+from .commands._errands import on_errand
+from .commands._sentinel import poll_master
 from .commands.dispatch import Commands
 from .commands.info import view_of
 from .config import CellConfig, ReplicaConfig, cell_terms, replica_config
@@ -165,6 +170,8 @@ async def serve(
         log.warning('--new is safe on every start only with [cell] bootstrap = "all"')
     if restart is not None:
         restart.has_opened = True
+        if restart.count:
+            reap_earlier()
     code = 0
     try:
         await Process(config, me, secret, runtime, host, stop, core, listening, certificates).run(stop)
@@ -248,13 +255,8 @@ class Process:
         self.clients_max = raise_file_limit(config.limits.clients_max, HANDSHAKES_MAX if certificates else 0)
         config = replace(config, limits=structs.replace(config.limits, clients_max=self.clients_max))
         self.commands = Commands(replica, config, me.name, lambda: self.edge.touch(), self.loop.call_later)
-        self.commands.context.host = host.context
-        host.on_audience = self.commands.context.hub.audience.on_frame
-        self.commands.context.stop = stop.ask
-        self.commands.context.tools.spikes.profile = lambda: self.edge.profile()
-        self.commands.context.counters.memory_faults = host.faults.known
+        self._equip_commands(stop, secret)
         self.readiness, gate = self.commands.context.readiness, self.commands.context.gate
-        self.commands.context.user_changes = UserChanges(gate, Loopback(self._on_own), self.loop.call_later)
         self.admin = Admin(
             replica, config, me.name, lambda: self.edge.profile(), host.data_dir.directory, self.readiness,
             listening.bindings["admin"], gate, certificates, partial(view_of, self.commands.context))
@@ -262,13 +264,13 @@ class Process:
             RowLog(self.loop, replica), SlowDisk(self.loop, replica, config.lease.replica_ms),
             FullMemory(self.loop, replica))
         greeter = host.greeter(cell_terms(config, secret))
+        token = secrets.token_bytes(TOKEN_BYTES)
+        greeter._tokens.announce(token, replica._sub_lease_wait())
+        self._watcher = Watcher(self.loop, token)
         self.readiness.awaited, self.readiness.assess = greeter.awaited, host.health.assessment
         host.health.site = site_of(me)
         self.changes = Changes(replica, self.readiness, me.id)
         self._config, self._replica = config, replica
-        self.commands.context.roster = host.roster
-        self.commands.context.certificates = certificates
-        self.commands.context.secret_step = None if secret is None else Secret.of(secret).step
         host.roster.subscribe(self._follow)
         host.following.watch_own(self._on_own_seat)
         self._follow()
@@ -281,18 +283,30 @@ class Process:
                 certificates=certificates, busy_ms=config.limits._busy_ms)
         except OSError as error:
             raise ServeError(error.strerror or str(error)) from None
+        self.links._use_tokens(self._on_death, self._watcher.set_endpoints)
 
         def on_divergence(master: int, instance: int) -> None:
             host.fail(LogDiverged(me.name, self.commands.context.cell.name_of(master), instance, str(me.data)))
 
         hooks = Hooks(
-            self.commands.handle, self.commands.on_open, self.commands.on_close, self.links.lost, host.fail,
+            self.commands.handle, self.commands.on_open, self.commands.on_close, self._on_peer_lost, host.fail,
             on_divergence, host.faults.found, host.on_disk_full, DisconnectLog(self._address).tell, host.on_parts,
             host.data_dir.record_lease, host.catch_up.begins_at, host.data_dir.record_level,
             self.commands.context.hub.poll,
         )
         self.edge = load_edge(core)(
             self.loop, replica, len(config.replicas), me.id, storage, found.position, config.fsync, hooks)
+        self._prober = Prober(self.loop, replica, config.lease, self.edge.touch, self.edge.drop_peer)
+
+    def _equip_commands(self, stop: StopRequest, secret: bytes | None) -> None:
+        context, host = self.commands.context, self.host
+        context.host, context.roster, context.certificates = host.context, host.roster, self._certificates
+        context.stop = stop.ask
+        context.secret_step = None if secret is None else Secret.of(secret).step
+        context.tools.spikes.profile = lambda: self.edge.profile()
+        context.counters.memory_faults = host.faults.known
+        context.user_changes = UserChanges(context.gate, Loopback(self._on_own), self.loop.call_later)
+        host.on_audience, host._on_errand = context.hub.audience.on_frame, partial(on_errand, context)
 
     def _listen(self, binding: Binding) -> Listener:
         if self._handshakes is None:
@@ -364,8 +378,11 @@ class Process:
             self.host.start(store, self.lease_us)
         except OSError as error:
             raise self.host.disk_failed(error) from None
+        self.commands.context._follow_settings()
         self.edge.start()
         self.links.start()
+        if self._config.lease.probe:
+            self._prober.poll()
         self.listener.start()
         for file in self.listener._files():
             self.edge.yield_to(file)
@@ -375,6 +392,7 @@ class Process:
         signals = stop.poll()
         self.host.roster.poll()
         self.notifier.alive()
+        poll_master(self.commands.context)
         if self._drain is None:
             self.changes.poll()
             self.notifier.status(self.changes.summary)
@@ -389,6 +407,7 @@ class Process:
     async def _end_service(self) -> None:
         # Answers the clients and closes all connections, unless something is wrong with the replica.
         self.readiness.is_stopping = self.host.health.is_stopping = True
+        self._prober.files.clear()
         self._drain = Drain(self.host.context, self.lease_us)
         self.listener.accept_waiting()
         self.listener.close()
@@ -433,7 +452,19 @@ class Process:
         self.commands.own_newest(login)
 
     def _on_peer(self, sock: Any, peer: int, channel: int, session: Session | None = None) -> None:
+        file = sock.fileno()
         self.edge.adopt_peer(sock, peer, channel, session)
+        if channel:
+            self._prober.files[peer] = file
+
+    def _on_peer_lost(self, peer: int, channel: int, refused: bool) -> None:
+        if channel:
+            self._prober.files.pop(peer, None)
+        self.links.lost(peer, channel, refused)
+
+    def _on_death(self, peer: int, wait_us: int) -> None:
+        self._replica._note_death(peer, wait_us)
+        self.edge.touch()
 
     def _address(self, conn: int) -> str:
         client = self.commands.context.clients.get(conn)

@@ -13,6 +13,8 @@ from ..spec.limits import BATCH_BYTES, CLIENT_BYTES_MAX, FEED_BYTES, SPAN_US_MAX
 LEASE_MS_MAX = SPAN_US_MAX // 1000
 ROLES = ("client", "peer", "admin")  # of the three addresses of a replica
 
+_SENTINEL_NAME = "mymaster"  # as in the examples of Redis, and so in those of its clients
+
 NAME = r"\A[A-Za-z0-9._-]{1,64}\Z"
 Name = Annotated[str, Meta(pattern=NAME, extra={"expected": "1 to 64 letters, digits, `.`, `_`, `-` in quotes"})]
 
@@ -48,7 +50,8 @@ class Limits(Struct, frozen=True):
         4096, 16 << 20, "A batch takes operations until it has this size.")] = BATCH_BYTES
     wait_master_ms: Annotated[int, _within(
         1, 3_600_000, "How long a request waits for a master that this replica can reach directly, before "
-        "`-CLUSTERDOWN`.")] = 5_000
+        "`-CLUSTERDOWN`. A replica that has had no master for this long, or has lagged, closes its blocked clients and "
+        "subscribers.")] = 5_000
     write_timeout_ms: Annotated[int, _within(1, 3_600_000, "How long a write waits before `-UNKNOWN`.")] = 10_000
     segment_bytes: Annotated[int, Meta(multiple_of=4096), _within(
         1 << 16, 1 << 30, "The size of a log file, a multiple of 4096; fixed at the first start.")] = 64 << 20
@@ -94,11 +97,14 @@ class Lease(Struct, frozen=True):
     beat_ms: Annotated[int, _within(
         1, 60_000, "The heartbeat interval; at most half of `master_ms`.")] = field(name="heartbeat_ms", default=25)
     election_ms: Annotated[int, _within(
-        1, 600_000, "The longest random delay after `election_timeout_ms` before a replica asks for votes.",
+        1, 600_000, "The longest random delay before a replica asks for votes after a start, or asks again.",
     )] = field(name="election_jitter_ms", default=200)
     boost_ms: Annotated[int, _within(
         1_000, 86_400_000, "How often the master takes a higher sequence number (PML 5.2), so that a number promised "
         "elsewhere does not depose it.")] = 300_000
+    probe: Annotated[bool, Meta(
+        description="Replace a master already after `replica_ms` if its machine acknowledges no packet, as after a "
+        "power loss. Then a network or a virtual machine that stalls for that long causes an election, too.")] = False
 
 
 class _Cell(Struct, frozen=True):
@@ -151,6 +157,9 @@ class _Cell(Struct, frozen=True):
     listen: Annotated[str, Meta(
         description='Where replicas [listen](#listening), on the ports that they announce: `"auto"`, `"*"` for all '
         "interfaces, or hosts with commas.")] = "auto"
+    sentinel_name: Annotated[Name, Meta(
+        description="The name of the master for [clients in Sentinel mode](connect.md#sentinel-mode).",
+    )] = _SENTINEL_NAME
 
 
 class _Replica(Struct, frozen=True):

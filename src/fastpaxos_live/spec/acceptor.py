@@ -11,6 +11,7 @@ class Acceptor:
     master: Replica                        # holder of the lease ...
     until: Time                            # ... and its end
     bound: Time                            # end of the last grant to another replica, which may still be master
+    ended: Number                          # the last reign whose process is known to have died
     lease_stored: Time                     # lease duration on disk: no grant is longer, and a restart waits as long
     longest: Time                          # longest grant since this process started
 
@@ -31,11 +32,11 @@ class Acceptor:
         a.chosen = max(a.chosen, min(m.commit, a.last) if m.number == a.reign else 0)
 
     def follow(a, m):  # a grant lasts at least as long as the sender's own grants
-        if a.grants(m):
+        if a.grants(m) and m.number != a.ended:  # a late frame of the dead needs none
             a.longest = max(a.longest, m.lease)
             a.bound = a.grant(m)
             a.master, a.until = m.sender, max(a.until, m.now + max(LEASE_GRANT, m.lease))
-        else:
+        if not a.grants(m):
             store_lease(m.lease)
         a.note_commit(m)
 
@@ -88,6 +89,12 @@ class Acceptor:
         when(m.number >= a.promised, owner(m.number) == a.master)
         a.until, a.bound = min(a.until, m.now), 0  # it has served, so the leases of earlier masters are over, too
         a.note_commit(m)
+
+    def gone(a: "silent | voting", m: Gone):  # it may never have served, so an earlier master may still have its lease
+        when(m.number >= a.promised, m.number > a.ended, owner(m.number) == a.master)
+        a.ended, a.until = m.number, min(a.until, max(a.bound, m.now + m.lease))
+        send(OTHERS, Gone(m.number, m.lease))  # or the PREVOTE could overtake the token
+        send(me, Freed())
 
     def nack(a: "silent | voting", m: Accept | Heartbeat):  # a gap, or no entry of this master yet
         when(otherwise, m.number >= a.promised)
@@ -144,5 +151,5 @@ class Acceptor:
         if m.now < a.until and owner(a.promised) == a.master:  # writes may be waiting for its vote
             send(a.master, Nack(a.promised, a.next(a.promised)))
 
-    ignore(Logged, Learn, Release, Tick, Included, Excluded)
+    ignore(Logged, Learn, Release, Gone, Tick, Included, Excluded)
     ignore("nonvoting", Prevote, Propose, Accept)

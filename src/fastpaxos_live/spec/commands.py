@@ -471,7 +471,7 @@ GROUPS["connection"] = [
             "<filter=ip:port:string|<new-format=[ID client-id:integer]|"
             "[TYPE <normal_master_slave_pubsub=NORMAL|MASTER|SLAVE|REPLICA|PUBSUB>]|[USER username]|"
             "[ADDR ip:port:string]|[LADDR ip:port:string]|[SKIPME yes/no]>...>",
-            ADMIN, "2.4.0", "Closes connections of this replica."),
+            ADMIN, "2.4.0", "Closes connections of this replica, or by ID of any."),
         Command(
             "list", "[TYPE <NORMAL|MASTER|REPLICA|PUBSUB>] [id=ID client-id...]", ADMIN, "2.4.0",
             "Describes all connections of this replica.", tips=VARYING),
@@ -492,7 +492,7 @@ GROUPS["connection"] = [
         Command("trackinginfo", "", DESCRIBING, "6.2.0", "Describes how this connection is tracked."),
         Command(
             "unblock", "client-id:integer [timeout_error=TIMEOUT|ERROR]", ADMIN, "5.0.0",
-            "Ends the wait of a blocking command at this replica."),
+            "Ends the wait of a blocking command."),
         Command("unpause", "", ADMIN, "6.2.0", "Ends CLIENT PAUSE."),
         acl=""),
     Command("echo", "message", "loading stale fast", "1.0.0", "Returns its argument.", Core("echo")),
@@ -554,6 +554,17 @@ GROUPS["cluster"] = [
         "readonly", "", "loading stale fast", "3.0.0", "Lets any replica answer reads; writes are redirected.",
         acl="@connection"),
     Command("readwrite", "", "loading stale fast", "3.0.0", "Asks for redirects to the master.", acl="@connection"),
+]
+
+GROUPS["sentinel"] = [
+    container(
+        "sentinel", "2.8.4", "Tells clients in Sentinel mode where the master is.",
+        Command("get-master-addr-by-name", "name:string", DESCRIBING, "2.8.4", "Returns the address of the master."),
+        Command("master", "name:string", DESCRIBING, "2.8.4", "Describes the master."),
+        Command("masters", "", DESCRIBING, "2.8.4", "Lists the one master."),
+        Command("replicas", "name:string", DESCRIBING, "5.0.0", "Lists the followers."),
+        Command("sentinels", "name:string", DESCRIBING, "2.8.4", "Lists the other replicas, as Sentinels."),
+        Command("slaves", "name:string", DESCRIBING, "2.8.4", "Lists the followers.")),
 ]
 
 for _group, _rows in _OF_TYPES.items():

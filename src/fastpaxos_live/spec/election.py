@@ -22,7 +22,7 @@ class Election:
     def inherits(e): return e.unfinished > 0  # a successor may find the entry of that step
     def busy(e): return own.coordinator.state != "idle" or own.reign.state != "idle"
     def granted(e): return own.acceptor.until if own.acceptor.master != me else 0
-    def patience(e): return PATIENCE + jitter() if e.granted() != e.suspected else 0
+    def patience(e): return PATIENCE + stagger(own.acceptor.master) if e.granted() != e.suspected else 0
     def silent(e): return max(e.granted(), e.excused())
     def unsuspected(e, m): return e.suspected != own.acceptor.until or m.now < e.excused()
     def due(e): return max(e.pause, e.grace_until, own.acceptor.silent_until, e.silent() + e.patience())
@@ -59,6 +59,11 @@ class Election:
     def disconnected(e, m: Disconnected):
         when(m.source == own.acceptor.master, e.unsuspected(m))
         e.suspect_master(m, m.source)
+
+    def freed(e, m: Freed):  # a broken connection may have set a later time already
+        e.pause, e.grace_until = 0, 0
+        e.suspect_master(m, own.acceptor.master)
+        become("idle")
 
     def resigned(e, m: Prevote):  # a master does not ask for votes
         when(m.sender == own.acceptor.master, m.sender != me, e.unsuspected(m))

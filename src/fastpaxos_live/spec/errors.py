@@ -51,6 +51,7 @@ ERR_NO_HISTORY = (
     b"cursor and read the keys again\r\n"
 )
 ERR_BEHIND = b"-TRYAGAIN this replica has not reached the cursor yet\r\n"
+ERR_STRANDED = b"-TRYAGAIN this replica has lagged behind its master for wait_master_ms\r\n"
 ERR_NO_LONG_STEP = b"-TRYAGAIN the request got no long step within write_timeout_ms, nothing was done\r\n"
 ERR_NO_WATCHING = b"-NOPERM this user has no permissions to run the 'fpl.changes' command\r\n"
 ERR_KEYS = b"-ERR too many keys for KEYS, use SCAN\r\n"

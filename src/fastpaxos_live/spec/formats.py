@@ -48,6 +48,8 @@ RELEASE = 27
 BUSY = 42
 """number, sent = how long (us) the master or its followers may be silent for a long step, 0: it has ended. From level 3
 on"""
+GONE = 43
+"""number of a reign whose process has died, extra = how long (us) a sub-lease of it may still last. From level 3 on"""
 REJOIN = 22
 """from a non-voting replica: number, commit, instance = the commit index of the heartbeat that it answers"""
 BORROW = 29
@@ -73,11 +75,12 @@ compacted"""
 STREAM_DATA = 15
 """extra = stream, number = requests before, flags = RESP version + 16 * the database, payload = whole requests,
 instance = their count. From level 2 on they may come in parts: sent = bytes of the parts before, and instance = 0 in
-all but the last; commit = the login of the connection; and flags also has 4 * the try of a blocking request"""
+all but the last; commit = the login of the connection; and flags also has 4 * the try of a blocking request. From level
+3 on flags is 2 less if the writes are to be marked; a StreamRecord then follows the last request"""
 STREAM_REPLIES = 16
 """number = requests answered before, sent = bytes before, instance = requests whose replies end here, flags = 0, or
-1 + the reason why the stream ends, payload = replies or a part of one, at most 1 MiB, commit = the sender's last
-applied instance after a try other than the first, else 0"""
+1 + the reason why the stream ends, plus 128 if it is marked and no later request has begun, payload = replies
+or a part of one, at most 1 MiB, commit = the sender's last applied instance after a try other than the first, else 0"""
 STREAM_RESET = 17
 """extra = stream: its client has gone"""
 STREAM_WINDOW = 19
@@ -88,10 +91,14 @@ STREAM_WATCHES = 35
 answered, payload = a MultiOp of these tests, or nothing if they are too long. From level 2 on"""
 PUBLISHED = 40
 """number = the epoch of the master that publishes them, instance = counts these frames, payload = operations that
-publish. From level 2 on"""
+publish. From level 2 on. From level 3 on the count begins at 1 in each epoch, extra = the revision of the master's
+users, and a frame without payload repeats the last count"""
 AUDIENCE = 41
 """from level 2 on: instance = names a report of the sender's subscriptions, extra = the number of this part of it, sent
 = 0 a part, 1 it was taken, 2 begin again; payload = counts by channel or pattern, as a MessagePack array"""
+ERRAND = 45
+"""from level 3 on: instance = numbers the sender's errands, extra = the id of a connection, sent = 1 kill it, 2 unblock
+it, 3 unblock it with an error; in the answer 4 = that was not done, 5 = it was. sent = 0 only asks for a TCP ACK"""
 PAUSE = 28
 """number of a master that hands over, sent = when it first asked, extra = how long to pause (us), flags = 0 pause, 1 go
 on; in the answer 2 = no request is under way, 3 = and the sender can be master. From level 2 on"""
@@ -117,6 +124,9 @@ CHALLENGE = 20
 """handshake: payload = 32 random bytes; sender and all other fields are 0"""
 PROOF = 21
 """handshake: payload = a proof; sender and all other fields are 0"""
+TOKEN = 44
+"""in place of TLS and the handshake: payload = the token of a process that has died; sender and all other fields are 0.
+From level 3 on"""
 
 # On neither.
 PROMISED = 32
@@ -127,16 +137,16 @@ FRAMES = {type: name for name, type in [*globals().items()] if name.isupper()}
 
 CHANNELS = {
     "0": {ACCEPT, ACK, HEARTBEAT, HEARTBEAT_ACK, NACK, PREVOTE, PREVOTE_REPLY, PROPOSE, ENTRY, PROMISE, REJECT, RELEASE,
-          REJOIN, ENLIST, ENLISTED, BORROW, LEND, BUSY},
+          REJOIN, ENLIST, ENLISTED, BORROW, LEND, BUSY, GONE},
     "1": {FETCH, LEARN, FETCHED, SNAPSHOT_FETCH, SNAPSHOT_PART, SNAPSHOT_TURN, COMPARE, STREAM_DATA, STREAM_REPLIES,
-          STREAM_RESET, STREAM_WINDOW, STREAM_WATCHES, PUBLISHED, AUDIENCE, PAUSE, FACTS},
-    "both": {HELLO, CHALLENGE, PROOF},
+          STREAM_RESET, STREAM_WINDOW, STREAM_WATCHES, PUBLISHED, AUDIENCE, PAUSE, FACTS, ERRAND},
+    "both": {HELLO, CHALLENGE, PROOF, TOKEN},
     "disk": {PROMISED},
 }
 
 OF_MACHINES = {*CHANNELS["0"], LEARN}
 """Types that are messages of the specification, with the same name."""
-OF_DRIVER = {SNAPSHOT_FETCH, SNAPSHOT_PART, SNAPSHOT_TURN, AUDIENCE, FACTS}
+OF_DRIVER = {SNAPSHOT_FETCH, SNAPSHOT_PART, SNAPSHOT_TURN, AUDIENCE, FACTS, ERRAND}
 """Types that the log passes on to its driver, which has the files of snapshots and the subscriptions, and judges the
 cell's health."""
 
@@ -151,8 +161,16 @@ WITH_VALUE = {ACCEPT, LEARN, ENTRY}
 """Types whose payload is a value for an instance."""
 WITH_NUMBER = {PREVOTE_REPLY, REJECT, ENTRY}
 """Types with a second number, in `extra`."""
-WITH_LEASE = {ACCEPT, HEARTBEAT, LEND}
+WITH_LEASE = {ACCEPT, HEARTBEAT, LEND, GONE}
 """Types with a lease, in `extra`."""
+
+# --- flags of STREAM_DATA
+STREAM_UNMARKED = 2
+"""the master does not mark the writes; without this bit it still belongs to the RESP version"""
+
+# --- flags of STREAM_REPLIES
+STREAM_REFUSED = 128
+"""the requests without a reply have done nothing; from level 3 on"""
 
 # --- flags of FETCHED
 FETCHED_ALL = 0
@@ -250,6 +268,8 @@ OP_BYTES = 20
 ITEM_BYTES = 8
 FIELD_BYTES = 24  # so that no result in a reply is longer than its step
 MEMBER_BYTES = 16
+STREAM_RECORD_BYTES = 16
+MARK_BYTES = 32
 FOUNDING_BYTES = 8
 HASH_RECORD_BYTES = 16
 HORIZON_BYTES = 8
@@ -382,6 +402,31 @@ class HashRecord:
     """the log hash: over the checksums of all entries up to there, in order"""
     state: u32
     """hash over the state after it, 0: unknown"""
+
+
+class StreamRecord:
+    """What ends the requests of a marked stream, in a STREAM_DATA."""
+
+    number: u64
+    """of the receiver's last ACCEPT or HEARTBEAT: only an epoch that began at this number or below may admit them"""
+    origin: u64
+    """names the sender's process"""
+
+
+class MarkRecord:
+    """Whose writes are in a log entry: the key of an item of the operation MARKS."""
+
+    origin: u64
+    """as in StreamRecord"""
+    stream: u64
+    """as in STREAM_DATA"""
+    request: u64
+    """how many requests of the stream come before"""
+    at: u32
+    """offset of its first operation in the value"""
+    writes: u32
+    """that many requests follow each other, with one operation each; 0: it is a script, and the value of the item is
+    its reply, or empty if that is too long or the script has published"""
 
 
 class GroupHead:

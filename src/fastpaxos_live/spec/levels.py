@@ -52,3 +52,13 @@ LEVEL_LONG_STEPS = 3
 """a master announces a request that takes longer than a step, by BUSY"""
 LEVEL_BACKLOGS = 3
 """XREADGROUP without COUNT delivers as much as a command may, and ZREMRANGEBY... removes up to VISITED_MAX members"""
+LEVEL_GAPS = 3
+"""a replica notices that it has missed messages, and holds them back until it has the users that their master had"""
+LEVEL_MARKS = 3
+"""log entries say which forwarded requests their writes belong to, so that these survive a change of master"""
+LEVEL_TOKENS = 3
+"""the grants of a master end when its token shows that its process has died, and replicas pass that on by GONE"""
+LEVEL_SETTINGS = 3
+"""CONFIG SET logs some settings, in the table of users"""
+LEVEL_ERRANDS = 3
+"""a replica asks another one to end or unblock a connection, by ERRAND"""

@@ -93,6 +93,8 @@ OP_PUBLISH = row(58, READS, KEYLESS, VARYING, PUBLISHES, level=2)
 
 # connection
 OP_LITERAL = row(74, READS, KEYLESS, bound="literal")
+# Only at the end of a log entry: the key of each item is a MarkRecord.
+OP_MARKS = row(57, READS, KEYLESS, SEVERAL_ITEMS, level=3, run="literal", bound="literal")
 
 globals().update(_OF_TYPES)
 
@@ -105,7 +107,8 @@ LENGTHENS |= COPIES | MOVES | FILLS | APPENDS
 IN_PLACE = FILLS | APPENDS
 KEEPS_LENGTH |= IN_PLACE
 CONTAINERS = MULTIOPS | {OP_SESSION}
-PARTS = (READS | WRITES) - CONTAINERS - SESSIONS - TESTS  # allowed in the two lists of a MultiOp
+ENDS_ENTRY = {OP_MARKS}
+PARTS = (READS | WRITES) - CONTAINERS - SESSIONS - TESTS - ENDS_ENTRY  # allowed in the two lists of a MultiOp
 IN_SESSION = WRITES - SESSIONS
 ON_MEMBERS = WORDS - opcodes_of("hyperloglog")  # whose values are strings
 VISITS = set(FUNCTIONS["visits"])

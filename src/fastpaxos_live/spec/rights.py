@@ -1,7 +1,8 @@
 """Users and their rights, as both cores read them. docs/internals/access.md has the reasons.
 
 All users are one value of the replicated state, the *table*: a UsersHead, its LoginRecords, its RuleRecords, each with
-its text behind it, and then names, password hashes and rules as `ACL` shows them, which no core reads.
+its text behind it, and then names, password hashes and rules as `ACL` shows them, which no core reads. That part
+also has the settings that the log holds.
 
 A *login* is a number for one way to authenticate: a user with one of its passwords. A connection has a login, and each
 of its requests gets the rights that the table has for that login at that moment, or none.
@@ -43,6 +44,7 @@ DENIED_LOGIN = 4
 DENIED_CHANNEL = 5
 
 USERS_DELETE = 1  # flag of OP_USERS: it needs the right to ACL DELUSER, not to ACL SETUSER
+USERS_SETTINGS = 2  # likewise, that to CONFIG SET; from LEVEL_SETTINGS on
 USERS_BYTES_MAX = 512 << 10  # of the table: a few thousand users, which a replica reads in milliseconds
 
 # A *stranger* is a connection whose login has no user.

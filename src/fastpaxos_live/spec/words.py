@@ -24,6 +24,8 @@ Learn = message(number=Number, instance=Instance, value=Span)  # a chosen entry 
 # The reign of this number is over, so nobody relies on the grants for it. to: the replica that is to succeed.
 Release = message(number=Number, commit=Instance, to=Replica)
 Busy = message(number=Number, wait=Time)  # from the master: the cell may fall silent for that long; 0: no longer
+# The process that reigned at this number will never run again. lease: how long a sub-lease of it may still last.
+Gone = message(number=Number, lease=Time)
 Enlist = message(number=Number)  # before a change of the voters: take part in no lower number, whether you vote or not
 Enlisted = message(number=Number)
 # From a follower. instance: the last one that it has seen. yes: it asks for a sub-lease, and `sent` is its clock;
@@ -46,6 +48,7 @@ LeaseStored = event(lease=Time)  # this lease duration is durable
 Submit = event(value=Span)  # a batch of clients' operations, when the window has room
 Stalled = event()  # this replica's disk is stalled while the disks of a majority work
 Disconnected = event(source=Replica)  # the connection to this replica broke: a hint that it is dead, never a proof
+Freed = event()  # the acceptor has cut its grant short, since the master has died
 Followed = event()  # this replica's acceptor promised or followed another replica
 Stand = event(number=Number)  # propose this number
 # More bytes of an Entry for the current attempt arrived. yes: the entry was here before, and extends the deadline once.

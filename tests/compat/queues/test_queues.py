@@ -18,7 +18,7 @@ PYTHON = [sys.executable, "-S"]  # without the packages of the environment
 REQUIREMENTS = {
     "celery": ["celery[redis]"], "rq": ["rq"], "dramatiq": ["dramatiq[redis]"], "huey": ["huey", "redis"],
     "arq": ["arq"], "limits": ["limits[redis]"], "channels_redis": ["channels_redis"], "bullmq": ["bullmq", "ioredis"],
-    "saq": ["saq[redis]", "typing_extensions"],
+    "saq": ["saq[redis]", "typing_extensions"], "node-redis": ["redis"],
 }  # fmt: skip
 WORKERS = {
     "celery": [*PYTHON, "-m", "celery", "-A", "celery_app", "worker", "--concurrency", "2"],
@@ -38,7 +38,7 @@ def installed(name):
     """Return the folder of a library. Each has its own, since they need different releases of redis-py."""
     folder = Path(sys.prefix) / "queues" / name
     if not (folder / "installed").exists():
-        if name == "bullmq":
+        if name in ("bullmq", "node-redis"):
             command = [require_tool("npm"), "install", "--prefix", folder]
         else:
             command = [sys.executable, "-m", "pip", "install", "--quiet", "--upgrade", "--target", folder]

@@ -19,7 +19,7 @@ OPTIONS = [
     b"BAD", b"bad\r\noption\n",
 ]
 # Commands that no Redis has, so there is nothing to compare.
-NOT_REDIS = {"delifeq", *(name for name in COMMANDS if name.startswith("fpl."))}
+NOT_REDIS = {"delifeq", "sentinel", *(name for name in COMMANDS if name.startswith("fpl."))}
 TRANSACTIONS = {"discard", "exec", "multi", "unwatch", "watch"}
 # All commands that read or write data, and the others that the core answers, whatever came before.
 STATEFUL = {"reset", *TRANSACTIONS, *(name for name in COMMANDS if name.endswith("subscribe"))}

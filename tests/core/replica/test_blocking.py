@@ -4,11 +4,11 @@ import random
 from collections import Counter
 
 import pytest
-from tests.kit.hand import BEAT_US, CLIENT, Cell
+from tests.kit.hand import BEAT_US, CLIENT, Cell, parts_of
 
 from fastpaxos_live.codec.reply import array, bulk
 from fastpaxos_live.spec import handover_codes
-from fastpaxos_live.spec.formats import STREAM_DATA, STREAM_REPLIES
+from fastpaxos_live.spec.formats import ACCEPT, LEARN, STREAM_DATA, STREAM_REPLIES
 from fastpaxos_live.spec.levels import LEVEL_MAX
 from fastpaxos_live.spec.limits import PAUSE_NONE, PAUSE_WRITE, REPLIES_BYTES_MAX
 from fastpaxos_live.spec.types.blocking import ERR_UNBLOCKED, SESSION_TRY_US, UNBLOCK_ERROR, UNBLOCK_TIMEOUT
@@ -31,6 +31,7 @@ class Queues(Cell):
         self.heard: dict[int, bytes] = {}  # by connection
         self.at: dict[int, int] = {}  # the replica of each
         self.lagging = 0  # a replica that gets replies, but no log entries
+        self.stalled = 0  # one that gets heartbeats, too
 
     def ready(self) -> "Queues":
         super().ready()
@@ -38,6 +39,8 @@ class Queues(Cell):
         return self
 
     def passed(self, sender: int, receiver: int, channel: int, data: bytes) -> bytes:
+        if receiver == self.stalled:
+            return b"".join(part for frame, part in parts_of(data) if frame.type not in (ACCEPT, LEARN))
         return b"" if (receiver, channel) == (self.lagging, 0) else data
 
     def hear(self, me: int, client: int, data: bytes) -> None:
@@ -123,6 +126,54 @@ def test_requests_that_arrive_together_keep_their_order(cell: Queues) -> None:
     _, third = (cell.send(cell.master(), line) for line in ("RPUSH q b", "BLPOP q 0"))
     assert cell.reply(second) == popped("q", "b")
     assert cell.replicas[cell.master()].blocked() == [third]
+
+
+@pytest.mark.parametrize("places", ["mmf", "mfo", "ffo", "mmffo", "mmmfffooo"])
+def test_waiters_of_all_replicas_take_turns(cell: Queues, places: str) -> None:
+    master = cell.master()
+    at = dict(zip("mfo", (master, *cell.others(master)), strict=True))
+    conns = [cell.block(at[place], "BLPOP token 0") for place in places]
+    cell.do("RPUSH token t")
+    turns = []
+    for _ in range(8 * len(conns)):
+        cell.until(lambda: any(cell.heard[conn] for conn in conns), SOON_US)
+        turns.append(holder := next(conn for conn in conns if cell.heard[conn]))
+        assert cell.reply(holder) == popped("token", "t")
+        cell.send(cell.at[holder], "RPUSH token t", "BLPOP token 0", conn=holder)
+        cell.until(lambda holder=holder: cell.heard[holder], SOON_US)
+        cell.heard[holder] = cell.heard[holder].removeprefix(b":1\r\n")
+    assert turns == conns * 8
+
+
+def test_a_replica_that_sends_no_try_delays_one_pop_by_two_heartbeats(cell: Queues) -> None:
+    master, follower = cell.master(), cell.place("follower")
+    late = [cell.block(follower, "BLPOP q 0") for _ in range(3)]
+    conns = [cell.block(master, "BLPOP q 0") for _ in range(2)]
+    cell.stalled = follower
+    cell.do("RPUSH q a")
+    cell.run(2 * BEAT_US - SOON_US)
+    assert not cell.heard[conns[0]]
+    assert cell.reply(conns[0], 2 * SOON_US) == popped("q", "a")
+    cell.do("RPUSH q b")
+    assert cell.reply(conns[1]) == popped("q", "b")
+    cell.stalled = 0
+    cell.do("RPUSH q c")
+    assert cell.reply(late[0], 20 * BEAT_US) == popped("q", "c")
+
+
+@pytest.mark.parametrize("end", ["timeout", "close", "request"])
+def test_a_waiter_that_has_left_another_replica_delays_nobody(cell: Queues, end: str) -> None:
+    master, follower = cell.master(), cell.place("follower")
+    gone = cell.block(follower, f"BLPOP q {0.02 * (end == 'timeout')}", *["GET k"] * (end == "request"))
+    conn = cell.block(master, "BLPOP q 0")
+    if end == "close":
+        cell.replicas[follower].close_client(gone)
+    elif end == "request":
+        cell.replicas[follower].unblock_client(gone, UNBLOCK_TIMEOUT)
+    cell.run(BEAT_US)
+    cell.do("RPUSH q a")
+    assert cell.reply(conn) == popped("q", "a")
+    assert cell.replicas[master].waiting() == (0, 0, 0)
 
 
 def test_woken_waiters_keep_their_order_over_many_turns(core: str) -> None:
@@ -246,16 +297,41 @@ def test_waiters_outlast_a_hand_over_and_the_death_of_the_master(cell: Queues) -
         assert cell.reply(conn) == popped(f"q{cell.at[conn]}", "a")
 
 
-def test_waiters_are_told_of_a_stop_and_of_a_cell_without_a_master(cell: Queues, me: int) -> None:
+def test_waiters_are_closed_at_a_stop_and_without_a_master(cell: Queues, me: int) -> None:
     stopping = cell.others(me)[0]
-    stopped, cut_off = cell.block(stopping, "BLPOP q 0"), cell.block(me, "BLPOP q 0")
+    stopped, cut_off = cell.block(stopping, "BLPOP q 0", "SET later 1"), cell.block(me, "BLPOP q 0")
     cell.replicas[stopping].refuse_requests()
-    assert cell.reply(stopped).startswith(b"-TRYAGAIN this replica is stopping")
+    cell.until(lambda: cell.replicas[stopping].is_closing(stopped), SOON_US)
     cell.isolate(me)
-    while not cell.heard[cut_off]:
-        assert cell.now_us < 10_000_000
-        cell.step(BEAT_US)
-    assert cell.reply(cut_off).startswith(b"-CLUSTERDOWN")
+    cell.run(1_400_000)
+    assert not cell.replicas[me].is_closing(cut_off)
+    cell.until(lambda: cell.replicas[me].is_closing(cut_off))
+    assert cell.heard[stopped] == cell.heard[cut_off] == b"" and cell.get(stopping, b"later") is None
+
+
+def test_a_follower_that_applies_nothing_closes_its_waiters(cell):
+    me = cell.place("follower")
+    first = cell.block(me, "BLPOP q 0")
+    cell.stalled = me
+    cell.do("RPUSH q a")
+    cell.until(lambda: cell.replicas[me].is_closing(first))
+    assert cell.replicas[me].status()["master"] == cell.master()
+    later = cell.block(me, "BLPOP other 0")
+    assert cell.reply(cell.send(me, "BLPOP q 0")) == popped("q", "a")
+    cell.run(1_000_000)
+    assert not cell.replicas[me].is_closing(later)  # or a client that comes back would spin
+    cell.until(lambda: cell.replicas[me].is_closing(later), 1_000_000)
+    assert cell.heard[first] == cell.heard[later] == b""
+
+
+def test_a_try_under_way_at_a_stop_keeps_its_element(cell):
+    me = cell.place("follower")
+    conn = cell.block(me, "BLPOP q 0")
+    tries = len(cell.sent(STREAM_DATA))
+    cell.feed_client(cell.master(), b"RPUSH q a")
+    cell.until(lambda: len(cell.sent(STREAM_DATA)) > tries)
+    cell.replicas[me].refuse_requests()
+    assert cell.reply(conn) == popped("q", "a")
 
 
 def test_a_retry_gets_the_element_that_an_earlier_copy_took(cell: Queues) -> None:
@@ -279,7 +355,7 @@ def test_a_session_gets_its_element_once_and_a_late_copy_none(cell: Queues) -> N
     cell.lose.clear()
     cell.replicas[one].close_peer(master, 1)
     cell.replicas[one].open_peer(master, 1)
-    assert cell.reply(lost).startswith(b"-UNKNOWN")
+    assert cell.reply(lost) == popped("q", "a")  # by the follower's own log
     assert cell.reply(cell.send(other, f"FPL.SESSION {session} 1 BLPOP q 0")) == popped("q", "a")
     late, rival = cell.block(other, f"FPL.SESSION {session} 2 BLPOP p 0"), cell.block(other, "BLPOP p 0")
     assert cell.reply(cell.send(master, f"FPL.SESSION {session} 2 BLPOP p 0.001")) == NULL
@@ -383,7 +459,7 @@ def random_run(core: str, seed: int) -> list[object]:
             cell.replicas[cell.at[conn]].unblock_client(conn, UNBLOCK_TIMEOUT)
         cell.run(1000 * rng.randrange(3))
         seen += [(one.effort(), one.memory()["clients"], one.waiting(), one.wakeup()) for one in cell.replicas.values()]
-    cell.run(2 * BEAT_US)
+    cell.run(6 * BEAT_US)  # tries may wait for waiters of other replicas that were unblocked
     left = {key: cell.do(f"LRANGE {key} 0 -1") for key in keys}
     assert not [conn for conn, some in waits.items() if not cell.heard[conn] and any(b"e" in left[key] for key in some)]
     taken = b"".join(reply for reply in (*cell.heard.values(), *left.values()) if reply.startswith(b"*"))

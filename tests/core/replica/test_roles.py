@@ -107,15 +107,15 @@ def test_a_master_that_hangs_is_told_by_the_others(served: Served) -> None:
 
 def test_busy_clients_are_listed_as_such(served: Served) -> None:
     watcher, client = Client(served, served.serving), Client(served, served.serving)
-    assert watcher.ask("CLIENT ID") == ":1\r\n"
+    id = int(client.ask("CLIENT ID")[1:])
     served.run(2500)
     client.ask("GET a")
     lines = [dict(re.findall(r"([\w-]+)=(\S*)", line)) for line in watcher.ask("CLIENT LIST").splitlines()[1:] if line]
     assert [(row["idle"], row["cmd"]) for row in lines] == [("0", "client|list"), ("0", "get")]
     served.run(2500)
-    assert "idle=2 " in watcher.ask("CLIENT LIST ID 2")
+    assert "idle=2 " in watcher.ask(f"CLIENT LIST ID {id}")
     client.ask("NOSUCH")
-    assert " cmd=NULL " in watcher.ask("CLIENT LIST ID 2")
+    assert " cmd=NULL " in watcher.ask(f"CLIENT LIST ID {id}")
 
 
 TRANSACTION = {  # the requests of a client, and what a redis-server lists of it after each: flags, and queued commands

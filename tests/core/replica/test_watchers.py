@@ -4,10 +4,11 @@ from typing import Any
 
 import pytest
 from tests.kit.feed import Watched
-from tests.kit.hand import CLIENT
+from tests.kit.hand import CLIENT, parts_of
 
 from fastpaxos_live.host.changes import BadQuery, parse_query
-from fastpaxos_live.spec.errors import ERR_BEHIND, ERR_LEVEL, ERR_NO_HISTORY, ERR_TRIMMED, ERR_WORK
+from fastpaxos_live.spec.errors import ERR_BEHIND, ERR_LEVEL, ERR_NO_HISTORY, ERR_STRANDED, ERR_TRIMMED, ERR_WORK
+from fastpaxos_live.spec.formats import ACCEPT, LEARN
 from fastpaxos_live.spec.limits import PATTERN_BYTES_MAX
 
 OTHER = CLIENT + 1
@@ -115,6 +116,17 @@ def test_a_replica_that_is_cut_off_sends_its_watchers_away(core: str) -> None:
     cell.settle()
     cell.isolate(me)
     assert cell.raw(me, OTHER).startswith(b"-CLUSTERDOWN")
+
+
+def test_a_replica_that_lags_sends_its_watchers_away(core):
+    cell = Watched(core, wait_master_us=50_000).ready()
+    me = cell.place("follower")
+    block(cell, me, f"FPL.CHANGES {cursor_of(cell, me)} BLOCK 0")
+    cell.settle()
+    cell.passed = lambda sender, receiver, channel, data: b"".join(
+        part for frame, part in parts_of(data) if receiver != me or frame.type not in (ACCEPT, LEARN))
+    cell.do(cell.master(), b"SET", b"k", b"v")
+    assert cell.raw(me, OTHER) == ERR_STRANDED
 
 
 def test_a_long_search_takes_several_turns_and_a_reply_is_bounded(core: str) -> None:

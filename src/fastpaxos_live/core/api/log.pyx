@@ -188,6 +188,13 @@ cdef class LogInterface:
         self.check(peer, 0)
         log_meet(self.log, peer, disk_id, begun)
 
+    def _sub_lease_wait(self) -> int:
+        return log_sub_lease_wait(self.log)
+
+    def _note_death(self, uint32_t peer, uint64_t wait_us):
+        self.check(peer, 0)
+        log_note_death(self.log, peer, wait_us)
+
     def open_peer(self, uint32_t peer, uint32_t channel):
         self.close_peer(peer, channel)
         log_open(self.log, peer, channel)

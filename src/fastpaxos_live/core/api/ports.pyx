@@ -167,6 +167,7 @@ cdef void replica_peer_close(ReplicaState *replica, uint32_t peer, uint32_t chan
     log_close(&replica.log, peer, channel)
     if channel != 1:
         return
+    replica.pushes.remind_at = 0   # before clients subscribe there, if it opens now
     for i in range(replica.forwarded[peer].capacity):
         c = replica.forwarded[peer].items[i]
         if c != NULL:
@@ -177,7 +178,7 @@ cdef void replica_peer_close(ReplicaState *replica, uint32_t peer, uint32_t chan
         c = replica.clients.items[i]
         if c != NULL and c.stream.master == peer:
             c.stream.master = 0
-            forward_end(replica, c, CUT_OFF)
+            forward_leave(replica, c, CUT_OFF, peer)
 
 
 # The log.

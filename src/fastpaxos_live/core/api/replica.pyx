@@ -320,7 +320,7 @@ cdef class Replica(LogInterface):
 
     def waiting(self):
         cdef Waiters *all = &self.state.waiters
-        return new_record(_api.Waiting, (all.blocked, deadlines_count(all), all.keys_count))
+        return new_record(_api.Waiting, (all.blocked, deadlines_count(all), all.own_keys))
 
     def unblock_client(self, uint32_t conn, int how) -> bool:
         return blocking_unblock(&self.state, self.client(conn), how)

@@ -7,8 +7,10 @@ cdef bint (*db_check_of[256])(const char *op) noexcept nogil  # by opcode; NULL:
 cdef bint db_operations_are_sound(const char *at, size_t left, uint32_t count) noexcept nogil:
     cdef size_t size
     while left:
+        if not count:
+            return db_framed_size(at, left, ENDS_ENTRY) == left
         size = db_framed_size(at, left, WRITES)
-        if not size or not count or not db_content_is_sound(at):
+        if not size or not db_content_is_sound(at):
             return False
         at += size
         left -= size

@@ -13,7 +13,7 @@ cdef struct RespRights:  # what a command needs
     bint is_container    # its first argument is a subcommand
 
 cdef RespRights resp_rights_of[RESP_ROWS]  # by the row of the command
-cdef uint32_t resp_users_categories        # of ACL SETUSER and ACL DELUSER
+cdef uint32_t resp_users_categories        # of ACL SETUSER, ACL DELUSER and CONFIG SET
 cdef const char *USERS_KEY = b"users"
 
 

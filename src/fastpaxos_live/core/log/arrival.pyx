@@ -25,6 +25,8 @@ cdef bint log_fed(Log *log, uint32_t peer, uint32_t channel, size_t size) noexce
             return False
         if not arrival_is_valid(log, peer, &h, data):
             return False
+        if not channel and (h.type == ACCEPT or h.type == HEARTBEAT):   # now: a deferred frame may outlast its link
+            log.peers[peer].reign = u64_max(log.peers[peer].reign, h.number)
         if arrival_is_current(log, peer, &h) and not pending_defers(log, peer, &h, data):
             if h.type == ACCEPT and arrival_fills(&link.input, h.length):
                 arrival_hand_over(log, peer, &link.input, &h)
@@ -143,6 +145,8 @@ cdef bint arrival_on_frame(Log *log, uint32_t peer, const Head *h, const char *d
         arrival_on_learn(log, peer, h, data)
     elif h.type == ACCEPT and arrival_drops_accept(log, h, data + HEADER_BYTES):
         catchup_maybe_fetch(log, peer, h)   # as if the frame were lost: the disk or catch-up is behind
+    elif h.type == GONE and log_level(log) < LEVEL_TOKENS:
+        paxos_drop(log, DROP_NEEDLESS)   # this replica could not pass it on
     elif message_of[h.type]:
         arrival_on_message(log, peer, h, data)
     elif h.type == FETCH:

@@ -313,6 +313,8 @@ cdef inline Head paxos_head(Log *log, const Message *m) noexcept nogil:
         h.sent = m.wait
     elif m.type == M_RELEASE:
         h.extra = m.to
+    elif m.type == M_GONE:
+        h.extra = m.lease
     return h
 
 

@@ -51,6 +51,8 @@ cdef struct Log:
     CatchUp catchup                 # from a peer ...
     FetchServer server              # ... and from this replica
     uint64_t dropped[DROP_REASONS]  # frames, by reason (spec/drops.py)
+    uint64_t gone_number            # of a Gone for the next tick; 0: there is none
+    uint64_t gone_lease             # of the same
     # For questions.pyx.
     uint64_t random                 # state of the generator
     uint64_t jitter_us              # the random part of the wait before the next election
@@ -146,12 +148,31 @@ cdef void log_start(Log *log) noexcept nogil:
     log.disk.writing_since = log.now
 
 
+cdef inline uint64_t log_reign_of(const Log *log, uint32_t peer) noexcept nogil:
+    # Return the highest number at which a peer has reigned, as its present connection shows; 0: at none.
+    return log.peers[peer].reign
+
+
+cdef void log_note_death(Log *log, uint32_t peer, uint64_t wait_us) noexcept nogil:
+    # Only the next tick has a clock that was read after the death, and so after the last sub-lease began.
+    if log_level(log) >= LEVEL_TOKENS and log.peers[peer].reign > log.gone_number:
+        log.gone_number, log.gone_lease = log.peers[peer].reign, wait_us
+
+
+cdef void log_raise_gone(Log *log) noexcept nogil:
+    cdef Message m = paxos_event(log, M_GONE)
+    m.number, m.lease, log.gone_number = log.gone_number, log.gone_lease, 0
+    paxos_step(log, &m, NULL)
+
+
 cdef void log_tick(Log *log, bint nudge) noexcept nogil:
     # Do the work that waits for a turn or a timer. `nudge` asks for a heartbeat.
     cdef uint32_t id
     debug_expect(log.pending.work_before <= log.pending.work, b"the work counter must not decrease")
     if not nudge:   # a nudge may come in the middle of a turn
         arrival_resume(log)
+        if log.gone_number:
+            log_raise_gone(log)
         for id in range(1, log.replicas + 1):
             log.peers[id].bulk_blocked = False
             if catchup_may_read_ahead(log, &log.peers[id]):
@@ -373,6 +394,12 @@ cdef inline uint64_t log_memory(const Log *log) noexcept nogil:
     return log.entries.size + buf_size(&log.pending.frames) + buf_size(&log.entries.index)
 
 
+cdef inline bint log_is_caught_up(Log *log) noexcept nogil:
+    # Whether this replica is the master, or keeps up with one.
+    return log_serving(log) or lag_is_caught_up(log) or (
+        log.now < election_excused(&log.machines) and not lag_behind(log))
+
+
 cdef void log_status(Log *log, LogStatus *status) noexcept nogil:
     cdef Acceptor *a = &log.machines.acceptor
     cdef Reign *r = &log.machines.reign
@@ -388,8 +415,7 @@ cdef void log_status(Log *log, LogStatus *status) noexcept nogil:
     status.granted_us = a.until
     status.disk_stalled_us = log.now - log.disk.writing_since if disk_is_stalled(&log.disk, log.now) else 0
     status.disk_sync_us = log.disk.sync_us
-    status.caught_up = serving or lag_is_caught_up(log) or (
-        log.now < election_excused(&log.machines) and not lag_behind(log))
+    status.caught_up = log_is_caught_up(log)
     status.behind = lag_behind(log)
     status.sub_lease_us_left = u64_max(log.machines.holder.until, log.now) - log.now
     status.holders = log.machines.lessor.holders

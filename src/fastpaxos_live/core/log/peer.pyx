@@ -40,6 +40,7 @@ cdef struct Peer:
     Link links[2]                # by channel
     Buf text                     # its name and addresses in this replica's configuration; empty: unknown
     uint64_t disk_id             # from its handshake; 0: unknown
+    uint64_t reign               # the highest number of its ACCEPTs and HEARTBEATs since channel 0 was opened
     uint32_t level_max           # the highest level of its program, from its last handshake; 0: unknown
     bint responded               # since the handshake, it has replied or asked to rejoin ...
     bint responded_as_voter      # ... and did so last as a voter
@@ -86,6 +87,8 @@ cdef void log_open(Log *log, uint32_t peer, uint32_t channel) noexcept nogil:
         not buf_size(&link.input) and not buf_size(&link.output), b"a connection must start with empty buffers")
     log_widen(log, peer)
     link.up = True
+    if not channel:
+        log.peers[peer].reign = 0   # it may be another process
 
 
 cdef void log_close(Log *log, uint32_t peer, uint32_t channel) noexcept nogil:

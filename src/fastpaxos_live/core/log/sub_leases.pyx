@@ -20,6 +20,10 @@ cdef void sub_leases_init(Log *log) noexcept nogil:
     log.machines_used = MACHINES if log.settings.sub_leases else MACHINES - SUB_LEASE_MACHINES
 
 
+cdef inline uint64_t log_sub_lease_wait(const Log *log) noexcept nogil:
+    return log.machines.sub_lease_wait if log.settings.sub_leases else 0
+
+
 cdef inline uint64_t sub_leases_horizon(Log *log) noexcept nogil:
     # Return the horizon of a sub-lease that is granted now.
     return <uint64_t>(<int64_t>((log.now + log.machines.sub_lease_wait) // 1000) + log.sub_leases.clock_ahead_ms)

@@ -348,7 +348,10 @@ cdef bint access_demand_part(Access *access, const char *part, uint16_t command)
     cdef int64_t count = 0
     cdef Item item
     if opcode == OP_USERS:
-        access_demand(access, resp_named(b"ACL"), word, strlen(word))
+        if db_op_flags(part) & USERS_SETTINGS:
+            access_demand(access, resp_named(b"CONFIG"), b"SET", 3)
+        else:
+            access_demand(access, resp_named(b"ACL"), word, strlen(word))
         access.demand.categories = resp_users_categories
         return True
     if not command:   # it is unknown, and so is its use of the keys

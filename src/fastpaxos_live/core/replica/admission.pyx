@@ -138,7 +138,7 @@ cdef bint admit_write(ReplicaState *replica, Client *c) noexcept nogil:
     debug_expect(db_op_level(request_op(c)) <= log_level(&replica.log), b"no operation may be above the cell's level")
     if not connection_write(c):
         return False
-    if log_full(&replica.log, buf_size(&b.body) + request_size(c)):
+    if log_full(&replica.log, batch_size(b) + request_size(c)):
         return replica_refuse(replica, c, ERR_DISK_FULL)
     if replica_lacks_memory(replica, c):
         return replica_refuse_memory(replica, c)
@@ -146,7 +146,7 @@ cdef bint admit_write(ReplicaState *replica, Client *c) noexcept nogil:
         return scripts_admit(replica, c)
     if db_unlikely(replica.scripts.waiting.end != 0) and scripts_are_delayed(replica):
         return scripts_hold_back(replica, c)
-    full = buf_size(&b.body) - VALUE_BYTES >= replica.settings.batch_bytes
+    full = batch_size(b) - VALUE_BYTES >= replica.settings.batch_bytes
     full = full or log_is_late(&replica.log) or replica_may_exceed_memory(replica)
     if c.request.reply_bound and (full or batch_lacks_space(b, c.request.reply_bound, c.request.waiting_since)):
         return replica_wait(replica, c)   # to compute the bound again may take long
@@ -177,6 +177,8 @@ cdef bint admit_write(ReplicaState *replica, Client *c) noexcept nogil:
     if client_is_exec(c):
         watch_renew(replica, b.body.data + b.body.end - size, buf_size(&b.body) - size, False)
     replica_note_growth(replica, c)
+    if c.peer and c.stream.number:
+        marks_note_write(b, c, buf_size(&b.body) - size)
     batch_hook(b, WRITE_HOOK, c, c.request.command, c.request.data.data + size, request_size(c) - size)
     return True
 

@@ -22,6 +22,11 @@ cdef inline size_t batch_hook_count(const Batch *b) noexcept nogil:
     return buf_size(&b.hooks) // sizeof(Hook)
 
 
+cdef inline size_t batch_size(const Batch *b) noexcept nogil:
+    # Return about the size of its log entry.
+    return buf_size(&b.body) + buf_size(&b.marks)
+
+
 cdef void batch_free(Batch *b) noexcept nogil:
     # Free a batch without running its hooks.
     cdef size_t i
@@ -30,6 +35,7 @@ cdef void batch_free(Batch *b) noexcept nogil:
     buf_free(&b.body)
     buf_free(&b.hooks)
     buf_free(&b.extra)
+    buf_free(&b.marks)
     db_growth_free(&b.growth)
     db_changes_clear(&b.changes)
     hashes_free(&b.written)
@@ -119,7 +125,7 @@ cdef bint replica_seal(ReplicaState *replica) noexcept nogil:
     if replica.now < opens_at:
         replica.seal_at = opens_at
         return False
-    if (b.count or b.force) and log_full(&replica.log, buf_size(&b.body)):   # it has filled up since then
+    if (b.count or b.force) and log_full(&replica.log, batch_size(b)):   # it has filled up since then
         replica_fail_open(replica, DISK_FULL)
         return False
     replica.sealed_ms = replica_master_ms(replica)
@@ -129,6 +135,8 @@ cdef bint replica_seal(ReplicaState *replica) noexcept nogil:
     v.count = b.count
     v.kind = OPERATIONS
     v.hash = HASH_XXH3 if log_level(&replica.log) >= LEVEL_XXH3 else HASH_XXH64
+    if b.mark_count:
+        marks_append(b)
     value_seal(&b.body, replica.settings.log.cell_id, &v)
     b.checksum = v.checksum
     b.sealed_us = replica.now
@@ -220,6 +228,8 @@ cdef void replica_deliver(void *self, uint64_t instance, const char *value, size
         else:
             db_prefetch_begin(&replica.dbs, &ahead, value + at, value + size)
             replica.dbs.publish = NULL
+            if replica.resuming.origin:
+                at = <size_t>(marks_apply(replica, &ahead, value, size) - value)
             while at < size:
                 db_run_next(&replica.dbs, &ahead, value + at, replica.time_ms, 2, NULL)
                 at += db_op_size(value + at)
@@ -235,8 +245,9 @@ cdef void replica_deliver(void *self, uint64_t instance, const char *value, size
         compare_answer(replica, instance)
     if replica.dbs.has_new_users:
         access_load(replica)
-        pushes_note_users(&replica.pushes)
+        pushes_note_users(replica)
         blocking_on_users(replica)
+        resuming_on_users(replica)
 
 
 cdef void replica_open_epoch(ReplicaState *replica, const char *value, size_t size) noexcept nogil:

@@ -20,15 +20,9 @@ cdef inline bint blocking_may_block(const char *op) noexcept nogil:
 # The request.
 cdef bint blocking_execute(ReplicaState *replica, Client *c) noexcept nogil:
     # Take the next step of a request that may block; return whether it has its reply.
-    cdef bint done
-    debug_expect(not c.peer or c.waiter == NULL, b"a client waits only at the replica that has its connection")
+    debug_expect(c.peer or c.hint == NULL, b"only a forwarded client has a hint")
     if c.peer:
-        done = blocking_send(replica, c)
-        if done:
-            c.request.needs &= ~NEEDS_TRIES
-        if done and c.attempt != TRY_FIRST:
-            c.request.kind = RESP_NOTHING   # the tap has seen the first one
-        return done
+        return blocking_execute_forwarded(replica, c)
     if not connection_quiet(c):
         return False   # its replies give it a turn
     if c.waiter == NULL:
@@ -36,9 +30,7 @@ cdef bint blocking_execute(ReplicaState *replica, Client *c) noexcept nogil:
             return replica_refuse(replica, c, REPLY_ERR_MANY_WAITERS)
         c.waiter = waiters_join(replica, c, blocking_pop(request_op(c)))
         c.request.stuck_at = replica.now
-        waiters_serve(replica)
-        if blocking_has_woken_rivals(c.waiter):
-            replica_queue(replica, c)   # behind those who came earlier
+        if blocking_queue_behind_rivals(replica, c.waiter):
             return False
     if not blocking_step(replica, c, c.waiter):
         return False
@@ -47,10 +39,29 @@ cdef bint blocking_execute(ReplicaState *replica, Client *c) noexcept nogil:
     return True
 
 
-cdef bint blocking_has_woken_rivals(const Waiter *w) noexcept nogil:
+cdef bint blocking_execute_forwarded(ReplicaState *replica, Client *c) noexcept nogil:
+    debug_expect(c.waiter == NULL, b"a client waits only at the replica that has its connection")
+    if hints_arrive(replica, c, blocking_pop(request_op(c))) and blocking_queue_behind_rivals(replica, c.hint):
+        return False
+    if c.hint != NULL and hints_yields(replica, c.hint):
+        return request_park(replica, c, WAITS_TURN)
+    if not blocking_send(replica, c):
+        return False
+    if c.hint != NULL:
+        c.hint.state = WAITER_TRYING
+    c.request.needs &= ~NEEDS_TRIES
+    if c.attempt != TRY_FIRST:
+        c.request.kind = RESP_NOTHING   # the tap has seen the first one
+    return True
+
+
+cdef bint blocking_queue_behind_rivals(ReplicaState *replica, Waiter *w) noexcept nogil:
+    # Return whether waiters that came earlier have been woken, and run first.
     cdef uint32_t i
+    waiters_serve(replica)
     for i in range(w.count):
         if w.places[i].line.woken:
+            replica_queue(replica, w.client)
             return True
     return False
 
@@ -58,9 +69,11 @@ cdef bint blocking_has_woken_rivals(const Waiter *w) noexcept nogil:
 cdef bint blocking_step(ReplicaState *replica, Client *c, Waiter *w) noexcept nogil:
     cdef size_t before = buf_size(&c.output)
     cdef char end = 0
+    if buf_size(&w.held):
+        return blocking_release(replica, c, w)
     if w.state == WAITER_TRYING or w.state == WAITER_ANSWERED:
         return True   # nothing is outstanding, so the try has had a reply, or an error in its place
-    if w.is_blocked and c.receiving == RECEIVING_ENDED:
+    if w.ending == UNBLOCK_CLOSE or (w.is_blocked and c.receiving == RECEIVING_ENDED):
         blocking_drop(replica, c)
         connection_finish(c)   # later requests might take elements for a client that is gone, too
         client_touch(replica, c)
@@ -85,6 +98,8 @@ cdef bint blocking_step(ReplicaState *replica, Client *c, Waiter *w) noexcept no
         return request_park(replica, c, WAITS_KEY)
     if replica.postponing.mode and postpone_takes(replica, c):
         return False
+    if not w.ending and hints_yields(replica, w):
+        return request_park(replica, c, WAITS_TURN)
     if not blocking_try(replica, c, w):
         return False
     return request_park(replica, c, WAITS_KEY) if w.state == WAITER_PARKED else connection_quiet(c)
@@ -162,7 +177,7 @@ cdef void blocking_replace_arguments(Client *c, Waiter *w) noexcept nogil:
 cdef bint blocking_take_reply(
     ReplicaState *replica, Client *c, const char *reply, size_t size, bint is_whole, uint64_t instance
 ) noexcept nogil:
-    # Look at the reply to a try, or a part of it. Return True if it found nothing: the client must not get that.
+    # Look at the reply to a try, or a part of it. Return True if the client must not get it, or not yet.
     # `instance`: the last one that another replica had applied when it replied, or 0.
     cdef Waiter *w = c.waiter
     if w.state != WAITER_TRYING or not size:
@@ -171,12 +186,41 @@ cdef bint blocking_take_reply(
     replica.waiters.behind = u64_max(replica.waiters.behind, instance)
     if not buf_size(&w.fruitless) and reply[0] != FRUITLESS:
         waiters_leave(replica, w)
-        return False
+        return is_whole and blocking_hold(replica, c, reply, size, instance)
     if buf_size(&w.fruitless) or not is_whole or size > 3:
         buf_add(&w.fruitless, reply, size)
         c.waiter_bytes += size
     if is_whole:
         waiters_park(replica, w)
+    return True
+
+
+cdef bint blocking_hold(
+    ReplicaState *replica, Client *c, const char *reply, size_t size, uint64_t instance
+) noexcept nogil:
+    # A job must not reach a worker before the invalidations of what its producer wrote earlier. The reply of a read
+    # can't wait: it has to precede the invalidation of its own key.
+    cdef Waiter *w = c.waiter
+    if not (c.marks & MARK_TRACKED and w.is_blocked and c.request.kind == RESP_WRITE):
+        return False
+    debug_expect(not buf_size(&w.held), b"a waiter has one reply")
+    buf_add(&w.held, reply, size)
+    w.held_instance, w.ends_at = instance, replica.now + HELD_REPLY_US
+    c.waiter_bytes += size
+    return True
+
+
+cdef bint blocking_release(ReplicaState *replica, Client *c, Waiter *w) noexcept nogil:
+    # The driver makes its pushes between two turns.
+    cdef Waiters *all = &replica.waiters
+    debug_expect(w.state == WAITER_ANSWERED, b"a waiter whose reply is held must have left its lines")
+    if not w.held_turn and log_applied(&replica.log) >= w.held_instance:
+        w.held_turn, all.wants_turn = all.turns + 1, True
+    if not (0 < w.held_turn <= all.turns or replica.now >= w.ends_at or replica.stopping):
+        return request_park(replica, c, WAITS_TURN)
+    c.replies += 1
+    buf_add(&c.output, w.held.data, buf_size(&w.held))
+    client_touch(replica, c)
     return True
 
 
@@ -188,14 +232,16 @@ cdef void blocking_take_output(ReplicaState *replica, Client *c, size_t before) 
 
 
 cdef void blocking_drop(ReplicaState *replica, Client *c) noexcept nogil:
-    # Forget the client's waiter, if it has one.
+    # Forget the client's waiter or hint, if it has one.
     cdef Waiter *w = c.waiter
+    hints_drop(replica, c)
     if w == NULL:
         return
     waiters_leave(replica, w)
     expect(w.listed.next == NULL and not w.deadline, b"nothing may refer to a waiter that is freed")
     buf_free(&w.fruitless)
     buf_free(&w.request)
+    buf_free(&w.held)
     free(w.places)
     free(w)
     c.waiter, c.waiter_bytes, c.attempt, c.request.waits = NULL, 0, TRY_FIRST, WAITS_REPLIES
@@ -215,24 +261,19 @@ cdef bint blocking_unblock(ReplicaState *replica, Client *c, int how) noexcept n
 # All of them.
 cdef void blocking_turn(ReplicaState *replica) noexcept nogil:
     # Look at the clock, and at reasons why nobody can wait here any more.
-    cdef Waiter *w = <Waiter *>replica.waiters.all.next.owner
     waiters_time_out(replica)
     waiters_tell_master(replica)
-    if replica.stopping or replica.now >= blocking_outage_at(replica):
-        while w != NULL:
-            waiters_wake(replica, w)   # its try is refused
-            w = <Waiter *>w.listed.next.owner
+    if replica.stopping:
+        blocking_close_all(replica)
     waiters_serve(replica)
 
 
-cdef inline uint64_t blocking_outage_at(const ReplicaState *replica) noexcept nogil:
-    return replica.masterless + replica.settings.wait_master_us + 1 if replica.masterless else <uint64_t>INSTANCE_MAX
-
-
-cdef uint64_t blocking_wakeup(ReplicaState *replica) noexcept nogil:
-    # Return when blocking_turn has something to do.
-    cdef uint64_t outage_at = blocking_outage_at(replica)
-    return u64_min(waiters_wakeup(replica), outage_at if outage_at > replica.now else <uint64_t>INSTANCE_MAX)
+cdef void blocking_close_all(ReplicaState *replica) noexcept nogil:
+    # Close the connection of each waiter, unless a try that is under way takes something.
+    cdef Waiter *w = <Waiter *>replica.waiters.all.next.owner
+    while w != NULL:
+        blocking_unblock(replica, w.client, UNBLOCK_CLOSE)
+        w = <Waiter *>w.listed.next.owner
 
 
 cdef void blocking_on_users(ReplicaState *replica) noexcept nogil:

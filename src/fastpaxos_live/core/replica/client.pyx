@@ -46,6 +46,10 @@ cdef struct Batch:        # the operations of one log entry, and the clients tha
     uint64_t checksum     # of the log entry, once sealed
     uint64_t sealed_us    # 0: not sealed
     uint64_t instance     # at which it was proposed
+    Buf marks             # the items of its OP_MARKS, ...
+    uint32_t mark_count   # ... their number, ...
+    size_t last_mark_at   # ... and the offset of the last MarkRecord
+    size_t marked_until   # the end of the last write that has a mark
 
 cdef struct Answers:     # batches applied here and not read yet, for profiles
     Answer items[SLOTS]  # a ring
@@ -100,6 +104,17 @@ cdef struct Forwarding:
     uint64_t sent_bytes      # of replies
     uint64_t read_bytes      # of these, read by the client
     int end_reason           # why the connection ends, for the origin
+    # If its writes are marked (marks.pyx, resuming.pyx).
+    uint64_t number          # as in StreamRecord; 0: they are not
+    uint64_t origin          # the same, at the master
+    Buf own                  # replies that the origin has made for the first unanswered requests, each after its size
+    uint64_t own_count       # of these
+    Buf kept                 # of Unanswered: the other unanswered requests, with those that are not sent yet
+    bint has_new_users       # since the origin checked the rights for these
+    bint is_undecided        # it has ended, and the log must show what became of them; all count as unanswered
+    uint32_t lost_link       # the master, if it has ended because the connection broke, ...
+    uint64_t lost_number     # ... and the number of its reign by then
+    bint is_refused          # at the master: it ends before a request that has not begun
 
 cdef struct Request:        # what passes the stages of requests.pyx
     size_t consume          # its bytes at the head of the client's input
@@ -151,6 +166,7 @@ cdef struct Client:         # a connection to this replica, or one that a peer f
     # Its blocking request (blocking.pyx).
     Waiter *waiter          # from its first try until it ends; only at the replica that has the connection
     uint64_t waiter_bytes   # that this takes
+    Waiter *hint            # in its place at the master, if it is forwarded
     uint8_t attempt         # which try is executed: TRY_FIRST and so on
     # Its scripts (scripts.pyx).
     uint8_t awaits_script   # it is in Scripts.waiting, ...
@@ -307,7 +323,7 @@ cdef inline uint64_t client_bytes(const Client *c) noexcept nogil:
     # Return the bytes buffered for the client. Both cores compute the same number.
     cdef uint64_t bytes = buf_size(&c.input) + buf_size(&c.output) + buf_size(&c.stream.outbox)
     bytes += buf_size(&c.queue.op) + buf_size(&c.queue.commands) + buf_size(&c.queue.watched)
-    bytes += buf_size(&c.queue.recalled) + buf_size(&c.pushes)
+    bytes += buf_size(&c.queue.recalled) + buf_size(&c.pushes) + buf_size(&c.stream.kept) + buf_size(&c.stream.own)
     if c.parser.left or c.request.kind != RESP_NOTHING or c.connection == CONNECTION_CALLING:
         bytes += <uint64_t>ARGUMENT_BYTES * c.parser.argc
     if c.request.kind != RESP_NOTHING:
@@ -357,6 +373,7 @@ cdef void client_drop_requests(Client *c) noexcept nogil:
     buf_leave(&c.input)
     buf_leave(&c.pushes)
     buf_leave(&c.stream.outbox)
+    unanswered_release_all(&c.stream)
     queue_empty(&c.queue)
     queue_drop_recalled(&c.queue)
     c.request.consume = c.stream.unsent = 0

@@ -1,6 +1,6 @@
 # Forwarding: a replica that is not the master sends the requests of a connection to the master, as one numbered stream.
-# Requests are never sent twice. If a stream ends, the outcome of unanswered requests is unknown, and the connection
-# ends.
+# If a stream ends with requests unanswered, resuming.pyx may find out from the log what became of them. Otherwise their
+# outcome is unknown, and the connection ends.
 
 cdef const char *FORWARDED_EXEC = b"FPL.EXEC"   # the name of a forwarded transaction; only other replicas may send it
 
@@ -14,7 +14,9 @@ cdef bint replica_on_frame(void *self, uint32_t peer, const Head *h, const char 
         # A request has more than one byte.
         if h.instance > size and h.instance - size > h.sent:
             return False
-        if h.flags & 3 < 2 or h.flags >> 2 & 3 > TRY_LAST or <uint32_t>h.extra >= <uint32_t>STREAMS_MAX:
+        if not h.flags & STREAM_UNMARKED and h.instance and not forward_has_record(replica, payload, size):
+            return False
+        if h.flags >> 2 & 3 > TRY_LAST or <uint32_t>h.extra >= <uint32_t>STREAMS_MAX:
             return False
         if h.instance:
             forward_on_requests(replica, peer, h, payload, size)
@@ -43,6 +45,21 @@ cdef bint replica_on_frame(void *self, uint32_t peer, const Head *h, const char 
             if c.connection == CONNECTION_FULL:
                 replica_queue(replica, c)
     return True
+
+
+cdef inline bint forward_has_record(ReplicaState *replica, const char *payload, size_t size) noexcept nogil:
+    if log_level_supported(&replica.log) < LEVEL_MARKS or size <= STREAM_RECORD_BYTES:
+        return False
+    return xx_u64(payload + size - STREAM_RECORD_BYTES) != 0
+
+
+cdef inline bint forward_offer(
+    ReplicaState *replica, uint32_t peer, Head *h, const char *payload, size_t size
+) noexcept nogil:
+    # A replica that has become master sends the rest of its streams to itself.
+    if db_unlikely(peer == replica.settings.log.replica):
+        return replica_on_frame(replica, peer, h, payload, size)
+    return log_offer(&replica.log, peer, 1, h, payload, size)
 
 
 cdef void replica_send_streams(ReplicaState *replica) noexcept nogil:
@@ -98,15 +115,12 @@ cdef bint replica_forward(ReplicaState *replica, Client *c, uint32_t master) noe
     if c.stream.master != master:
         if busy:
             return False
-        forward_hang_up(replica, c)
-        replica.stream_generation += 1
-        c.stream.id = replica.stream_generation << 32 | c.id
-        c.stream.master = master
-        c.stream.sent = c.stream.answered = c.stream.received_bytes = c.stream.reported_bytes = c.stream.recalled_in = 0
+        forward_begin(replica, c, master)
     if busy and c.stream.request_bytes > FORWARD_BYTES_MAX:
         return False
     if not busy:
-        c.stream.progress_at = replica.now
+        c.stream.progress_at, c.stream.has_new_users = replica.now, False
+        c.stream.number = resuming_number_for(replica, master)
     before = buf_size(&c.stream.outbox)
     data = c.input.data + c.input.start
     if client_is_exec(c):
@@ -120,6 +134,8 @@ cdef bint replica_forward(ReplicaState *replica, Client *c, uint32_t master) noe
         for i in range(c.parser.argc):
             reply_bulk(&c.stream.outbox, resp_arg(&c.parser, data, i), c.parser.args[i].size)
     c.stream.unsent += 1
+    if c.stream.number:
+        resuming_keep(c, buf_size(&c.stream.outbox) - before)
     if db_unlikely(c.marks) and c.request.kind != RESP_WATCH:
         pushes_note_operation(replica, c, request_op(c), False)
     c.indexed_at = c.followed = 0
@@ -127,6 +143,15 @@ cdef bint replica_forward(ReplicaState *replica, Client *c, uint32_t master) noe
     if c.request.kind == RESP_WATCH and c.queue.watch_stream <= RECALLED:
         c.queue.watch_stream = c.stream.id
     return True
+
+
+cdef void forward_begin(ReplicaState *replica, Client *c, uint32_t master) noexcept nogil:
+    debug_expect(not c.stream.unsent and not c.stream.own_count, b"a new stream must not inherit requests or replies")
+    forward_hang_up(replica, c)
+    replica.stream_generation += 1
+    c.stream.id = replica.stream_generation << 32 | c.id
+    c.stream.master = master
+    c.stream.sent = c.stream.answered = c.stream.received_bytes = c.stream.reported_bytes = c.stream.recalled_in = 0
 
 
 cdef void transaction_shorten_numbers(Buf *data) noexcept nogil:
@@ -162,7 +187,7 @@ cdef void forward_flush(ReplicaState *replica, Client *c) noexcept nogil:
 
 cdef inline bint forward_is_bulk(ReplicaState *replica, const Client *c) noexcept nogil:
     cdef bint is_long = buf_size(&c.stream.outbox) > REPLIES_BULK_BYTES or c.stream.id == replica.parted
-    return is_long and log_level(&replica.log) >= LEVEL_PARTS
+    return is_long and log_level(&replica.log) >= LEVEL_PARTS and c.stream.master != replica.settings.log.replica
 
 
 cdef bint forward_send_requests(ReplicaState *replica, Client *c) noexcept nogil:
@@ -191,13 +216,21 @@ cdef bint forward_may_part(ReplicaState *replica, const Client *c) noexcept nogi
 cdef bint forward_offer_data(ReplicaState *replica, Client *c, uint32_t count, size_t size) noexcept nogil:
     # Send the first bytes of the outbox. If the channel is full, return False, and try again in the next turn.
     cdef Head h = log_head(&replica.log, STREAM_DATA, c.stream.sent)
+    cdef StreamRecord record = StreamRecord(c.stream.number, replica.resuming.origin)
+    cdef size_t more = STREAM_RECORD_BYTES if c.stream.number and count else 0
+    cdef bint is_sent
     debug_expect(size <= buf_size(&c.stream.outbox), b"a stream's data frame must be within its outbox")
     h.instance = count
     h.sent = replica.parted_bytes if c.stream.id == replica.parted else 0
     h.flags = <uint8_t>(<uint32_t>c.resp | <uint32_t>c.attempt << 2 | c.database << 4)
+    if c.stream.number:
+        h.flags &= ~STREAM_UNMARKED
     h.commit = c.login if log_level(&replica.log) >= LEVEL_USERS else LOGIN_UNNAMED
     h.extra = c.stream.id
-    if not log_offer(&replica.log, c.stream.master, 1, &h, c.stream.outbox.data + c.stream.outbox.start, size):
+    buf_add(&c.stream.outbox, &record, more)   # the last frame has all of the outbox
+    is_sent = forward_offer(replica, c.stream.master, &h, c.stream.outbox.data + c.stream.outbox.start, size + more)
+    c.stream.outbox.end -= more
+    if not is_sent:
         forward_block(replica, c)
         return False
     if not c.stream.unanswered:
@@ -257,7 +290,7 @@ cdef bint forward_open_window(ReplicaState *replica, Client *c) noexcept nogil:
     debug_expect(c.stream.master > 0, b"only a stream has a window")
     h.sent = c.stream.received_bytes
     h.extra = c.stream.id
-    if not log_offer(&replica.log, c.stream.master, 1, &h, NULL, 0):
+    if not forward_offer(replica, c.stream.master, &h, NULL, 0):
         return False
     c.stream.reported_bytes = c.stream.received_bytes
     return True
@@ -268,6 +301,7 @@ cdef void forward_on_replies(
 ) noexcept nogil:
     cdef Client *c = clients_get(&replica.clients, <uint32_t>h.extra)
     cdef bint asked
+    cdef int reason
     if c == NULL or c.stream.id != h.extra or c.stream.master != peer or not connection_hears(c):
         return
     debug_expect(not c.peer, b"only local clients get replies from a peer")
@@ -277,17 +311,31 @@ cdef void forward_on_replies(
     if h.number > c.stream.answered or h.sent != c.stream.received_bytes or not asked:
         forward_end(replica, c, CUT_OFF)
         return
-    if c.waiter == NULL or not blocking_take_reply(replica, c, payload, size, h.instance > 0, h.commit):
-        forward_relay(c, payload, size, <uint32_t>h.instance)
+    forward_take_replies(replica, c, payload, size, <uint32_t>h.instance, h.commit)
     c.stream.received_bytes += size
-    c.stream.answered += h.instance
-    c.stream.unanswered -= h.instance
-    c.stream.progress_at = replica.now
-    client_touch(replica, c)
     if h.flags:
         c.stream.master = 0   # the master ended the stream: no reset is needed
-        forward_end(replica, c, min(h.flags - 1, CUT_OFF))
+        reason = min((h.flags & ~STREAM_REFUSED) - 1 & 0xFF, CUT_OFF)
+        if h.flags & STREAM_REFUSED and not c.stream.own_count:
+            c.stream.sent = c.stream.answered
+        if reason == MASTER_CHANGED:
+            forward_leave(replica, c, MASTER_CHANGED, 0)
+        else:
+            forward_end(replica, c, reason)
     client_resume(replica, c)
+
+
+cdef inline void forward_take_replies(
+    ReplicaState *replica, Client *c, const char *payload, size_t size, uint32_t count, uint64_t instance
+) noexcept nogil:
+    expect(count <= c.stream.unanswered, b"only unanswered requests get replies")
+    if c.waiter == NULL or not blocking_take_reply(replica, c, payload, size, count > 0, instance):
+        forward_relay(c, payload, size, count)
+    unanswered_release(&c.stream, count)
+    c.stream.answered += count
+    c.stream.unanswered -= count
+    c.stream.progress_at = replica.now
+    client_touch(replica, c)
 
 
 cdef inline void forward_relay(Client *c, const char *payload, size_t size, uint32_t count) noexcept nogil:
@@ -314,7 +362,7 @@ cdef void replica_follow(ReplicaState *replica) noexcept nogil:
     for i in range(replica.clients.capacity):
         c = replica.clients.items[i]
         if c != NULL and c.stream.master and c.stream.master != leader:
-            forward_end(replica, c, MASTER_CHANGED)
+            forward_leave(replica, c, MASTER_CHANGED, 0)
 
 
 cdef void replica_time_out_streams(ReplicaState *replica, uint64_t limit) noexcept nogil:
@@ -326,16 +374,24 @@ cdef void replica_time_out_streams(ReplicaState *replica, uint64_t limit) noexce
             forward_end(replica, c, TIMED_OUT)
 
 
+cdef void forward_leave(ReplicaState *replica, Client *c, int reason, uint32_t lost_link) noexcept nogil:
+    # The stream ends because its master may be gone.
+    if not resuming_suspend(replica, c, lost_link):
+        forward_end(replica, c, reason)
+
+
 cdef void forward_end(ReplicaState *replica, Client *c, int reason) noexcept nogil:
-    # The outcome of requests that were sent is unknown. The others were not executed.
-    cdef uint32_t unsent = c.stream.unsent, _
+    # The outcome of requests that were sent is unknown, unless the log has shown it. The others were not executed.
+    cdef bint was_away = host_away(c)
+    cdef uint32_t unsent, _
     expect(reason < DISK_FULL, b"a stream's end reason must have an error text")
     forward_hang_up(replica, c)
-    c.stream.unsent = 0
+    resuming_give_up(replica, c)
+    unsent, c.stream.unsent = c.stream.unsent, 0
     buf_leave(&c.stream.outbox)
     if c.stream.unanswered:
         client_fail_unknown(replica, c, reason)
-    elif unsent:
+    elif was_away:
         for _ in range(unsent):
             client_write_text(c, ERR_NOT_DONE[reason])
         client_touch(replica, c)
@@ -348,7 +404,10 @@ cdef void forward_hang_up(ReplicaState *replica, Client *c) noexcept nogil:
     if c.stream.master:
         h = log_head(&replica.log, STREAM_RESET, 0)
         h.extra = c.stream.id
-        log_send(&replica.log, c.stream.master, 1, &h, NULL, 0)
+        if c.stream.master == replica.settings.log.replica:
+            forward_offer(replica, c.stream.master, &h, NULL, 0)
+        else:
+            log_send(&replica.log, c.stream.master, 1, &h, NULL, 0)
         c.stream.master = 0
 
 
@@ -358,6 +417,7 @@ cdef void forward_on_requests(
 ) noexcept nogil:
     # A stream begins with request 0 and has no gaps. Duplicates are ignored.
     cdef uint32_t id = <uint32_t>h.extra
+    cdef StreamRecord record = StreamRecord(0, 0)
     cdef Client *c = clients_get(&replica.forwarded[peer], id)
     if c == NULL or c.stream.id < h.extra:
         if c != NULL:
@@ -370,7 +430,11 @@ cdef void forward_on_requests(
         replica_close(replica, c, CUT_OFF)
         return
     c.stream.expected += h.instance
-    c.resp = h.flags & 3
+    if not h.flags & STREAM_UNMARKED:
+        size -= STREAM_RECORD_BYTES
+        memcpy(&record, payload + size, STREAM_RECORD_BYTES)
+    c.stream.number, c.stream.origin = record.number, record.origin
+    c.resp = h.flags & 1 | 2
     c.attempt = h.flags >> 2 & 3
     c.database = h.flags >> 4
     if h.commit != c.login:
@@ -388,6 +452,8 @@ cdef bint forward_send_replies(ReplicaState *replica, Client *c) noexcept nogil:
     cdef size_t size
     cdef bint last, is_bulk
     expect(c.sending != SENDING_HELD, b"a held reply must not leave before its lease check")
+    if db_unlikely(c.hint != NULL) and buf_size(&c.output):
+        hints_settle(replica, c)
     while c.connection != CONNECTION_GONE and (buf_size(&c.output) or c.connection == CONNECTION_CLOSING):
         size = buf_size(&c.output)
         is_bulk = size > REPLIES_BULK_BYTES
@@ -400,9 +466,11 @@ cdef bint forward_send_replies(ReplicaState *replica, Client *c) noexcept nogil:
         h.instance = c.replies if last else 0
         h.sent = c.stream.sent_bytes
         h.flags = <uint8_t>(1 + c.stream.end_reason) if last and c.connection == CONNECTION_CLOSING else 0
+        if h.flags and c.stream.is_refused:
+            h.flags |= STREAM_REFUSED
         h.extra = c.stream.id
         h.commit = log_applied(&replica.log) if c.attempt else 0
-        if not log_offer(&replica.log, c.peer, 1, &h, c.output.data + c.output.start, size):
+        if not forward_offer(replica, c.peer, &h, c.output.data + c.output.start, size):
             return False
         if is_bulk:
             log_note_bulk(&replica.log, c.peer)
@@ -423,4 +491,16 @@ cdef bint forward_keep_alive(ReplicaState *replica, const Client *c) noexcept no
     cdef Head h = log_head(&replica.log, STREAM_REPLIES, c.stream.answered)
     h.sent = c.stream.sent_bytes
     h.extra = c.stream.id
-    return log_offer(&replica.log, c.peer, 1, &h, NULL, 0)
+    return forward_offer(replica, c.peer, &h, NULL, 0)
+
+
+cdef void forward_end_marked(ReplicaState *replica) noexcept nogil:
+    # End the marked streams that wait for batches: this replica is no longer the master.
+    cdef uint32_t peer, i
+    cdef Client *c
+    debug_expect(not replica_serving(replica), b"a master must keep its streams")
+    for peer in range(1, REPLICAS_MAX + 1):
+        for i in range(replica.forwarded[peer].capacity):
+            c = replica.forwarded[peer].items[i]
+            if c != NULL and c.pending and c.stream.number and connection_hears(c):
+                replica_close(replica, c, MASTER_CHANGED)

@@ -10,8 +10,9 @@ cdef bint pause_settle(ReplicaState *replica) noexcept nogil:
     if replica_serving(replica):
         for i in range(SLOTS):
             is_quiet = is_quiet and replica.in_flight[i] == NULL
-        return is_quiet and not buf_size(&replica.open.hooks) and not buf_size(&replica.held)
-    for i in range(replica.clients.capacity):
+        if not is_quiet or buf_size(&replica.open.hooks) or buf_size(&replica.held):
+            return False
+    for i in range(replica.clients.capacity):   # a master may have streams to itself
         if replica.clients.items[i] != NULL and not pause_settle_stream(replica, replica.clients.items[i]):
             is_quiet = False
     return is_quiet

@@ -11,17 +11,25 @@ cdef struct Notice:     # see _api.Notice; its key and its data follow
     uint32_t key_size   # bytes
     uint32_t data_size  # bytes
 
+cdef struct HeldMessages:  # their operations follow
+    uint64_t revision      # of the users, which they await
+    uint64_t size          # bytes
+
 cdef struct Pushes:
     void *count_receivers   # the driver's Python function, which the Replica keeps alive; NULL: none
     bint has_subscribers    # at this replica
     Buf notices             # of Notice
     Buf outbox              # messages for the peers, as operations ...
     uint64_t outbox_epoch   # ... of this epoch
-    uint64_t serial         # of the last frame that was sent
+    uint64_t serial         # of the last frame that was sent in that epoch
+    uint64_t remind_at      # when to repeat it
     uint64_t newest_epoch   # of the newest messages that were taken here, ...
     uint64_t newest_serial  # ... and the serial of their frame
+    Buf held                # of HeldMessages
+    uint64_t held_bytes     # of their operations
     bint announces          # followers learn of each commit at once, ...
     uint64_t announces_until  # ... as they do until then, since clients wait there
+    bint has_new_epoch      # so they do in this turn: their streams wait for it
     uint64_t announced      # the last instance for which they did
 
 
@@ -33,15 +41,21 @@ cdef void pushes_init(ReplicaState *replica) noexcept nogil:
 cdef void pushes_free(Pushes *pushes) noexcept nogil:
     buf_free(&pushes.notices)
     buf_free(&pushes.outbox)
+    buf_free(&pushes.held)
 
 
 cdef inline void pushes_end_turn(ReplicaState *replica) noexcept nogil:
     # Messages go before the replies to their publishers, on the same channel.
     cdef Log *log = &replica.log
+    cdef bint announces = replica.pushes.announces or replica.pushes.has_new_epoch
     debug_expect(replica.pushes.announced <= log_applied(log), b"only an applied entry is announced")
     pushes_take_changes(replica, NOBODY_ID)
     pushes_send(replica)
-    if (replica.pushes.announces or replica.now < replica.pushes.announces_until) and log_serving(log):
+    if replica.now >= replica.pushes.remind_at:
+        replica.pushes.remind_at = replica.now + REMIND_US
+        pushes_remind(replica)
+    replica.pushes.has_new_epoch = False
+    if (announces or replica.now < replica.pushes.announces_until) and log_serving(log):
         if replica.pushes.announced < log_applied(log) and log_applied(log) == log_proposed(log):
             replica.pushes.announced = log_applied(log)
             log_tick(log, True)
@@ -60,7 +74,7 @@ cdef void pushes_take_changes(ReplicaState *replica, uint32_t conn) noexcept nog
 
 cdef void pushes_add(Pushes *pushes, const Notice *notice, const char *key, const char *data) noexcept nogil:
     cdef size_t size = sizeof(Notice) + notice.key_size + notice.data_size
-    cdef Notice lost = Notice(NOTICE_LOST, NOBODY_ID, 0, 0, 0, 0)
+    cdef Notice lost = Notice(NOTICE_LOST, NOBODY_ID, LOST_IN_QUEUE, 0, 0, 0)
     if buf_size(&pushes.notices) + size > NOTICES_BYTES_MAX and buf_size(&pushes.notices):
         buf_trim(&pushes.notices, IDLE_BYTES)
         buf_add(&pushes.notices, &lost, sizeof(Notice))
@@ -71,8 +85,35 @@ cdef void pushes_add(Pushes *pushes, const Notice *notice, const char *key, cons
         buf_add(&pushes.notices, data, notice.data_size)
 
 
-cdef void pushes_note_users(Pushes *pushes) noexcept nogil:
+cdef inline uint64_t pushes_users_revision(const ReplicaState *replica) noexcept nogil:
+    return users_revision(replica.access.users.table.data, buf_size(&replica.access.users.table))
+
+
+cdef void pushes_note_users(ReplicaState *replica) noexcept nogil:
+    # Let the driver take its settings and close the subscribers that have lost their rights, before all later.
+    cdef Pushes *pushes = &replica.pushes
     cdef Notice notice = Notice(NOTICE_USERS, NOBODY_ID, 0, 0, 0, 0)
+    cdef HeldMessages held
+    pushes_take_changes(replica, NOBODY_ID)
+    pushes_add(pushes, &notice, NULL, NULL)
+    if pushes.has_subscribers:
+        feed_listen(&replica.dbs.shared.feed, True)   # keyspace events may begin here; the driver ends this otherwise
+    while buf_size(&pushes.held):
+        memcpy(&held, pushes.held.data + pushes.held.start, sizeof(held))
+        if held.revision > pushes_users_revision(replica):
+            return
+        expect(sizeof(held) + held.size <= buf_size(&pushes.held), b"messages are held as a whole")
+        pushes_note_messages(replica, pushes.held.data + pushes.held.start + sizeof(held), held.size)
+        buf_take(&pushes.held, sizeof(held) + held.size)
+        pushes.held_bytes -= held.size
+    buf_trim(&pushes.held, 0)
+
+
+cdef void pushes_lose(Pushes *pushes, uint32_t why) noexcept nogil:
+    # Let the driver close the subscribers, which can't get all that they wait for.
+    cdef Notice notice = Notice(NOTICE_LOST, NOBODY_ID, why, 0, 0, 0)
+    buf_trim(&pushes.held, 0)
+    pushes.held_bytes = 0
     if pushes.has_subscribers:
         pushes_add(pushes, &notice, NULL, NULL)
 
@@ -145,13 +186,23 @@ cdef int64_t pushes_publish(void *self, const char *op) noexcept nogil:
     cdef Item item
     if epoch != pushes.outbox_epoch or buf_size(&pushes.outbox) >= MESSAGES_BYTES:
         pushes_send(replica)
-    pushes.outbox_epoch = epoch
+    if epoch != pushes.outbox_epoch:
+        pushes.outbox_epoch, pushes.serial = epoch, 0
     db_item(op + OP_BYTES, &item)
     db_op_add(&pushes.outbox, OP_PUBLISH, db_op_flags(op), 0, item.key, item.key_size, item.value, item.value_size)
     if epoch >= pushes.newest_epoch:
         pushes.newest_epoch, pushes.newest_serial = epoch, 0
         pushes_note_message(replica, op)
+    else:
+        pushes_lose(pushes, LOST_ON_THE_WAY)
     return pushes_count(replica, op)
+
+
+cdef void pushes_note_messages(ReplicaState *replica, const char *ops, size_t size) noexcept nogil:
+    cdef size_t at = 0
+    while at < size:
+        pushes_note_message(replica, ops + at)
+        at += db_op_size(ops + at)
 
 
 cdef void pushes_note_message(ReplicaState *replica, const char *op) noexcept nogil:
@@ -166,19 +217,33 @@ cdef void pushes_note_message(ReplicaState *replica, const char *op) noexcept no
 
 cdef void pushes_send(ReplicaState *replica) noexcept nogil:
     # Send the messages that were collected.
-    cdef Buf *outbox = &replica.pushes.outbox
+    if not buf_size(&replica.pushes.outbox):
+        return
+    debug_expect(replica.pushes.outbox_epoch > 0, b"messages must have an epoch")
+    replica.pushes.serial += 1
+    pushes_send_outbox(replica)
+    buf_trim(&replica.pushes.outbox, IDLE_BYTES)
+
+
+cdef void pushes_remind(ReplicaState *replica) noexcept nogil:
+    # No later frame would show that the last ones were lost. A heartbeat can't: it overtakes them.
+    cdef const Pushes *pushes = &replica.pushes
+    debug_expect(not buf_size(&pushes.outbox), b"a reminder has no messages")
+    if pushes.serial and pushes.outbox_epoch == pushes.newest_epoch and log_level(&replica.log) >= LEVEL_GAPS:
+        pushes_send_outbox(replica)
+
+
+cdef void pushes_send_outbox(ReplicaState *replica) noexcept nogil:
+    cdef const Buf *outbox = &replica.pushes.outbox
     cdef uint32_t peer
     cdef Head h
-    if not buf_size(outbox):
-        return
     debug_expect(log_level(&replica.log) >= LEVEL_MESSAGES, b"messages are sent only from their level on")
-    replica.pushes.serial += 1
     for peer in range(1, REPLICAS_MAX + 1):
         if log_is_open(&replica.log, peer, 1):
             h = log_head(&replica.log, PUBLISHED, replica.pushes.outbox_epoch)
             h.instance = replica.pushes.serial
+            h.extra = pushes_users_revision(replica) if log_level(&replica.log) >= LEVEL_GAPS else 0
             log_send(&replica.log, peer, 1, &h, outbox.data + outbox.start, buf_size(outbox))
-    buf_trim(outbox, IDLE_BYTES)
 
 
 cdef bint pushes_on_frame(ReplicaState *replica, const Head *h, const char *payload, size_t size) noexcept nogil:
@@ -190,11 +255,32 @@ cdef bint pushes_on_frame(ReplicaState *replica, const Head *h, const char *payl
         if not length:
             return False
         at += length
+    if log_level(&replica.log) >= LEVEL_GAPS and pushes_shows_gap(pushes, h, size):
+        pushes_lose(pushes, LOST_ON_THE_WAY)
     # Those of an earlier master may come late. They are dropped, since their publishers may have gone on.
     if h.number > pushes.newest_epoch or (h.number == pushes.newest_epoch and h.instance > pushes.newest_serial):
         pushes.newest_epoch, pushes.newest_serial = h.number, h.instance
-        at = 0
-        while at < size:
-            pushes_note_message(replica, payload + at)
-            at += db_op_size(payload + at)
+        pushes_take(replica, h.extra, payload, size)
     return True
+
+
+cdef bint pushes_shows_gap(const Pushes *pushes, const Head *h, size_t size) noexcept nogil:
+    if h.number < pushes.newest_epoch:
+        return size > 0
+    return h.instance > (pushes.newest_serial if h.number == pushes.newest_epoch else 0) + (size > 0)
+
+
+cdef void pushes_take(ReplicaState *replica, uint64_t revision, const char *ops, size_t size) noexcept nogil:
+    cdef Pushes *pushes = &replica.pushes
+    cdef HeldMessages held = HeldMessages(revision, size)
+    debug_expect((pushes.held_bytes > 0) == (buf_size(&pushes.held) > 0), b"held messages must be counted")
+    if not size or not pushes.has_subscribers:
+        return
+    if not pushes.held_bytes and revision <= pushes_users_revision(replica):
+        pushes_note_messages(replica, ops, size)
+    elif pushes.held_bytes + size > HELD_BYTES_MAX and pushes.held_bytes:
+        pushes_lose(pushes, LOST_ON_THE_WAY)
+    else:
+        buf_add(&pushes.held, &held, sizeof(held))
+        buf_add(&pushes.held, ops, size)
+        pushes.held_bytes += size

@@ -57,14 +57,14 @@ cdef bint replica_is_ahead(ReplicaState *replica, const char *read) noexcept nog
     return (
         replica_master_ms(replica) > replica.time_ms + SHOWN_AHEAD_MS
         and db_shows_time_left(&replica.dbs, read)
-        and not log_full(&replica.log, buf_size(&replica.open.body))
+        and not log_full(&replica.log, batch_size(replica.open))
     )
 
 
 cdef bint replica_read_through_log(ReplicaState *replica, Client *c) noexcept nogil:
     # Answer the read after a log entry that advances the log time.
     debug_expect(replica_serving(replica), b"only the master advances the log time")
-    if log_full(&replica.log, buf_size(&replica.open.body)):
+    if log_full(&replica.log, batch_size(replica.open)):
         return replica_refuse(replica, c, ERR_DISK_FULL)
     if not admit_deferred_read(replica, c, replica.open, READ_HOOK):
         if DUE_TAKES_LONG[db_op_code(request_op(c))]:   # db_reads_expired has listed its keys
@@ -87,7 +87,7 @@ cdef bint replica_keys(ReplicaState *replica, Client *c) noexcept nogil:
     debug_expect(replica_serving(replica) and not c.request.data.start, b"only the master executes KEYS")
     keys_resume(replica, c, &listing)
     if db_reads_expired(&replica.dbs, request_op(c), listing.clock_ms):
-        if log_full(&replica.log, buf_size(&replica.open.body)):
+        if log_full(&replica.log, batch_size(replica.open)):
             return replica_refuse(replica, c, ERR_DISK_FULL)
         return replica_wait_for_expiry(replica, c)
     error = db_list(

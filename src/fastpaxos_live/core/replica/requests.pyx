@@ -250,6 +250,8 @@ cdef bint request_refuse_level(ReplicaState *replica, Client *c) noexcept nogil:
 
 
 cdef inline bint request_dispatch(ReplicaState *replica, Client *c) noexcept nogil:
+    if c.peer and c.stream.number and not request_takes_marked(replica, c):
+        return False
     if replica.stopping:
         return replica_refuse_stopping(replica, c)
     if log_is_paused(&replica.log) and not c.peer:
@@ -265,6 +267,18 @@ cdef inline bint request_dispatch(ReplicaState *replica, Client *c) noexcept nog
     if c.request.kind == RESP_READ and log_holds_sub_lease(&replica.log):
         return follower_read(replica, c)
     return replica_route(replica, c)
+
+
+cdef inline bint request_takes_marked(ReplicaState *replica, Client *c) noexcept nogil:
+    # A marked stream belongs to one mastership. It ends in place of an error: its origin will ask the next master.
+    cdef bint is_current = replica.opened <= c.stream.number and log_level(&replica.log) >= LEVEL_MARKS
+    debug_expect(c.peer != replica.settings.log.replica, b"a stream of a replica to itself must not be marked")
+    if not replica.stopping and ((replica_serving(replica) and is_current) or log_opening(&replica.log)):
+        return True
+    if connection_quiet(c):   # else its replies give it a turn
+        c.stream.is_refused = c.sending != SENDING_HELD   # such replies are dropped
+        replica_close(replica, c, MASTER_CHANGED)
+    return False
 
 
 cdef bint transaction_exec_with_select(ReplicaState *replica, Client *c) noexcept nogil:

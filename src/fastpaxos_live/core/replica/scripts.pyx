@@ -107,7 +107,7 @@ cdef bint scripts_leave_no_room(const ReplicaState *replica) noexcept nogil:
     cdef const Batch *b = replica.open
     if b.reply_bytes > BATCH_REPLIES_MAX:
         return True
-    return buf_size(&b.body) - VALUE_BYTES >= replica.settings.batch_bytes or replica_may_exceed_memory(replica)
+    return batch_size(b) - VALUE_BYTES >= replica.settings.batch_bytes or replica_may_exceed_memory(replica)
 
 
 cdef bint scripts_run(ReplicaState *replica, Client *c) noexcept nogil:
@@ -139,6 +139,8 @@ cdef bint scripts_run(ReplicaState *replica, Client *c) noexcept nogil:
     written = <uint32_t>(buf_size(&b.body) - at)
     memcpy(b.extra.data + before, &written, sizeof(written))
     batch_hooks(b)[batch_hook_count(b) - 1].size = buf_size(&b.extra) - before
+    if written and c.peer and c.stream.number:
+        marks_note_script(b, c, at, b.extra.data + before + 4, buf_size(&b.extra) - before - 4)
     replica_growths(replica, &growths)
     while at < buf_size(&b.body):
         db_growth_note(&replica.dbs, b.body.data + at, &b.growth, &growths)

@@ -85,6 +85,7 @@ cdef struct ReplicaState:
     Postponing postponing                  # CLIENT PAUSE
     Watchers watchers                      # calls of FPL.CHANGES
     Waiters waiters                        # blocking requests
+    Stranding stranding                    # whether these wait in vain
     Scripts scripts                        # the clients that wait for a batch of scripts
     LongSteps long_steps                   # for those that exceed an ordinary step
     Pushes pushes                          # notices for the driver, and messages for the peers
@@ -95,6 +96,7 @@ cdef struct ReplicaState:
     uint64_t parted                        # the stream that has sent parts, and not yet the last frame; 0: none ...
     uint64_t parted_bytes                  # ... and their bytes
     Assembly assemblies[REPLICAS_MAX + 1]  # by origin
+    Resuming resuming                      # the streams that outlive their master
     # Statistics.
     Counts counts                          # for INFO
     Tap tap                                # for MONITOR, SLOWLOG and the like
@@ -173,6 +175,8 @@ cdef void replica_turn(ReplicaState *replica, uint64_t boot_us, uint64_t wall_ms
         long_steps_turn(replica)
     log_tick(&replica.log, False)
     replica_follow(replica)
+    if db_unlikely(replica.resuming.has_undecided):
+        resuming_turn(replica)
     replica_force_expiry(replica)
     db_tidy(&replica.dbs)
     spares_tidy(replica.now, replica_spare_bytes(replica))
@@ -185,6 +189,7 @@ cdef void replica_turn(ReplicaState *replica, uint64_t boot_us, uint64_t wall_ms
     tap_settle(replica)
     postpone_turn(replica)
     replica_track_master(replica)
+    stranding_turn(replica)
     watchers_serve(replica)
     replica_schedule(replica)
     log_end_turn(&replica.log)
@@ -203,14 +208,14 @@ cdef void replica_turn(ReplicaState *replica, uint64_t boot_us, uint64_t wall_ms
 
 cdef uint64_t replica_wakeup(ReplicaState *replica) noexcept nogil:
     cdef uint64_t at
-    if buf_size(&replica.ready) or tap_is_due(replica):
+    if buf_size(&replica.ready) or tap_is_due(replica) or replica.waiters.wants_turn:
         return replica.now
     at = u64_min(u64_min(log_wakeup(&replica.log), replica.timeouts_at), watchers_wakeup(replica))
     at = u64_min(at, long_steps_wakeup(replica))
     if buf_size(&replica.forwarded_touched) or buf_size(&replica.blocked) or db_wants_turn(&replica.dbs):
         at = u64_min(at, replica.now + RETRY_US)
     if replica.waiters.count:
-        at = u64_min(at, blocking_wakeup(replica))
+        at = u64_min(at, waiters_wakeup(replica))
     if replica.seal_at:
         at = u64_min(at, replica.seal_at)
     if replica.comparing.diverged:
@@ -274,6 +279,8 @@ cdef void replica_schedule(ReplicaState *replica) noexcept nogil:
     # forever; later, a client that always has more requests would starve them.
     cdef Client *c
     replica.work = 0
+    if db_unlikely(replica.waiters.wants_turn):
+        replica.waiters.wants_turn, replica.waiters.turns = False, replica.waiters.turns + 1
     if replica.waiters.count:
         blocking_turn(replica)
     if not replica.ahead:
@@ -289,7 +296,7 @@ cdef void replica_schedule(ReplicaState *replica) noexcept nogil:
                 replica.ahead -= 1
             replica_run(replica, c)
             client_unref(c)
-        if db_unlikely(replica.waiters.count != 0) and waiters_serve(replica):
+        if db_unlikely(replica.waiters.keys_count != 0) and waiters_serve(replica):
             continue
         if db_unlikely(replica.scripts.waiting.end != 0) and not scripts_fill(replica):
             replica.seal_at = 0   # the scripts wait for entries in flight, not for the window
@@ -314,7 +321,9 @@ cdef void replica_on_role(void *self) noexcept nogil:
     if replica_serving(replica):
         debug_expect(replica.dbs.shared.epoch > 0, b"a serving master must have an epoch")
         replica.elections += 1
+        replica.pushes.has_new_epoch = True
         return
+    forward_end_marked(replica)
     replica_fail_open(replica, MASTER_CHANGED)
     c = client_pop(&replica.held)
     while c != NULL:

@@ -272,7 +272,7 @@ cdef bint transaction_watch(ReplicaState *replica, Client *c) noexcept nogil:
     if connection_read(c) != DO_RUN:
         return False
     if watch_has_expired(&replica.dbs, c.request.data.data + c.request.data.start, replica_master_ms(replica)) and (
-        not log_full(&replica.log, buf_size(&replica.open.body))
+        not log_full(&replica.log, batch_size(replica.open))
     ):
         return replica_wait_for_expiry(replica, c)   # a write under way may still change an expired key
     error = transaction_refusal(
@@ -335,7 +335,9 @@ cdef bint transaction_exec_remote(ReplicaState *replica, Client *c) noexcept nog
     cdef const char *null = b"_\r\n" if c.resp == 3 else b"*-1\r\n"
     debug_expect(c.queue.watch_stream > 0, b"a remote EXEC needs keys that a peer watches")
     if master and master == c.stream.master and c.stream.id == c.queue.watch_stream:
-        if not connection_pass(c) or not replica_forward(replica, c, master):
+        if host_away(c) or not connection_pass(c):   # resuming.pyx expects it to be the first
+            return False
+        if not replica_forward(replica, c, master):
             return False
         c.queue.watch_stream = 0
         return True

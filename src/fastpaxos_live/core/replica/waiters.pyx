@@ -26,6 +26,9 @@ cdef struct AwaitedKey:  # a key that has waiters; its name follows
     uint64_t changed_at  # the tick of its last change
     uint64_t offered     # elements that writes of the open batch add, and for which nobody was woken yet
     uint64_t joined_by   # the serial of its newest waiter
+    uint64_t waiters     # of this replica
+    uint64_t coming      # elements that writes under way add, ...
+    uint64_t coming_in   # ... the last of them in this instance
 
 cdef struct Line:        # the waiters that compete for the same elements of a key; the name of their group follows
     Line *chained        # the next one of its bucket
@@ -34,15 +37,16 @@ cdef struct Line:        # the waiters that compete for the same elements of a k
     uint32_t group_size  # bytes
     Ring listed          # in the lines of the key
     Ring waiters         # of Waiter, the oldest first
+    Ring hints           # likewise, those of other replicas (hints.pyx)
     uint64_t empty_at    # no change up to this tick has left anything for them
     uint64_t woken       # of the waiters, those whose tries have no outcome yet ...
     uint64_t round       # ... and the waiters_round in which the first was woken
 
 cdef struct LinePlace:  # of a waiter
     Line *line          # in which it stands
-    Ring listed         # in the waiters of that line
+    Ring listed         # in the waiters or hints of that line
 
-cdef struct Waiter:       # a blocking request of a client of this replica
+cdef struct Waiter:       # a blocking request of a client of this replica, or the hint of a forwarded one
     Client *client        # which owns it, so this is no counted reference
     uint64_t serial       # its number
     uint64_t timeout_ms   # 0: none
@@ -58,9 +62,14 @@ cdef struct Waiter:       # a blocking request of a client of this replica
     bint in_session       # so it also tries again from time to time
     uint64_t deadline     # of either, while it is in Waiters.deadlines, ...
     size_t index          # ... at this index
-    int ending            # UNBLOCK_TIMEOUT or UNBLOCK_ERROR, once it has to stop waiting
+    int ending            # UNBLOCK_TIMEOUT and so on, once it has to stop waiting
     Buf fruitless         # the reply of a try that found nothing, so far
     Buf request           # in RESP, if that reply has changed its arguments
+    uint64_t yields_until  # its try waits for that of an older waiter until then; 0: it does not
+    bint is_late          # a hint whose replica has let a try wait in vain; none waits for it until it tries
+    Buf held              # its reply, which waits for invalidations until `ends_at`: ...
+    uint64_t held_instance  # ... for this instance to be applied, ...
+    uint64_t held_turn    # ... and then for this value of Waiters.turns
 
 cdef struct Waiters:
     Ring all                # of Waiter: those that are in lines, the oldest first
@@ -69,6 +78,7 @@ cdef struct Waiters:
     uint64_t keys_count     # ... their number, ...
     AwaitedKey **buckets    # ... and the same by hash; NULL until the first waiter comes
     Line **lines            # by hash, those whose waiters compete; NULL likewise
+    uint64_t own_keys       # of the keys, those for which clients of this replica wait
     uint64_t places         # in all lines
     uint64_t blocked        # waiters with `is_blocked`
     uint64_t tick           # counts changes of awaited keys
@@ -79,6 +89,8 @@ cdef struct Waiters:
     Buf deadlines           # of Waiter *: a binary heap
     uint32_t told           # the master that knows of these waiters ...
     uint64_t tell_at        # ... and when to remind it
+    bint wants_turn         # a held reply waits for the next turn
+    uint64_t turns          # counts such turns
 
 
 cdef inline void ring_init(Ring *ring) noexcept nogil:
@@ -111,10 +123,13 @@ cdef void waiters_init(Waiters *all) noexcept nogil:
 
 
 cdef void waiters_free(ReplicaState *replica) noexcept nogil:
-    cdef uint32_t i
-    for i in range(replica.clients.capacity):
-        if replica.clients.items[i] != NULL:
-            blocking_drop(replica, replica.clients.items[i])
+    cdef Clients *clients
+    cdef uint32_t peer, i
+    for peer in range(REPLICAS_MAX + 1):
+        clients = &replica.forwarded[peer] if peer else &replica.clients
+        for i in range(clients.capacity):
+            if clients.items[i] != NULL:
+                blocking_drop(replica, clients.items[i])
     expect(not replica.waiters.keys_count, b"an awaited key must have a waiter")
     free(replica.waiters.buckets)
     free(replica.waiters.lines)
@@ -163,10 +178,11 @@ cdef Waiter *waiters_join(ReplicaState *replica, Client *c, const char *pop) noe
     if all.buckets == NULL:
         all.buckets = <AwaitedKey **>memory_zeroed(AWAITED_BUCKETS * sizeof(AwaitedKey *))
         all.lines = <Line **>memory_zeroed(AWAITED_BUCKETS * sizeof(Line *))
-    if not all.count:
-        feed_await(&replica.dbs.shared.feed, waiters_on_change, replica)
-    ring_append(&all.all, &w.listed, w)
-    all.count += 1
+    if not c.peer:
+        if not all.count:
+            feed_await(&replica.dbs.shared.feed, waiters_on_change, replica)
+        ring_append(&all.all, &w.listed, w)
+        all.count += 1
     for _ in range(keys):
         items = db_item(items, &item)
         key = waiters_key(replica, db_op_database(pop), text_of(item.key, item.key_size))
@@ -175,8 +191,11 @@ cdef Waiter *waiters_join(ReplicaState *replica, Client *c, const char *pop) noe
             place = &w.places[w.count]
             w.count += 1
             place.line = waiters_line(replica, key, awaits, group)
-            ring_append(&place.line.waiters, &place.listed, w)
-            c.waiter_bytes += AWAITED_KEY_BYTES + item.key_size + group.size
+            ring_append(&place.line.hints if c.peer else &place.line.waiters, &place.listed, w)
+            if not c.peer:
+                all.own_keys += key.waiters == 0
+                key.waiters += 1
+                c.waiter_bytes += AWAITED_KEY_BYTES + item.key_size + group.size
     all.places += w.count
     return w
 
@@ -215,6 +234,7 @@ cdef Line *waiters_line(ReplicaState *replica, AwaitedKey *key, int awaits, Text
     line.key, line.awaits, line.group_size = key, awaits, <uint32_t>group.size
     bytes_copy(<char *>(line + 1), group.at, group.size)
     ring_init(&line.waiters)
+    ring_init(&line.hints)
     ring_append(&key.lines, &line.listed, line)
     return line
 
@@ -231,14 +251,19 @@ cdef void waiters_leave(ReplicaState *replica, Waiter *w) noexcept nogil:
     for i in range(w.count):
         line = w.places[i].line
         ring_remove(&w.places[i].listed)
-        line.woken -= w.is_woken
-        if ring_is_empty(&line.waiters):
+        if not w.client.peer:
+            line.key.waiters -= 1
+            all.own_keys -= line.key.waiters == 0
+            line.woken -= w.is_woken
+            if not ring_is_empty(&line.waiters):
+                waiters_review(all, line)
+        if ring_is_empty(&line.waiters) and ring_is_empty(&line.hints):
             waiters_drop_line(replica, line)
-        else:
-            waiters_review(all, line)
     all.places -= w.count
     all.blocked -= w.is_blocked
     w.count = 0
+    if w.client.peer:
+        return
     ring_remove(&w.listed)
     all.count -= 1
     if not all.count:
@@ -384,7 +409,12 @@ cdef void waiters_note_offers(ReplicaState *replica) noexcept nogil:
             key = waiters_find(replica, db_op_database(part), name, &hash)[0] if count else NULL
             if key != NULL:
                 key.offered += count
+                key.coming, key.coming_in = waiters_coming(replica, key) + count, log_proposed(&replica.log) + 1
                 ring_append(&replica.waiters.due, &key.due, key)
+
+
+cdef inline uint64_t waiters_coming(ReplicaState *replica, const AwaitedKey *key) noexcept nogil:
+    return key.coming if log_applied(&replica.log) < key.coming_in else 0
 
 
 # Waking.
@@ -425,6 +455,7 @@ cdef uint64_t waiters_serve_line(ReplicaState *replica, Line *line, uint64_t off
     cdef AwaitedKey *key = line.key
     cdef uint64_t round = waiters_round(replica), wanted = offers, woken = 0, count
     cdef Ring *place = line.waiters.next
+    cdef const Waiter *first_hint = <Waiter *>line.hints.next.owner
     cdef Waiter *w
     replica_charge(replica, WORK_TRY)
     if line.woken and (not round or line.round != round):
@@ -436,6 +467,8 @@ cdef uint64_t waiters_serve_line(ReplicaState *replica, Line *line, uint64_t off
         wanted += count - u64_min(count, line.woken)
     while woken < wanted and place.owner != NULL:
         w = <Waiter *>place.owner
+        if woken >= wanted - offers and first_hint != NULL and w.serial > first_hint.serial:
+            break   # a guess must not overtake the waiters of other replicas
         if w.state == WAITER_PARKED and w.client.lists & IN_READY:
             key.offered = u64_max(key.offered, offers - u64_min(offers, woken))
             break   # it would run before older ones. waiters_rest brings the line back

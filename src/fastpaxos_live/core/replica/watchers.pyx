@@ -111,8 +111,8 @@ cdef bint watcher_visit(ReplicaState *replica, Watcher *w) noexcept nogil:
         if position_is_before(w.position, feed_end(feed)):
             all.due_at = 0
             return False
-        if replica.masterless and replica.now - replica.masterless > replica.settings.wait_master_us:
-            return watcher_refuse(replica, w, ERR_NO_MASTER)   # the others may go on without this replica
+        if replica.stranding.is_stranded:
+            return watcher_refuse(replica, w, ERR_NO_MASTER if replica.masterless else REPLY_ERR_STRANDED)
         if watcher_waits(replica, w, w.block_us):
             return False
     watcher_reply(replica, w)

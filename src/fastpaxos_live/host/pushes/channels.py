@@ -124,14 +124,14 @@ class Channels:
         if not next(self.under_way[0], False):
             self.under_way.popleft()
 
-    def _in_steps(self, channel: bytes, message: bytes, kind: int) -> Iterator[bool]:
+    def _in_steps(self, channel: bytes, message: bytes, kind: int, skips: bytes | None = None) -> Iterator[bool]:
         if channel in self.receivers[kind]:
             yield from self._to_all(kind, channel, 3, _MESSAGE[kind] + bulk(channel) + bulk(message))
         if kind != CHANNEL:
             return
         patterns = self._audience.patterns
         for pattern in [*chain.from_iterable(patterns.candidates(channel))]:  # subscriptions change between steps
-            if pattern.text not in self.receivers[PATTERN]:
+            if pattern.text not in self.receivers[PATTERN] or pattern.text == skips:
                 patterns.work += LOOKUP_WORK
             elif patterns.test(pattern, channel):
                 values = _MESSAGE[PATTERN] + bulk(pattern.text) + bulk(channel) + bulk(message)

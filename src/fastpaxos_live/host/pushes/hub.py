@@ -16,6 +16,11 @@ from .outlets import Listener, Outlets
 from .tracking import Mode, Tracking
 
 STEP_WORK = 8 << 20  # of one `poll`: about ten milliseconds
+_LOSSES = {
+    spec.LOST_IN_QUEUE: "messages and events come faster than they can be delivered",
+    spec.LOST_ON_THE_WAY: "messages from the master did not arrive",
+    spec.LOST_BEHIND: "this replica has not kept up with a master for wait_master_ms",
+}
 _END_WORK = 4096  # for ending a connection's pushes, and again for each of its subscriptions
 
 
@@ -46,7 +51,7 @@ class Hub:
         self.channels = Channels(self.outlets, self.audience, self._tell_core)
         self.keyspace = Keyspace(self.channels)
         self.tracking = Tracking(self.outlets)
-        self.on_users: Callable[[], None] = lambda: None  # their table has changed: subscribers may have lost rights
+        self.on_users: Callable[[], None] = lambda: None  # their table has changed: rights, or logged settings
         self._notices: deque[Notice] = deque()  # taken from the core, and left for the next step
         self._is_continued = self._is_watching = False  # calls are scheduled
         self._ended = 0  # the work for connections that have ended since the last step
@@ -123,6 +128,12 @@ class Hub:
         self.tracking.keys_max = keys_max
         self.poll()
 
+    def _announce(self, channel: bytes, message: bytes) -> None:
+        # A message of this replica itself. An application that takes all its own channels with `*` does not expect it.
+        if self.channels.has_subscribers():
+            self.channels.under_way.append(self.channels._in_steps(channel, message, CHANNEL, skips=b"*"))
+            self._continue_soon()
+
     # --- notices
     def poll(self) -> None:
         """Make pushes of some notices. Call this also before a request changes what its connection gets."""
@@ -162,21 +173,26 @@ class Hub:
             if detail in self.keyspace.events:
                 self.keyspace.on_change(detail, database, key)
             elif detail == EVENT_LOST and self.keyspace.events:  # the ring has only changes
-                self._close_subscribers()
+                self._close_subscribers(spec.LOST_IN_QUEUE)
         elif kind == spec.NOTICE_LOST:
             self.tracking.on_change(conn, EVENT_LOST, key)
-            self._close_subscribers()
+            self._close_subscribers(detail)
+            self._follow_users()  # their notice may be among the lost ones
         elif kind == spec.NOTICE_OPERATION:
             self.tracking.on_operation(conn, detail, data)
         else:
-            self.outlets.flush()
-            self.on_users()
+            self._follow_users()
 
-    def _close_subscribers(self) -> None:
+    def _follow_users(self) -> None:
+        self.outlets.flush()
+        self.on_users()
+        self._tell_core()
+
+    def _close_subscribers(self, why: int) -> None:
         # They have missed something, and nothing else would tell them.
         if not self.channels.has_subscribers():
             return
-        self._driver.log.warning("closed all subscribers: messages and events come faster than they can be delivered")
+        self._driver.log.warning(f"closed all subscribers: {_LOSSES[why]}")
         for listener in filter(Listener.is_subscriber, self.outlets.listeners.values()):
             self.outlets.cut(listener)
 

@@ -215,7 +215,7 @@ class Replica(LogInterface, ReplicaTools):
         self.admission.outage = error
 
     def refuse_requests(self) -> None:
-        self.requests.is_stopping = True
+        self.requests.is_stopping = self.blocking._is_stopping = True
         self.pause_clients(PAUSE_NONE)
         self.log.retire()
 
@@ -227,6 +227,7 @@ class Replica(LogInterface, ReplicaTools):
         super().close_peer(peer, channel)
         if channel == 1:
             self.forwarding.on_channel_closed(peer)
+            self.pushes._remind_at = 0  # before clients subscribe there, if it opens now
 
     # --- inspection
     def status(self) -> dict[str, Any]:

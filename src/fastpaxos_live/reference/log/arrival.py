@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from ...codec.frames import BadFrame, Frame, frame_decode, frame_length, value_level
 from ...spec import formats as F
 from ...spec.drops import DROP_FAR, DROP_NEEDLESS, DROP_REPLACED, DROP_SOON, DROP_UNASKED
+from ...spec.levels import LEVEL_TOKENS
 from ...spec.limits import CHANNEL_RESERVE, INSTANCE_MAX, REPLICAS_MAX, ROUNDS_AHEAD_MAX, SLOTS, SPAN_US_MAX
 from . import machines as M
 from .catchup import CatchUp, FetchServer
@@ -74,6 +75,8 @@ class Arrival:
                 frame = frame_decode(seed, link.input, at, n)
                 if frame.sender != id or not self._is_valid(frame):
                     return False
+                if not channel and frame.type in (F.ACCEPT, F.HEARTBEAT):  # now: a deferred frame may outlast its link
+                    self.peers[id]._reign = max(self.peers[id]._reign, frame.number)
                 if not self._is_stale(frame):
                     whole = bytes(link.input[at : at + n])
                     if not self.pending.defers(frame, whole):
@@ -147,6 +150,8 @@ class Arrival:
             self._on_learn(frame, data)
         elif type == F.ACCEPT and self._drops_accept(frame):
             self.catchup.maybe_fetch(id, frame)  # as if the frame were lost: the disk or catch-up is behind
+        elif type == F.GONE and self.members.levels.current < LEVEL_TOKENS:
+            self.dropped[DROP_NEEDLESS] += 1  # this replica could not pass it on
         elif type in MESSAGE_OF:
             self._on_message(frame, data)
         elif type == F.FETCH:

@@ -289,6 +289,8 @@ class Events:
             sent = m.wait
         elif type == M.M_RELEASE:
             extra = m.to
+        elif type == M.M_GONE:
+            extra = m.lease
         elif type == M.M_LEND:
             extra, payload = m.lease, self.sub_leases.payload(m)
         return frame_encode(

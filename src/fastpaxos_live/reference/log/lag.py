@@ -1,4 +1,4 @@
-"""How far a follower lags, by the commit index in its master's heartbeats. Only health checks use this.
+"""How far a follower lags, by the commit index in its master's heartbeats. No read relies on this.
 
 Under load the commit index is a moving target. So the follower takes it as a goal, and measures how long it needs to
 get there. It has caught up once that takes less than a lease, and lags again only at the limit at which its master

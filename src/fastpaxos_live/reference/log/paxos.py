@@ -24,7 +24,7 @@ from ...codec.frames import Member
 from ...spec.drops import DROP_REASONS
 from ...spec.formats import CHANGE_BUSY, CHANGE_LEVEL, CHANGE_NOT_MASTER, REMOVED
 from ...spec.handover_codes import HAND_ABORTED
-from ...spec.levels import LEVEL_MEMBERS
+from ...spec.levels import LEVEL_MEMBERS, LEVEL_TOKENS
 from ...spec.limits import BULK_WAITING_BYTES, MEMBER_TEXT_BYTES_MAX, PLACE_BYTES, REPLICAS_MAX, SLOTS, TRANSITIONS_MAX
 from . import machines as M
 from .arrival import Arrival
@@ -131,6 +131,10 @@ class PaxosLog:
             self.server, events, dropped, self.lag, self.pause)
         self.replayer = Replay(s, host, machines, disk, entries, members, pending, events)
         self.timers = Timers(clock, machines, disk, peers, members, space, events)
+        self._gone = 0, 0  # the number and the lease of a Gone for the next tick; 0: there is none
+
+    def _settings(self) -> LogSettings:
+        return self.settings
 
     # --- time
     def clock(self, now: int, wall: int) -> None:
@@ -151,6 +155,9 @@ class PaxosLog:
         """Do the work that waits for a turn or a timer; `nudge` asks for a heartbeat."""
         if not nudge:  # a nudge may come in the middle of a turn
             self.arrival.resume()
+            if self._gone[0]:
+                self.events.raise_event(M.M_GONE, number=self._gone[0], lease=self._gone[1])
+                self._gone = 0, 0
             for id, peer in enumerate(self.peers):
                 peer.bulk_blocked = False
                 if peer.window.until and self.server.may_read_ahead(peer):
@@ -195,6 +202,15 @@ class PaxosLog:
             return me
         until = max(a.until, M.election_excused(self.machines))
         return a.master if a.master != me and self.time.now < until and self.peers[a.master].links[1].up else 0
+
+    def _reign_of(self, peer: int) -> int:
+        """Return the highest number at which a peer has reigned, as its present connection shows; 0: at none."""
+        return self.peers[peer]._reign
+
+    def _note_death(self, peer: int, wait_us: int) -> None:
+        # Only the next tick has a clock that was read after the death, and so after the last sub-lease began.
+        if self.levels.current >= LEVEL_TOKENS and self.peers[peer]._reign > self._gone[0]:
+            self._gone = self.peers[peer]._reign, wait_us
 
     def announce(self, wait_us: int) -> None:
         """Tell all replicas that the cell may be silent for that long, because of a long step; 0: it has ended."""
@@ -276,6 +292,9 @@ class PaxosLog:
     def note_master_clock(self, ahead_ms: int) -> None:
         """Note how far the clock of this new master is at most ahead of the time since boot."""
         self.sub_leases.clock_ahead_ms = ahead_ms
+
+    def _sub_lease_wait(self) -> int:
+        return self.machines.sub_lease_wait if self.settings.sub_leases else 0
 
     def holds_sub_lease(self) -> bool:
         return M.holder_may_read(self.machines, self.time.now)
@@ -483,6 +502,8 @@ class PaxosLog:
     def open(self, peer: int, channel: int) -> None:
         """Open a channel."""
         self.peers[peer].links[channel].up = True
+        if not channel:
+            self.peers[peer]._reign = 0  # it may be another process
 
     def close(self, id: int, channel: int) -> None:
         """Close a channel; frames in transit are lost."""
@@ -612,6 +633,11 @@ class PaxosLog:
         """Return the bytes of memory for entries and their index."""
         return self.entries.size + self.pending.size + PLACE_BYTES * len(self.entries.index)
 
+    def _is_caught_up(self) -> bool:
+        """Return whether this replica is the master, or keeps up with one."""
+        is_excused = self.time.now < M.election_excused(self.machines)
+        return self.serving() or self.lag.is_caught_up() or is_excused and not self.lag.behind()
+
     def status(self) -> LogStatus:
         """Return the status, which is for display."""
         a, r, disk, peers, ids = self.acceptor, self.reign, self.disk, self.peers, self.members.ids
@@ -619,7 +645,6 @@ class PaxosLog:
         named = [id for id in ids if self.members.records[id].out != REMOVED]
         voters = filter(self.is_voter, ids) if self.serving() else ()
         heard = [id for id in voters if id == me or now < r.heard[id] + self.settings.lease_us]
-        is_level = not self.lag.behind()
         return LogStatus(
             number=r.number if r.state != M.REIGN_IDLE else a.promised,
             promised=a.promised,
@@ -632,7 +657,7 @@ class PaxosLog:
             voting=a.state == M.ACCEPTOR_VOTING,
             incarnation=self.members.incarnation,
             quorum=self.members.quorum,
-            caught_up=self.serving() or self.lag.is_caught_up() or now < M.election_excused(self.machines) and is_level,
+            caught_up=self._is_caught_up(),
             behind=self.lag.behind(),
             sub_lease_us_left=max(0, self.machines.holder.until - now),
             holders=[id for id in ids if self.machines.lessor.holders >> id & 1],

@@ -213,7 +213,9 @@ def _demands_of_parts(data: bytes) -> Iterator[Demand]:
     for index, part in enumerate(parts):
         number = numbers[NUMBER_BYTES * index : NUMBER_BYTES * (index + 1)]
         name = NAMES.get(int.from_bytes(number, "little")) if number else None
-        if op_code(part, 0) == OP_USERS:
+        if op_code(part, 0) == OP_USERS and part[17] & spec.USERS_SETTINGS:
+            yield Demand(command_of([b"CONFIG", b"SET"]) or COMMANDS["config"], b"SET")
+        elif op_code(part, 0) == OP_USERS:
             word = b"DELUSER" if part[17] & spec.USERS_DELETE else b"SETUSER"
             yield Demand(command_of([b"ACL", word]) or COMMANDS["acl"], word)
         elif op_code(part, 0) == OP_SCRIPT and name is not None:

@@ -56,6 +56,7 @@ from ..commands.sessions import is_settled
 from ..log.paxos import PaxosLog
 from ..store.databases import Databases
 from . import connection as machine
+from ._marks import mark_write
 from .batch import Batches
 from .client import (
     _NEEDS_COPIES,
@@ -104,6 +105,7 @@ class Admission:
         self.memory_max = config.get("memory_bytes_max", 0) or INSTANCE_MAX  # for the store
         self.refused_memory = 0  # requests
         self.masterless = 0  # since when no master is known; 0: one is known
+        self._is_stranded = False  # _stranded.py
         self.outage = b""  # the driver's error in place of ERR_NO_MASTER
         self.admitted_at = 0  # when a request last got into the open batch
         self.with_scripts: Callable[[Client], bool | None]  # `Scripts` sets it
@@ -188,7 +190,8 @@ class Admission:
             return self._refuse_memory(client)
         if (done := self.with_scripts(client)) is not None:
             return done
-        full = len(batch.body) >= self.config["batch_bytes"] or self.log.is_late() or self.may_exceed_memory()
+        full = len(batch.body) + batch._marks_bytes >= self.config["batch_bytes"]
+        full = full or self.log.is_late() or self.may_exceed_memory()
         if client.reply_bound and (full or batch.lacks_space(client.reply_bound, client.waiting_since)):
             return self.wait(client)  # to compute the bound again may take long
         if self._is_too_costly(operation):
@@ -215,6 +218,8 @@ class Admission:
         batch.body += self._enter(client, batch, replied)[:size]
         batch.count += 1
         batch.growth.note(self.dbs, operation, self.batches.growths())
+        if client.peer and client.stream._number:
+            mark_write(batch, client, len(batch.body) - size)
         batch.hook(WRITE_HOOK, client, client.command, operation[size:])
         return True
 

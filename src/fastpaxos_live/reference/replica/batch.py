@@ -1,7 +1,7 @@
 """Batches: propose the open one, apply chosen log entries, and answer the clients that wait for them (PML 4.2)."""
 
 from ...codec.frames import value_encode, value_header
-from ...codec.ops import op_places, op_size
+from ...codec.ops import op_size
 from ...spec.formats import EPOCH, FEATURE_VERSIONS, FEATURES, MEMBERS, NOOP, OPERATIONS, VALUE_BYTES
 from ...spec.levels import LEVEL_WATCHES
 from ...spec.limits import FLIGHT_BYTES_MAX, SHOWN_AHEAD_MS
@@ -9,6 +9,7 @@ from ..commands.apply import EPOCH_BYTES, reads_expired, run
 from ..commands.bounds import Growth
 from ..log.paxos import PaxosLog
 from ..store.databases import Databases
+from ._marks import Applier, marks_of
 from .client import LATE_READ_HOOK, LITERAL_HOOK, READ_HOOK, SCRIPT_HOOK, WRITE_HOOK, Batch, Client
 from .clock import Clock
 from .counts import Counts
@@ -23,6 +24,7 @@ class Batches:
     ) -> None:
         self.config, self.clock, self.log, self.dbs = config, clock, log, dbs
         self.counts, self.replies = counts, replies
+        self._applier = Applier(dbs, replies.clients)
         self.open = Batch()
         self.in_flight: dict[int, Batch] = {}  # by instance
         self.flight_memory = 0  # bytes by which these may enlarge the store
@@ -36,7 +38,7 @@ class Batches:
     # --- writes under way
     def is_disk_full(self, more: int = 0) -> bool:
         """Return whether the disks lack space for the open batch with `more` bytes."""
-        return self.log.full(len(self.open.body) + more)
+        return self.log.full(len(self.open.body) + self.open._marks_bytes + more)
 
     def growths(self) -> list[Growth]:
         """Return the growth of each batch that may be applied before the next operation; the open one is last."""
@@ -65,8 +67,8 @@ class Batches:
             return False
         clock.sealed_ms = clock.master_ms()
         value = value_encode(
-            self.config["cell_id"], clock.sealed_ms, self.dbs.shared.epoch, batch.count, OPERATIONS, bytes(batch.body),
-            self.log.level())
+            self.config["cell_id"], clock.sealed_ms, self.dbs.shared.epoch, batch.count, OPERATIONS,
+            bytes(batch.body) + marks_of(batch), self.log.level())
         batch.checksum = value_header(value).checksum
         batch.sealed_us = clock.now
         batch.body.clear()
@@ -116,8 +118,7 @@ class Batches:
                 batch = None
             else:
                 publish, dbs.publish = dbs.publish, None
-                for at in op_places(value, VALUE_BYTES):
-                    run(dbs, value, at, clock.time_ms, 2, None)
+                self._applier.apply(value, clock.time_ms)
                 dbs.publish = publish
         if batch is not None:
             self._fail(batch)

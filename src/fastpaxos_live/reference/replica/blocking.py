@@ -8,24 +8,28 @@ from collections.abc import Callable
 
 from ...codec.ops import op_code, op_count, op_decode, op_inner, op_size
 from ...codec.reply import array, bulk, null_array
-from ...spec.limits import INSTANCE_MAX, WORK_REQUEST
+from ...spec.limits import WORK_REQUEST
 from ...spec.operations import BLOCKS, FLAG_BLOCKS, OP_SESSION
+from ...spec.pushes import MARK_TRACKED
 from ...spec.types.blocking import (
     ERR_MANY_WAITERS,
     ERR_UNBLOCKED,
     FRUITLESS,
+    HELD_REPLY_US,
     PLACES_MAX,
     TRY_FIRST,
     TRY_LAST,
     TRY_WOKEN,
+    UNBLOCK_CLOSE,
     UNBLOCK_ERROR,
 )
 from ..commands.dispatch import encode
 from ..commands.request import NOTHING, READ, WRITE
 from . import connection as machine
+from ._hints import Hints
 from .access import Access
 from .admission import Admission
-from .client import _NEEDS_TRIES, _WAITS_KEY, _WAITS_REPLIES, ANSWERED, DUE, PARKED, TRYING, Client, Waiter
+from .client import _NEEDS_TRIES, _WAITS_KEY, _WAITS_REPLIES, _WAITS_TURN, ANSWERED, DUE, PARKED, TRYING, Client, Waiter
 from .postpone import Postponing
 from .tap import Tap
 from .waiters import Waiters
@@ -33,6 +37,11 @@ from .waiters import Waiters
 
 def _pop_at(operation: bytes) -> int:
     return op_inner(operation, 0) if op_code(operation, 0) == OP_SESSION else 0
+
+
+def _pop_of(operation: bytes) -> bytes:
+    at = _pop_at(operation)
+    return operation[at : at + op_size(operation, at)]
 
 
 def may_block(operation: bytes) -> bool:
@@ -53,29 +62,24 @@ class Blocking:
         self.execute_once: Callable[[Client], bool]  # `Requests` sets it
         self.replies.take_reply = self.take_reply
         self.replies.clients.drop_waiter = self.drop
+        self._hints = Hints(waiters, admission.config["beat_us"])
+        self.replies.clients._settle_hint = self._hints.settle
+        self._is_stopping = False
 
     # --- the request
     def execute(self, client: Client) -> bool:
         """Take the next step of a request that `may_block`; return whether it has its reply."""
         if client.peer:
-            done = self._send(client)
-            if done:
-                client.needs &= ~_NEEDS_TRIES
-            if done and client.attempt != TRY_FIRST:
-                client.kind = NOTHING  # the tap has seen the first one
-            return done
+            return self._execute_forwarded(client)
         if not machine.connection_quiet(client):
             return False  # its replies give it a turn
         if client.waiter is None:
-            at = _pop_at(client.data)
-            pop = client.data[at : at + op_size(client.data, at)]
+            pop = _pop_of(client.data)
             if self.waiters.places + op_count(pop) > PLACES_MAX:
                 return self.admission.refuse(client, ERR_MANY_WAITERS)
             client.waiter = self.waiters.join(client, pop, op_decode(pop, 0).arg)
             client.stuck_at = self.clock.now
-            self.waiters.serve()
-            if any(line.woken for line in client.waiter.lines):
-                self.scheduler.queue(client)  # behind those who came earlier
+            if self._queue_behind_rivals(client.waiter):
                 return False
         if not self._step(client, client.waiter):
             return False
@@ -83,10 +87,34 @@ class Blocking:
         client.kind = NOTHING  # the tap has seen it at its first try
         return True
 
+    def _queue_behind_rivals(self, waiter: Waiter) -> bool:
+        # Returns whether waiters that came earlier have been woken, and run first.
+        self.waiters.serve()
+        if has_rivals := any(line.woken for line in waiter.lines):
+            self.scheduler.queue(waiter.client)
+        return has_rivals
+
+    def _execute_forwarded(self, client: Client) -> bool:
+        is_new = self._hints.arrive(client, _pop_of(client.data))
+        if is_new and client._hint is not None and self._queue_behind_rivals(client._hint):
+            return False
+        if client._hint is not None and self._hints.yields(client._hint):
+            return self.scheduler.park(client, _WAITS_TURN)
+        if not self._send(client):
+            return False
+        if client._hint is not None:
+            client._hint.state = TRYING
+        client.needs &= ~_NEEDS_TRIES
+        if client.attempt != TRY_FIRST:
+            client.kind = NOTHING  # the tap has seen the first one
+        return True
+
     def _step(self, client: Client, waiter: Waiter) -> bool:
+        if waiter._held:
+            return self._release(client, waiter)
         if waiter.state in (TRYING, ANSWERED):
             return True  # nothing is outstanding, so the try has had a reply, or an error in its place
-        if waiter.is_blocked and client.receiving == machine.RECEIVING_ENDED:
+        if waiter.ending == UNBLOCK_CLOSE or waiter.is_blocked and client.receiving == machine.RECEIVING_ENDED:
             self.drop(client)
             machine.connection_finish(client)  # later requests might take elements for a client that is gone, too
             self.replies.clients.touch(client)
@@ -107,6 +135,8 @@ class Blocking:
             return self.scheduler.park(client, _WAITS_KEY)
         if self.postponing.mode and self.postponing.takes(client):
             return False
+        if not waiter.ending and self._hints.yields(waiter):
+            return self.scheduler.park(client, _WAITS_TURN)
         if not self._try(client, waiter):
             return False
         return self.scheduler.park(client, _WAITS_KEY) if waiter.state == PARKED else machine.connection_quiet(client)
@@ -148,7 +178,7 @@ class Blocking:
             client.waiter_bytes += len(waiter.request)
 
     def take_reply(self, client: Client, reply: bytes, is_whole: bool, instance: int) -> bool:
-        """Look at the reply to a try, or a part of it. Return True if it found nothing: the client must not get that.
+        """Look at the reply to a try, or a part of it. Return True if the client must not get it, or not yet.
 
         `instance`: the last one that another replica had applied when it replied, or 0.
         """
@@ -158,7 +188,7 @@ class Blocking:
         self.waiters.behind = max(self.waiters.behind, instance)
         if not waiter.fruitless and reply[0] != FRUITLESS:
             self.waiters.leave(waiter)
-            return False
+            return is_whole and self._hold(client, waiter, reply, instance)
         if waiter.fruitless or not is_whole or len(reply) > 3:
             waiter.fruitless += reply
             client.waiter_bytes += len(reply)
@@ -166,8 +196,30 @@ class Blocking:
             self.waiters.park(waiter)
         return True
 
+    def _hold(self, client: Client, waiter: Waiter, reply: bytes, instance: int) -> bool:
+        # A job must not reach a worker before the invalidations of what its producer wrote earlier. The reply of a read
+        # can't wait: it has to precede the invalidation of its own key.
+        if not (client.marks & MARK_TRACKED and waiter.is_blocked and client.kind == WRITE):
+            return False
+        waiter._held, waiter._held_instance, waiter.ends_at = reply, instance, self.clock.now + HELD_REPLY_US
+        client.waiter_bytes += len(reply)
+        return True
+
+    def _release(self, client: Client, waiter: Waiter) -> bool:
+        # The driver makes its pushes between two turns.
+        waiters = self.waiters
+        if not waiter._held_turn and waiters.log.applied() >= waiter._held_instance:
+            waiter._held_turn, waiters._wants_turn = waiters._turns + 1, True
+        if not (0 < waiter._held_turn <= waiters._turns or self.clock.now >= waiter.ends_at or self._is_stopping):
+            return self.scheduler.park(client, _WAITS_TURN)
+        client.replies += 1
+        client.output += waiter._held
+        self.replies.clients.touch(client)
+        return True
+
     def drop(self, client: Client) -> None:
-        """Forget the client's waiter, if it has one."""
+        """Forget the client's waiter or hint, if it has one."""
+        self._hints.drop(client)
         if client.waiter is not None:
             self.waiters.leave(client.waiter)
             client.waiter, client.waiter_bytes = None, 0
@@ -187,19 +239,18 @@ class Blocking:
         """Look at the clock, and at reasons why nobody can wait here any more."""
         self.waiters.time_out()
         self.waiters.tell_master()
-        if is_stopping or self.clock.now >= self._outage_at():
-            for waiter in self.waiters.all:
-                self.waiters.wake(waiter)  # its try is refused
+        if is_stopping:
+            self._close_all()
         self.waiters.serve()
-
-    def _outage_at(self) -> int:
-        since = self.admission.masterless
-        return since + self.admission.config["wait_master_us"] + 1 if since else INSTANCE_MAX
 
     def wakeup(self) -> int:
         """Return when `turn` has something to do."""
-        outage_at = self._outage_at()
-        return min(self.waiters.wakeup(), outage_at if outage_at > self.clock.now else INSTANCE_MAX)
+        return self.waiters.wakeup()
+
+    def _close_all(self) -> None:
+        """Close the connection of each waiter, unless a try that is under way takes something."""
+        for waiter in self.waiters.all:
+            self.unblock(waiter.client, UNBLOCK_CLOSE)
 
     def on_users(self) -> None:
         """Let the waiters that may have lost their rights be checked again."""

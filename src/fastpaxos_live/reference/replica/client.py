@@ -3,6 +3,7 @@
 from collections import deque
 from collections.abc import Callable
 from dataclasses import dataclass, field
+from typing import NamedTuple
 
 from ..._api import FORWARDED, Complaint
 from ...codec.ops import op_code
@@ -12,7 +13,9 @@ from ...spec.limits import (
     ARGUMENT_BYTES,
     BATCH_REPLIES_MAX,
     FORWARDED_BYTES_MAX,
+    KEPT_BYTES,
     OUTPUT_BYTES_MAX,
+    OWN_REPLY_BYTES,
     REPLICAS_MAX,
     REQUEST_SLACK,
 )
@@ -57,6 +60,17 @@ ANSWERED = 3  # it has its reply, and is in no line any more
 
 LISTING_BYTES = 40  # of a `Listing` in the compiled core, without its keys
 
+# Kinds of kept requests. _KEPT_TESTED: a transaction whose watched keys the master has.
+_KEPT_PLAIN, _KEPT_WATCH, _KEPT_TESTED = range(3)
+
+
+class _Kept(NamedTuple):
+    """A forwarded request whose outcome its origin does not know yet."""
+
+    request: bytes  # in RESP
+    read: bytes  # its operation, if it is a read
+    kind: int
+
 
 @dataclass(slots=True)
 class Stream:
@@ -80,6 +94,44 @@ class Stream:
     sent_bytes: int = 0  # of replies
     read_bytes: int = 0  # of these, read by the client
     end_reason: int = 0  # why the connection ends, for the origin
+    # If its writes are marked (_marks.py, _resuming.py).
+    _number: int = 0  # as in StreamRecord; 0: they are not
+    _origin: int = 0  # the same, at the master
+    _replies: deque[bytes] = field(default_factory=deque)  # that the origin has made for the first unanswered requests
+    _replies_bytes: int = 0
+    _kept: deque[_Kept] = field(default_factory=deque)  # the other ones, with those that are not sent yet
+    _kept_bytes: int = 0
+    _has_new_users: bool = False  # since the origin checked the rights for these
+    _is_undecided: bool = False  # it has ended, and the log must show what became of them; all count as unanswered
+    _lost_link: int = 0  # the master, if it has ended because the connection broke, ...
+    _lost_number: int = 0  # ... and the number of its reign by then
+    _is_refused: bool = False  # at the master: it ends before a request that has not begun
+
+    def _keep(self, kept: _Kept) -> None:
+        self._kept.append(kept)
+        self._kept_bytes += KEPT_BYTES + len(kept.request) + len(kept.read)
+
+    def _settle(self, reply: bytes) -> None:
+        """Replace the first kept request by its reply; an empty one: it is not known."""
+        self._drop_kept()
+        self._replies.append(reply)
+        self._replies_bytes += OWN_REPLY_BYTES + len(reply)
+
+    def _drop_kept(self) -> None:
+        kept = self._kept.popleft()
+        self._kept_bytes -= KEPT_BYTES + len(kept.request) + len(kept.read)
+
+    def _release(self, count: int) -> None:
+        """Forget that many requests, which are answered now."""
+        for _ in range(count if self._number else 0):
+            if self._replies:
+                self._replies_bytes -= OWN_REPLY_BYTES + len(self._replies.popleft())
+            else:
+                self._drop_kept()
+
+    def _release_all(self) -> None:
+        self._release(len(self._replies) + len(self._kept))
+        self._is_undecided = False
 
 
 @dataclass(slots=True)
@@ -141,6 +193,9 @@ class AwaitedKey:
     changed_at: int = 0  # the tick of its last change
     offered: int = 0  # elements that writes of the open batch add, and for which nobody was woken yet
     joined_by: int = 0  # the serial of its newest waiter
+    _waiters: int = 0  # of this replica
+    _coming: int = 0  # elements that writes under way add, ...
+    _coming_in: int = 0  # ... the last of them in this instance
 
 
 @dataclass(slots=True, eq=False)
@@ -151,6 +206,7 @@ class Line:
     awaits: int  # AWAITS_LIST and so on
     group: bytes
     waiters: dict["Waiter", None] = field(default_factory=dict)
+    _hints: dict["Waiter", None] = field(default_factory=dict, kw_only=True)  # the waiters of other replicas
     empty_at: int = 0  # no change up to this tick has left anything for them
     woken: int = 0  # of the waiters, those whose tries have no outcome yet ...
     round: int = 0  # ... and the `Waiters._round` in which the first was woken
@@ -158,7 +214,7 @@ class Line:
 
 @dataclass(slots=True, eq=False)
 class Waiter:
-    """A blocking request of a client of this replica."""
+    """A blocking request of a client of this replica, or the hint of a forwarded one."""
 
     client: "Client"
     serial: int
@@ -172,9 +228,14 @@ class Waiter:
     ends_at: int = 0  # when its time is up, once it is blocked
     in_session: bool = False  # so it also tries again from time to time
     deadline: int = 0  # of either, while it is in `Waiters.deadlines`
-    ending: int = 0  # UNBLOCK_TIMEOUT or UNBLOCK_ERROR, once it has to stop waiting
+    ending: int = 0  # UNBLOCK_TIMEOUT and so on, once it has to stop waiting
     fruitless: bytearray = field(default_factory=bytearray)  # the reply of a try that found nothing, so far
     request: bytes = b""  # in RESP, if that reply has changed its arguments
+    _yields_until: int = 0  # its try waits for that of an older waiter until then; 0: it does not
+    _is_late: bool = False  # a hint whose replica has let a try wait in vain; none waits for it until it tries
+    _held: bytes = b""  # its reply, which waits for invalidations until `ends_at`: ...
+    _held_instance: int = 0  # ... for this instance to be applied, ...
+    _held_turn: int = 0  # ... and then for this value of `Waiters._turns`
 
 
 @dataclass(slots=True, eq=False)
@@ -225,6 +286,7 @@ class Client:
     # Its blocking request (blocking.py).
     waiter: Waiter | None = None  # from its first try until it ends; only at the replica that has the connection
     waiter_bytes: int = 0  # that this takes
+    _hint: Waiter | None = field(default=None, kw_only=True)  # in its place at the master, if it is forwarded
     attempt: int = 0  # which try is executed: TRY_FIRST and so on
     # The stages of its request (requests.py), and its scripts (scripts.py).
     needs: int = 0  # bits: _NEEDS_SCRIPT and so on
@@ -310,6 +372,7 @@ class Client:
     def size(self) -> int:
         """Return the number of buffered bytes, which is the same in both cores."""
         size = len(self.input) + len(self.output) + len(self.pushes) + len(self.stream.outbox) + self.queue.size()
+        size += self.stream._kept_bytes + self.stream._replies_bytes
         calling = self.connection == machine.CONNECTION_CALLING
         if self.parser.under_way() or self.kind != NOTHING or calling:
             size += ARGUMENT_BYTES * len(self.parser.args)
@@ -327,6 +390,7 @@ class Client:
         self.pushes.clear()
         self.stream.outbox.clear()
         self.stream.unsent = 0
+        self.stream._release_all()
         self.queue.clear()
         self.queue.drop_recalled()
         self.kind, self.data, self.listing = NOTHING, b"", None
@@ -371,6 +435,9 @@ class Batch:
     force: bool = False  # seal it even without operations, to advance the log time
     checksum: int = 0  # of the log entry, once sealed
     sealed_us: int = 0
+    _marks: list[tuple[bytes, bytes]] = field(default_factory=list)  # the items of its OP_MARKS, ...
+    _marks_bytes: int = 0  # ... and their size
+    _marked_until: int = 0  # the end of the last write that has a mark
 
     def lacks_space(self, size: int, since: int = 0) -> bool:
         """Return whether a reply of `size` bytes would exceed the limit for the replies of one batch.
@@ -459,8 +526,10 @@ class Clients:
         self.forwarded_touched: list[Client] = []  # their origins must get replies
         self.bytes = 0  # in all buffers, as last accounted
         self.complaints: list[Complaint] = []
+        self._origin = 0  # names this process in marks; 0: it has had no marked stream yet
         self.log_in: Callable[[Client, int], None]  # `Access` sets it
-        self.drop_waiter: Callable[[Client], None]  # `Blocking` sets it
+        self.drop_waiter: Callable[[Client], None]  # `Blocking` sets it, ...
+        self._settle_hint: Callable[[Client], None]  # ... and this
 
     def open(self, id: int, peer: int = 0, stream: int = 0) -> Client:
         """Add a client of this replica, or one that `peer` forwards."""

@@ -1,14 +1,27 @@
 """Forwarding: a replica that is not the master sends the requests of a connection to the master as a numbered stream.
 
 The first request of a stream has number 0. A gap ends the stream, and duplicates are ignored. Replies are numbered,
-too. No request is sent twice: if a stream ends with requests unanswered, their outcome is unknown, and the connection
-ends with it. Requests that still waited for the channel were not executed.
+too. If a stream ends with requests unanswered, `_resuming.py` may find out from the log what became of them. Otherwise
+their outcome is unknown, and the connection ends. Requests that still waited for the channel were not executed.
 """
 
-from ...codec.frames import Frame
+from typing import Protocol
+
+from ...codec.frames import Frame, frame_decode
 from ...codec.ops import op_size
-from ...spec.formats import HEADER_BYTES, STREAM_DATA, STREAM_REPLIES, STREAM_RESET, STREAM_WINDOW
-from ...spec.levels import LEVEL_NUMBERS, LEVEL_PARTS, LEVEL_USERS
+from ...spec.formats import (
+    HEADER_BYTES,
+    STREAM_DATA,
+    STREAM_RECORD_BYTES,
+    STREAM_REFUSED,
+    STREAM_REPLIES,
+    STREAM_RESET,
+    STREAM_UNMARKED,
+    STREAM_WINDOW,
+    StreamRecord,
+    packing,
+)
+from ...spec.levels import LEVEL_MARKS, LEVEL_NUMBERS, LEVEL_PARTS, LEVEL_USERS
 from ...spec.limits import (
     FORWARD_BYTES_MAX,
     NUMBER_BYTES,
@@ -28,6 +41,7 @@ from .clock import Clock
 from .parts import Assembly
 from .replies import CUT_OFF, ERR_NOT_DONE, MASTER_CHANGED, TIMED_OUT, Replies
 
+_RECORD = packing(StreamRecord)
 FORWARDED_EXEC = b"FPL.EXEC"  # the name of a forwarded transaction; only other replicas may send it
 ID_MASK = 0xFFFFFFFF  # the client's id in that of its stream
 
@@ -50,24 +64,43 @@ def _relay(client: Client, payload: bytes, count: int) -> None:
         machine.connection_part(client)
 
 
+class _Resuming(Protocol):
+    """See `_resuming.Resuming`."""
+
+    def number_for(self, master: int) -> int: ...
+    def keep(self, client: Client, request: bytes) -> None: ...
+    def suspend(self, client: Client, lost_link: int) -> bool: ...
+    def give_up(self, client: Client) -> None: ...
+
+
 class Forwarding:
     """The streams of one replica, in both directions."""
 
     def __init__(self, clock: Clock, log: PaxosLog, clients: Clients, scheduler: Scheduler, replies: Replies) -> None:
         self.clock, self.log, self.clients, self.scheduler, self.replies = clock, log, clients, scheduler, replies
+        self._me = log._settings().replica
         self.blocked: list[Client] = []  # their requests or reports found the channel full
         self.leader = 0  # the replica that this one followed last, which may be itself
         self.generation = 0  # numbers the streams that begin here
         self.parted = 0  # the stream that has sent parts, and not yet the last frame (parts.py); 0: none ...
         self.parted_bytes = 0  # ... and their bytes
         self.assemblies = [Assembly() for _ in range(REPLICAS_MAX + 1)]  # by origin
+        self._resuming: _Resuming  # the replica sets it
+
+    def _offer(self, peer: int, frame: bytes) -> bool:
+        # A replica that has become master sends the rest of its streams to itself.
+        if peer != self._me:
+            return self.log.offer(peer, 1, frame)
+        return self.on_frame(peer, frame_decode(self.log._settings().cell_id, frame, 0, len(frame)))
 
     def on_frame(self, peer: int, frame: Frame) -> bool:
         """Take a frame of a stream; return False if no replica sends such a frame."""
         if frame.type == STREAM_DATA:
             if frame.instance > frame.sent + len(frame.payload):  # a request has more than one byte
                 return False
-            if frame.flags & 3 < 2 or frame.flags >> 2 & 3 > TRY_LAST or frame.extra & ID_MASK >= STREAMS_MAX:
+            if not frame.flags & STREAM_UNMARKED and frame.instance and not self._has_record(frame):
+                return False
+            if frame.flags >> 2 & 3 > TRY_LAST or frame.extra & ID_MASK >= STREAMS_MAX:
                 return False
             if frame.instance:
                 self._on_requests(peer, frame)
@@ -91,8 +124,13 @@ class Forwarding:
                     self.scheduler.queue(client)
         return True
 
+    def _has_record(self, frame: Frame) -> bool:
+        if self.log.level_supported() < LEVEL_MARKS or len(frame.payload) <= STREAM_RECORD_BYTES:
+            return False
+        return bool(_RECORD.unpack(frame.payload[-STREAM_RECORD_BYTES:])[0])
+
     def on_channel_closed(self, peer: int) -> None:
-        """End the peer's streams in both directions; unanswered requests have an unknown outcome."""
+        """End the peer's streams in both directions."""
         for client in self.clients.forwarded[peer].values():
             self.clients.forget(client)
         self.clients.forwarded[peer] = {}
@@ -100,7 +138,7 @@ class Forwarding:
         for client in self.clients.by_id():
             if client.stream.master == peer:
                 client.stream.master = 0
-                self._end(client, CUT_OFF)
+                self._leave(client, CUT_OFF, peer)
 
     def send(self) -> None:
         """Retry frames that found a channel full, once a turn: requests and reports to the master, then replies."""
@@ -141,15 +179,13 @@ class Forwarding:
         if client.stream.master != master:
             if busy:
                 return False
-            self.hang_up(client)
-            self.generation += 1
-            client.stream = Stream(
-                self.generation << 32 | client.id, master=master, request_bytes=client.stream.request_bytes)
+            self._begin(client, master)
         stream, args = client.stream, client.parser.args
         if busy and stream.request_bytes > FORWARD_BYTES_MAX:
             return False
         if not busy:
-            stream.progress_at = self.clock.now
+            stream.progress_at, stream._has_new_users = self.clock.now, False
+            stream._number = self._resuming.number_for(master)
         if is_exec(client):  # its operation, in arguments that are not too long for a request
             if self.log.level() < LEVEL_NUMBERS:
                 client.data = _with_short_numbers(client.data)
@@ -160,6 +196,8 @@ class Forwarding:
             request = client.waiter.request
         stream.outbox += request
         stream.unsent += 1
+        if stream._number:
+            self._resuming.keep(client, request)
         if client.marks and client.kind != WATCH:
             self.replies.pushes.note_operation(client, client.data, is_executed=False)
         client.indexed_at = client.followed = 0
@@ -167,6 +205,14 @@ class Forwarding:
         if client.kind == WATCH and client.queue.watch_stream <= RECALLED:
             client.queue.watch_stream = stream.id
         return True
+
+    def _begin(self, client: Client, master: int) -> None:
+        self.hang_up(client)
+        self.generation += 1
+        before = client.stream
+        client.stream = Stream(
+            self.generation << 32 | client.id, master=master, request_bytes=before.request_bytes,
+            _has_new_users=before._has_new_users)
 
     def flush(self, client: Client) -> None:
         """Send the requests that `forward` collected, as soon as the channel takes them."""
@@ -178,7 +224,7 @@ class Forwarding:
 
     def _is_bulk(self, client: Client) -> bool:
         is_long = len(client.stream.outbox) > REPLIES_BULK_BYTES or client.stream.id == self.parted
-        return is_long and self.log.level() >= LEVEL_PARTS
+        return is_long and self.log.level() >= LEVEL_PARTS and client.stream.master != self._me
 
     def _send_requests(self, client: Client) -> bool:
         # Returns True if a part has left, and the rest waits for the client's next turn.
@@ -204,10 +250,12 @@ class Forwarding:
 
     def _data_frame(self, client: Client, count: int, size: int) -> bytes:
         stream = client.stream
+        resp = client.resp & ~STREAM_UNMARKED if stream._number else client.resp
+        record = _RECORD.pack(stream._number, self.clients._origin) if stream._number and count else b""
         return self.log.frame(
             STREAM_DATA, number=stream.sent, instance=count, sent=self.parted_bytes if stream.id == self.parted else 0,
-            flags=client.resp | client.database << 4 | client.attempt << 2, extra=stream.id,
-            payload=bytes(stream.outbox[:size]),
+            flags=resp | client.database << 4 | client.attempt << 2, extra=stream.id,
+            payload=bytes(stream.outbox[:size]) + record,
             commit=client.login if self.log.level() >= LEVEL_USERS else LOGIN_UNNAMED)
 
     def _send_part(self, client: Client) -> bool:
@@ -228,10 +276,11 @@ class Forwarding:
 
     def _send_outbox(self, client: Client) -> None:
         stream = client.stream
-        if not self.log.may_send(stream.master, 1, HEADER_BYTES + len(stream.outbox)):
+        size = HEADER_BYTES + len(stream.outbox) + STREAM_RECORD_BYTES * bool(stream._number)
+        if stream.master != self._me and not self.log.may_send(stream.master, 1, size):
             self._block(client)
             return
-        self.log.offer(stream.master, 1, self._data_frame(client, stream.unsent, len(stream.outbox)))
+        self._offer(stream.master, self._data_frame(client, stream.unsent, len(stream.outbox)))
         if stream.id == self.parted:
             self.parted = 0
         if not stream.unanswered:
@@ -255,7 +304,7 @@ class Forwarding:
         """Let the master send more replies; return False if the channel is full."""
         stream = client.stream
         frame = self.log.frame(STREAM_WINDOW, sent=stream.received_bytes, extra=stream.id)
-        if not self.log.offer(stream.master, 1, frame):
+        if not self._offer(stream.master, frame):
             return False
         stream.reported_bytes = stream.received_bytes
         return True
@@ -271,17 +320,25 @@ class Forwarding:
         if frame.number > stream.answered or frame.sent != stream.received_bytes or not asked:
             self._end(client, CUT_OFF)
             return
-        if client.waiter is None or not self.replies.take_reply(client, payload, count > 0, frame.commit):
-            _relay(client, payload, count)
+        self._take_replies(client, payload, count, frame.commit)
         stream.received_bytes += len(payload)
+        if frame.flags:
+            stream.master = 0  # the master ended the stream, and needs no reset
+            reason = min((frame.flags & ~STREAM_REFUSED) - 1 & 0xFF, CUT_OFF)
+            if frame.flags & STREAM_REFUSED and not stream._replies:
+                stream.sent = stream.answered
+            (self._leave if reason == MASTER_CHANGED else self._end)(client, reason)
+        self.replies.resume(client)
+
+    def _take_replies(self, client: Client, payload: bytes, count: int, instance: int) -> None:
+        stream = client.stream
+        if client.waiter is None or not self.replies.take_reply(client, payload, count > 0, instance):
+            _relay(client, payload, count)
+        stream._release(count)
         stream.answered += count
         stream.unanswered -= count
         stream.progress_at = self.clock.now
         self.clients.touch(client)
-        if frame.flags:
-            stream.master = 0  # the master ended the stream, and needs no reset
-            self._end(client, min(frame.flags - 1, CUT_OFF))
-        self.replies.resume(client)
 
     def follow(self) -> None:
         """End the streams to a replica that this one no longer follows: another one is master, or is about to be."""
@@ -291,7 +348,7 @@ class Forwarding:
         self.leader = leader
         for client in self.clients.by_id():
             if client.stream.master not in (0, leader):
-                self._end(client, MASTER_CHANGED)
+                self._leave(client, MASTER_CHANGED)
 
     def time_out(self, limit: int) -> None:
         """End the streams that have shown no progress for `limit` us."""
@@ -299,23 +356,32 @@ class Forwarding:
             if client.away() and self.clock.now - client.stream.progress_at > limit:
                 self._end(client, TIMED_OUT)
 
+    def _leave(self, client: Client, reason: int, lost_link: int = 0) -> None:
+        # The stream ends because its master may be gone.
+        if not self._resuming.suspend(client, lost_link):
+            self._end(client, reason)
+
     def _end(self, client: Client, reason: int) -> None:
-        # Requests that were sent have an unknown outcome; the others were not executed.
+        # Requests that were sent have an unknown outcome, unless the log has shown it; the others were not executed.
         self.hang_up(client)
+        was_away = client.away()
+        self._resuming.give_up(client)
         unsent, client.stream.unsent = client.stream.unsent, 0
         client.stream.outbox.clear()
         if client.stream.unanswered:
             self.replies.fail_unknown(client, reason)
-        elif unsent:
+        elif was_away:
             for _ in range(unsent):
                 client.write(ERR_NOT_DONE[reason])
             self.replies.wake(client)
 
     def hang_up(self, client: Client) -> None:
         """End the client's stream, if it has one."""
-        if client.stream.master:
-            self.log.send(client.stream.master, 1, self.log.frame(STREAM_RESET, extra=client.stream.id))
-            client.stream.master = 0
+        master, client.stream.master = client.stream.master, 0
+        if master == self._me:
+            self._offer(master, self.log.frame(STREAM_RESET, extra=client.stream.id))
+        elif master:
+            self.log.send(master, 1, self.log.frame(STREAM_RESET, extra=client.stream.id))
 
     # --- at the master
     def _on_requests(self, peer: int, frame: Frame) -> None:
@@ -333,10 +399,14 @@ class Forwarding:
             self.replies.close(client, CUT_OFF)
             return
         stream.expected += frame.instance
-        client.resp, client.attempt, client.database = frame.flags & 3, frame.flags >> 2 & 3, frame.flags >> 4
+        client.resp, client.attempt, client.database = frame.flags & 1 | 2, frame.flags >> 2 & 3, frame.flags >> 4
+        requests, stream._number = frame.payload, 0
+        if not frame.flags & STREAM_UNMARKED:
+            stream._number, stream._origin = _RECORD.unpack(requests[-STREAM_RECORD_BYTES:])
+            requests = requests[:-STREAM_RECORD_BYTES]
         if frame.commit != client.login:
             self.clients.log_in(client, frame.commit)
-        client.input += before + frame.payload
+        client.input += before + requests
         self.clients.account(client)
         if not machine.connection_waits(client):
             self.scheduler.queue(client)  # never run at once: a peer's clients must not starve those connected here
@@ -345,6 +415,8 @@ class Forwarding:
         # A reply may be longer than a frame: all frames except for the last carry only bytes. Returns False if the
         # channel is full. Long replies wait here instead of in the channel, so that short ones can overtake them.
         stream = client.stream
+        if client._hint is not None and client.output:
+            self.clients._settle_hint(client)
         while client.connection != machine.CONNECTION_GONE and (
             client.output or client.connection == machine.CONNECTION_CLOSING
         ):
@@ -357,9 +429,9 @@ class Forwarding:
             ends = last and client.connection == machine.CONNECTION_CLOSING
             frame = self.log.frame(
                 STREAM_REPLIES, number=stream.answered, instance=count, sent=stream.sent_bytes,
-                flags=1 + stream.end_reason if ends else 0, extra=stream.id, payload=payload,
-                commit=self.log.applied() if client.attempt else 0)
-            if not self.log.offer(client.peer, 1, frame):
+                flags=1 + stream.end_reason | STREAM_REFUSED * stream._is_refused if ends else 0, extra=stream.id,
+                payload=payload, commit=self.log.applied() if client.attempt else 0)
+            if not self._offer(client.peer, frame):
                 return False
             if is_bulk:
                 self.log.note_bulk(client.peer)
@@ -376,4 +448,11 @@ class Forwarding:
         """Send a frame without replies, so that the origin does not time out a long request."""
         stream = client.stream
         frame = self.log.frame(STREAM_REPLIES, number=stream.answered, sent=stream.sent_bytes, extra=stream.id)
-        return self.log.offer(client.peer, 1, frame)
+        return self._offer(client.peer, frame)
+
+    def _end_marked(self) -> None:
+        """End the marked streams that wait for batches: this replica is no longer the master."""
+        for table in self.clients.forwarded:
+            for _, client in sorted(table.items()):
+                if client.pending and client.stream._number and machine.connection_hears(client):
+                    self.replies.close(client, MASTER_CHANGED)

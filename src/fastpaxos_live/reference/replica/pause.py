@@ -31,9 +31,9 @@ class Pause:
 
     def settle(self) -> bool:
         """Help the requests under way to their end; return whether none is left."""
-        if self.log.serving():
-            return not (self.batches.open.hooks or self.batches.in_flight or self.replies.held)
-        unsettled = [client for client in self.clients.by_id() if not self._settle_stream(client)]
+        if self.log.serving() and (self.batches.open.hooks or self.batches.in_flight or self.replies.held):
+            return False
+        unsettled = [client for client in self.clients.by_id() if not self._settle_stream(client)]  # a master's, too
         return not unsettled
 
     def _settle_stream(self, client: Client) -> bool:

@@ -14,6 +14,7 @@ from ...codec.ops import op_decode, op_encode, op_places, op_size
 from ...spec import pushes as spec
 from ...spec.errors import ERR_CALL
 from ...spec.formats import PUBLISHED
+from ...spec.levels import LEVEL_GAPS
 from ...spec.limits import REPLICAS_MAX
 from ...spec.operations import OP_PUBLISH, PUBLISHES
 from ..commands.request import CALL, READ, REPLY, WRITE, may_call
@@ -34,10 +35,15 @@ class Pushes:
         self.bytes = 0  # of the notices
         self.outbox = bytearray()  # messages for the peers, as operations ...
         self.outbox_epoch = 0  # ... of this epoch
-        self.serial = 0  # of the last frame that was sent
+        self.serial = 0  # of the last frame that was sent in that epoch
+        self._remind_at = 0  # when to repeat it
         self.newest = 0, 0  # epoch and serial of the newest messages that were taken here
+        self._held: deque[tuple[int, bytes]] = deque()  # messages, each with the revision of the users that it awaits
+        self._held_bytes = 0
+        self._users_revision: Callable[[], int]  # the replica sets it
         self.announces = False  # followers learn of each commit at once, ...
         self.announces_until = 0  # ... as they do until then, since clients wait there
+        self._has_new_epoch = False  # so they do in this turn: their streams wait for it
         self.announced = 0  # the last instance for which they did
         dbs.publish = self.publish
 
@@ -46,7 +52,11 @@ class Pushes:
         log = self.log
         self.take_changes()
         self.send()
-        announces = self.announces or now < self.announces_until
+        if now >= self._remind_at:
+            self._remind_at = now + spec.REMIND_US
+            self._remind()
+        announces = self.announces or now < self.announces_until or self._has_new_epoch
+        self._has_new_epoch = False
         if announces and log.serving() and self.announced < log.applied() == log.proposed():
             self.announced = log.applied()
             log.tick(nudge=True)
@@ -67,13 +77,27 @@ class Pushes:
         if self.bytes + _size(notice) > spec.NOTICES_BYTES_MAX and self.notices:
             self.notices.clear()
             self.bytes = 0
-            self._add(Notice(spec.NOTICE_LOST, spec.NOBODY_ID, 0, 0, b"", b""))
+            self._add(Notice(spec.NOTICE_LOST, spec.NOBODY_ID, spec.LOST_IN_QUEUE, 0, b"", b""))
         self.notices.append(notice)
         self.bytes += _size(notice)
 
     def note_users(self) -> None:
+        """Let the driver take its settings and close the subscribers that have lost their rights, before all later."""
+        self.take_changes()
+        self._add(Notice(spec.NOTICE_USERS, spec.NOBODY_ID, 0, 0, b"", b""))
         if self.has_subscribers:
-            self._add(Notice(spec.NOTICE_USERS, spec.NOBODY_ID, 0, 0, b"", b""))
+            self.dbs.shared.feed.listen(True)  # keyspace events may begin here; the driver ends this otherwise
+        while self._held and self._held[0][0] <= self._users_revision():
+            _, messages = self._held.popleft()
+            self._held_bytes -= len(messages)
+            self._note_messages(messages)
+
+    def _lose(self, why: int) -> None:
+        """Let the driver close the subscribers, which can't get all that they wait for."""
+        self._held.clear()
+        self._held_bytes = 0
+        if self.has_subscribers:
+            self._add(Notice(spec.NOTICE_LOST, spec.NOBODY_ID, why, 0, b"", b""))
 
     # --- marked connections
     def divert(self, client: Client) -> None:
@@ -113,12 +137,20 @@ class Pushes:
         epoch = self.dbs.shared.epoch
         if epoch != self.outbox_epoch or len(self.outbox) >= spec.MESSAGES_BYTES:
             self.send()
-        self.outbox_epoch = epoch
+        if epoch != self.outbox_epoch:
+            self.outbox_epoch, self.serial = epoch, 0
         self.outbox += op_encode(OP_PUBLISH, flags, 0, [(channel, message)])
         if epoch >= self.newest[0]:
             self.newest = epoch, 0
             self._note_message(channel, message, flags)
+        else:
+            self._lose(spec.LOST_ON_THE_WAY)
         return self.count(channel, flags)
+
+    def _note_messages(self, messages: bytes) -> None:
+        for at in op_places(messages, 0):
+            _, flags, _, [(channel, message)] = op_decode(messages, at)
+            self._note_message(channel, message, flags)
 
     def _note_message(self, channel: bytes, message: bytes, flags: int) -> None:
         if self.has_subscribers:
@@ -130,8 +162,18 @@ class Pushes:
         if not self.outbox:
             return
         self.serial += 1
-        frame = self.log.frame(PUBLISHED, number=self.outbox_epoch, instance=self.serial, payload=bytes(self.outbox))
+        self._send_outbox()
         self.outbox.clear()
+
+    def _remind(self) -> None:
+        # No later frame would show that the last ones were lost. A heartbeat can't: it overtakes them.
+        if self.serial and self.outbox_epoch == self.newest[0] and self.log.level() >= LEVEL_GAPS:
+            self._send_outbox()
+
+    def _send_outbox(self) -> None:
+        revision = self._users_revision() if self.log.level() >= LEVEL_GAPS else 0
+        frame = self.log.frame(
+            PUBLISHED, number=self.outbox_epoch, instance=self.serial, extra=revision, payload=bytes(self.outbox))
         for peer in range(1, REPLICAS_MAX + 1):
             if self.log.is_open(peer, 1):
                 self.log.send(peer, 1, frame)
@@ -143,13 +185,30 @@ class Pushes:
             if not (size := sound_size(payload, at, PUBLISHES, {})):
                 return False
             at += size
+        if self.log.level() >= LEVEL_GAPS and self._shows_gap(frame):
+            self._lose(spec.LOST_ON_THE_WAY)
         # Those of an earlier master may come late. They are dropped, since their publishers may have gone on.
         if (frame.number, frame.instance) > self.newest:
             self.newest = frame.number, frame.instance
-            for at in op_places(payload, 0):
-                _, flags, _, [(channel, message)] = op_decode(payload, at)
-                self._note_message(channel, message, flags)
+            self._take(frame.extra, payload)
         return True
+
+    def _shows_gap(self, frame: Frame) -> bool:
+        epoch, serial = self.newest
+        if frame.number < epoch:
+            return bool(frame.payload)
+        return frame.instance > (serial if frame.number == epoch else 0) + bool(frame.payload)
+
+    def _take(self, revision: int, messages: bytes) -> None:
+        if not messages or not self.has_subscribers:
+            return
+        if not self._held and revision <= self._users_revision():
+            self._note_messages(messages)
+        elif self._held_bytes + len(messages) > spec.HELD_BYTES_MAX and self._held:
+            self._lose(spec.LOST_ON_THE_WAY)
+        else:
+            self._held.append((revision, messages))
+            self._held_bytes += len(messages)
 
 
 def _size(notice: Notice) -> int:

@@ -13,6 +13,7 @@ from ..._api import HTTP, TAPPED, TLS, Call
 from ...codec.ops import op_has, op_level
 from ...codec.reply import OK
 from ...spec.errors import ERR_EXEC_LEVEL, ERR_LEVEL
+from ...spec.levels import LEVEL_MARKS
 from ...spec.limits import OUTPUT_BYTES_MAX, WORK_ARGUMENT, WORK_CALL, WORK_HEAVY, WORK_REFUSED, WORK_REQUEST, WORK_TRY
 from ...spec.operations import SCRIPTS
 from ..commands.bounds import reply_bound, takes_long
@@ -44,7 +45,7 @@ from .follower_reads import FollowerReads
 from .forward import Forwarding
 from .postpone import Postponing
 from .reads import Reads
-from .replies import Replies
+from .replies import MASTER_CHANGED, Replies
 from .stopping import stopping_error
 from .tap import Tap
 from .transaction import Transactions
@@ -236,6 +237,8 @@ class Requests:
         return done
 
     def _dispatch(self, client: Client) -> bool:
+        if client.peer and client.stream._number and not self._takes_marked(client):
+            return False
         if self.is_stopping:
             return self.admission.refuse(client, stopping_error(client))
         if self.log.is_paused() and not client.peer:
@@ -251,6 +254,16 @@ class Requests:
         if client.kind == READ and self.log.holds_sub_lease():
             return self.follower_reads.read(client)
         return self.admission.route(client)
+
+    def _takes_marked(self, client: Client) -> bool:
+        # A marked stream belongs to one mastership. It ends in place of an error: its origin will ask the next master.
+        is_current = self.admission.batches.opened <= client.stream._number and self.log.level() >= LEVEL_MARKS
+        if not self.is_stopping and (self.log.opening() or self.log.serving() and is_current):
+            return True
+        if machine.connection_quiet(client):  # else its replies give it a turn
+            client.stream._is_refused = client.sending != machine.SENDING_HELD  # such replies are dropped
+            self.replies.close(client, MASTER_CHANGED)
+        return False
 
     def _exec_with_select(self, client: Client) -> bool:
         # A transaction that ends in another database waits for its outcome: the next request's database depends on it.

@@ -15,6 +15,7 @@ from ..commands.request import NOTHING
 from ..log.paxos import PaxosLog
 from ..store.databases import Databases
 from ._long_steps import ANNOUNCED, READY, LongSteps
+from ._marks import mark_script
 from .admission import Admission
 from .batch import Batches
 from .client import (
@@ -118,7 +119,7 @@ class Scripts:
         batch = self.batches.open
         if batch.reply_bytes > BATCH_REPLIES_MAX:
             return True
-        return len(batch.body) >= self.config["batch_bytes"] or self.admission.may_exceed_memory()
+        return len(batch.body) + batch._marks_bytes >= self.config["batch_bytes"] or self.admission.may_exceed_memory()
 
     def _run(self, client: Client) -> bool:
         # Returns False if it has done nothing, and needs a long step.
@@ -161,6 +162,8 @@ class Scripts:
         batch.force = True  # also without writes: that the batch is chosen proves that the script saw the last state
         batch.reply_bytes += len(reply)
         client.hooked_bytes += len(reply)
+        if writes and client.peer and client.stream._number:
+            mark_script(batch, client, first, reply)
         batch.hook(SCRIPT_HOOK, client, client.command, len(writes).to_bytes(4, "little") + reply)
         return True
 

@@ -14,6 +14,8 @@ from ...spec.limits import FEED_BYTES, WORK_MAX
 from ..commands.apply import operations_level, value_is_sound
 from ..log.paxos import PaxosLog
 from ..store.databases import Databases
+from ._resuming import Resuming
+from ._stranded import Stranding
 from .access import Access
 from .admission import Admission, ClientLimits
 from .batch import Batches
@@ -57,6 +59,7 @@ class ReplicaState:
         self.replies = replies = Replies(dbs, clients, scheduler, self.pushes)
         self.batches = batches = Batches(config, clock, log, dbs, counts, replies)
         self.forwarding = forwarding = Forwarding(clock, log, clients, scheduler, replies)
+        self._resuming = forwarding._resuming = Resuming(forwarding, batches)
         self.admission = admission = Admission(config, clock, log, dbs, scheduler, replies, batches, forwarding)
         self.limits = ClientLimits(config, clock, clients, replies, forwarding)
         self.pause = Pause(log, clients, replies, batches, forwarding, self.limits)
@@ -74,7 +77,9 @@ class ReplicaState:
             log, dbs, clients, scheduler, replies, forwarding, admission, self.reads, self.follower_reads, transactions,
             self.access, self.tap, self.postponing, self.blocking)
         dbs.shared.feed.bytes_max = config.get("feed_bytes", FEED_BYTES)
+        self._stranding = Stranding(admission, self.blocking, self.pushes)
         self.watchers = Watchers(clock, log, dbs, admission, self.requests)
+        self.pushes._users_revision = lambda: self.access.users.revision
         # Callbacks of the log that concern a single part; the others are methods.
         self.gap_value, self.epoch_value = batches.gap_value, batches.epoch_value
         self.show_state, self.hear_state = self.comparing.heartbeat_hash, self.comparing.on_heartbeat
@@ -103,6 +108,7 @@ class ReplicaState:
         self.scripts._long_steps.turn()
         self.log.tick()
         self.forwarding.follow()
+        self._resuming.turn()
         self.batches.force_expiry()
         self.dbs.tidy()
         self.comparing.scrub()
@@ -113,6 +119,7 @@ class ReplicaState:
         self.tap.settle()
         self.postponing.turn()
         self._track_master()
+        self._stranding.turn()
         self.watchers.serve()
         self._schedule()
         self.log.end_turn()
@@ -129,7 +136,7 @@ class ReplicaState:
 
     def wakeup(self) -> int:
         now = self.times.now
-        if self.scheduler.ready or self.tap.is_due():
+        if self.scheduler.ready or self.tap.is_due() or self.waiters._wants_turn:
             return now
         at = min(self.log.wakeup(), self.timeouts_at, self.watchers.wakeup(), self.scripts._long_steps.wakeup())
         if self.clients.forwarded_touched or self.forwarding.blocked or self.dbs.is_untidy():
@@ -170,6 +177,9 @@ class ReplicaState:
         # alternate forever; if later, clients that always send more requests would starve them.
         scheduler = self.scheduler
         scheduler.spent = 0
+        if self.waiters._wants_turn:
+            self.waiters._wants_turn = False
+            self.waiters._turns += 1
         if self.waiters.all:
             self.blocking.turn(self.requests.is_stopping)
         if not scheduler.ahead:
@@ -177,7 +187,7 @@ class ReplicaState:
         while True:
             while scheduler.ready and not scheduler.is_busy():
                 self.requests.run(scheduler.pop())
-            if self.waiters.all and self.waiters.serve():
+            if self.waiters.keys and self.waiters.serve():
                 continue
             if self.scripts.waiting and not self.scripts.fill(self.requests.run):
                 self.batches.seal_at = 0  # the scripts wait for entries in flight, not for the window
@@ -197,6 +207,7 @@ class ReplicaState:
                 self.access.load()
                 self.pushes.note_users()
                 self.blocking.on_users()
+                self._resuming.on_users()
 
     def is_sound(self, value: bytes) -> bool:
         most = self.log.level_supported()
@@ -219,6 +230,8 @@ class ReplicaState:
     def on_role(self) -> None:
         if self.log.serving():
             self.elections += 1
+            self.pushes._has_new_epoch = True
         else:
+            self.forwarding._end_marked()
             self.batches.fail_open(MASTER_CHANGED)
             self.reads.fail_held()

@@ -275,7 +275,9 @@ class Transactions:
         queue = client.queue
         master = 0 if self.log.serving() else self.log.master()
         if master and master == client.stream.master and client.stream.id == queue.watch_stream:
-            if not machine.connection_pass(client) or not self.forwarding.forward(client, master):
+            if client.away() or not machine.connection_pass(client):  # _resuming.py expects it to be the first
+                return False
+            if not self.forwarding.forward(client, master):
                 return False
             queue.watch_stream = 0
             return True

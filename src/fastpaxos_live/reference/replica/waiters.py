@@ -36,6 +36,7 @@ class Waiters:
         self.all: dict[Waiter, None] = {}  # that are in lines, the oldest first
         self.keys: dict[tuple[int, bytes], AwaitedKey] = {}
         self._lines: dict[tuple[AwaitedKey, int, bytes], Line] = {}  # those whose waiters compete
+        self._own_keys = 0  # of these keys, those for which clients of this replica wait
         self.places = 0  # in all lines
         self.blocked = 0  # waiters with `is_blocked`
         self.tick = 0  # counts changes of awaited keys
@@ -46,6 +47,8 @@ class Waiters:
         self.deadlines: list[tuple[int, int, Waiter]] = []  # sorted
         self.told = 0  # the master that knows of these waiters ...
         self.tell_at = 0  # ... and when to remind it
+        self._wants_turn = False  # a held reply waits for the next turn
+        self._turns = 0  # counts such turns
 
     # --- coming and going
     def join(self, client: Client, pop: bytes, timeout_ms: int) -> Waiter:
@@ -53,18 +56,22 @@ class Waiters:
         self.serial += 1
         waiter = Waiter(client, self.serial, min(timeout_ms, 1000 * TIMEOUT_S_MAX), client.caching)
         waiter.in_session = op_code(client.data, 0) == OP_SESSION
-        if not self.all:
-            self.dbs.shared.feed.await_changes(self._on_change)
-        self.all[waiter] = None
+        if not client.peer:
+            if not self.all:
+                self.dbs.shared.feed.await_changes(self._on_change)
+            self.all[waiter] = None
         database, (awaits, group, names) = op_database(pop, 0), awaited(self.dbs, pop)
         for name in names:
             key = self.keys.get((database, name)) or self.keys.setdefault((database, name), AwaitedKey(database, name))
             if key.joined_by != waiter.serial:
                 key.joined_by = waiter.serial
                 line = self._line(key, awaits, group)
-                line.waiters[waiter] = None
+                (line._hints if client.peer else line.waiters)[waiter] = None
                 waiter.lines.append(line)
-                client.waiter_bytes += AWAITED_KEY_BYTES + len(name) + len(group)
+                if not client.peer:
+                    self._own_keys += not key._waiters
+                    key._waiters += 1
+                    client.waiter_bytes += AWAITED_KEY_BYTES + len(name) + len(group)
         self.places += len(waiter.lines)
         return waiter
 
@@ -83,10 +90,16 @@ class Waiters:
         self._drop_deadline(waiter)
         for line in waiter.lines:
             key = line.key
-            del line.waiters[waiter]
-            line.woken -= waiter.is_woken
-            if line.waiters:
-                self._review(line)
+            if waiter.client.peer:
+                del line._hints[waiter]
+            else:
+                del line.waiters[waiter]
+                key._waiters -= 1
+                self._own_keys -= not key._waiters
+                line.woken -= waiter.is_woken
+                if line.waiters:
+                    self._review(line)
+            if line.waiters or line._hints:
                 continue
             del key.lines[line]
             self._lines.pop((key, line.awaits, line.group), None)
@@ -96,6 +109,8 @@ class Waiters:
         self.places -= len(waiter.lines)
         self.blocked -= waiter.is_blocked
         waiter.lines.clear()
+        if waiter.client.peer:
+            return
         del self.all[waiter]
         if not self.all:
             self.dbs.shared.feed.await_changes(None)
@@ -156,7 +171,11 @@ class Waiters:
                 name, count = offered(part)
                 if count and (key := self.keys.get((op_database(part, 0), name))):
                     key.offered += count
+                    key._coming, key._coming_in = self._coming(key) + count, self.log.proposed() + 1
                     self.due[key] = None
+
+    def _coming(self, key: AwaitedKey) -> int:
+        return key._coming if self.log.applied() < key._coming_in else 0
 
     # --- waking
     def serve(self) -> bool:
@@ -194,10 +213,10 @@ class Waiters:
             if not count:
                 line.empty_at = key.changed_at
             wanted += max(count - line.woken, 0)
-        woken = 0
+        woken, first_hint = 0, next((hint.serial for hint in line._hints), INSTANCE_MAX)
         for waiter in line.waiters:
-            if woken == wanted:
-                break
+            if woken == wanted or woken >= wanted - offers and waiter.serial > first_hint:
+                break  # a guess must not overtake the waiters of other replicas
             if waiter.state == PARKED and waiter.client.lists & IN_READY:
                 key.offered = max(key.offered, offers - woken)
                 break  # it would run before older ones. `rest` brings the line back

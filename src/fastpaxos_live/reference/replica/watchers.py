@@ -13,7 +13,16 @@ from ...codec.reply import array, bulk, integer, line, null
 from ...codec.users import Check, Demand
 from ...spec import events
 from ...spec.commands import COMMANDS
-from ...spec.errors import ERR_BEHIND, ERR_LEVEL, ERR_NO_AUTH, ERR_NO_HISTORY, ERR_NO_WATCHING, ERR_TRIMMED, ERR_WORK
+from ...spec.errors import (
+    ERR_BEHIND,
+    ERR_LEVEL,
+    ERR_NO_AUTH,
+    ERR_NO_HISTORY,
+    ERR_NO_WATCHING,
+    ERR_STRANDED,
+    ERR_TRIMMED,
+    ERR_WORK,
+)
 from ...spec.levels import LEVEL_CHANGES_KEPT
 from ...spec.limits import INSTANCE_MAX, PATTERN_WORK_MAX, WATCHERS_US, WORK_CHANGE
 from ...spec.rights import DENIED_COST, DENIED_KEY, KEY_READ
@@ -107,8 +116,8 @@ class Watchers:
             if watcher.position < feed.end():
                 self._due_at = 0
                 return b""
-            if self.admission.masterless and self.clock.now - self.admission.masterless > self.wait_us:
-                return ERR_NO_MASTER  # the others may go on without this replica
+            if self.admission._is_stranded:
+                return ERR_NO_MASTER if self.admission.masterless else ERR_STRANDED
             if self._waits(watcher, watcher.query.block_us):
                 return b""
         return array([reply_cursor(history, watcher.position), array(found)])

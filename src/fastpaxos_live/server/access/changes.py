@@ -28,7 +28,7 @@ ARGUMENT_BYTES = 1024  # the least value_bytes_max
 STORED, OUTDATED = b"*1\r\n:1\r\n", b"*1\r\n:0\r\n"
 ABORTED = "EXECABORT Transaction discarded because of: "
 LOST = "UNKNOWN the connection broke, it is not known whether this was done"
-CROWDED = "TRYAGAIN the users were changed at another replica meanwhile, nothing was done"
+CROWDED = "TRYAGAIN users or settings were changed at another replica meanwhile, nothing was done"
 
 Send = Callable[[int, bytes, Callable[[bytes], None]], None]
 """Sends a request with a login, and calls the function with the reply; with nothing if there is none."""

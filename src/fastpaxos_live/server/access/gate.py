@@ -62,6 +62,11 @@ class Gate:
                 log.warning("requirepass has no effect: ACL SETUSER has taken it from the default user")
         return self._users
 
+    def _settings(self) -> dict[str, str]:
+        """Return the settings that CONFIG SET has logged."""
+        self.users()
+        return self._book._settings
+
     def names(self) -> list[bytes]:
         self.users()
         return sorted(self._book.users)

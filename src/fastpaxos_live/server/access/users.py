@@ -226,10 +226,11 @@ def _only_default() -> dict[bytes, User]:
 
 
 class Book(Struct, array_like=True):
-    """All users by name."""
+    """All users by name, and the settings that CONFIG SET has logged."""
 
     users: dict[bytes, User] = field(default_factory=_only_default)
     last_id: int = spec.DEFAULT_USER
+    _settings: dict[str, str] = {}
 
     @classmethod
     def of(cls, rest: bytes) -> "Book":
@@ -238,7 +239,8 @@ class Book(Struct, array_like=True):
 
     def table(self, revision: int) -> bytes:
         grants = [(user.grant(), user.logins()) for user in self.users.values()]
-        return table_encode(revision, [each for each in grants if each[1]], msgspec.msgpack.encode(self))
+        rest = msgspec.msgpack.encode(self if self._settings else (self.users, self.last_id))  # as below LEVEL_SETTINGS
+        return table_encode(revision, [each for each in grants if each[1]], rest)
 
     def user(self, name: bytes, configured: bytes) -> User | None:
         """Return a user as it is in force at a replica whose `requirepass` has that hash (empty: it has none)."""

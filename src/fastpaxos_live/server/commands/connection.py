@@ -6,6 +6,7 @@ from functools import partial
 from math import inf
 
 from ..access.users import DEFAULT
+from ._errands import KILL, is_elsewhere, run_errand
 from .access import WRONG_PASSWORD as WRONG_PASSWORD
 from .access import authenticate, is_stranger, log_in, with_users_for
 from .arguments import SYNTAX, c_text, option, parse_integer, parse_name, text
@@ -151,6 +152,9 @@ def client_kill(context: Context, client: Client, args: Args) -> object:
             raise CommandError("ERR No such client")
     else:
         chosen = clients_to_kill(context, client, args[2:])
+        filters = {option(word): value for word, value in zip(args[2::2], args[3::2], strict=True)}
+        if filters.keys() - {b"SKIPME"} == {b"ID"} and is_elsewhere(context, id := int(filters[b"ID"])):
+            return run_errand(context, client, id, KILL)
     if any(one is client for one in chosen):
         _refuse_in_transaction(context, client)
     for one in chosen:

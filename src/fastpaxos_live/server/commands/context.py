@@ -21,7 +21,7 @@ from ...host.saving import Saving
 from ...spec.rights import LOGIN_ANONYMOUS
 from ..access.changes import UserChanges
 from ..access.gate import Gate
-from ..config import CellConfig
+from ..config import CellConfig, ReplicaConfig
 from ..logging import RateLimit
 from ..readiness import Readiness
 from ..tls.certificates import Certificates
@@ -40,6 +40,8 @@ Args = list[bytes]
 """A request, from the command's name on."""
 
 
+_ID_STEP = 16  # between the ids of two connections: more than there are replicas
+_ID_EPOCH_MS = 1_767_225_600_000  # 2026
 POLL_S = 0.01  # between two checks for a heartbeat
 POLLS_MAX = 20  # in `Context.current`; tools time out after a second
 
@@ -58,7 +60,7 @@ class Client:
     """One connection, and its line in CLIENT LIST."""
 
     conn: int  # the edge's id, reused after the connection closes
-    id: int  # never reused while this process runs
+    id: int  # of CLIENT ID: unique in the cell
     address: str
     local: str  # where it is connected to
     since: float = field(default_factory=time.monotonic)
@@ -153,6 +155,12 @@ def _less(counts: dict[str, int], base: dict[str, int]) -> dict[str, int]:
     return {name: more for name, count in counts.items() if (more := count - base.get(name, 0)) > 0}
 
 
+def _first_id(replica: int) -> int:
+    # An id must not name a stranger at another replica, or after a restart. So it ends with the replica's id, and
+    # counts from the time of the start, by 256 for each millisecond. It stays below 2**53, for JavaScript.
+    return (time.time_ns() // 1_000_000 - _ID_EPOCH_MS) % (1 << 40) * 256 * _ID_STEP + replica
+
+
 class Context:
     """A replica, its cell, its clients and its counters."""
 
@@ -175,21 +183,30 @@ class Context:
         assert cell.password_file is None or cell.password, "a replica must have read its password"
         self.gate = Gate(replica, cell.password)
         self.user_changes: UserChanges  # whoever has the edge sets it
+        self._errands: dict[int, Client] = {}  # by number: who waits for the answer of another replica
         self.counters = Counters()
         self.saving = Saving()
         self.failover = Failover()
         self.readiness = Readiness(replica, cell)
         self.messages = RateLimit("suppressed DEBUG LOG messages")
         self.failures = RateLimit("suppressed messages about failed requests")
+        self._last_id = _first_id(self.me.id)  # of the newest client
         self.clients: dict[int, Client] = {}
         self.numbered: dict[int, Client] = {}  # the same clients, by CLIENT ID, until they are killed
         self.tools = Tools(replica, self.clients, self._address_of, self.hub.outlets.push, touch, later)
         self.tools.configure(self.settings.values)
         self.stop: Callable[[bool], None]  # as a signal does, or with True as two; the process sets it
+        self._named: ReplicaConfig | None = None  # the last master that SENTINEL could name ...
+        self._named_at = time.monotonic()  # ... and when
         self.shutdowns: dict[int, Client] = {}  # by CLIENT ID: their SHUTDOWN waits for a snapshot
 
     def _address_of(self, id: int) -> str:
         return str((self.cell.by_id(id) or self.me).client)
+
+    def _follow_settings(self) -> None:
+        """Take the settings that the log holds."""
+        for name, value in self.settings._take_logged(self.gate._settings()).items():
+            log.info("CONFIG SET has changed a setting of the cell", name=name, value=value)
 
     def set_monitor(self, client: Client, on: bool) -> None:
         if on != (client.conn in self.tools.monitors.conns):

@@ -17,6 +17,7 @@ from ...codec.reply import unknown
 from ...spec.commands import COMMANDS, HINTS, Command
 from ..config import CellConfig
 from . import (
+    _sentinel,
     cluster,
     connection,
     debug,
@@ -36,7 +37,7 @@ from . import (
 )
 from .access import collect_denials, refusal
 from .arguments import c_text, text
-from .context import Args, Client, Context, Later
+from .context import _ID_STEP, Args, Client, Context, Later
 from .info import statm
 from .introspection import described, documented, help_lines, lookup
 from .reply import LATER, CommandError, NotQueued, encode, encode_error
@@ -50,7 +51,7 @@ HANDLERS: dict[str, Handler] = {
     name: one
     for group in (
         connection, introspection, server, debug, scripting, cluster, upgrade, failover, members, joining, users,
-        feed, pubsub, tracking, tools, shutdown)
+        feed, pubsub, tracking, tools, shutdown, _sentinel)
     for name, one in vars(group).items()
     if isinstance(one, FunctionType) and one.__module__ == group.__name__
 }
@@ -95,7 +96,7 @@ class Commands:
         self, replica: ReplicaDriver, cell: CellConfig, name: str, touch: Callable[[], None], later: Later
     ) -> None:
         self.context = Context(replica, cell, name, touch, later)
-        self.context.hub.on_users = lambda: pubsub.close_revoked(self.context)
+        self.context.hub.on_users = self._on_users
         self._hints = Hints()
         statm()
         self._local = str(self.context.me.client)
@@ -104,16 +105,21 @@ class Commands:
                 described(command, resp)
                 documented(command, resp)
 
+    def _on_users(self) -> None:
+        self.context._follow_settings()
+        pubsub.close_revoked(self.context)
+
     def on_open(self, conn: int, address: str) -> None:
         """Register a connection that the edge accepted from `address` ("host:port")."""
         self.context.counters.connections += 1
-        client = Client(conn, self.context.counters.connections, address, self._local)
+        self.context._last_id += _ID_STEP
+        client = Client(conn, self.context._last_id, address, self._local)
         client.rename()
         self.context.clients[conn] = self.context.numbered[client.id] = client
 
     def own_newest(self, login: int) -> None:
         """Make the connection that was opened last one of this replica to itself, with that login."""
-        if (client := self.context.numbered.get(self.context.counters.connections)) is not None:
+        if (client := self.context.numbered.get(self.context._last_id)) is not None:
             self.context.replica.set_login(client.conn, login, True)
 
     def on_close(self, conn: int) -> None:

@@ -2,11 +2,16 @@
 
 from time import time_ns
 
+from ...spec.levels import LEVEL_SETTINGS
+from ...spec.rights import USERS_SETTINGS
+from ..access.changes import Change
+from ..access.users import Book
 from .arguments import BAD_INTEGER, SYNTAX, matcher, parse_integer, parse_timeout_ms, text
 from .cluster import Cluster
 from .context import Args, Client, Context
 from .info import info_text, view_of
 from .reply import LATER, OK, CommandError, Simple, Verbatim
+from .settings import _LOGGED, OLD_NAMES
 
 PATTERNS_MAX = 16  # in one request
 GLOB_BYTES = frozenset(b"*?[")  # a name of CONFIG GET with one of these is a pattern
@@ -18,19 +23,38 @@ def config_get(context: Context, client: Client, args: Args) -> object:
     # A plain name comes back in the client's spelling.
     plain = {text(name.lower()): text(name) for name in args[2:] if not GLOB_BYTES.intersection(name)}
     patterns = [matcher(pattern) for pattern in args[2:] if GLOB_BYTES.intersection(pattern)]
-    return {
-        plain.get(name, name): value
-        for name, value in context.settings.values.items()
-        if name in plain or any(match(name.encode()) for match in patterns)
-    }
+    values = context.settings.values
+    names = [name for name in values if name in plain or any(match(name.encode()) for match in patterns)]
+
+    def made() -> object:
+        context._follow_settings()
+        return {plain.get(name, name): values[name] for name in names}
+
+    is_logged = any(OLD_NAMES.get(name, name) in _LOGGED for name in names)
+    return context.current(client, made) if is_logged else made()
 
 
 def config_set(context: Context, client: Client, args: Args) -> object:
     if len(args) % 2:
         raise CommandError(SYNTAX)
-    context.settings.set([(text(name), text(value)) for name, value in zip(args[2::2], args[3::2], strict=True)])
-    context.tools.configure(context.settings.values)
-    return OK
+    pairs = [(text(name), text(value)) for name, value in zip(args[2::2], args[3::2], strict=True)]
+    changed = context.settings._checked(pairs)
+    is_logging = context.replica.levels().current >= LEVEL_SETTINGS
+    logged = {name: value for name, value in changed.items() if is_logging and name in _LOGGED}
+
+    def apply_own() -> object:
+        context.settings._apply({name: value for name, value in changed.items() if name not in logged})
+        context.tools.configure(context.settings.values)
+        return OK
+
+    def end(outcome: Book | str) -> None:
+        context._follow_settings()
+        context.answer(client, CommandError(outcome) if isinstance(outcome, str) else apply_own())
+
+    if not logged:
+        return apply_own()
+    context.user_changes.add(Change(client.login, USERS_SETTINGS, lambda book: book._settings.update(logged), end))
+    return LATER
 
 
 def config_resetstat(context: Context, client: Client, args: Args) -> object:

@@ -172,6 +172,7 @@ ENCODINGS = {  # with the names that the core has for them (commands/encodings.p
     "zset-max-listpack-value": ("zset_bytes", _memory(64)),
 }
 EFFECTIVE |= {name: setting for name, (_, setting) in ENCODINGS.items()}
+_LOGGED = frozenset({"notify-keyspace-events", *ENCODINGS})  # from LEVEL_SETTINGS on, they hold for the whole cell
 # Programs that were written for Redis change these, but they have no effect here. Each is about work that this program
 # does in its own way, or about safety: a write is always in the log before its reply.
 WITHOUT_EFFECT = {
@@ -244,6 +245,7 @@ class Settings:
 
     def __init__(self, cell: CellConfig, me: ReplicaConfig, replica: ReplicaDriver, hub: Hub | None = None) -> None:
         self._replica, self._hub = replica, hub
+        self._logged: dict[str, str] = {}  # the values in the log, when they were last taken
         policy = FSYNC[cell.fsync.kind]
         self._mutable = {**EFFECTIVE, **WITHOUT_EFFECT, "appendfsync": _fsync(policy)}
         self._mutable[BUFFERS] = Setting(BUFFER_LIMITS, lambda value: _buffer_limits(value, self.values[BUFFERS]))
@@ -280,6 +282,10 @@ class Settings:
 
     def set(self, pairs: list[tuple[str, str]]) -> None:
         """Apply all of the pairs, or none. Raises CommandError."""
+        self._apply(self._checked(pairs))
+
+    def _checked(self, pairs: list[tuple[str, str]]) -> dict[str, str]:
+        # Returns the new values by their present names.
         seen = set()
         for name, _ in pairs:
             lower = name.lower()
@@ -301,7 +307,21 @@ class Settings:
                     raise ValueError(IS_IMMUTABLE)
             except ValueError as error:
                 raise _refused(lower, str(error)) from None
+        for letters in (value for name, value in pairs if name.lower() == "notify-keyspace-events"):
+            changed["notify-keyspace-events"] = "".join(sorted({*letters}))  # the normal form may hide a class
+        return changed
+
+    def _take_logged(self, logged: dict[str, str]) -> dict[str, str]:
+        # Returns those that differ from the last ones. A later version may log further names.
+        new = {name: value for name, value in logged.items() if name in _LOGGED and self._logged.get(name) != value}
+        self._logged = logged
+        self._apply(new)
+        return new
+
+    def _apply(self, changed: dict[str, str]) -> None:
         self._change(changed)
+        if (letters := changed.get("notify-keyspace-events")) is not None:
+            self._change({"notify-keyspace-events": normalized(letters)})
         if changed.keys() & ENCODINGS:
             self._limit_encodings()
         if "timeout" in changed:
@@ -310,9 +330,10 @@ class Settings:
             self._replica.limit_memory(int(changed["maxmemory"]))
         if self._hub is not None:
             self._hub.outlets.limit = BufferLimit(*map(int, self.values[BUFFERS].split()[-3:]))
-            for letters in (value for name, value in pairs if name.lower() == "notify-keyspace-events"):
+            if letters is not None:
                 self._hub.choose_events(letters)
-            self._hub.limit_tracking(int(self.values["tracking-table-max-keys"]))
+            if "tracking-table-max-keys" in changed:
+                self._hub.limit_tracking(int(changed["tracking-table-max-keys"]))
         if changed.keys() & {"maxmemory", "maxmemory-clients", "client-query-buffer-limit"}:
             self._replica.limit_clients(int(self.values["client-query-buffer-limit"]), self._clients_bytes_max())
 

@@ -4,6 +4,7 @@ from collections.abc import Container
 
 from ...spec.limits import PAUSE_ALL, PAUSE_WRITE
 from ...spec.types.blocking import UNBLOCK_ERROR, UNBLOCK_TIMEOUT
+from ._errands import UNBLOCK, UNBLOCK_WITH_ERROR, run_errand
 from .arguments import BAD_INTEGER, c_text, option, parse_integer, parse_timeout_ms, text
 from .context import Args, Client, Context
 from .info import command_calls, view_of
@@ -127,7 +128,4 @@ def client_unblock(context: Context, client: Client, args: Args) -> object:
         raise CommandError("ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR")
     if (id := parse_integer(args[2])) is None:
         raise CommandError(BAD_INTEGER)
-    try:
-        return int(context.replica.unblock_client(context.numbered[id].conn, how))
-    except KeyError:  # there is no such client, or it is gone and `on_close` has not run yet
-        return 0
+    return run_errand(context, client, id, UNBLOCK if how == UNBLOCK_TIMEOUT else UNBLOCK_WITH_ERROR)

@@ -30,11 +30,14 @@ class Stream:
 
     async def begins_with_tls(self) -> bool:
         """Wait for the first bytes, and return whether they are those of a handshake. They stay unread."""
+        return HANDSHAKE.startswith(await self._peek(len(HANDSHAKE)))
+
+    async def _peek(self, most: int) -> bytes:
         while True:
             with suppress(BlockingIOError):
-                if not (first := self.sock.recv(len(HANDSHAKE), socket.MSG_PEEK)):
+                if not (first := self.sock.recv(most, socket.MSG_PEEK)):
                     raise ConnectionResetError
-                return HANDSHAKE.startswith(first)
+                return first
             is_readable = asyncio.Event()
             self._loop.add_reader(self.sock.fileno(), is_readable.set)
             try:

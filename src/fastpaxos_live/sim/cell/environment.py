@@ -35,6 +35,7 @@ class Process(Protocol):
     notes: Any
     program: Any
     long_steps: Any
+    _watcher: Any
     host: Host
     drain: Drain | None
     saving: Saving

@@ -25,6 +25,7 @@ from ...host.host import Host
 from ...host.roster import recall
 from ...host.runtime import Task
 from ...host.saving import Saving
+from ...peers._tokens import Tokens
 from ...peers.seats import Membership, Seat
 from ...spec.formats import HEADER_BYTES
 from ...spec.limits import APPLY_WORK_MAX, FETCH_BYTES
@@ -32,6 +33,7 @@ from ..cell.plan import draw_settings
 from ..checks import trace as t
 from ..checks.invariants import Violation
 from ._long_steps import LongSteps
+from ._tokens import Watcher
 from .disk import Died, Disk
 from .effort import Effort
 from .link import Link
@@ -64,15 +66,15 @@ class Node:
 
     # CPython is slow to find the attributes and methods of an object with more than 30 attributes in its dictionary.
     __slots__ = (
-        "__dict__", "_first_index", "_installed_at", "_paused_at", "_received", "_told", "address", "boot_offset",
-        "boots", "clock_stopped", "damage", "data_dir", "disk", "disk_hangs_until", "disk_hung_at", "disk_slow_until",
-        "down_for_good", "drain", "drainable", "dying", "effort", "events", "founders", "halted", "held_up_us", "host",
-        "id", "in_turn", "inbox", "is_dismissed", "is_installed", "kernel", "last_wake", "links", "long_steps",
-        "machine", "memory", "non_voting", "note", "notes", "offline", "outbound", "paused_until", "peers", "program",
-        "pushes", "rate", "received", "refused", "replica", "replica_id", "runtime", "saving", "scheduled", "served_at",
-        "serving", "settings", "slow", "spins", "stall", "stalled_until", "started", "starts", "stopped", "storage",
-        "sure", "turn_us", "undrained", "wake_at", "wall_ahead_ms", "wall_behind_ms", "wall_offset_ms", "when_ended",
-        "world", "writer",
+        "__dict__", "_first_index", "_installed_at", "_paused_at", "_received", "_told", "_watcher", "address",
+        "boot_offset", "boots", "clock_stopped", "damage", "data_dir", "disk", "disk_hangs_until", "disk_hung_at",
+        "disk_slow_until", "down_for_good", "drain", "drainable", "dying", "effort", "events", "founders", "halted",
+        "held_up_us", "host", "id", "in_turn", "inbox", "is_dismissed", "is_installed", "kernel", "last_wake", "links",
+        "long_steps", "machine", "memory", "non_voting", "note", "notes", "offline", "outbound", "paused_until",
+        "peers", "program", "pushes", "rate", "received", "refused", "replica", "replica_id", "runtime", "saving",
+        "scheduled", "served_at", "serving", "settings", "slow", "spins", "stall", "stalled_until", "started", "starts",
+        "stopped", "storage", "sure", "turn_us", "undrained", "wake_at", "wall_ahead_ms", "wall_behind_ms",
+        "wall_offset_ms", "when_ended", "world", "writer",
     )  # fmt: skip
 
     # Of the newest process.
@@ -132,6 +134,7 @@ class Node:
         self.writer = Writer(world, self)
         self.memory = Memory(world, self)
         self.program = Program(world, self)
+        self._watcher = Watcher(world, self)
         self._reset()
 
     def _reset(self) -> None:
@@ -694,6 +697,8 @@ class Node:
             world.at(world.now, then)
         self._reset()
         world.network.stop(self.id)
+        if how != "power":
+            self._watcher.on_death({node.id: node.post for node in world.nodes[1:] if node is not self})
         for link in links:
             if not world.faulty or world.random.random() < 0.8:  # else the client has to notice by itself
                 world.after(world.network.delay(), link.client.on_closed, link)
@@ -875,8 +880,18 @@ class Node:
             assert hello is not None
             if conn.channel == 0:
                 self.replica.meet_peer(peer, hello.disk_id, hello.begun)
+                self._tokens().meet(peer, hello.settings)
             self.replica.open_peer(peer, conn.channel)
             self._close_unless_kept(conn)
+
+    def _tokens(self) -> Tokens:
+        return self.world.network.handshakes.greeters[self.id]._tokens
+
+    def _on_token(self, token: bytes) -> None:
+        if not self.drain and (death := self._tokens().take(token)) is not None:
+            self._event(t.FAULT, death.peer, 0, b"token")
+            self.world.count("token")
+            self.replica._note_death(*death)
 
     def _on_feed_peer(self, conn: Connection, data: bytes, damaged: bool) -> None:
         peer, channel = conn.peer_of(self.id), conn.channel
@@ -905,6 +920,8 @@ class Node:
     def _on_feed_frame(self, sender: int, frame: bytes) -> None:
         peer = self.world.nodes[sender].replica_id
         if (peer, 0) in self.peers and self.peers[peer, 0].other(self.id) == sender:
+            if self.peers[peer, 0].closed and self.world.nodes[sender].replica is not None:
+                self._tokens().meet(peer, {})  # unlike TCP, this may bring a later process's frame on an old connection
             self.note(self.world.now, self.id, t.FEED_PEER, peer, 0, frame)
             self._after_feed(self.peers[peer, 0], self.replica.feed_peer(peer, 0, frame), is_good=True)
 
@@ -1061,5 +1078,5 @@ HANDLERS: dict[str, Callable[..., None]] = {
     "close_client": Node._on_close_client, "client_reads": Node._on_client_reads, "durable": Node._on_durable,
     "read_done": Node._on_read_done, "limit_log": Node._on_limit_log,
     "lease_duration_stored": Node._on_lease_duration_stored,
-    "level_stored": Node._on_level_stored,
+    "level_stored": Node._on_level_stored, "token": Node._on_token,
 }  # fmt: skip

@@ -2,6 +2,7 @@
 
 
 from ...spec.formats import HEADER_BYTES, STREAM_DATA, STREAM_REPLIES
+from ...spec.levels import LEVEL_MARKS
 from ..checks.invariants import Violation
 from ..checks.requests import Request
 from ..checks.trace import Fields
@@ -67,9 +68,15 @@ class Streams:
             held_up = max(node.paused_until, node.stalled_until) + world.plan.lease_us > world.now
             if node.replica is None or held_up or node.replica.status()["master"] != master:
                 continue
+            if node.replica.status()["epoch"] < world.nodes[master].replica.status()["epoch"]:
+                continue  # only that entry shows what became of its requests
+            if node.id == master and node.program.level >= LEVEL_MARKS:
+                continue  # it has sent them to itself, in no frame
             served_at = served[master - 1] if node.id == master else node.served_at
+            # The log may have answered a try, which no frame shows.
+            blocked = node.replica.blocked() if node.program.level >= LEVEL_MARKS else ()
             for link in node.links.values():
-                if served_at < link.forward_at < since:  # requests that it executed itself are not forwarded
+                if served_at < link.forward_at < since and link.id not in blocked:  # what it executed is not forwarded
                     self._bound(link, since, master)
 
     def _bound(self, link: Link, since: int, master: int) -> None:

@@ -22,7 +22,9 @@ from ...spec.formats import (
     AUDIENCE,
     BUSY,
     ENTRY,
+    ERRAND,
     FACTS,
+    GONE,
     HEADER_BYTES,
     LEARN,
     MEMBERS,
@@ -30,6 +32,7 @@ from ...spec.formats import (
     PUBLISHED,
     RELEASE,
     STREAM_DATA,
+    STREAM_UNMARKED,
     VALUE_BYTES,
 )
 from .invariants import Violation
@@ -39,12 +42,13 @@ from .trace import frames_of
 FORMAT_LEVELS = {4: 1, 5: 2, 6: 3}
 SNAPSHOT_LEVELS = {2: 1, 3: 2, 4: 3}
 FIELD_LEVELS = {"end": 2}  # of meta.json
-OPCODE_LEVELS = {36: 2, 53: 2, 54: 2, 55: 2, 56: 2, 58: 2, 60: 2, 61: 2}
+OPCODE_LEVELS = {36: 2, 53: 2, 54: 2, 55: 2, 56: 2, 58: 2, 57: 3, 60: 2, 61: 2}
 OPCODE_LEVELS |= dict.fromkeys(range(80, 211), 2)  # on collections
 COMMAND_LEVELS = dict.fromkeys(
     b"DELIFEQ EVAL EVAL_RO EVALSHA EVALSHA_RO HSET HGET RPUSH BLPOP SADD ZADD BZPOPMIN XADD XGROUP XREAD".split(), 2)
 RELEASE_LEVEL = 2
 _BUSY_LEVEL = 3
+_FAILOVER_LEVEL = 3  # of marks, GONE and ERRAND
 FACTS_LEVEL = 2
 PUSHES_LEVEL = 2
 PARTS_LEVEL = 2  # of requests that are forwarded in several frames
@@ -78,7 +82,7 @@ def level_of_value(value: bytes) -> int:
     for _ in range(count):
         end = at + ops.op_size(value, at)
         level, at = max(level, level_of_operation(value[at:end])), end
-    return level
+    return _FAILOVER_LEVEL if at < len(value) and level < _FAILOVER_LEVEL else level
 
 
 def level_of_operation(operation: bytes) -> int:
@@ -94,9 +98,11 @@ def level_of_operation(operation: bytes) -> int:
 def level_of_frames(data: bytes) -> int:
     """Return the level that a program needs for these frames."""
     level = 1
-    for start, end, (kind, _, _, _, _, _, requests, _, bytes_before, _) in frames_of(data):
+    for start, end, (kind, _, flags, _, _, _, requests, _, bytes_before, _) in frames_of(data):
         if kind in (ACCEPT, ENTRY, LEARN):
             level = max(level, level_of_value(data[start + HEADER_BYTES : end]))
+        elif kind in (GONE, ERRAND) or kind == STREAM_DATA and not flags & STREAM_UNMARKED:
+            level = max(level, _FAILOVER_LEVEL)
         elif kind == STREAM_DATA and (bytes_before or not requests):
             level = max(level, PARTS_LEVEL)
         elif kind == FACTS:

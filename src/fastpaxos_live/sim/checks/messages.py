@@ -20,6 +20,7 @@ class Published:
     is_sure: bool = False  # it was answered by a cell without faults
     is_refused: bool = False  # its publisher was told that nothing was done
     received: int = FOREVER  # when a subscriber first got it
+    is_answered: bool = False  # and not with an error
 
 
 def messages_in(operation: bytes) -> list[bytes]:
@@ -45,8 +46,13 @@ class Messages:
         message.is_refused = True
         self._check_refusal(message)
 
-    def receive(self, text: bytes, now: int, since: int, last: dict[tuple[int, int], int]) -> None:
-        """Take a message for a subscription that was confirmed at `since`. `last` has the last numbers."""
+    def receive(
+        self, text: bytes, now: int, since: int, last: dict[tuple[int, int], int], gapless_since: int = FOREVER
+    ) -> None:
+        """Take a message for a subscription that was confirmed at `since`. `last` has the last numbers.
+
+        From `gapless_since` on, no fault may make the subscriber miss a message and stay connected.
+        """
         if (message := self.by_text.get(text)) is None:
             raise Violation(f"a subscriber gets {text!r:.80}, which nobody has published")
         message.received = min(message.received, now)
@@ -59,6 +65,8 @@ class Messages:
                 break
             if other.number < message.number and other.is_sure and other.asked > since:
                 raise Violation(f"a subscriber misses {other.text!r:.80}, although nothing has failed")
+            if other.number < message.number and other.is_answered and other.asked > max(since, gapless_since):
+                raise Violation(f"a subscriber misses {other.text!r:.80}, and gets a later one of the same master")
         last[message.connection] = message.number
 
     def _check_refusal(self, message: Published) -> None:

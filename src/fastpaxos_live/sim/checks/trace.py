@@ -32,7 +32,7 @@ STATES = {
     f"{machine}.state": getattr(machines, f"{machine.upper()}_STATES")
     for machine in dict.fromkeys(row.partition(".")[0] for row in machines.ROWS)
 }
-NUMBERS = {"promised", "reign", "number", "seen"}  # variables that are sequence numbers
+NUMBERS = {"promised", "reign", "number", "seen", "ended"}  # variables that are sequence numbers
 
 RowTaken = tuple[int, str, str, dict[str, tuple[int, int]]]
 """One row of `drain_rows`."""

@@ -10,10 +10,11 @@ from functools import partial
 from random import Random
 from typing import TYPE_CHECKING, Any
 
+from ...spec.levels import LEVEL_GAPS
 from ..cell.link import Error, Link, decode, encode
 from ..checks.invariants import Violation
 from ..checks.messages import Messages, Published
-from ..checks.requests import Request
+from ..checks.requests import FOREVER, Request
 
 if TYPE_CHECKING:
     from ..cell.world import World
@@ -137,7 +138,7 @@ class Publisher(Pushed):
 
     def _on_reply(self, message: Published, reply: object) -> None:
         if not isinstance(reply, Error):
-            message.is_sure = self.world.is_settled(message.asked)
+            message.is_answered, message.is_sure = True, self.world.is_settled(message.asked)
             self.world.count("published")
         elif not reply.startswith(b"UNKNOWN"):
             self.messages.refuse(message)
@@ -151,9 +152,11 @@ class Subscriber(Pushed):
         self.resp = self.random.choice((2, 3))
         self._since: dict[bytes, int] = {}  # by subscription: when it was confirmed
         self._last: dict[bytes, dict[tuple[int, int], int]] = {}
+        self._notices_gaps = False  # its replica had that level when it connected
 
     def begin(self) -> None:
         self._since, self._last = {}, {CHANNEL: {}, PATTERN: {}}
+        self._notices_gaps = self.link.node.replica.levels().current >= LEVEL_GAPS
         self._toggle(CHANNEL)
 
     def step(self) -> None:
@@ -174,7 +177,8 @@ class Subscriber(Pushed):
             return False
         if value[1] not in self._since:
             raise Violation(f"client {self.id} gets a message without a confirmed subscription: {value!r:.80}")
-        self.messages.receive(value[-1], self.world.now, self._since[value[1]], self._last[value[1]])
+        gapless_since = self.world.elected[-1][0] if self._notices_gaps and self.world.elected else FOREVER
+        self.messages.receive(value[-1], self.world.now, self._since[value[1]], self._last[value[1]], gapless_since)
         self.world.count("message_received")
         return True
 

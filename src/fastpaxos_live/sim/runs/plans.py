@@ -507,9 +507,13 @@ def _quiet(plan: Plan) -> Plan:
     return replace(plan, clients=2, readers=0, think_us=200_000, arrival_us=200_000, scripts=0.5)
 
 
+def _reset_plan(random: Random) -> Plan:
+    return replace(basic_plan(random), replicas=3, faults={"reset": 200_000})
+
+
 def pushes_plan(random: Random) -> Plan:
     """Draw a plan with publishers, subscribers and caching clients, among changes of master and late frames."""
-    plan = random.choice((failover_plan, failover_plan, lossy_plan, hand_over_plan, restart_plan))(random)
+    plan = random.choice((failover_plan, failover_plan, lossy_plan, hand_over_plan, restart_plan, _reset_plan))(random)
     return replace(plan, clients=min(plan.clients, 3), readers=0, pushes_us=random.choice((8000, 20_000)))
 
 

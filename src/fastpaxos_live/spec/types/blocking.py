@@ -19,12 +19,17 @@ AWAITS_GROUP = 3  # entries that its consumer group has not had
 # Why it stops waiting.
 UNBLOCK_TIMEOUT = 1
 UNBLOCK_ERROR = 2
+UNBLOCK_CLOSE = 3  # this replica can't serve it. Libraries reconnect, whereas an error reply may end their workers
 
 PLACES_MAX = 1_000_000  # keys of all waiters of a replica
 AWAITED_KEY_BYTES = 256  # of a client's memory for each key that it waits for, besides the key itself
 TIMEOUT_S_MAX = 1 << 30  # longer ones are cut to this: 34 years
 SESSION_TRY_US = 15_000_000  # between tries in a session: another copy of the request may have taken an element for it
 ANNOUNCE_US = 3_000_000  # for how long a master announces each commit after a follower has said that it has waiters
+HINT_BEATS = 2  # heartbeats for which a try yields to the older waiter of another replica
+HINTS_SEEN = 64  # older waiters, and older hints, that a try looks at
+HINT_BYTES_MAX = 4096  # of an operation that leaves a hint
+HELD_REPLY_US = 250_000  # for how long an element waits for the invalidations that precede it
 
 ERR_UNBLOCKED = b"-UNBLOCKED client unblocked via CLIENT UNBLOCK\r\n"
 ERR_MANY_WAITERS = b"-ERR too many keys: the clients of a replica wait for at most %d\r\n" % PLACES_MAX

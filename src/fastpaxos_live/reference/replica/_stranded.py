@@ -1,0 +1,30 @@
+"""A replica is stranded when it has not kept up with a master for `wait_master_us`.
+
+Requests then still get an answer, from the master or as an error. But clients that wait for a change would wait in
+silence, while the other replicas go on. So they are sent away, and those that come later in the same interval.
+"""
+
+from ...spec.pushes import LOST_BEHIND
+from .admission import Admission
+from .blocking import Blocking
+from .pushes import Pushes
+
+
+class Stranding:
+    """Finds out whether one replica is stranded."""
+
+    def __init__(self, admission: Admission, blocking: Blocking, pushes: Pushes) -> None:
+        self.admission, self.blocking, self.pushes = admission, blocking, pushes
+        self.close_at = 0  # when to send the clients away, unless the replica catches up before; 0: it has
+
+    def turn(self) -> None:
+        admission = self.admission
+        now, wait_us = admission.clock.now, admission.config["wait_master_us"]
+        if admission.log._is_caught_up():
+            admission._is_stranded, self.close_at = False, 0
+        elif not self.close_at:
+            self.close_at = now + wait_us
+        elif now > self.close_at:
+            admission._is_stranded, self.close_at = True, now + wait_us
+            self.blocking._close_all()
+            self.pushes._lose(LOST_BEHIND)

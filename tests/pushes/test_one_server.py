@@ -1,0 +1,106 @@
+"""Settings and the ids of connections mean the same at each replica."""
+
+import pytest
+from tests.pushes.talking import Talking
+
+from fastpaxos_live.codec.reply import array, bulk
+from fastpaxos_live.spec.types.blocking import ERR_UNBLOCKED
+
+OK = b"+OK\r\n"
+EVENTS = "notify-keyspace-events"
+PLACES = ("master", "follower", "other")
+
+
+@pytest.fixture(params=["cython", "python"])
+def core(request):
+    return request.param
+
+
+def words(*texts):
+    return array([bulk(text.encode()) for text in texts])
+
+
+class Patient(Talking):
+    def idle(self, steps=40):  # a change of the table takes several round trips
+        super().idle(steps)
+
+
+def opened(core="cython", **settings):
+    cell = Patient(core, **settings)
+    for name, id in zip(PLACES, (cell.serving, cell.follower, cell.other), strict=True):
+        cell.open(name, id)
+        cell.open(f"at {name}", id)
+    return cell
+
+
+@pytest.mark.parametrize("place", ["master", "follower"])
+def test_keyspace_events_begin_everywhere_with_the_next_write(core, place):
+    cell = opened(core)
+    for name in PLACES:
+        cell.ask(name, "SUBSCRIBE __keyevent@0__:set")
+    assert cell.ask(f"at {place}", f"SET before 1; CONFIG SET {EVENTS} E$ timeout 7; SET k 1") == OK * 3
+    assert [cell.heard(name) for name in PLACES] == [words("message", "__keyevent@0__:set", "k")] * 3
+    for name in PLACES:
+        assert cell.ask(f"at {name}", f"CONFIG GET {EVENTS}") == words(EVENTS, "$E")
+        assert cell.ask(f"at {name}", "CONFIG GET timeout") == words("timeout", "7" if name == place else "0")
+    assert cell.ask("at other", f"CONFIG SET {EVENTS} ''; SET k 2") == OK * 2
+    assert [cell.heard(name) for name in PLACES] == [b""] * 3
+
+
+def test_a_replica_that_applies_the_setting_and_a_write_at_once_makes_the_event(core):
+    cell = opened(core)
+    cell.ask("other", "SUBSCRIBE __keyevent@0__:set")
+    cell.hub(cell.other).poll = lambda: None
+    assert cell.ask("master", f"CONFIG SET {EVENTS} E$; SET k 1") == OK * 2
+    del cell.hub(cell.other).poll
+    cell.idle()
+    assert cell.heard("other") == words("message", "__keyevent@0__:set", "k")
+
+
+def test_settings_and_users_change_independently_and_need_their_own_rights(core):
+    cell = opened(core)
+    users = "ACL SETUSER tuner on nopass +config|set; ACL SETUSER admin on nopass +acl"
+    assert cell.ask("master", f"CONFIG SET {EVENTS} KA; {users}") == OK * 3
+    assert cell.ask("follower", "AUTH tuner x; CONFIG SET zset-max-ziplist-value 1") == OK * 2
+    assert cell.ask("other", f"AUTH admin x; CONFIG SET {EVENTS} ''").startswith(OK + b"-NOPERM")
+    assert cell.ask("at other", f"CONFIG GET {EVENTS}") == words(EVENTS, "AK")
+    assert cell.ask("at other", "CONFIG GET zset-max-listpack-value") == words("zset-max-listpack-value", "1")
+    assert cell.ask("at other", "ACL USERS") == words("admin", "default", "tuner")
+
+
+def test_a_setting_that_is_not_logged_changes_nothing_else():
+    cell = opened()
+    cell.down |= {cell.serving, cell.other}
+    cell.send("follower", f"CONFIG SET timeout 7 {EVENTS} KA")
+    cell.idle(2000)
+    assert cell.heard("follower").startswith((b"-UNKNOWN", b"-CLUSTERDOWN"))
+    assert cell.ask("at follower", "CONFIG GET timeout") == words("timeout", "0")
+    assert cell.ask("at follower", f"CONFIG GET {EVENTS}") == words(EVENTS, "")
+
+
+def test_below_level_3_a_replica_keeps_to_itself():
+    cell = opened(level=2, level_max=2)
+    assert cell.ask("follower", f"CONFIG SET {EVENTS} KA; CONFIG GET {EVENTS}") == OK + words(EVENTS, "AK")
+    assert cell.ask("master", f"CONFIG GET {EVENTS}") == words(EVENTS, "")
+    assert cell.ask("master", f"CLIENT KILL ID {cell.client_id('other')}") == b":0\r\n"
+
+
+def test_an_id_names_its_connection_at_any_replica():
+    cell = opened()
+    id = cell.client_id("other")
+    assert cell.ask("follower", f"CLIENT UNBLOCK {id}") == b":0\r\n"
+    for word, reply in ("TIMEOUT", b"*-1\r\n"), ("ERROR", ERR_UNBLOCKED):
+        cell.ask("other", "BLPOP q 0")
+        assert cell.ask("follower", f"CLIENT UNBLOCK {id} {word}") == b":1\r\n"
+        assert cell.heard("other") == reply
+    assert cell.ask("master", f"CLIENT KILL ID {id} TYPE pubsub") == b":0\r\n" and not cell.is_closed("other")
+    assert cell.ask("master", f"CLIENT KILL ID {id}; CLIENT KILL ID {id}") == b":1\r\n:0\r\n"
+    assert cell.is_closed("other") and not cell.is_closed("at other")
+
+
+def test_a_silent_replica_leaves_the_outcome_unknown():
+    cell = opened()
+    cell.down.add(cell.other)
+    cell.send("master", f"CLIENT KILL ID {cell.client_id('other')}")
+    cell.idle(310)
+    assert cell.heard("master").startswith(b"-UNKNOWN r%d does not answer" % cell.other)
