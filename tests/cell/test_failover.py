@@ -117,6 +117,9 @@ def test_nothing_else_proves_a_death(tmp_path):
                     sock.sendall(data)
         watcher_of(cell, master)
         assert cell.master() == master and cell.info(master)["epoch"] == epoch
+        cell.pause(master)
+        wait_until(lambda: any(cell.info(id)["serving"] for id in cell.ids if id != master), "another master")
+        cell.resume(master)
         assert not any("peer has died" in cell.log(id).read_text() for id in cell.ids)
 
 

@@ -47,11 +47,12 @@ def test_keyspace_events_begin_everywhere_with_the_next_write(core, place):
     assert [cell.heard(name) for name in PLACES] == [b""] * 3
 
 
-def test_a_replica_that_applies_the_setting_and_a_write_at_once_makes_the_event(core):
+def test_a_replica_that_applies_settings_and_writes_at_once_keeps_their_order(core):
     cell = opened(core)
     cell.ask("other", "SUBSCRIBE __keyevent@0__:set")
     cell.hub(cell.other).poll = lambda: None
-    assert cell.ask("master", f"CONFIG SET {EVENTS} E$; SET k 1") == OK * 2
+    assert cell.ask("master", f"CONFIG SET {EVENTS} Eg; SET before 1; CONFIG SET {EVENTS} E$; SET k 1") == OK * 4
+    assert cell.ask("master", f"CONFIG SET {EVENTS} ''; SET after 1") == OK * 2
     del cell.hub(cell.other).poll
     cell.idle()
     assert cell.heard("other") == words("message", "__keyevent@0__:set", "k")

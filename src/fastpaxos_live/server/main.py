@@ -378,7 +378,7 @@ class Process:
             self.host.start(store, self.lease_us)
         except OSError as error:
             raise self.host.disk_failed(error) from None
-        self.commands.context._follow_settings()
+        self.commands.context.hub._follow_users(self._replica.users())  # a snapshot's table has no notice
         self.edge.start()
         self.links.start()
         if self._config.lease.probe:

@@ -32,7 +32,7 @@ class Acceptor:
         a.chosen = max(a.chosen, min(m.commit, a.last) if m.number == a.reign else 0)
 
     def follow(a, m):  # a grant lasts at least as long as the sender's own grants
-        if a.grants(m) and m.number != a.ended:  # a late frame of the dead needs none
+        if a.grants(m) and m.number != a.ended:  # a late frame of a dead master needs none
             a.longest = max(a.longest, m.lease)
             a.bound = a.grant(m)
             a.master, a.until = m.sender, max(a.until, m.now + max(LEASE_GRANT, m.lease))

@@ -266,7 +266,7 @@ GROUPS["server"] = [
         Command("rewrite", "", ADMIN, "2.8.0", "Is refused: replicas never write cell.toml."),
         Command(
             "set", "<parameter value>...", ADMIN, "2.0.0",
-            "Changes a few settings; of all others it accepts only the present value.",
+            "Changes a few settings, some for the whole cell; of all others it accepts only the present value.",
             tips=EACH_NODE)),
     Command(
         "debug", "subcommand [arg...]", "admin noscript loading stale", "1.0.0",

@@ -5,6 +5,7 @@ import re
 import select
 import signal
 import subprocess
+import threading
 from contextlib import ExitStack, contextmanager, suppress
 from itertools import count
 from pathlib import Path
@@ -18,6 +19,7 @@ from fastpaxos_live.testing import Cell, free_ports, listens, wait_until
 
 APPS = Path(__file__).parent / "connected"
 PATIENCE_S = 60
+REPEATING = ("redis", "rq", "ioredis", "bullmq")  # in Sentinel mode, they send a request again to the next master
 
 pytestmark = pytest.mark.long
 
@@ -89,6 +91,12 @@ def test_a_producer_and_a_waiting_worker_go_on(name, way, fault, tmp_path):
 
         do_a_job()
         wait_until(lambda: cell.info(master)["blocked_clients"], "a waiting worker")
-        getattr(cell, fault)(master)
+        strike = threading.Timer(0.05, getattr(cell, fault), [master])  # while the producer is busy
+        strike.start()
+        errors = 0
+        while strike.is_alive():
+            errors += enqueue() is None
+        errors += enqueue() is None
+        assert not errors or way == "haproxy" or name not in REPEATING
         do_a_job()
         do_a_job()

@@ -5,7 +5,7 @@ from tests.kit.hand import CELL_ID, LEASE_MASTER_US, LEASE_US, Cell
 
 from fastpaxos_live.codec.frames import frame_encode
 from fastpaxos_live.peers._tokens import Death, Tokens, message_of, token_in
-from fastpaxos_live.spec.formats import GONE, HEARTBEAT, PREVOTE
+from fastpaxos_live.spec.formats import ENLIST, GONE, HEARTBEAT, PREVOTE
 
 QUICK_US = 15_000  # of an election: the cell takes a step for each message and each sync
 
@@ -50,6 +50,19 @@ def test_a_late_heartbeat_of_the_dead_renews_nothing(core):
     assert pause_us(cell) < QUICK_US
 
 
+def test_the_token_of_one_master_leaves_the_grant_of_the_one_before(core):
+    cell, master = start(core)
+    follower, successor = cell.others(master)
+    cell.isolate(follower)
+    status = cell.replicas[follower].status()
+    number = status["promised"] + (1 << 24) & ~0xFF0000 | successor << 16
+    cell.feed(follower, successor, 0, frame_encode(CELL_ID, ENLIST, successor, 1, number=number))
+    cell.feed(follower, successor, 0, frame_encode(CELL_ID, HEARTBEAT, successor, 1, number=number, extra=LEASE_US))
+    cell.replicas[follower]._note_death(successor, 0)
+    cell.step()
+    assert cell.sent(GONE) and cell.replicas[follower].status()["granted_us"] == status["granted_us"]
+
+
 def test_the_sub_leases_of_the_dead_are_waited_for(core):
     cell, master = start(core, sub_leases=True)
     assert die(cell, master) == LEASE_MASTER_US // 2
@@ -70,6 +83,17 @@ def test_the_death_of_a_follower_or_of_a_candidate_changes_nothing(core):
         cell.replicas[id]._note_death(follower, 0)
     cell.run(100_000)
     assert cell.serving() == [master] and not cell.sent(GONE)
+
+
+def test_a_prevote_gives_a_token_no_number(core):
+    """The number of a pre-vote is not durable, so the next process of that replica may reign at it."""
+    cell, master = start(core)
+    follower = cell.others(master)[0]
+    promised = cell.replicas[follower].status()["promised"]
+    cell.feed(follower, master, 0, frame_encode(CELL_ID, PREVOTE, master, 1, number=promised + (1 << 24)))
+    cell.replicas[follower]._note_death(master, die(cell, master))
+    cell.step()
+    assert {sent.frame.number for sent in cell.sent(GONE)} == {promised}
 
 
 def test_the_token_of_a_process_says_nothing_of_the_one_before(core):

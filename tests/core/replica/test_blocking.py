@@ -145,6 +145,17 @@ def test_waiters_of_all_replicas_take_turns(cell: Queues, places: str) -> None:
     assert turns == conns * 8
 
 
+@pytest.mark.parametrize("pop, push", [
+    ("BLMPOP 0 1 q LEFT COUNT 9", "RPUSH q a b"), ("BZMPOP 0 1 q MIN COUNT 9", "ZADD q 1 a 2 b"),
+    ("XREADGROUP GROUP g c BLOCK 0 STREAMS s >", "EVAL \"for i = 1, 2 do redis.call('xadd', 's', '*', 'f', i) end\" 0"),
+])  # fmt: skip
+def test_a_younger_waiter_that_takes_several_elements_yields_too(cell: Queues, pop: str, push: str) -> None:
+    cell.do("XGROUP CREATE s g $ MKSTREAM")
+    older, younger = cell.block(cell.place("follower"), pop), cell.block(cell.master(), pop)
+    cell.do(push)
+    assert cell.reply(older).startswith(b"*") and not cell.heard[younger]
+
+
 def test_a_replica_that_sends_no_try_delays_one_pop_by_two_heartbeats(cell: Queues) -> None:
     master, follower = cell.master(), cell.place("follower")
     late = [cell.block(follower, "BLPOP q 0") for _ in range(3)]

@@ -16,6 +16,22 @@ cdef int db_awaited(const char *pop, Text *group, uint32_t *keys) noexcept nogil
     return AWAITS_ZSET if opcode == OP_BZPOP or opcode == OP_BZMPOP else AWAITS_LIST
 
 
+cdef uint64_t db_wanted(const char *pop) noexcept nogil:
+    # Return how many elements an operation of BLOCKS takes from a key that has enough, up to WANTED_MAX.
+    cdef uint8_t opcode = db_op_code(pop)
+    cdef uint64_t count
+    cdef DbCall call
+    if opcode != OP_XREADGROUP and opcode != OP_BLMPOP and opcode != OP_BZMPOP:
+        return 1
+    call.items, call.count, call.flags = pop + OP_BYTES, db_op_count(pop), db_op_flags(pop)
+    db_begin_words(&call)
+    if opcode == OP_XREADGROUP:
+        count = <uint64_t>max(stream_reading(&call).count, 0)
+        return u64_min(count, WANTED_MAX) if count else WANTED_MAX
+    count = db_visits_lmpop(&call) if opcode == OP_BLMPOP else db_visits_zmpop(&call)
+    return u64_min(u64_max(count, 1), WANTED_MAX)
+
+
 cdef inline uint64_t db_offered(const char *write, Text *key) noexcept nogil:
     # Return how many elements a write probably adds, and to which key. This is a guess: 0 is always right.
     cdef uint8_t opcode = db_op_code(write)

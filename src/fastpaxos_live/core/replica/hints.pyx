@@ -87,12 +87,14 @@ cdef inline bint hints_is_older(const Ring *place, uint32_t seen, const Waiter *
 
 
 cdef uint32_t hints_awaited_peer(ReplicaState *replica, Line *line, const Waiter *w, uint64_t count) noexcept nogil:
-    # Return the replica of the oldest waiter whose try has yet to run, if the older ones need all elements.
-    cdef uint32_t peer = 0, ahead = 0, seen = 0
+    # Return the replica of the oldest waiter whose try has yet to run, if there is not enough for all.
+    cdef uint32_t peer = 0, seen = 0
+    cdef uint64_t ahead = 0
     cdef Ring *place = line.waiters.next
     cdef Waiter *hint
     while hints_is_older(place, seen, w):
-        ahead += (<Waiter *>place.owner).state != WAITER_PARKED
+        if (<Waiter *>place.owner).state != WAITER_PARKED:
+            ahead += (<Waiter *>place.owner).wanted
         place, seen = place.next, seen + 1
     place, seen = line.hints.next, 0
     while hints_is_older(place, seen, w):
@@ -100,7 +102,7 @@ cdef uint32_t hints_awaited_peer(ReplicaState *replica, Line *line, const Waiter
         if hint.state == WAITER_PARKED and replica.now >= hint.ends_at:
             hints_drop(replica, hint.client)
         elif hint.state == WAITER_TRYING or hint.is_late or hint.client.peer == w.client.peer:
-            ahead += hint.state != WAITER_PARKED   # a replica orders its own
+            ahead += hint.wanted if hint.state != WAITER_PARKED else 0   # a replica orders its own
         else:
-            peer, ahead = peer if peer else hint.client.peer, ahead + 1
-    return peer if count <= ahead else 0
+            peer, ahead = peer if peer else hint.client.peer, ahead + hint.wanted
+    return peer if count < ahead + w.wanted else 0

@@ -90,12 +90,13 @@ cdef inline uint64_t pushes_users_revision(const ReplicaState *replica) noexcept
 
 
 cdef void pushes_note_users(ReplicaState *replica) noexcept nogil:
-    # Let the driver take its settings and close the subscribers that have lost their rights, before all later.
+    # Give the driver a new table of users, in order with changes and messages: it has settings and rights.
     cdef Pushes *pushes = &replica.pushes
-    cdef Notice notice = Notice(NOTICE_USERS, NOBODY_ID, 0, 0, 0, 0)
+    cdef const Buf *table = &replica.access.users.table
+    cdef Notice notice = Notice(NOTICE_USERS, NOBODY_ID, 0, 0, 0, <uint32_t>buf_size(table))
     cdef HeldMessages held
     pushes_take_changes(replica, NOBODY_ID)
-    pushes_add(pushes, &notice, NULL, NULL)
+    pushes_add(pushes, &notice, NULL, table.data)
     if pushes.has_subscribers:
         feed_listen(&replica.dbs.shared.feed, True)   # keyspace events may begin here; the driver ends this otherwise
     while buf_size(&pushes.held):

@@ -65,6 +65,7 @@ cdef struct Waiter:       # a blocking request of a client of this replica, or t
     int ending            # UNBLOCK_TIMEOUT and so on, once it has to stop waiting
     Buf fruitless         # the reply of a try that found nothing, so far
     Buf request           # in RESP, if that reply has changed its arguments
+    uint64_t wanted       # elements that it would take
     uint64_t yields_until  # its try waits for that of an older waiter until then; 0: it does not
     bint is_late          # a hint whose replica has let a try wait in vain; none waits for it until it tries
     Buf held              # its reply, which waits for invalidations until `ends_at`: ...
@@ -173,6 +174,7 @@ cdef Waiter *waiters_join(ReplicaState *replica, Client *c, const char *pop) noe
     all.serial += 1
     w.client, w.serial, w.caching = c, all.serial, c.caching
     w.timeout_ms = u64_min(<uint64_t>db_op_arg(pop), 1000 * <uint64_t>TIMEOUT_S_MAX)
+    w.wanted = db_wanted(pop)
     w.in_session = db_op_code(request_op(c)) == OP_SESSION
     w.places = <LinePlace *>memory_zeroed(keys * sizeof(LinePlace))
     if all.buckets == NULL:

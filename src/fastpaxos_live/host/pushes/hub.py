@@ -5,6 +5,7 @@ from collections.abc import Callable
 from typing import NamedTuple
 
 from ..._api import Notice
+from ...codec.users import table_revision
 from ...spec import pushes as spec
 from ...spec.events import EVENT_LOST, EVENT_NEW
 from ...spec.operations import PUBLISH_SHARD
@@ -52,13 +53,16 @@ class Hub:
         self.keyspace = Keyspace(self.channels)
         self.tracking = Tracking(self.outlets)
         self.on_users: Callable[[], None] = lambda: None  # their table has changed: rights, or logged settings
+        self._events_in: Callable[[bytes], str | None] = lambda table: None  # the keyspace events that a table sets
+        self._revision = 0  # of the last table that was taken
         self._notices: deque[Notice] = deque()  # taken from the core, and left for the next step
         self._is_continued = self._is_watching = False  # calls are scheduled
         self._ended = 0  # the work for connections that have ended since the last step
 
     def _tell_core(self) -> None:
         replica, audience, is_here = self._replica, self.audience, self.channels.has_subscribers()
-        listens = bool(self.tracking.modes or is_here and self.keyspace.events)
+        may_begin = self._revision < replica.users_revision()  # the notice of a table is on its way
+        listens = bool(self.tracking.modes or is_here and (self.keyspace.events or may_begin))
         if listens != ((CHANGES, b"") in audience.own):
             audience.change((CHANGES, b""), 1 if listens else -1)
             audience.report()
@@ -177,14 +181,18 @@ class Hub:
         elif kind == spec.NOTICE_LOST:
             self.tracking.on_change(conn, EVENT_LOST, key)
             self._close_subscribers(detail)
-            self._follow_users()  # their notice may be among the lost ones
+            self._follow_users(self._replica.users())  # their notice may be among the lost ones
         elif kind == spec.NOTICE_OPERATION:
             self.tracking.on_operation(conn, detail, data)
         else:
-            self._follow_users()
+            self._follow_users(data)
 
-    def _follow_users(self) -> None:
+    def _follow_users(self, table: bytes) -> None:
         self.outlets.flush()
+        if table_revision(table) > self._revision:
+            self._revision = table_revision(table)
+            if (letters := self._events_in(table)) is not None:
+                self.keyspace.choose(letters)
         self.on_users()
         self._tell_core()
 

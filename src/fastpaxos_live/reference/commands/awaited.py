@@ -7,14 +7,16 @@ from ...codec.words import unpack_words
 from ...spec.collections import TYPE_LIST, TYPE_STREAM, TYPE_ZSET
 from ...spec.limits import INSTANCE_MAX
 from ...spec.operations import MOVES
-from ...spec.types.blocking import AWAITS_ENTRIES, AWAITS_GROUP, AWAITS_LIST, AWAITS_ZSET
-from ...spec.types.lists import OP_LIST_PUSH
+from ...spec.types.blocking import AWAITS_ENTRIES, AWAITS_GROUP, AWAITS_LIST, AWAITS_ZSET, WANTED_MAX
+from ...spec.types.lists import OP_BLMPOP, OP_LIST_PUSH
 from ...spec.types.sorted_sets import OP_BZMPOP, OP_BZPOP, OP_ZADD
 from ...spec.types.streams import OP_XADD, OP_XREAD, OP_XREADGROUP
 from ..store.databases import Databases
 from ..store.store import Store
 from .call import Call, Engine
-from .streams_read import stream_unread, xread_group
+from .lists import visits_lmpop
+from .sorted_sets_pops import visits_zmpop
+from .streams_read import _options, stream_unread, xread_group
 
 _AWAITS = {OP_BZPOP: AWAITS_ZSET, OP_BZMPOP: AWAITS_ZSET, OP_XREAD: AWAITS_ENTRIES, OP_XREADGROUP: AWAITS_GROUP}
 
@@ -25,6 +27,16 @@ def awaited(all: Databases, pop: bytes) -> tuple[int, bytes, list[bytes]]:
     keys = [key for key, _ in op.items]
     group = xread_group(Call(cast(Engine, None), all, 0, op, 0, 2, False)) if op.opcode == OP_XREADGROUP else b""
     return _AWAITS.get(op.opcode, AWAITS_LIST), group, keys[:1] if op.opcode in MOVES else keys
+
+
+def _wanted(all: Databases, pop: bytes) -> int:
+    """Return how many elements an operation of BLOCKS takes from a key that has enough, up to WANTED_MAX."""
+    call, count = Call(cast(Engine, None), all, 0, op_decode(pop, 0), 0, 2, False), 1
+    if call.opcode == OP_XREADGROUP:
+        count = max(_options(call).most, 0) or WANTED_MAX
+    elif call.opcode in (OP_BLMPOP, OP_BZMPOP):
+        count = visits_lmpop(call) if call.opcode == OP_BLMPOP else visits_zmpop(call)
+    return min(max(count, 1), WANTED_MAX)
 
 
 def offered(write: bytes) -> tuple[bytes, int]:

@@ -87,13 +87,13 @@ class Hints:
         return None, 0
 
     def _awaited_peer(self, line: Line, waiter: Waiter, count: int) -> int:
-        # Returns the replica of the oldest waiter whose try has yet to run, if the older ones need all elements.
-        peer, ahead = 0, sum(other.state != PARKED for other in _older(line.waiters, waiter))
+        # Returns the replica of the oldest waiter whose try has yet to run, if there is not enough for all.
+        peer, ahead = 0, sum(other._wanted for other in _older(line.waiters, waiter) if other.state != PARKED)
         for hint in _older(line._hints, waiter):
             if hint.state == PARKED and self.clock.now >= hint.ends_at:
                 self.drop(hint.client)
             elif hint.state == TRYING or hint._is_late or hint.client.peer == waiter.client.peer:
-                ahead += hint.state != PARKED  # a replica orders its own
+                ahead += hint._wanted * (hint.state != PARKED)  # a replica orders its own
             else:
-                peer, ahead = peer or hint.client.peer, ahead + 1
-        return peer if count <= ahead else 0
+                peer, ahead = peer or hint.client.peer, ahead + hint._wanted
+        return peer if count < ahead + waiter._wanted else 0

@@ -231,6 +231,7 @@ class Waiter:
     ending: int = 0  # UNBLOCK_TIMEOUT and so on, once it has to stop waiting
     fruitless: bytearray = field(default_factory=bytearray)  # the reply of a try that found nothing, so far
     request: bytes = b""  # in RESP, if that reply has changed its arguments
+    _wanted: int = 1  # elements that it would take
     _yields_until: int = 0  # its try waits for that of an older waiter until then; 0: it does not
     _is_late: bool = False  # a hint whose replica has let a try wait in vain; none waits for it until it tries
     _held: bytes = b""  # its reply, which waits for invalidations until `ends_at`: ...

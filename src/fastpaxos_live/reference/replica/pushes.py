@@ -81,10 +81,10 @@ class Pushes:
         self.notices.append(notice)
         self.bytes += _size(notice)
 
-    def note_users(self) -> None:
-        """Let the driver take its settings and close the subscribers that have lost their rights, before all later."""
+    def note_users(self, table: bytes = b"") -> None:
+        """Give the driver a new table of users, in order with changes and messages: it has settings and rights."""
         self.take_changes()
-        self._add(Notice(spec.NOTICE_USERS, spec.NOBODY_ID, 0, 0, b"", b""))
+        self._add(Notice(spec.NOTICE_USERS, spec.NOBODY_ID, 0, 0, b"", table))
         if self.has_subscribers:
             self.dbs.shared.feed.listen(True)  # keyspace events may begin here; the driver ends this otherwise
         while self._held and self._held[0][0] <= self._users_revision():

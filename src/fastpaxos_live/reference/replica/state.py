@@ -205,7 +205,7 @@ class ReplicaState:
             self.comparing.on_applied(instance)
             if self.dbs.has_new_users:
                 self.access.load()
-                self.pushes.note_users()
+                self.pushes.note_users(self.access.users.table)
                 self.blocking.on_users()
                 self._resuming.on_users()
 

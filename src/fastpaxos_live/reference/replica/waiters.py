@@ -18,7 +18,7 @@ from ...spec.types.blocking import (
     TIMEOUT_S_MAX,
     UNBLOCK_TIMEOUT,
 )
-from ..commands.awaited import awaited, offered, servable
+from ..commands.awaited import _wanted, awaited, offered, servable
 from ..log.paxos import PaxosLog
 from ..store.databases import Databases
 from .batch import Batches
@@ -56,6 +56,7 @@ class Waiters:
         self.serial += 1
         waiter = Waiter(client, self.serial, min(timeout_ms, 1000 * TIMEOUT_S_MAX), client.caching)
         waiter.in_session = op_code(client.data, 0) == OP_SESSION
+        waiter._wanted = _wanted(self.dbs, pop)
         if not client.peer:
             if not self.all:
                 self.dbs.shared.feed.await_changes(self._on_change)

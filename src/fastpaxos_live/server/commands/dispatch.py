@@ -14,7 +14,9 @@ import structlog
 
 from ..._api import TAPPED, ReplicaDriver
 from ...codec.reply import unknown
+from ...codec.users import Users
 from ...spec.commands import COMMANDS, HINTS, Command
+from ..access.users import Book
 from ..config import CellConfig
 from . import (
     _sentinel,
@@ -66,6 +68,10 @@ def hint_of(name: str) -> str | None:
     return _HINT_OF.get(name.upper())
 
 
+def _events_in(table: bytes) -> str | None:
+    return Book.of(Users(table, 0).rest)._settings.get("notify-keyspace-events")
+
+
 class Hints:
     """Logs an alternative to an unsupported command, once for each hint and host. The reply stays Redis's."""
 
@@ -96,7 +102,7 @@ class Commands:
         self, replica: ReplicaDriver, cell: CellConfig, name: str, touch: Callable[[], None], later: Later
     ) -> None:
         self.context = Context(replica, cell, name, touch, later)
-        self.context.hub.on_users = self._on_users
+        self.context.hub.on_users, self.context.hub._events_in = self._on_users, _events_in
         self._hints = Hints()
         statm()
         self._local = str(self.context.me.client)

@@ -312,25 +312,29 @@ class Settings:
         return changed
 
     def _take_logged(self, logged: dict[str, str]) -> dict[str, str]:
-        # Returns those that differ from the last ones. A later version may log further names.
+        # Returns those that differ from the last ones. A later version may log further names. The hub takes its
+        # setting by itself, at the right place among the changes.
         new = {name: value for name, value in logged.items() if name in _LOGGED and self._logged.get(name) != value}
         self._logged = logged
-        self._apply(new)
+        self._store(new)
         return new
 
-    def _apply(self, changed: dict[str, str]) -> None:
+    def _store(self, changed: dict[str, str]) -> None:
         self._change(changed)
         if (letters := changed.get("notify-keyspace-events")) is not None:
             self._change({"notify-keyspace-events": normalized(letters)})
         if changed.keys() & ENCODINGS:
             self._limit_encodings()
+
+    def _apply(self, changed: dict[str, str]) -> None:
+        self._store(changed)
         if "timeout" in changed:
             self._replica.limit_idle(int(changed["timeout"]) * 1_000_000)
         if "maxmemory" in changed:
             self._replica.limit_memory(int(changed["maxmemory"]))
         if self._hub is not None:
             self._hub.outlets.limit = BufferLimit(*map(int, self.values[BUFFERS].split()[-3:]))
-            if letters is not None:
+            if (letters := changed.get("notify-keyspace-events")) is not None:
                 self._hub.choose_events(letters)
             if "tracking-table-max-keys" in changed:
                 self._hub.limit_tracking(int(changed["tracking-table-max-keys"]))

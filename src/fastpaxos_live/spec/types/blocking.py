@@ -28,6 +28,7 @@ SESSION_TRY_US = 15_000_000  # between tries in a session: another copy of the r
 ANNOUNCE_US = 3_000_000  # for how long a master announces each commit after a follower has said that it has waiters
 HINT_BEATS = 2  # heartbeats for which a try yields to the older waiter of another replica
 HINTS_SEEN = 64  # older waiters, and older hints, that a try looks at
+WANTED_MAX = 1 << 20  # elements that one of them is taken to need
 HINT_BYTES_MAX = 4096  # of an operation that leaves a hint
 HELD_REPLY_US = 250_000  # for how long an element waits for the invalidations that precede it
 
