@@ -37,7 +37,4 @@ MUTANTS = (
     _in(
         "replica/waiters", "queues", "a waiter times out a tenth too early",
         "self.clock.now + 1000 * waiter.timeout_ms", "self.clock.now + 900 * waiter.timeout_ms"),
-    _in(
-        "replica/waiters", "queues", "a change during a fruitless try wakes nobody",
-        "line.empty_at = max(line.empty_at, waiter.tried_at)", "line.empty_at = self.tick"),
 )

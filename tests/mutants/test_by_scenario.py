@@ -1,7 +1,8 @@
-"""Tempting mistakes about failovers that random runs seldom meet. Each is planted, and a scenario must find it."""
+"""Tempting mistakes that random runs seldom meet. Each is planted, and a scenario must find it."""
 
 import pytest
 from tests.core.log import test_tokens as tokens
+from tests.core.replica import test_blocking as blocking
 from tests.core.replica import test_resuming as resuming
 from tests.kit import hand
 
@@ -41,6 +42,10 @@ MISTAKES = {
     "a later HELLO proves a death": (
         "reference/log/paxos", "            self.peers[peer]._reign = 0  # it may be another process\n",
         "            self._note_death(peer, 0)\n", tokens.test_the_token_of_a_process_says_nothing_of_the_one_before),
+    "a change during a fruitless try wakes nobody": (
+        "reference/replica/waiters", "line.empty_at = max(line.empty_at, waiter.tried_at)", "line.empty_at = self.tick",
+        lambda core: blocking.test_a_push_that_overtakes_a_fruitless_reply_is_not_missed(
+            blocking.Queues(core).ready())),
 }  # fmt: skip
 
 

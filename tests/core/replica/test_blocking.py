@@ -4,8 +4,9 @@ import random
 from collections import Counter
 
 import pytest
-from tests.kit.hand import BEAT_US, CLIENT, Cell, parts_of
+from tests.kit.hand import BEAT_US, CELL_ID, CLIENT, Cell, parts_of
 
+from fastpaxos_live.codec.frames import frame_encode
 from fastpaxos_live.codec.reply import array, bulk
 from fastpaxos_live.spec import handover_codes
 from fastpaxos_live.spec.formats import ACCEPT, LEARN, STREAM_DATA, STREAM_REPLIES
@@ -117,6 +118,20 @@ def test_no_push_around_the_first_try_is_missed(cell: Queues, me: int) -> None:
         cell.run(1000 * steps)
         cell.send(cell.master(), "RPUSH q a")
         assert cell.reply(conn) == popped("q", "a")
+
+
+def test_a_push_that_overtakes_a_fruitless_reply_is_not_missed(cell: Queues) -> None:
+    follower = cell.place("follower")
+    cell.lose = {STREAM_REPLIES}
+    conn = cell.send(follower, "BLPOP q 0")
+    cell.until(lambda: cell.sent(STREAM_REPLIES))
+    cell.do("RPUSH q a")
+    cell.run(2 * BEAT_US)
+    cell.lose = set()
+    late = cell.sent(STREAM_REPLIES)[0].frame
+    fields = {name: getattr(late, name) for name in ("number", "instance", "sent", "extra", "payload")}
+    cell.feed(follower, late.sender, 1, frame_encode(CELL_ID, STREAM_REPLIES, late.sender, 1, **fields))
+    assert cell.reply(conn) == popped("q", "a")
 
 
 def test_requests_that_arrive_together_keep_their_order(cell: Queues) -> None:

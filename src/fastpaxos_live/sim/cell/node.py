@@ -135,6 +135,7 @@ class Node:
         self.memory = Memory(world, self)
         self.program = Program(world, self)
         self._watcher = Watcher(world, self)
+        self._last_promised = 0  # the replica that had its promise at the end of its last drain
         self._reset()
 
     def _reset(self) -> None:
@@ -507,6 +508,7 @@ class Node:
 
     async def _drain_requests(self, drain: Drain) -> None:
         await drain.run()
+        self._last_promised = self.replica.status()["promised"] >> 16 & 0xFF
         self.world.count("drained")
         self._halt()
 

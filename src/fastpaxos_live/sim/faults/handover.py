@@ -94,7 +94,14 @@ def restart_master(ctx: FaultContext) -> str | None:
     """Stop the master of a healthy cell cleanly, and start it again."""
     if (master := _healthy_master(ctx)) is None:
         return None
-    master.stop(lambda: ctx.world.after(1000, master.start))
+
+    def start_again() -> None:
+        # Without a hand-over no client would get an error, but all would wait for the lease.
+        if is_undisturbed(ctx.world) and master._last_promised == master.replica_id:
+            raise Violation(f"replica {master.id} has stopped without a hand-over")
+        ctx.world.after(1000, master.start)
+
+    master.stop(start_again)
     return f"replica {master.id}"
 
 

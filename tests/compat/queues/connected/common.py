@@ -18,14 +18,12 @@ def documented(word, **names):
     [text] = [text for text in re.findall(r"```python\n(.*?)```", PAGE.read_text(), re.S) if word in text]
     for number, port in enumerate(os.environ.get("REPLICAS", "").split(), 1):
         text = re.sub(rf'r{number}\.example(:|", )7001', rf"127.0.0.1\g<1>{port}", text)
-    exec(text, names)
+    exec(text.replace("redis://127.0.0.1:6379/0", URL), names)
     return {name: value for name, value in names.items() if not name.startswith("_")}
 
 
 def connection():
-    from redis import Redis
-
-    return Redis.from_url(URL) if URL else documented("import Sentinel")["cell"]
+    return documented("Redis.from_url" if URL else "import Sentinel")["cell"]
 
 
 def do(number):
