@@ -39,7 +39,7 @@ def config_set(context: Context, client: Client, args: Args) -> object:
         raise CommandError(SYNTAX)
     pairs = [(text(name), text(value)) for name, value in zip(args[2::2], args[3::2], strict=True)]
     changed = context.settings._checked(pairs)
-    is_logging = context.replica.levels().current >= LEVEL_SETTINGS
+    is_logging = context.replica.levels().current >= LEVEL_SETTINGS and hasattr(context, "user_changes")  # and an edge
     logged = {name: value for name, value in changed.items() if is_logging and name in _LOGGED}
 
     def apply_own() -> object:
