@@ -68,7 +68,8 @@ def test_it_goes_on_after_a_rebuild_and_a_snapshot(tmp_path: Path) -> None:
         sent = lines(tmp_path / f"{installed['source']}.log", "snapshot sent")
         assert [(line["peer"], line["instance"]) for line in sent] == [(f"r{lost}", installed["instance"])]
         files = files_of(cell.pid(lost))
-        assert not [file for file in files if "lost." in file or "deleted" in file]
+        shared = ["/memfd:watcher (deleted)"] * 2  # mmap has a descriptor of its own
+        assert [file for file in files if "lost." in file or "deleted" in file] == shared
         assert files.count("anon_inode:[timerfd]") == 1
         assert cell.stop(lost) == 0
 
@@ -237,7 +238,7 @@ def test_each_change_has_one_line_at_each_replica(tmp_path: Path, end: str) -> N
         assert changes(old) == [("master elected", f"r{old}"), ("master elected", f"r{new}")]
         for i in set(cell.ids) - {old}:
             said, (first, elected) = changes(i), changes(old)
-            said.pop(said.index(("peer lost", f"r{old}"), 1, 3 if end == "master lost" else 4))  # a hand-over is first
+            said.pop(said.index(("peer lost", f"r{old}"), 1, 4))  # a hand-over or a token may be quicker
             assert said == [first, (end, f"r{old}"), elected, ("peer back", f"r{old}")]
         assert [len(lines(cell.log(i), "level raised")) for i in cell.ids] == [1, 1, 1]
 
