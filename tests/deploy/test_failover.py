@@ -46,7 +46,8 @@ def test_a_probe_tells_a_cut_from_a_pause(network):
     master = master_of(site, site.machines)
     others = [name for name in site.machines if name != master]
     epoch, pid = site.ask(master, "INFO")["epoch"], innermost(site.foreground[master])
-    subprocess.run(f"kill -STOP {pid}; sleep 1; kill -CONT {pid}", shell=True, check=True)
+    outer = site.foreground[master].pid  # nsenter stops with its child
+    subprocess.run(f"kill -STOP {pid}; sleep 1; kill -CONT {pid} {outer}", shell=True, check=True)
     site.write("after the pause")
     assert not has_logged(site, SILENT) and site.ask(master, "INFO")["epoch"] == epoch
     site.machines[master].run("ip link set eth0 down")
