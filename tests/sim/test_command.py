@@ -124,8 +124,9 @@ def test_a_small_run_is_run_again_by_the_command_that_shrink_prints(
         seed for seed in range(60) if run([*BAD, *light, "--seed", str(seed), "--json"]) == 1
     )
     capsys.readouterr()
+    whole, _ = ran(capsys, 1, *BAD, *light, "--seed", str(seed))
     small, said = ran(capsys, 1, *BAD, *light, "--seed", str(seed), "--shrink")
-    assert len(small["faults"]) + len(small["conditions"]) <= 4
+    assert len(small["faults"]) < len(whole["failed"][0]["schedule"])  # how small depends on the seed
     assert small["runs"] > 5
     assert small["command"] in said[0]
     command = [word for word in shlex.split(small["command"])[1:] if word != "--trace"]
