@@ -34,7 +34,7 @@ from ..peers.seats import Membership, Seat
 from ..peers.secret import Secret
 from ..spec.limits import REPLAY_WORK_MAX, REPLICAS_MAX
 from ..text import escape
-from ._prober import Prober
+from ._silence import Prober
 from ._watcher import Watcher, reap_earlier
 from .access.changes import Loopback, UserChanges
 from .access.password import with_password
