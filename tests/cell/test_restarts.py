@@ -165,6 +165,7 @@ def test_a_signal_during_a_restart_ends_it_cleanly(tmp_path: Path, moment: str, 
 
 @pytest.mark.long
 def test_the_watcher_of_process_1_of_a_container_reports_its_death(tmp_path: Path) -> None:
+    # Only a new PID namespace makes a replica process 1, and many containers and kernels forbid user namespaces.
     if not shutil.which(AS_INIT[0]) or subprocess.run([*AS_INIT, "true"]).returncode:
         pytest.skip("no namespace of processes can be made")
     cell = Cell(tmp_path, env=JSON)
