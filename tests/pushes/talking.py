@@ -6,8 +6,8 @@ from tests.access.guarded import Guarded
 
 from fastpaxos_live.disk.transfer import Part
 from fastpaxos_live.host.pushes.hub import Hub
-from fastpaxos_live.server.commands._errands import on_errand
-from fastpaxos_live.spec.formats import AUDIENCE, ERRAND
+from fastpaxos_live.server.commands._remote_clients import on_client_control
+from fastpaxos_live.spec.formats import AUDIENCE, CLIENT_CONTROL
 from fastpaxos_live.spec.levels import LEVEL_MAX
 from fastpaxos_live.testing import request
 
@@ -35,8 +35,8 @@ class Talking(Guarded):
         for peer, type, *fields in self[id].drain_parts():
             if type == AUDIENCE:
                 self.hub(id).audience.on_frame(peer, Part(*fields))
-            elif type == ERRAND:
-                on_errand(self.commands[id].context, peer, Part(*fields))
+            elif type == CLIENT_CONTROL:
+                on_client_control(self.commands[id].context, peer, Part(*fields))
         if self[id].has_notices():
             self.hub(id).poll()
 

@@ -22,7 +22,7 @@ from ..disk.transfer import Part
 from ..peers._lineage import new_founding
 from ..peers.handshake import COUNTER_SHIFT, Greeter, Terms
 from ..peers.seats import Membership, Seat
-from ..spec.formats import AUDIENCE, ERRAND, FACTS, SNAPSHOT_TURN
+from ..spec.formats import AUDIENCE, CLIENT_CONTROL, FACTS, SNAPSHOT_TURN
 from ..spec.levels import LEVEL_MAX
 from .context import Context
 from .exits import Fatal, LevelUnsupported, MustRebuild
@@ -68,7 +68,7 @@ class Host:
         self.limits = limits
         self.verdict: Fatal | None = None  # the first reason to end, also one during a stop
         self.on_audience: Callable[[int, Part], None] = lambda peer, part: None  # a driver with pushes sets it
-        self._on_errand: Callable[[int, Part], None] = lambda peer, part: None  # one with connections sets it
+        self._on_client_control: Callable[[int, Part], None] = lambda peer, part: None  # one with connections sets it
         self._configured = seats or [Seat(id, "") for id in range(1, replicas + 1)]
         self._founders, self._kept = replicas, None
         if known is not None:  # a replica with a higher id never voted among the founders, and the core needs its id
@@ -198,8 +198,8 @@ class Host:
                 self._turns.on_frame(peer, bool(part.offset))
             elif type == AUDIENCE:
                 self.on_audience(peer, part)
-            elif type == ERRAND:
-                self._on_errand(peer, part)
+            elif type == CLIENT_CONTROL:
+                self._on_client_control(peer, part)
             elif type == FACTS:
                 self.health.on_frame(peer, part)
             else:

@@ -42,7 +42,7 @@ from .access.secret import cell_secret
 from .admin.http import Admin
 from .admin.starting import answering_probes
 from .changes import Changes
-from .commands._errands import on_errand
+from .commands._remote_clients import on_client_control
 from .commands._sentinel import poll_master
 from .commands.dispatch import Commands
 from .commands.info import view_of
@@ -306,7 +306,7 @@ class Process:
         context.tools.spikes.profile = lambda: self.edge.profile()
         context.counters.memory_faults = host.faults.known
         context.user_changes = UserChanges(context.gate, Loopback(self._on_own), self.loop.call_later)
-        host.on_audience, host._on_errand = context.hub.audience.on_frame, partial(on_errand, context)
+        host.on_audience, host._on_client_control = context.hub.audience.on_frame, partial(on_client_control, context)
 
     def _listen(self, binding: Binding) -> Listener:
         if self._handshakes is None:

@@ -96,9 +96,9 @@ users, and a frame without payload repeats the last count"""
 AUDIENCE = 41
 """from level 2 on: instance = names a report of the sender's subscriptions, extra = the number of this part of it, sent
 = 0 a part, 1 it was taken, 2 begin again; payload = counts by channel or pattern, as a MessagePack array"""
-ERRAND = 45
-"""from level 3 on: instance = numbers the sender's errands, extra = the id of a connection, sent = 1 kill it, 2 unblock
-it, 3 unblock it with an error; in the answer 4 = that was not done, 5 = it was. sent = 0 only asks for a TCP ACK"""
+CLIENT_CONTROL = 45
+"""from level 3 on: instance = numbers the sender's requests, extra = the id of a connection, sent = 1 unblock it, 2
+with an error, 3 kill it; in the answer 4 = that was not done, 5 = it was. sent = 0 only asks for a TCP ACK"""
 PAUSE = 28
 """number of a master that hands over, sent = when it first asked, extra = how long to pause (us), flags = 0 pause, 1 go
 on; in the answer 2 = no request is under way, 3 = and the sender can be master. From level 2 on"""
@@ -139,14 +139,14 @@ CHANNELS = {
     "0": {ACCEPT, ACK, HEARTBEAT, HEARTBEAT_ACK, NACK, PREVOTE, PREVOTE_REPLY, PROPOSE, ENTRY, PROMISE, REJECT, RELEASE,
           REJOIN, ENLIST, ENLISTED, BORROW, LEND, BUSY, GONE},
     "1": {FETCH, LEARN, FETCHED, SNAPSHOT_FETCH, SNAPSHOT_PART, SNAPSHOT_TURN, COMPARE, STREAM_DATA, STREAM_REPLIES,
-          STREAM_RESET, STREAM_WINDOW, STREAM_WATCHES, PUBLISHED, AUDIENCE, PAUSE, FACTS, ERRAND},
+          STREAM_RESET, STREAM_WINDOW, STREAM_WATCHES, PUBLISHED, AUDIENCE, PAUSE, FACTS, CLIENT_CONTROL},
     "both": {HELLO, CHALLENGE, PROOF, TOKEN},
     "disk": {PROMISED},
 }
 
 OF_MACHINES = {*CHANNELS["0"], LEARN}
 """Types that are messages of the specification, with the same name."""
-OF_DRIVER = {SNAPSHOT_FETCH, SNAPSHOT_PART, SNAPSHOT_TURN, AUDIENCE, FACTS, ERRAND}
+OF_DRIVER = {SNAPSHOT_FETCH, SNAPSHOT_PART, SNAPSHOT_TURN, AUDIENCE, FACTS, CLIENT_CONTROL}
 """Types that the log passes on to its driver, which has the files of snapshots and the subscriptions, and judges the
 cell's health."""
 

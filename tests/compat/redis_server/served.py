@@ -2,10 +2,12 @@
 
 import time
 from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 
 from tests.kit.cells import Cell
 
+from fastpaxos_live.server.access.changes import UserChanges
 from fastpaxos_live.server.commands.dispatch import Commands
 from fastpaxos_live.server.config import CellConfig, parse_config
 
@@ -31,6 +33,8 @@ class Served(Cell):
         self.commands = {
             id: Commands(self.replicas[id], cell, f"r{id}", lambda: None, self._later) for id in self.ids
         }
+        for id, commands in self.commands.items():
+            commands.context.user_changes = UserChanges(commands.context.gate, partial(self._own, id), self._later)
         self._timers: list[tuple[int, Callable[[], None]]] = []
         self._conns = 0
         self.serving = self.master()
@@ -39,6 +43,20 @@ class Served(Cell):
 
     def _later(self, seconds: float, then: Callable[[], None]) -> None:
         self._timers.append((self.now + int(seconds * 1_000_000), then))
+
+    def _own(self, id: int, login: int, data: bytes, then: Callable[[bytes], None]) -> None:
+        conn = self.open(id)
+        self.commands[id].own_newest(login)
+        self.feed(id, conn, data)
+
+        def poll() -> None:
+            if (reply := self.replicas[id].drain_client(conn)) or self.replicas[id].is_closing(conn):
+                self.close(id, conn)
+                then(reply)
+            else:
+                self._later(0, poll)
+
+        self._later(0, poll)
 
     def step(self, us: int = 1000) -> None:
         super().step(us)

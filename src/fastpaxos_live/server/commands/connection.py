@@ -6,7 +6,7 @@ from functools import partial
 from math import inf
 
 from ..access.users import DEFAULT
-from ._errands import KILL, is_elsewhere, run_errand
+from ._remote_clients import KILL, control_client, is_elsewhere
 from .access import WRONG_PASSWORD as WRONG_PASSWORD
 from .access import authenticate, is_stranger, log_in, with_users_for
 from .arguments import SYNTAX, c_text, option, parse_integer, parse_name, text
@@ -154,7 +154,7 @@ def client_kill(context: Context, client: Client, args: Args) -> object:
         chosen = clients_to_kill(context, client, args[2:])
         filters = {option(word): value for word, value in zip(args[2::2], args[3::2], strict=True)}
         if filters.keys() - {b"SKIPME"} == {b"ID"} and is_elsewhere(context, id := int(filters[b"ID"])):
-            return run_errand(context, client, id, KILL)
+            return control_client(context, client, id, KILL)
     if any(one is client for one in chosen):
         _refuse_in_transaction(context, client)
     for one in chosen:

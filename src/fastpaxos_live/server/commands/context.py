@@ -183,7 +183,7 @@ class Context:
         assert cell.password_file is None or cell.password, "a replica must have read its password"
         self.gate = Gate(replica, cell.password)
         self.user_changes: UserChanges  # whoever has the edge sets it
-        self._errands: dict[int, Client] = {}  # by number: who waits for the answer of another replica
+        self._remote_calls: dict[int, Client] = {}  # by number: who waits for the answer of another replica
         self.counters = Counters()
         self.saving = Saving()
         self.failover = Failover()

@@ -4,7 +4,7 @@ from collections.abc import Container
 
 from ...spec.limits import PAUSE_ALL, PAUSE_WRITE
 from ...spec.types.blocking import UNBLOCK_ERROR, UNBLOCK_TIMEOUT
-from ._errands import UNBLOCK, UNBLOCK_WITH_ERROR, run_errand
+from ._remote_clients import control_client
 from .arguments import BAD_INTEGER, c_text, option, parse_integer, parse_timeout_ms, text
 from .context import Args, Client, Context
 from .info import command_calls, view_of
@@ -128,4 +128,4 @@ def client_unblock(context: Context, client: Client, args: Args) -> object:
         raise CommandError("ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR")
     if (id := parse_integer(args[2])) is None:
         raise CommandError(BAD_INTEGER)
-    return run_errand(context, client, id, UNBLOCK if how == UNBLOCK_TIMEOUT else UNBLOCK_WITH_ERROR)
+    return control_client(context, client, id, how)

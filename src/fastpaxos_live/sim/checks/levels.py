@@ -21,8 +21,8 @@ from ...spec.formats import (
     ACCEPT,
     AUDIENCE,
     BUSY,
+    CLIENT_CONTROL,
     ENTRY,
-    ERRAND,
     FACTS,
     GONE,
     HEADER_BYTES,
@@ -48,7 +48,7 @@ COMMAND_LEVELS = dict.fromkeys(
     b"DELIFEQ EVAL EVAL_RO EVALSHA EVALSHA_RO HSET HGET RPUSH BLPOP SADD ZADD BZPOPMIN XADD XGROUP XREAD".split(), 2)
 RELEASE_LEVEL = 2
 _BUSY_LEVEL = 3
-_FAILOVER_LEVEL = 3  # of marks, GONE and ERRAND
+_FAILOVER_LEVEL = 3  # of marks, GONE and CLIENT_CONTROL
 FACTS_LEVEL = 2
 PUSHES_LEVEL = 2
 PARTS_LEVEL = 2  # of requests that are forwarded in several frames
@@ -101,7 +101,7 @@ def level_of_frames(data: bytes) -> int:
     for start, end, (kind, _, flags, _, _, _, requests, _, bytes_before, _) in frames_of(data):
         if kind in (ACCEPT, ENTRY, LEARN):
             level = max(level, level_of_value(data[start + HEADER_BYTES : end]))
-        elif kind in (GONE, ERRAND) or kind == STREAM_DATA and not flags & STREAM_UNMARKED:
+        elif kind in (GONE, CLIENT_CONTROL) or kind == STREAM_DATA and not flags & STREAM_UNMARKED:
             level = max(level, _FAILOVER_LEVEL)
         elif kind == STREAM_DATA and (bytes_before or not requests):
             level = max(level, PARTS_LEVEL)

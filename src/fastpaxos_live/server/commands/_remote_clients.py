@@ -1,26 +1,26 @@
-"""Errands: CLIENT KILL ID and CLIENT UNBLOCK reach a connection of another replica."""
+"""CLIENT KILL ID and CLIENT UNBLOCK reach a connection of another replica."""
 
 from contextlib import suppress
 from secrets import randbits
 
 from ...disk.transfer import Part
-from ...spec.formats import ERRAND
-from ...spec.levels import LEVEL_ERRANDS
+from ...spec.formats import CLIENT_CONTROL
+from ...spec.levels import LEVEL_REMOTE_CLIENTS
 from ...spec.types.blocking import UNBLOCK_ERROR, UNBLOCK_TIMEOUT
 from .context import _ID_STEP, Client, Context
 from .reply import LATER, CommandError
 
-PROBE, KILL, UNBLOCK, UNBLOCK_WITH_ERROR, NOT_DONE, DONE = range(6)  # see spec/formats.py
+PROBE, KILL, NOT_DONE, DONE = 0, 3, 4, 5  # with UNBLOCK_TIMEOUT and UNBLOCK_ERROR; see spec/formats.py
 PATIENCE_S = 3.0  # longer than a long step
 
 
 def is_elsewhere(context: Context, id: int) -> bool:
-    """Return whether an errand is the way to the connection with this id."""
+    """Return whether the connection with this id is at another replica, and the cell's level lets us ask that one."""
     is_peer = id > 0 and id % _ID_STEP != context.me.id and context.cell.by_id(id % _ID_STEP) is not None
-    return is_peer and context.replica.levels().current >= LEVEL_ERRANDS
+    return is_peer and context.replica.levels().current >= LEVEL_REMOTE_CLIENTS
 
 
-def run_errand(context: Context, client: Client, id: int, what: int) -> object:
+def control_client(context: Context, client: Client, id: int, what: int) -> object:
     """Return the reply to a client's request: 1 if it was done to that connection, else 0."""
     if not is_elsewhere(context, id):
         return _do(context, id, what)
@@ -28,28 +28,28 @@ def run_errand(context: Context, client: Client, id: int, what: int) -> object:
     name = context.cell.name_of(peer)
     if not _send(context, peer, number, id, what):
         raise CommandError(f"TRYAGAIN that id is one of {name}, which can't be reached, nothing was done")
-    context._errands[number] = client
+    context._remote_calls[number] = client
     silence = CommandError(f"UNKNOWN {name} does not answer, it is not known whether this was done")
     context.later(PATIENCE_S, lambda: _end(context, number, silence))
     return LATER
 
 
-def on_errand(context: Context, peer: int, frame: Part) -> None:
-    """Take an ERRAND frame."""
+def on_client_control(context: Context, peer: int, frame: Part) -> None:
+    """Take a CLIENT_CONTROL frame."""
     number, id, what, _ = frame
     if what in (NOT_DONE, DONE):
         _end(context, number, int(what == DONE))
-    elif what in (KILL, UNBLOCK, UNBLOCK_WITH_ERROR):
+    elif what in (UNBLOCK_TIMEOUT, UNBLOCK_ERROR, KILL):
         _send(context, peer, number, id, DONE if _do(context, id, what) else NOT_DONE)
 
 
 def _send(context: Context, peer: int, number: int, id: int, what: int) -> bool:
     context.touch()
-    return context.replica.send_part(peer, ERRAND, number, id, what, b"")
+    return context.replica.send_part(peer, CLIENT_CONTROL, number, id, what, b"")
 
 
 def _end(context: Context, number: int, reply: object) -> None:
-    if (client := context._errands.pop(number, None)) is not None:
+    if (client := context._remote_calls.pop(number, None)) is not None:
         context.answer(client, reply)
 
 
@@ -58,6 +58,5 @@ def _do(context: Context, id: int, what: int) -> int:
         if what == KILL:
             context.cut(context.numbered[id])
             return 1
-        how = UNBLOCK_TIMEOUT if what == UNBLOCK else UNBLOCK_ERROR
-        return int(context.replica.unblock_client(context.numbered[id].conn, how))
+        return int(context.replica.unblock_client(context.numbered[id].conn, what))
     return 0
