@@ -1,12 +1,14 @@
 """A real redis-server as the witness of Redis's replies, and a parser for replies."""
 
 import os
+import re
 import shutil
 import socket
 import subprocess
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
+from functools import cache
 from pathlib import Path
 from typing import NamedTuple
 
@@ -17,6 +19,8 @@ from fastpaxos_live.testing import request
 
 HOST = "127.0.0.1"
 START_S = 20.0
+
+Version = tuple[int, ...]
 
 
 class Redis:
@@ -63,10 +67,35 @@ def connect(port: int, server: subprocess.Popen[bytes]) -> Redis:
             time.sleep(0.02)
 
 
+@cache
+def installed(product: str = "Redis") -> dict[Version, str]:
+    """Return the servers of "Redis" or "Valkey" by version: the one on PATH, and those that FPL_REDIS names.
+
+    FPL_REDIS has paths of programs, with colons between them.
+    """
+    named = os.environ.get("FPL_REDIS", "").split(os.pathsep)
+    found = {}
+    for program in filter(None, [shutil.which(f"{product.lower()}-server"), *named]):
+        said = subprocess.run([program, "--version"], capture_output=True, text=True, check=True).stdout
+        if version := re.match(rf"{product} server v=(\d+)\.(\d+)", said):
+            found[int(version[1]), int(version[2])] = program
+    return found
+
+
 @contextmanager
-def redis_server(folder: Path, *more: str, port: int = 0) -> Iterator[int]:
+def redis_at_least(version: Version, folder: Path, *more: str, product: str = "Redis") -> Iterator[int]:
+    """Run the oldest installed server that has at least this version, such as (7, 4), and yield its port; or skip."""
+    fitting = [one for one in installed(product) if one >= version]
+    if not fitting:
+        pytest.skip(f"FPL_REDIS names no {product} {'.'.join(map(str, version))} or later")
+    with redis_server(folder, *more, program=installed(product)[min(fitting)]) as port:
+        yield port
+
+
+@contextmanager
+def redis_server(folder: Path, *more: str, port: int = 0, program: str | None = None) -> Iterator[int]:
     """Run a redis-server with these arguments and without persistence; yield its port, a free one unless given."""
-    program = shutil.which("redis-server")
+    program = program or shutil.which("redis-server")
     if program is None:
         # With FPL_REQUIRE_REDIS, as in .ci/run, the test fails instead: see tests/conftest.py.
         pytest.skip("redis-server is not installed")
