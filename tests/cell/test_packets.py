@@ -24,6 +24,16 @@ def test_reads_before_a_write_share_its_packet(cell):
 
 
 @pytest.mark.long
+def test_a_read_does_not_wait_for_the_packet_of_a_blocking_command(cell):
+    with Connection(cell.ports[cell.wait_ready()]) as connection:
+        for _ in range(20):  # the kernel sends what it has held back after 200 ms, which is later than this time-out
+            connection.send(request(b"GET", b"missing") + request(b"BLPOP", b"missing", b"0.05"))
+            assert (connection.reply(), connection.reply()) == (b"$-1", b"*-1")
+        info = connection.socket.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, 256)
+    assert struct.unpack_from("I", info, DATA_SEGMENTS_IN_AT)[0] > 30
+
+
+@pytest.mark.long
 def test_a_read_is_answered_while_the_write_behind_it_waits(cell):
     master = cell.wait_ready()
     followers = [i for i in cell.ids if i != master]

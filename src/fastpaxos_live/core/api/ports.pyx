@@ -86,7 +86,7 @@ cdef bint replica_client_closing(ReplicaState *replica, uint32_t conn) noexcept 
 
 cdef bint replica_client_awaits(ReplicaState *replica, uint32_t conn) noexcept nogil:
     cdef Client *c = replica.clients.items[conn]
-    return c.batch != NULL and c.pending > 0 and c.hearing == HEARING_ALL
+    return c.batch != NULL and c.pending > 0 and c.hearing == HEARING_ALL and c.waiter == NULL
 
 
 cdef bint replica_client_calls(ReplicaState *replica, uint32_t conn) noexcept nogil:
