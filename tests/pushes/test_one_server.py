@@ -4,6 +4,7 @@ import pytest
 from tests.pushes.talking import Talking
 
 from fastpaxos_live.codec.reply import array, bulk
+from fastpaxos_live.host.pushes import hub
 from fastpaxos_live.spec.types.blocking import ERR_UNBLOCKED
 
 OK = b"+OK\r\n"
@@ -56,6 +57,20 @@ def test_a_replica_that_applies_settings_and_writes_at_once_keeps_their_order(co
     del cell.hub(cell.other).poll
     cell.idle()
     assert cell.heard("other") == words("message", "__keyevent@0__:set", "k")
+
+
+def test_a_replica_that_catches_up_reads_the_tables_in_steps(monkeypatch):
+    cell = opened()
+    late, revisions = cell.hub(cell.other), set()
+    cell.ask("other", "SUBSCRIBE __keyevent@0__:set")
+    late.poll = lambda: None
+    assert cell.ask("master", f"CONFIG SET {EVENTS} Eg; CONFIG SET {EVENTS} Eh; CONFIG SET {EVENTS} E$") == OK * 3
+    del late.poll
+    monkeypatch.setattr(hub, "STEP_WORK", 1)
+    for _ in range(3):
+        late.poll()
+        revisions.add(late._revision)
+    assert len(revisions) == 3
 
 
 def test_settings_and_users_change_independently_and_need_their_own_rights(core):

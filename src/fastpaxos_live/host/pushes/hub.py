@@ -22,6 +22,7 @@ _LOSSES = {
     spec.LOST_ON_THE_WAY: "messages from the master did not arrive",
     spec.LOST_BEHIND: "this replica has not kept up with a master for wait_master_ms",
 }
+_TABLE_BYTE_WORK = 64  # for reading a table of users
 _END_WORK = 4096  # for ending a connection's pushes, and again for each of its subscriptions
 
 
@@ -191,6 +192,7 @@ class Hub:
         self.outlets.flush()
         if table_revision(table) > self._revision:
             self._revision = table_revision(table)
+            self.outlets.work += _TABLE_BYTE_WORK * len(table)
             if (letters := self._events_in(table)) is not None:
                 self.keyspace.choose(letters)
         self.on_users()
