@@ -284,7 +284,8 @@ def duel_plan(random: Random) -> Plan:
         election_us=2000, boost_us=600_000_000, window=4, redirect=0, wait_master_us=2_000_000, clients=2,
         write_timeout_us=2_000_000, delay_us=(30, 200), delay_tail=0.0, lossy=False, loss=0.0, repeat=0.0, split=0.0,
         corrupt=0.0, turn_us=(0, 20), disk_us=(2000, 20_000), fsync="always", faults={"isolate_master": 200_000},
-        drift_ppm=(0,) * 5, wall_offset_ms=(0,) * 5, read_fails=0.0,
+        drift_ppm=(0,) * 5, wall_offset_ms=(0,) * 5,
+        read_fails=0.0,  # each would cost an election one more round, which the bound on its time does not allow for
     )  # fmt: skip
 
 
