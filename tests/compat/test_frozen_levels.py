@@ -83,11 +83,15 @@ CASES = [
     "XDEL x 1-0; XPENDING x g; XGROUP DELCONSUMER x g c; XGROUP SETID x g $; XTRIM x MAXLEN 1; "
     "XSETID x 9000000000000; XINFO STREAM x FULL; XGROUP DESTROY x g; XRANGE x - +",
     "SADD a {many}; 1579 * SMEMBERS a; 1580 * SMEMBERS a; 247 * SUNIONSTORE b a; 248 * SUNIONSTORE c a",
+    "HSET h a 1 b 2 c 3 d 4; HPEXPIRE h 9 FIELDS 2 a b; HEXPIRE h 99 GT FIELDS 2 b c; HPERSIST h FIELDS 1 b; "
+    "HGETEX h PX 9 FIELDS 1 c; HGETDEL h FIELDS 1 d; HSETEX i FNX PX 9 FIELDS 1 a 1; PEXPIRE i 9999; PTTL i; "
+    "HPTTL h FIELDS 2 a b; HSCAN h 0 NOVALUES; DUMP h; RESTORE r 0 {timed}",
 ]  # fmt: skip
 
 
 def requests(case: str, **names: bytes) -> Iterator[bytes]:
     names |= {"set": seal(b"\x02\x02\x01a\x01b"), "star": b"*"}
+    names["timed"] = seal(b"\x18" + (T + 9).to_bytes(8, "little") + b"\x02\x01\x01a\x01v\0\x01b\x01v", 12)
     for line in case.split("; "):
         count, _, command = line.rpartition(" * ")
         texts = command.replace("{many}", MANY).split()

@@ -59,7 +59,11 @@ ON_MEMBERS = {
     HASH: "DUMP {k} | HDEL {k} {m} | HEXISTS {k} {m} | HGET {k} {m} | HGETALL {k} | HINCRBY {k} {m} 1 | "
     "HINCRBYFLOAT {k} {m} 0.1 | HKEYS {k} | HLEN {k} | HMGET {k} {m} x | HMSET {k} {m} v | "
     "HRANDFIELD {k} 100 WITHVALUES | HSCAN {k} 0 MATCH *1*2* | HSET {k} {n} v | HSETNX {k} {n} v | "
-    "HSTRLEN {k} {m} | HVALS {k} | COPY {k} {n}; HSET {n} {m} v",
+    "HSTRLEN {k} {m} | HVALS {k} | COPY {k} {n}; HSET {n} {m} v | HEXPIRE {k} 9999 FIELDS 1 {m} | "
+    "HPEXPIRE {k} 9999999 FIELDS 1 {m}; HPERSIST {k} FIELDS 1 {m} | HEXPIREAT {k} 4000000000 FIELDS 1 {m} | "
+    "HPEXPIREAT {k} 1 FIELDS 1 {m} | HTTL {k} FIELDS 1 {m} | HPTTL {k} FIELDS 1 {m} | HEXPIRETIME {k} FIELDS 1 {m} | "
+    "HPEXPIRETIME {k} FIELDS 1 {m} | HGETDEL {k} FIELDS 1 {m} | HGETEX {k} EX 9999 FIELDS 1 {m} | "
+    "HSETEX {k} EX 9999 FIELDS 1 {m} v",
     SET: "SADD {k} {n} | SCARD {k} | SDIFF {k} key:0 | SDIFFSTORE {n} {k} none | SINTER {k} key:0 | "
     "SINTERCARD 3 {k} {k} key:0 | SINTERSTORE {n} {k} key:0 | SISMEMBER {k} {m} | SMEMBERS {k} | "
     "SMISMEMBER {k} {m} x | SMOVE {k} other {m} | SPOP {k} 9 | SRANDMEMBER {k} -100 | SREM {k} {m} | "

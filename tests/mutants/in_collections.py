@@ -21,6 +21,16 @@ MUTANTS = (
         "commands/call", "collections", "a write draws its random members by the replica's own count",
         "if self.opcode in READS:\n            shared.choices", "if True:\n            shared.choices"),
     _in(
+        "replica/batch", "collections", "expired fields are removed before the operations of their log entry",
+        "        batch = self.in_flight.pop(instance, None)\n",
+        "        dbs._expire_fields()\n        batch = self.in_flight.pop(instance, None)\n"),
+    _in(
+        "store/store", "collections", "a hash outlives its last field",
+        "deadline = _fields.settle(c, of_key)", "deadline = _fields.settle(c, of_key) and of_key"),
+    _in(
+        "store/store", "collections", "the removal of expired fields takes no version",
+        "shared.stamp += shared.stamp > 0  # this is a write", "pass  # this is a write"),
+    _in(
         "commands/lists", "queues", "a move that has waited only copies its element",
         "    source.remove(rank, rank + 1)\n", "    source.remove(rank, rank + (not is_woken(call)))\n"),
     _in(

@@ -23,6 +23,7 @@ from ..spec.operations import (
     TEST_EPOCH,
     WORDS,
 )
+from ..spec.types.hashes import FIELDS_ABSOLUTE, OP_HTTL
 
 DEADLINE_MAX = (1 << 63) - 1  # later ones are cut to this, so that a reply can show them
 
@@ -172,6 +173,8 @@ def gives_value(operation: bytes) -> bool:
 
 def part_asks_time(part: bytes) -> bool:
     """Return whether the reply to an operation without parts depends on the time: a TTL, or an idle time."""
+    if op_code(part, 0) == OP_HTTL:
+        return not part[17] & FIELDS_ABSOLUTE
     return op_code(part, 0) in SHOWS_IDLE or op_code(part, 0) == OP_TTL and not part[17] & FLAG_ABSOLUTE
 
 

@@ -1,7 +1,8 @@
 """The content of a collection as a series of items, whatever its encoding was.
 
-An item of a list or a set is `(member,)`, of a hash `(field, value)`, and of a sorted set `(member, score)`. A stream
-has its messages in order, then one State, and then groups, consumers and pending entries, each after what it names.
+An item of a list or a set is `(member,)`, of a hash `(field, value)`, and of a sorted set `(member, score)`. A field
+that expires has its deadline in ms as a third element. A stream has its messages in order, then one State, and then
+groups, consumers and pending entries, each after what it names.
 An id is `milliseconds << 64 | sequence number`.
 """
 

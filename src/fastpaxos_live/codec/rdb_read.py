@@ -5,6 +5,7 @@ from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterator
 from struct import Struct
 
+from ..spec.collections import FIELD_DEADLINE_MAX
 from .rdb import RDB_ENCODED, RDB_LZF, expand_lzf
 from .rdb_items import HASH, ID_HALF, LIST, SET, STREAM, ZSET, Consumer, Group, Item, Message, Pending, State
 from .rdb_packed import Element, Malformed, of_intset, of_listpack, of_ziplist, text_of
@@ -13,6 +14,7 @@ from .score import parse_score
 RDB_LIST, RDB_SET, RDB_TEXT_ZSET, RDB_HASH, RDB_ZSET = range(1, 6)
 RDB_QUICKLIST, RDB_QUICKLIST_2 = 14, 18
 RDB_STREAM_2, RDB_STREAM_3 = 19, 21
+_RDB_TIMED_HASH = 24  # 25 is packed. 22 and 23 are the same without the earliest deadline
 RDB_ARRAY = 28
 RDB_OF_MODULES = 6, 7, 243  # a value, or notes before one
 RDB_PLAIN_NODE, RDB_PACKED_NODE = 1, 2
@@ -105,6 +107,25 @@ class Reader(ABC):
                     yield (self.string(),)
                 else:
                     yield self.string(), self.string() if kind == RDB_HASH else self._score(kind)
+
+    def _timed_fields(self, kind: int, is_valkey: bool) -> Iterator[Item]:
+        """Yield the items of a hash with an encoding that `has_expiring_fields`."""
+        first = min(self.signed(8) & ID_HALF, FIELD_DEADLINE_MAX) if kind >= _RDB_TIMED_HASH else 1
+        if kind & 1:
+            elements = of_listpack(self.string())
+            for field in elements:
+                value, deadline = _next(elements), _next(elements)
+                if not isinstance(deadline, int) or deadline < 0:
+                    raise Malformed("the deadline of a field is no time")
+                yield _field(text_of(field), text_of(value), deadline or None)
+            return
+        for _ in range(self.number()):
+            if is_valkey:
+                field, value, deadline = self.string(), self.string(), self.signed(8)
+                yield _field(field, value, None if deadline == -1 else deadline)
+            else:
+                after = self.number()  # the first deadline, plus 1
+                yield _field(self.string(), self.string(), first + after - 1 if after else None)
 
     def _node(self, kind: int) -> Iterator[Item]:
         if kind == RDB_QUICKLIST:
@@ -207,6 +228,10 @@ class Payload(Reader):
         if self._at > len(self._data):
             raise Malformed("the payload is cut short")
         return self._data[self._at - size : self._at]
+
+
+def _field(field: bytes, value: bytes, deadline: int | None) -> Item:
+    return (field, value) if deadline is None else (field, value, min(max(deadline, 1), FIELD_DEADLINE_MAX))
 
 
 def _with_sign(number: int) -> int:

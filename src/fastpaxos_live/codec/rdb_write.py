@@ -5,11 +5,22 @@ from collections.abc import Iterable, Iterator
 from .rdb import RDB_VERSION, packed_length, packed_string, seal
 from .rdb_items import HASH, ID_HALF, LIST, SET, STREAM, ZSET, Consumer, Group, Item, Message, Pending, State
 from .rdb_packed import Element, listpack
-from .rdb_read import DOUBLE, ID_BYTES, RDB_HASH, RDB_LIST, RDB_SET, RDB_STREAM_2, RDB_STREAM_3, RDB_ZSET
+from .rdb_read import (
+    _RDB_TIMED_HASH,
+    DOUBLE,
+    ID_BYTES,
+    RDB_HASH,
+    RDB_LIST,
+    RDB_SET,
+    RDB_STREAM_2,
+    RDB_STREAM_3,
+    RDB_ZSET,
+)
 
 RDB_NODE_MESSAGES = 100  # a node of a stream ends after this many, ...
 RDB_NODE_BYTES = 4096  # ... or after this many bytes of fields, as in Redis
 
+_RDB_VERSION_TIMED = 12  # Redis 7.4, the first with deadlines of fields
 _KINDS = {LIST: RDB_LIST, SET: RDB_SET, HASH: RDB_HASH, ZSET: RDB_ZSET}
 
 
@@ -18,11 +29,20 @@ def pack_collection(type: str, items: Iterable[Item], *, for_7_2: bool = False) 
     if type == STREAM:
         head = bytes([RDB_STREAM_3 if for_7_2 else RDB_STREAM_2])
         return seal(head + b"".join(_stream(list(items), for_7_2)), RDB_VERSION + for_7_2)
+    items = list(items)
+    if type == HASH and (deadlines := [item[2] for item in items if len(item) > 2]):
+        return seal(b"".join(_timed_fields(items, min(deadlines))), _RDB_VERSION_TIMED)
     if type == ZSET:
         parts = [packed_string(member) + DOUBLE.pack(score) for member, score in items]
     else:
         parts = [b"".join(map(packed_string, item)) for item in items]
     return seal(b"".join([bytes([_KINDS[type]]), packed_length(len(parts)), *parts]))
+
+
+def _timed_fields(items: list[Item], first: int) -> Iterator[bytes]:
+    yield bytes([_RDB_TIMED_HASH]) + _time(first) + packed_length(len(items))
+    for field, value, *deadline in items:
+        yield packed_length(deadline[0] - first + 1 if deadline else 0) + packed_string(field) + packed_string(value)
 
 
 def _id(id: int) -> bytes:

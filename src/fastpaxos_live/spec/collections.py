@@ -6,6 +6,14 @@ The value of an entry begins with the type and the layout, a byte each. Numbers 
   strings. A hash has two strings for each member: field and value. In a sorted set a string begins with the score.
 * Large: 2 zero bytes, the bytes of the longest record (4), the records of each tree (8 each), the bytes of all records
   (8), and the sum of their digests (8).
+
+A hash whose fields have deadlines is large. Its extra tree has these records, with big-endian times of 8 bytes:
+
+| key | value |
+|---|---|
+| a deadline, which begins with a zero byte, and its field | |
+| FIELD_BY_NAME, the hash of a field (4 bytes), and the field | its deadline |
+| FIELD_OF_KEY | the deadline that clients have given to the key, if there is one |
 """
 
 TYPE_NONE = 0
@@ -21,7 +29,12 @@ LAYOUT_INTEGERS = 1  # packed, and in ascending order: a set that has only ever 
 LAYOUT_LARGE = 2
 
 TREE_MAIN = 0  # the members in the order of their ranks; the entries of a stream
-TREE_EXTRA = 1  # all else of a stream; the members of a sorted set in the order of their hashes
+TREE_EXTRA = 1  # all else of a stream; the members of a sorted set in the order of their hashes; a hash's deadlines
+
+FIELD_BY_NAME = 1
+FIELD_OF_KEY = 2
+FIELD_TIME_BYTES = 8
+FIELD_DEADLINE_MAX = (1 << 46) - 1  # ms, as in Redis
 
 PACKED_HEAD_BYTES = 4
 PACKED_BYTES_MAX = 4096  # of the whole value
@@ -33,4 +46,5 @@ COLL_VERIFIED_BYTES = 16  # what a record counts for the scrubber, besides its b
 
 # The memory of a large collection is counted from its records, so that it does not depend on the shape of a tree.
 COLL_MEMORY_BASE = 160  # bytes
+COLL_MEMORY_TIMED = 80  # more for a hash with deadlines: its second root, and its place among such hashes
 COLL_MEMORY_SHARE = 6  # nodes and the allocator add about one byte to so many bytes in leaves

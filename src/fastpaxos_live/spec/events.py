@@ -84,6 +84,12 @@ EVENT_SWAPDB = _event("swapdb", "")  # one for each of the two
 # ... or of any database.
 EVENT_FLUSHALL = _event("flushall", "")
 EVENT_LOST = _event("lost", "")  # stands for events that a listener took too late
+# These have a key again. They come last, since the numbers above are fixed.
+EVENT_HEXPIRE = _event("hexpire", "h")
+EVENT_HPERSIST = _event("hpersist", "h")
+EVENT_HEXPIRED = _event("hexpired", "h")  # when fields are removed; they are hidden from their deadlines on
+
+WITHOUT_KEY = {EVENT_FLUSHDB, EVENT_SWAPDB, EVENT_FLUSHALL, EVENT_LOST}
 
 WRITTEN = {
     "setrange": EVENT_SETRANGE, "append": EVENT_APPEND, "bitfield": EVENT_SETBIT, "incrby": EVENT_INCRBY,

@@ -60,5 +60,7 @@ LEVEL_TOKENS = 3
 """the grants of a master end when its token shows that its process has died, and replicas pass that on by GONE"""
 LEVEL_SETTINGS = 3
 """CONFIG SET logs some settings, in the table of users"""
+LEVEL_FIELDS = 3
+"""the fields of a hash may have deadlines, and HSCAN takes NOVALUES"""
 LEVEL_REMOTE_CLIENTS = 3
 """a replica asks another one to end or unblock a connection, by CLIENT_CONTROL"""

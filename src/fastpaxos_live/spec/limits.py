@@ -168,6 +168,7 @@ FLUSHED_SLOTS = 64  # slots freed from cleared tables with each flush, so that m
 TIDIED_SLOTS = 2048  # slots moved, and slots freed, in each turn: a fraction of a millisecond
 REMOVED_KEYS = 1024  # expired keys removed with each log entry: about a millisecond
 REMOVED_KEYS_EACH = 2  # the same with each write: it adds at most one deadline, so expired keys never accumulate
+REMOVED_FIELDS = 512  # expired fields removed after each log entry, besides as many as it has given a deadline
 REMOVED_BYTES = 16 << 20  # bytes of these keys and their values, in one step
 
 # Operators' tools: see _api.ReplicaTools.

@@ -118,11 +118,12 @@ _ON_SCORES = opcodes_of("sorted-set") | opcodes_of("geo")
 _LOOKING_UP = {hashes.OP_RANDOM_MEMBERS, sets.OP_SCOMBINE, sets.OP_SINTERCARD}
 # A member takes about as long as a change of one. A list loses a range of members at once.
 SLOW_VISITS = VISITS & (WRITES - opcodes_of("list") | _ON_SCORES | _LOOKING_UP)
+_ON_DEADLINES = {hashes.OP_HEXPIRE, hashes.OP_HPERSIST, hashes.OP_HGETDEL, hashes.OP_HGETEX, hashes.OP_HSETEX}
 # Each word is a member that is searched.
-SEARCHES_EACH = BY_WORDS | {
+SEARCHES_EACH = BY_WORDS | _ON_DEADLINES | {hashes.OP_HTTL} | {
     hashes.OP_MEMBERS_DELETE, sets.OP_SADD, sets.OP_SMISMEMBER, sorted_sets.OP_ZREM, streams.OP_XDEL, streams.OP_XACK}
 PUTS_MEMBER = {_OF_TYPES[name] for name in ("OP_HSET", "OP_SADD", "OP_ZADD")}  # worth a prefetch
-IN_TWO_ORDERS = _ON_SCORES | {streams.OP_XACK}  # a member is in two trees, or has numbers to convert
+IN_TWO_ORDERS = _ON_SCORES | _ON_DEADLINES | {streams.OP_XACK}  # a member is in two trees, or has numbers to convert
 STORES_FIRST = COPIES & storing_first()  # the others of COPIES and MOVES give their last key the members
 # After these a collection may have more members.
 GAINS = (ON_MEMBERS & (NEEDS_MEMORY | MOVES)) | REGROUPS | {OP_COPY, OP_RENAME, OP_MOVE}

@@ -127,10 +127,7 @@ def test_no_invalid_collection_comes_in(name):
     assert both(probes, b"RESTORE", b"k", b"0", seal(stream(*GROUP))) == OK
 
 
-@pytest.mark.parametrize(
-    ("kind", "version", "words"),
-    [(24, 12, b"fields that expire"), (22, RDB_VALKEY, b"fields that expire"), (7, 9, b"modules"), (28, 14, b"arrays")],
-)
+@pytest.mark.parametrize(("kind", "version", "words"), [(7, 9, b"modules"), (28, 14, b"arrays")])
 def test_an_error_names_what_is_not_supported(kind, version, words):
     assert words in both(pair(SEED, LIMIT), b"RESTORE", b"k", b"0", seal(bytes([kind, 1]), version))
 

@@ -185,6 +185,8 @@ cdef class Probe(LogSteps):
             if kind == RESP_WRITE:
                 db_expire(&self.dbs, time_ms)
             db_run(&self.dbs, self.op.data, time_ms, self.resp, &self.out)
+            if kind == RESP_WRITE:
+                db_expire_fields(&self.dbs)
 
     def waiting(self) -> int:
         """Return the bytes kept for a request that is incomplete."""
@@ -216,6 +218,7 @@ cdef class Probe(LogSteps):
     def expire(self, time_ms: int) -> None:
         """Apply the time of a log entry: every key whose deadline is at or before it is gone."""
         db_expire(&self.dbs, time_ms)
+        db_expire_fields(&self.dbs)
 
     def reads_expired(self, operation: bytes, clock_ms: int) -> bool:
         """Return whether this read touches a key whose deadline the clock has reached."""
@@ -335,6 +338,7 @@ cdef class Probe(LogSteps):
             while at < end:
                 db_run_next(&self.dbs, &ahead, data + at, v.time_ms, 2, NULL)
                 at += db_op_size(data + at)
+            db_expire_fields(&self.dbs)
         return v.count
 
     def is_sound(self, value: bytes) -> bool:

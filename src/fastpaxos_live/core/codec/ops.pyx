@@ -177,6 +177,8 @@ cdef inline bint db_gives_value(const char *op) noexcept nogil:
 
 
 cdef inline bint db_part_asks_time(const char *part) noexcept nogil:
+    if db_op_code(part) == OP_HTTL:
+        return not db_op_flags(part) & FIELDS_ABSOLUTE
     return SHOWS_IDLE[db_op_code(part)] or (db_op_code(part) == OP_TTL and not db_op_flags(part) & FLAG_ABSOLUTE)
 
 

@@ -3,6 +3,7 @@
 
 cdef enum:
     RDB_VERSION = 10        # that DUMP writes: Redis 7.0
+    RDB_VERSION_TIMED = 12  # ... or 7.4, for a hash whose fields have deadlines
     RDB_VERSION_MAX = 14    # that RESTORE takes: Redis 8.8. Strings are the same in all versions, ...
     RDB_VALKEY = 80         # ... also in that of Valkey 9
     RDB_MORE_BYTES = 16     # by which a payload may be longer than its value
@@ -70,9 +71,8 @@ cdef void rdb_put_string(Buf *to, const char *value, size_t size) noexcept nogil
     buf_add(to, value, size)
 
 
-cdef void rdb_seal(Buf *payload) noexcept nogil:
+cdef void rdb_seal(Buf *payload, uint16_t version) noexcept nogil:
     # Add the version and the checksum.
-    cdef uint16_t version = RDB_VERSION
     cdef uint64_t checksum
     buf_add(payload, &version, sizeof(version))
     checksum = crc64(payload.data + payload.start, buf_size(payload))

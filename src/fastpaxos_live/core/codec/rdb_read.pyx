@@ -11,6 +11,7 @@ cdef enum:
     RDB_QUICKLIST_2 = 18
     RDB_STREAM_2 = 19
     RDB_STREAM_3 = 21
+    RDB_TIMED_HASH = 24   # 25 is packed. 22 and 23 are the same without the earliest deadline
     RDB_ARRAY = 28
     RDB_PLAIN_NODE = 1
     RDB_PACKED_NODE = 2
@@ -57,8 +58,14 @@ cdef int rdb_packed_format(uint8_t kind) noexcept nogil:
     return RDB_ZIPLIST if kind in (10, 12, 13) else RDB_LISTPACK if kind in (16, 17, 20) else RDB_INTSET * (kind == 11)
 
 
+cdef inline bint rdb_has_expiring_fields(uint8_t kind, bint is_valkey) noexcept nogil:
+    return 22 <= kind <= (22 if is_valkey else 25)
+
+
 cdef int rdb_type(uint8_t kind, bint is_valkey) noexcept nogil:
     # Return the type of the collections with this encoding, or TYPE_NONE if it is not read here.
+    if rdb_has_expiring_fields(kind, is_valkey):
+        return TYPE_HASH
     if is_valkey and kind > RDB_STREAM_3:   # it gives the higher numbers other meanings
         return TYPE_NONE
     if kind in (RDB_LIST, 10, RDB_QUICKLIST, RDB_QUICKLIST_2):
@@ -235,6 +242,36 @@ cdef void rdb_read_members(RdbReader *r, uint8_t kind) noexcept nogil:
             rdb_read_packed(r, TYPE_LIST, RDB_ZIPLIST if kind == RDB_QUICKLIST else RDB_LISTPACK)
         elif rdb_holds(r, container == RDB_PLAIN_NODE):
             rdb_read_member(r, kind)
+
+
+# Hashes whose fields have deadlines, as the words of OP_RESTORE_FIELDS.
+cdef void rdb_field_ends(RdbReader *r, bint has_deadline, int64_t deadline) noexcept nogil:
+    deadline = min(max(deadline, 1), <int64_t>FIELD_DEADLINE_MAX) if has_deadline else 0
+    rdb_word(r, text_of(<const char *>&deadline, FIELD_TIME_BYTES))
+    rdb_item_ends(r)
+
+
+cdef void rdb_read_fields(RdbReader *r, uint8_t kind, bint is_valkey) noexcept nogil:
+    cdef int64_t first = u64_min(rdb_take_signed(r, 8), FIELD_DEADLINE_MAX) if kind >= RDB_TIMED_HASH else 1
+    cdef int64_t after = 0, deadline
+    cdef uint64_t count = 0 if kind & 1 else rdb_number(r)
+    cdef RdbElements e
+    if kind & 1:
+        rdb_open(r, &e, RDB_LISTPACK)
+        while not r.error and e.at < e.end:
+            rdb_element_word(r, &e)
+            rdb_element_word(r, &e)
+            deadline = rdb_next_number(r, &e)
+            rdb_holds(r, deadline >= 0)
+            rdb_field_ends(r, deadline > 0, deadline)
+    while count and not r.error:
+        count -= 1
+        if not is_valkey:
+            after = u64_min(rdb_number(r), FIELD_DEADLINE_MAX + 1)   # the first deadline, plus 1
+        rdb_word(r, rdb_string(r, &r.string))
+        rdb_word(r, rdb_string(r, &r.string))
+        deadline = rdb_take_signed(r, 8) if is_valkey else first + after - 1
+        rdb_field_ends(r, deadline != -1 if is_valkey else after > 0, deadline)
 
 
 # Streams.
@@ -423,12 +460,15 @@ cdef int rdb_read(const char *payload, size_t size, uint64_t size_max, Buf *word
     cdef RdbReader r
     cdef uint8_t kind = payload[0]
     cdef uint32_t count = 0
+    cdef bint is_valkey = rdb_version(payload, size) == RDB_VALKEY
     memset(&r, 0, sizeof(r))
     r.input.at, r.input.end = payload + 1, payload + max(<size_t>1, size - RDB_END_BYTES)
     r.room = r.size_max = size_max
     buf_add(&r.ends, &count, 4)
     buf_reserve(&r.texts, 1)
-    if rdb_stream_version(kind):
+    if rdb_has_expiring_fields(kind, is_valkey):
+        rdb_read_fields(&r, kind, is_valkey)
+    elif rdb_stream_version(kind):
         rdb_read_stream(&r, rdb_stream_version(kind))
     elif rdb_packed_format(kind):
         rdb_read_packed(&r, rdb_type(kind, False), rdb_packed_format(kind))

@@ -86,11 +86,10 @@ cdef inline void db_run_hashed(
 
 # Questions about a read.
 cdef bint db_shows_time_left(Databases *all, const char *op) noexcept nogil:
-    # Whether this read asks for an idle time, or how much time is left to a key that has a deadline.
+    # Whether this read asks for an idle time, or how much time is left to a key or a field with a deadline.
     cdef Parts parts
     cdef const char *part
     cdef Item item
-    cdef Entry *entry
     db_parts(op, &parts)
     part = db_next_part(&parts)
     while part != NULL:
@@ -98,16 +97,24 @@ cdef bint db_shows_time_left(Databases *all, const char *op) noexcept nogil:
             return True
         if db_part_asks_time(part):
             db_item(part + OP_BYTES, &item)
-            entry = db_entry(db_of(all, part), item.key, item.key_size)
-            if entry != NULL and db_deadline_of(entry):
+            if db_has_deadline(db_of(all, part), &item, db_op_code(part) == OP_HTTL):
                 return True
         part = db_next_part(&parts)
     return False
 
 
+cdef inline bint db_has_deadline(Store *s, const Item *item, bint of_field) noexcept nogil:
+    cdef const Entry *entry
+    if of_field:
+        return db_first_field(s, item.key, item.key_size) > 0
+    entry = db_entry(s, item.key, item.key_size)
+    return entry != NULL and db_key_deadline(s, entry) > 0
+
+
 cdef inline bint db_reads_expired(Databases *all, const char *op, uint64_t clock_ms) noexcept nogil:
     # Whether this read touches a key that is still visible, but whose deadline the clock has reached. For a MultiOp
     # with a SCAN, any such key of the database counts: to list the keys of each SCAN would take too long.
+    # So does one on a hash with a field whose deadline the clock has reached, until that field is removed.
     cdef Parts parts
     cdef const char *part
     if not CONTAINERS[db_op_code(op)]:
@@ -126,6 +133,8 @@ cdef bint db_part_reads_expired(Databases *all, const char *op, uint64_t clock_m
     cdef const Entry *entry
     cdef Items items
     cdef uint32_t _
+    if db_unlikely(0 < s.next_field <= clock_ms) and db_part_reads_fields(s, op, clock_ms):
+        return True
     if not s.expiring or s.next_deadline > clock_ms:
         return False
     if ON_ALL_KEYS[db_op_code(op)] or ON_OTHER_KEYS[db_op_code(op)]:
@@ -135,5 +144,16 @@ cdef bint db_part_reads_expired(Databases *all, const char *op, uint64_t clock_m
         db_next_item(&items, &item)
         entry = db_peek(s, &item, db_hash(s, item.key, item.key_size))
         if entry != NULL and 0 < db_deadline_of(entry) <= clock_ms:
+            return True
+    return False
+
+
+cdef bint db_part_reads_fields(Store *s, const char *op, uint64_t clock_ms) noexcept nogil:
+    cdef const char *at = op + OP_BYTES
+    cdef Item item
+    cdef uint32_t _
+    for _ in range(0 if KEYLESS[db_op_code(op)] else db_op_count(op)):
+        at = db_item(at, &item)
+        if ON_OTHER_KEYS[db_op_code(op)] or 0 < db_first_field(s, item.key, item.key_size) <= clock_ms:
             return True
     return False

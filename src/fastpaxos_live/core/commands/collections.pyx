@@ -99,12 +99,12 @@ cdef Handle *handle_find(DbCall *call, Text key, uint64_t hash) noexcept nogil:
 # Changes.
 cdef void db_commit(DbCall *call, Collection *c, uint16_t event) noexcept nogil:
     # Store the changes of an opened collection, if it has any, and report the event. A collection without members is
-    # deleted, unless it is a stream.
+    # deleted, unless it is a stream. Hidden fields don't count.
     cdef Handle *handle = <Handle *>c
     cdef Handles *handles = &call.all.handles
     cdef Store *s = call.store
     cdef Text key = handle.key
-    cdef bint stays = coll_count(c) or c.type == TYPE_STREAM
+    cdef bint stays = coll_count(c) > fields_hidden(c, s.shared.time_ms) or c.type == TYPE_STREAM
     cdef Slot *slot = handle.slot
     if not c.changed:
         return
@@ -113,7 +113,9 @@ cdef void db_commit(DbCall *call, Collection *c, uint16_t event) noexcept nogil:
         slot = db_slot_of(s, key.at, key.size, handle.hash)
     if c.exists:
         db_report_event(s, key, event)
-    if stays and c.exists:
+    if stays and c.exists and db_unlikely(c.trees != NULL and (c.trees.due > 0 or fields_timed(c) > 0)):
+        db_update_hash(s, slot, key, handle.hash, c, db_key_deadline(s, slot_entry(slot[0])), handles.copied)
+    elif stays and c.exists:
         db_update_collection(s, slot, key, handle.hash, c, s.shared.forest.copied - handles.copied)
     elif stays:
         db_put_collection(s, slot, key, handle.hash, c, 0, event)
@@ -125,6 +127,32 @@ cdef void db_commit(DbCall *call, Collection *c, uint16_t event) noexcept nogil:
     c.exists, c.changed = stays, False
     handles.commits += 1
     handles.copied = s.shared.forest.copied
+
+
+cdef inline void db_remove_hidden(
+    DbCall *call, Collection *c, uint32_t first, uint32_t count, uint32_t step
+) noexcept nogil:
+    # Remove the hidden ones of the fields in these words. A write on a hash begins so, and can then ignore them.
+    cdef uint32_t i
+    if not fields_may_hide(c, call.all.shared.time_ms):
+        return
+    for i in range(count):
+        if fields_is_hidden(c, db_word(call, first + i * step), call.all.shared.time_ms):
+            fields_delete(c, db_word(call, first + i * step))
+    db_commit(call, c, EVENT_HEXPIRED)
+
+
+cdef inline Collection *db_visible(DbCall *call, Collection *c) noexcept nogil:
+    # Return a collection, which may be NULL, without hidden fields, for a read of all of it; NULL after an error.
+    cdef uint64_t hidden = fields_hidden(c, call.all.shared.time_ms) if c != NULL else 0
+    cdef Collection *view
+    if not hidden:
+        return c
+    if not db_affords(call, hidden, hidden, 0):
+        return NULL
+    view = db_new_collection(call, TYPE_HASH)
+    fields_hide(c, hidden, view)
+    return view
 
 
 cdef inline void db_report(DbCall *call, uint32_t i, uint16_t event) noexcept nogil:
@@ -254,7 +282,7 @@ cdef bint db_field_named(DbCall *call, Text key, Text field, Text *value) noexce
     cdef bint found
     if entry == NULL or not db_open_collection(s, entry, &c):
         return False
-    found = c.type == TYPE_HASH and map_get(&c, field, value)
+    found = c.type == TYPE_HASH and fields_get(&c, field, s.shared.time_ms, value)
     db_close_collection(s, entry, &c)
     return found
 

@@ -17,15 +17,29 @@ cdef void db_run_dump(DbCall *call) noexcept nogil:
         buf_add(&payload, &kind, 1)
         rdb_put_string(&payload, db_value(entry), entry.value_size)
     elif entry != NULL and db_open_collection(call.store, entry, &c):
-        if db_affords_dump(call, &c):
-            dump_collection(&payload, &c)
+        db_dump_visible(call, &payload, &c)
         db_close_collection(call.store, entry, &c)
     else:
         reply_null(call.out, call.resp)
     if buf_size(&payload):
-        rdb_seal(&payload)
+        rdb_seal(&payload, RDB_VERSION_TIMED if payload.data[payload.start] == RDB_TIMED_HASH else RDB_VERSION)
         reply_bulk(call.out, payload.data + payload.start, buf_size(&payload))
     buf_free(&payload)
+
+
+cdef void db_dump_visible(DbCall *call, Buf *payload, Collection *c) noexcept nogil:
+    cdef uint64_t hidden = fields_hidden(c, call.all.shared.time_ms)
+    cdef uint64_t first = fields_time_at(c, hidden) if hidden < fields_timed(c) else 0
+    cdef Collection view
+    call.afforded = call.cost = 0   # only operations of WORDS have them set
+    if not hidden:
+        if db_affords_dump(call, c):
+            dump_collection(payload, c, first)
+    elif db_affords(call, hidden, hidden, 0):
+        fields_hide(c, hidden, &view)
+        if db_affords_dump(call, &view):
+            dump_collection(payload, &view, first)
+        trees_drop(view.forest, view.trees)
 
 
 cdef bint db_affords_dump(DbCall *call, Collection *c) noexcept nogil:
@@ -98,8 +112,7 @@ cdef int resp_restore_words(
     cdef uint8_t encoding = resp_text(q, 3)[0]
     cdef bint is_valkey = rdb_version(resp_text(q, 3), resp_size(q, 3)) == RDB_VALKEY
     cdef int kind = rdb_type(encoding, is_valkey), error = RDB_MALFORMED
-    if 22 <= encoding <= (22 if is_valkey else 25):
-        return resp_error(q, REPLY_ERR_RESTORE_FIELDS)
+    cdef uint8_t opcode = OP_RESTORE_FIELDS if rdb_has_expiring_fields(encoding, is_valkey) else OP_RESTORE_WORDS
     if encoding in (6, 7, 243):   # a value, or notes before one
         return resp_error(q, REPLY_ERR_RESTORE_MODULE)
     if encoding == RDB_ARRAY and not is_valkey:
@@ -111,11 +124,12 @@ cdef int resp_restore_words(
     if error:
         return resp_single(q, OP_MISTAKE, flags & FLAG_NX, MISTAKE_DATA, b"", 0)
     flags |= kind << RESTORE_TYPE_AT
-    return resp_single(q, OP_RESTORE_WORDS, flags, ttl, words.data + words.start, <uint32_t>buf_size(words))
+    return resp_single(q, opcode, flags, ttl, words.data + words.start, <uint32_t>buf_size(words))
 
 
 cdef bint db_check_restore_words(const char *op) noexcept nogil:
-    return db_op_arg(op) >= 0 and TYPE_HASH <= db_op_flags(op) >> RESTORE_TYPE_AT & RESTORE_TYPE_MASK <= TYPE_STREAM
+    cdef int last = TYPE_HASH if db_op_code(op) == OP_RESTORE_FIELDS else TYPE_STREAM
+    return db_op_arg(op) >= 0 and TYPE_HASH <= db_op_flags(op) >> RESTORE_TYPE_AT & RESTORE_TYPE_MASK <= last
 
 
 cdef void db_run_restore_words(DbCall *call) noexcept nogil:
@@ -134,6 +148,7 @@ cdef void db_run_restore_words(DbCall *call) noexcept nogil:
         db_delete(call.store, item.key, item.key_size)
         db_changed(call, exists)
     else:
+        call.all.shared.timed += fields_timed(c)
         db_store(call, 0, c, EVENT_RESTORE, deadline)
         db_changed(call, 1)
     reply_text(call.out, REPLY_OK)

@@ -11,6 +11,8 @@ cdef bint restore_members(DbCall *call, Collection *c) noexcept nogil:
     cdef uint32_t step = 1 + (c.type == TYPE_HASH or c.type == TYPE_ZSET), at = 0
     cdef Text member, value
     cdef double score
+    if db_call_opcode(call) == OP_RESTORE_FIELDS:
+        return restore_fields(call, c)
     if not call.words or call.words % step:
         return False
     while at < call.words:
@@ -28,6 +30,19 @@ cdef bint restore_members(DbCall *call, Collection *c) noexcept nogil:
                 return False
         at += step
     return True
+
+
+cdef bint restore_fields(DbCall *call, Collection *c) noexcept nogil:
+    cdef uint32_t i
+    cdef Text time
+    for i in range(call.words // 3):
+        time = db_word(call, 3 * i + 2)
+        if time.size != FIELD_TIME_BYTES or xx_u64(time.at) > <uint64_t>FIELD_DEADLINE_MAX:
+            return False
+        if not map_put(c, db_word(call, 3 * i), db_word(call, 3 * i + 1)):
+            return False
+        fields_set_deadline(c, db_word(call, 3 * i), xx_u64(time.at))
+    return call.words > 0 and not call.words % 3
 
 
 cdef inline StreamId restore_id(const int64_t *numbers) noexcept nogil:
@@ -120,8 +135,9 @@ cdef bint restore_of_group(
 
 
 # DUMP.
-cdef void dump_collection(Buf *to, Collection *c) noexcept nogil:
-    # Add a payload without its end.
+cdef void dump_collection(Buf *to, Collection *c, uint64_t first) noexcept nogil:
+    # Add a payload without its end. `first`: the earliest deadline of a field, or 0.
+    cdef uint64_t deadline
     cdef Cursor cur
     cdef uint8_t kind = RDB_STREAM_2
     cdef bint has_more
@@ -130,13 +146,18 @@ cdef void dump_collection(Buf *to, Collection *c) noexcept nogil:
         dump_stream(to, c)
         return
     kind = RDB_HASH if c.type == TYPE_HASH else RDB_SET if c.type == TYPE_SET else RDB_LIST
-    kind = RDB_ZSET if c.type == TYPE_ZSET else kind
+    kind = RDB_ZSET if c.type == TYPE_ZSET else RDB_TIMED_HASH if first else kind
     buf_add(to, &kind, 1)
+    if first:
+        buf_add(to, &first, FIELD_TIME_BYTES)
     rdb_put_number(to, coll_count(c))
     has_more = coll_at(c, 0, &cur)
     while has_more:
+        if first:
+            deadline = fields_deadline(c, cur.member)
+            rdb_put_number(to, deadline - first + 1 if deadline else 0)
         rdb_put_string(to, cur.member.at, cur.member.size)
-        if kind == RDB_HASH:
+        if c.type == TYPE_HASH:
             rdb_put_string(to, cur.value.at, cur.value.size)
         elif kind == RDB_ZSET:
             buf_add(to, &cur.score, sizeof(double))

@@ -26,8 +26,10 @@ cdef int limit_encodings(dict limits) except -1:
 
 cdef const char *encoding_of(Collection *c) noexcept nogil:
     # Return the encoding that Redis 7.0 gives a new key with these members.
+    if c.type == TYPE_HASH and not is_compact(c, encoding_limits.hash_entries, encoding_limits.hash_bytes):
+        return b"hashtable"
     if c.type == TYPE_HASH:
-        return b"listpack" if is_compact(c, encoding_limits.hash_entries, encoding_limits.hash_bytes) else b"hashtable"
+        return b"listpackex" if fields_timed(c) else b"listpack"
     if c.type == TYPE_ZSET:
         return b"listpack" if is_compact(c, encoding_limits.zset_entries, encoding_limits.zset_bytes) else b"skiplist"
     if c.type == TYPE_SET and c.layout == LAYOUT_PACKED:   # it has had a member that is no integer

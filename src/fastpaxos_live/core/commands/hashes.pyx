@@ -1,5 +1,6 @@
 # Commands on hashes. members.pyx has those that they share with sets.
 include "members.pyx"
+include "field_deadlines.pyx"
 
 
 cdef void db_run_hget(DbCall *call) noexcept nogil:
@@ -7,7 +8,7 @@ cdef void db_run_hget(DbCall *call) noexcept nogil:
     cdef Text value
     if c == NULL:
         return
-    if map_get(c, db_word(call, 0), &value):
+    if fields_get(c, db_word(call, 0), call.all.shared.time_ms, &value):
         reply_bulk(call.out, value.at, value.size)
     else:
         reply_null(call.out, call.resp)
@@ -24,7 +25,7 @@ cdef void db_run_hmget(DbCall *call) noexcept nogil:
     before = buf_size(call.out)
     reply_array(call.out, call.words)
     for i in range(call.words):
-        if not map_get(c, db_word(call, i), &value):
+        if not fields_get(c, db_word(call, i), call.all.shared.time_ms, &value):
             reply_null(call.out, call.resp)
             continue
         bytes += value.size
@@ -38,8 +39,10 @@ cdef void db_run_hmget(DbCall *call) noexcept nogil:
 cdef void db_run_hstrlen(DbCall *call) noexcept nogil:
     cdef Collection *c = db_collection(call, 0, TYPE_HASH)
     cdef PackRecord record   # its value is not verified, which takes as long as reading it
+    cdef bint exists
     if c != NULL:
-        reply_integer(call.out, <int64_t>record.value.size if coll_find(c, db_word(call, 0), &record) else 0)
+        exists = not fields_is_hidden(c, db_word(call, 0), call.all.shared.time_ms)
+        reply_integer(call.out, <int64_t>record.value.size if exists and coll_find(c, db_word(call, 0), &record) else 0)
 
 
 cdef void db_run_hset(DbCall *call) noexcept nogil:
@@ -52,8 +55,9 @@ cdef void db_run_hset(DbCall *call) noexcept nogil:
     c = db_collection(call, 0, TYPE_HASH)
     if c == NULL:
         return
+    db_remove_hidden(call, c, 0, call.words // 2, 2)
     for i in range(call.words // 2):
-        added += map_put(c, db_word(call, 2 * i), db_word(call, 2 * i + 1))
+        added += fields_put(c, db_word(call, 2 * i), db_word(call, 2 * i + 1))
     db_commit(call, c, EVENT_HSET)
     db_changed(call, call.words // 2)
     if call.flags & HSET_OK:
@@ -73,6 +77,7 @@ cdef void db_run_hsetnx(DbCall *call) noexcept nogil:
     cdef bint is_new
     if c == NULL:
         return
+    db_remove_hidden(call, c, 0, 1, 1)
     is_new = not map_get(c, db_word(call, 0), NULL)
     if is_new:
         db_set_field(call, c, db_word(call, 1), EVENT_HSET)
@@ -100,6 +105,7 @@ cdef void db_run_hincrby(DbCall *call) noexcept nogil:
     c = db_collection(call, 0, TYPE_HASH)
     if c == NULL:
         return
+    db_remove_hidden(call, c, 0, 1, 1)
     if hash_get_number(c, db_word(call, 0), &value) and not integer_parse(value.at, value.size, &number):
         reply_text(call.out, REPLY_ERR_HASH_INTEGER)
     elif number > INTEGER_MAX - increment if increment > 0 else number < INTEGER_MIN - increment:
@@ -123,6 +129,7 @@ cdef void db_run_hincrbyfloat(DbCall *call) noexcept nogil:
     c = db_collection(call, 0, TYPE_HASH)
     if c == NULL:
         return
+    db_remove_hidden(call, c, 0, 1, 1)
     if not hash_get_number(c, db_word(call, 0), &value):
         value = text_of(b"0", 1)
     if not real_parse(value.at, value.size, &total):

@@ -33,15 +33,14 @@ cdef bint db_check_ttl(const char *op) noexcept nogil:
 cdef void db_run_ttl(DbCall *call) noexcept nogil:
     cdef Item item
     cdef Entry *entry = db_first(call, &item)
-    cdef uint64_t ms, unit = <uint64_t>call.arg
+    cdef uint64_t ms = db_key_deadline(call.store, entry) if entry != NULL else 0, unit = <uint64_t>call.arg
     cdef uint64_t now = u64_max(<uint64_t>call.time_ms, call.all.shared.least_ms)
     db_count(call, entry != NULL)
     if entry == NULL:
         reply_integer(call.out, -2)
-    elif not db_deadline_of(entry):
+    elif not ms:
         reply_integer(call.out, -1)
     else:
-        ms = db_deadline_of(entry)
         if not call.flags & FLAG_ABSOLUTE:
             ms = ms - now if ms > now else 0
         reply_integer(call.out, <int64_t>((ms + unit // 2) // unit))
@@ -92,7 +91,7 @@ cdef void db_run_expire(DbCall *call) noexcept nogil:
     if entry == NULL:
         reply_integer(call.out, 0)
         return
-    old = <int64_t>db_deadline_of(entry)
+    old = <int64_t>db_key_deadline(call.store, entry)
     if (
         (call.flags & FLAG_NX and old)
         or (call.flags & FLAG_XX and not old)
@@ -108,7 +107,7 @@ cdef void db_run_expire(DbCall *call) noexcept nogil:
 cdef void db_run_persist(DbCall *call) noexcept nogil:
     cdef Item item
     cdef Entry *entry = db_first(call, &item)
-    if entry == NULL or not db_deadline_of(entry):
+    if entry == NULL or not db_key_deadline(call.store, entry):
         reply_integer(call.out, 0)
         return
     db_set_deadline(call.store, &item, 0)

@@ -5,6 +5,7 @@ cdef struct MembersPage:  # of a SCAN form
     uint64_t next    # ... and where the next one does; 0: it is the last
     uint64_t wanted  # its COUNT
     Text pattern     # its MATCH
+    int shows        # SHOWS_MEMBERS or SHOWS_BOTH
     uint64_t count   # members, whether they match or not, ...
     uint64_t bytes   # ... and their size with their values
 
@@ -32,7 +33,7 @@ cdef bint db_reply_members(DbCall *call, Collection *c, int shows) noexcept nogi
     cdef uint64_t count = coll_count(c)
     cdef Cursor cur
     cdef bint more
-    if not db_affords(call, count, 0, coll_total_bytes(c)):
+    if not db_affords(call, count, 0, coll_bytes(c, 0, count)):
         return False
     if c.type == TYPE_SET:
         reply_set(call.out, count, call.resp)
@@ -50,13 +51,13 @@ cdef bint db_reply_members(DbCall *call, Collection *c, int shows) noexcept nogi
 cdef void db_run_members_count(DbCall *call) noexcept nogil:
     cdef Collection *c = db_map_of(call)
     if c != NULL:
-        reply_integer(call.out, <int64_t>coll_count(c))
+        reply_integer(call.out, <int64_t>(coll_count(c) - fields_hidden(c, call.all.shared.time_ms)))
 
 
 cdef void db_run_members_exist(DbCall *call) noexcept nogil:
     cdef Collection *c = db_map_of(call)
     if c != NULL:
-        reply_integer(call.out, map_get(c, db_word(call, 0), NULL))
+        reply_integer(call.out, fields_get(c, db_word(call, 0), call.all.shared.time_ms, NULL))
 
 
 cdef void db_run_members_delete(DbCall *call) noexcept nogil:
@@ -65,15 +66,16 @@ cdef void db_run_members_delete(DbCall *call) noexcept nogil:
     cdef uint32_t i
     if c == NULL:
         return
+    db_remove_hidden(call, c, 0, call.words, 1)
     for i in range(call.words):
-        deleted += map_delete(c, db_word(call, i))
+        deleted += fields_delete(c, db_word(call, i))
     db_commit(call, c, EVENT_HDEL if c.type == TYPE_HASH else EVENT_SREM)
     db_changed(call, deleted)
     reply_integer(call.out, deleted)
 
 
 cdef void db_run_members_all(DbCall *call) noexcept nogil:
-    cdef Collection *c = db_map_of(call)
+    cdef Collection *c = db_visible(call, db_map_of(call))
     cdef bint has_choice = call.flags == TYPE_HASH and 0 < call.arg <= SHOWS_BOTH
     if c != NULL:
         db_reply_members(call, c, <int>call.arg if has_choice else SHOWS_MEMBERS)
@@ -91,9 +93,13 @@ cdef Collection *members_open_page(DbCall *call, MembersPage *page) noexcept nog
         return NULL
     c = db_members_of(call)
     page.pattern = text_of(b"*", 1)
+    page.shows = SHOWS_BOTH if call.flags in (TYPE_HASH, TYPE_ZSET) else SHOWS_MEMBERS
     while c != NULL and c.exists and options_left(&o):
         if options_take(&o, b"MATCH", 1):
             page.pattern = options_text(&o)
+        elif call.all.level >= LEVEL_FIELDS and options_take(&o, b"NOVALUES", 0):
+            options_require(&o, call.flags == TYPE_HASH, REPLY_ERR_NOVALUES)
+            page.shows = SHOWS_MEMBERS
         elif options_take(&o, b"COUNT", 1):
             count = options_integer(&o, REPLY_ERR_INTEGER)
             options_require(&o, count > 0, REPLY_ERR_SYNTAX)
@@ -131,29 +137,29 @@ cdef void db_run_members_scan(DbCall *call) noexcept nogil:
     cdef Cursor cur
     cdef Glob glob
     cdef Buf shown
-    cdef int shows
     if c == NULL or call.out == NULL or not db_affords(call, page.count, 0, page.bytes):
         return
     if not glob_read(&glob, page.pattern.at, page.pattern.size):
         reply_text(call.out, REPLY_ERR_PATTERN)
         return
     glob.work = glob_work(page.pattern.size, page.bytes)
-    shows = SHOWS_MEMBERS if c.type == TYPE_SET else SHOWS_BOTH
     memset(&shown, 0, sizeof(Buf))
     for i in range(page.count):
         if i:
             cursor_next(&cur)
         else:
             coll_scan(c, page.cursor, &cur)
+        if fields_is_hidden(c, cur.member, call.all.shared.time_ms):
+            continue
         if glob_matches(&glob, cur.member.at, cur.member.size):
-            members_show(&shown, c, &cur, shows, 2)
+            members_show(&shown, c, &cur, page.shows, 2)
             matching += 1
     if glob.work < 0:
         reply_text(call.out, REPLY_ERR_WORK)
     else:
         reply_array(call.out, 2)
         reply_bulk(call.out, text, integer_format(<int64_t>page.next, text))
-        reply_array(call.out, 2 * matching if shows == SHOWS_BOTH else matching)
+        reply_array(call.out, 2 * matching if page.shows == SHOWS_BOTH else matching)
         buf_add(call.out, shown.data, buf_size(&shown))
     buf_free(&shown)
     glob_free(&glob)
@@ -229,7 +235,7 @@ cdef void db_run_random_members(DbCall *call) noexcept nogil:
     if error != NULL:
         reply_text(call.out, error)
         return
-    c = db_members_of(call) if call.out != NULL else NULL
+    c = db_visible(call, db_members_of(call)) if call.out != NULL else NULL
     if c == NULL:
         return
     size = <int64_t>coll_count(c)
@@ -239,7 +245,7 @@ cdef void db_run_random_members(DbCall *call) noexcept nogil:
     elif not call.words:
         reply_null(call.out, call.resp)
     elif count >= size or not size:
-        if db_affords(call, each * <uint64_t>size, 0, coll_total_bytes(c)):
+        if db_affords(call, each * <uint64_t>size, 0, coll_bytes(c, 0, <uint64_t>size)):
             members_reply_random(call, c, size, shows)
     elif max(count, -count) > RANDOM_MEMBERS_MAX:
         reply_text(call.out, REPLY_ERR_RANDOM_MANY)

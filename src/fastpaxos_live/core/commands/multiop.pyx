@@ -277,7 +277,7 @@ cdef bint db_passes(Databases *all, const char *test) noexcept nogil:
     if flags & TEST_EPOCH:
         order = db_order(<int64_t>all.shared.epoch, number)
     elif flags & TEST_VERSION:
-        order = db_order(<int64_t>db_version(s, item.key, item.key_size), number)
+        order = db_order(db_tested_version(s, &item), number)
     elif flags & TEST_UNCHANGED:
         return db_is_unchanged(all, s, flags, number, &item)
     else:
@@ -292,11 +292,18 @@ cdef bint db_passes(Databases *all, const char *test) noexcept nogil:
     return flags >> (order + 1) & 1   # as TEST_LESS, TEST_EQUAL and TEST_GREATER are
 
 
+cdef inline int64_t db_tested_version(Store *s, const Item *item) noexcept nogil:
+    # A hash has changed once a field is hidden, but gets its next version only when that is removed.
+    if 0 < db_first_field(s, item.key, item.key_size) <= s.shared.time_ms:
+        return INTEGER_MAX
+    return <int64_t>db_version(s, item.key, item.key_size)
+
+
 cdef bint db_is_unchanged(Databases *all, Store *s, uint8_t flags, int64_t since, const Item *item) noexcept nogil:
     # Whether a key is as it was after that write. If other keys came into the database since, this is known only of a
     # key that no database had.
     cdef Created *created = &all.shared.created
-    cdef int64_t version = <int64_t>db_version(s, item.key, item.key_size)
+    cdef int64_t version = db_tested_version(s, item)
     cdef bint swapped = <int64_t>created.swapped[s.number] > since
     cdef uint64_t hash
     cdef uint32_t i

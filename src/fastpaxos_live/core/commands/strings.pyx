@@ -187,7 +187,7 @@ cdef void db_run_set(DbCall *call) noexcept nogil:
                 reply_null(call.out, call.resp)
             return
         if call.flags & FLAG_KEEP and entry != NULL:
-            deadline = <int64_t>db_deadline_of(entry)
+            deadline = <int64_t>db_key_deadline(call.store, entry)
     db_changed(call, 1)
     if call.flags & (FLAG_RELATIVE | FLAG_ABSOLUTE):
         deadline = db_deadline(call)

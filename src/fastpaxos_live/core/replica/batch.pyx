@@ -234,6 +234,7 @@ cdef void replica_deliver(void *self, uint64_t instance, const char *value, size
                 db_run_next(&replica.dbs, &ahead, value + at, replica.time_ms, 2, NULL)
                 at += db_op_size(value + at)
             replica.dbs.publish = pushes_publish
+    db_expire_fields(&replica.dbs)
     if b != NULL:
         if not done:
             replica_fail(replica, b)

@@ -378,7 +378,7 @@ cdef void waiters_on_change(
     cdef AwaitedKey *key
     cdef uint64_t hash
     debug_expect(replica.waiters.count > 0, b"the feed must report only while there are waiters")
-    if event >= EVENT_FLUSHDB:
+    if WITHOUT_KEY[event]:
         replica.waiters.due_databases |= 0xFFFFFFFFU if event >= EVENT_FLUSHALL else <uint32_t>1 << database
     elif event not in (EVENT_XACK, EVENT_XCLAIM, EVENT_XREADGROUP, EVENT_XGROUP_CREATECONSUMER):   # these serve nobody
         key = waiters_find(replica, database, text_of(name, size), &hash)[0]

@@ -170,7 +170,7 @@ cdef void watcher_show(Watchers *all, const Watcher *w, const Change *change) no
     cdef size_t before = buf_size(&all.found)
     reply_number(&all.found, c'*', 4)
     reply_line(&all.found, EVENT_NAMES[change.event])
-    if change.event < EVENT_FLUSHDB:
+    if not WITHOUT_KEY[change.event]:
         reply_bulk(&all.found, change_key(change), change.key_size)
     else:
         reply_null(&all.found, w.client.resp)
@@ -187,7 +187,7 @@ cdef bint watcher_wants(Watchers *all, Watcher *w, const Change *change) noexcep
         return True
     if change.database != w.client.database or change.event == EVENT_NEW:
         return False
-    if not w.has_pattern or change.event >= EVENT_FLUSHDB:
+    if not w.has_pattern or WITHOUT_KEY[change.event]:
         return True
     allowed = w.glob.work = glob_work(w.pattern_size, change.key_size)
     matches = glob_matches(&w.glob, change_key(change), change.key_size)
@@ -209,7 +209,7 @@ cdef bint watcher_may_read(ReplicaState *replica, const Client *c, const Change 
         replica.watchers.error = REPLY_ERR_NO_AUTH
         return False
     access_demand(&replica.access, resp_named(b"FPL.CHANGES"), NULL, 0)
-    if change.event < EVENT_FLUSHDB:
+    if not WITHOUT_KEY[change.event]:
         demand_key(demand, change_key(change), change.key_size, KEY_READ)
     demand.work = PATTERN_WORK_MAX
     reason = users_denial(&replica.access.users, c.grant, demand)

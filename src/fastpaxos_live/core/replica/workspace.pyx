@@ -434,6 +434,8 @@ cdef class Workspace:
             return REPLY_ERR_SCRIPT_BARRED
         if kind < RESP_REPLY and (not PARTS[db_op_code(self.op.data)] or SCRIPTS[db_op_code(self.op.data)]):
             return REPLY_ERR_SCRIPT_BARRED
+        if kind < RESP_REPLY and db_op_level(self.op.data) > self.replica.dbs.level:
+            return REPLY_ERR_LEVEL
         if self.is_read_only and (kind == RESP_WRITE or (kind == RESP_READ and PUBLISHES[db_op_code(self.op.data)])):
             return REPLY_ERR_SCRIPT_WRITE
         if kind != RESP_WRITE or self.may_grow:

@@ -6,6 +6,7 @@
 # The trees of a large collection. They have one holder, and keep their address; their nodes may be shared.
 cdef struct Trees:
     TreeChild roots[2]  # by TREE_MAIN and TREE_EXTRA
+    uint64_t due        # the first deadline of a field, as of the last commit (store/field_expiry.pyx); 0: none
 
 # The value of a large collection's entry.
 cdef struct CollectionHead:
@@ -48,7 +49,7 @@ cdef inline PackShape shape_of_packed(int type, int layout) noexcept nogil:
 cdef inline PackShape shape_of_tree(int type, int t) noexcept nogil:
     if type == TYPE_ZSET:
         return pack_shape(BY_SCORE if t == TREE_MAIN else BY_HASH, False, True)
-    if type == TYPE_STREAM:
+    if type == TYPE_STREAM or t == TREE_EXTRA:
         return pack_shape(BY_MEMBER, True, False)
     return pack_shape(BY_NOTHING if type == TYPE_LIST else BY_HASH, type == TYPE_HASH, False)
 
@@ -138,10 +139,10 @@ cdef inline size_t coll_packed_size(const Collection *c) noexcept nogil:
 
 
 cdef inline uint64_t coll_total_bytes(const Collection *c) noexcept nogil:
-    # Return the bytes of all members and values, in both maps of a stream.
+    # Return the bytes of all members and values, with the extra records of a stream or a hash.
     if c.trees == NULL:
         return pack_bytes(c.pack, coll_shape(c), 0, pack_count(c.pack))
-    return c.trees.roots[TREE_MAIN].sum.bytes + (c.trees.roots[TREE_EXTRA].sum.bytes if c.type == TYPE_STREAM else 0)
+    return c.trees.roots[TREE_MAIN].sum.bytes + (c.trees.roots[TREE_EXTRA].sum.bytes if c.type != TYPE_ZSET else 0)
 
 
 cdef inline uint64_t coll_longest(const Collection *c) noexcept nogil:
@@ -163,7 +164,7 @@ cdef Text coll_value(Collection *c) noexcept nogil:
     roots = c.trees.roots
     head.longest, head.bytes = coll_longest(c), coll_total_bytes(c)
     head.counts[TREE_MAIN], head.counts[TREE_EXTRA] = roots[TREE_MAIN].sum.count, roots[TREE_EXTRA].sum.count
-    head.digest = roots[TREE_MAIN].sum.digest + (3 * roots[TREE_EXTRA].sum.digest if c.type == TYPE_STREAM else 0)
+    head.digest = roots[TREE_MAIN].sum.digest + (3 * roots[TREE_EXTRA].sum.digest if c.type != TYPE_ZSET else 0)
     return text_of(<const char *>head, COLL_HEAD_BYTES)
 
 
@@ -184,7 +185,8 @@ cdef uint64_t coll_value_memory(const char *value) noexcept nogil:
     for t in range(2):
         shape = shape_of_tree(head.type, t)
         leaves += head.counts[t] * (shape.tag + sizeof(PackEnd) * shape.strings)
-    return COLL_MEMORY_BASE + leaves + leaves // COLL_MEMORY_SHARE
+    leaves += leaves // COLL_MEMORY_SHARE
+    return COLL_MEMORY_BASE + (COLL_MEMORY_TIMED if head.type == TYPE_HASH and head.counts[TREE_EXTRA] else 0) + leaves
 
 
 cdef inline uint64_t coll_value_stored(const char *value) noexcept nogil:
@@ -275,6 +277,11 @@ cdef inline bint coll_is_packed(const Collection *c) noexcept nogil:
 cdef inline uint64_t coll_count(const Collection *c) noexcept nogil:
     # Return the number of members, or of a stream's entries.
     return pack_count(c.pack) if c.trees == NULL else ordered_count(c, TREE_MAIN)
+
+
+cdef inline uint64_t coll_extra_records(const Collection *c) noexcept nogil:
+    # Return the number of records that are no members: of a stream's groups, or of the deadlines of a hash.
+    return ordered_count(c, TREE_EXTRA) if c.trees != NULL and c.type != TYPE_ZSET else 0
 
 
 cdef uint64_t coll_bytes(const Collection *c, uint64_t first, uint64_t end) noexcept nogil:

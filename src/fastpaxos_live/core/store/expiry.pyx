@@ -32,7 +32,7 @@ cdef struct ExpiryInner:
 
 # What one step may still remove.
 cdef struct Removal:
-    uint64_t keys  # at most this many
+    uint64_t keys  # at most this many, or fields
     int64_t bytes  # while this is above 0
 
 
@@ -359,24 +359,26 @@ cdef inline bint db_has_expired(const Store *s) noexcept nogil:
 cdef void db_remove_expired(Store *s, Removal *left) noexcept nogil:
     # Remove expired keys, up to the budget of this step.
     cdef const Expiry *item
-    cdef const Entry *entry
     cdef Slot *slot
-    cdef uint64_t size
     while left.keys and left.bytes > 0 and db_has_expired(s):
         item = expiry_first(s.expiry)
         slot = db_expired_slot(s, item)
         if slot == NULL:
             db_blame(s.shared, FAULT_DEADLINE, s, NULL, -1)
             return
-        entry = slot_entry(slot[0])
-        size = db_key_size(entry) + entry.value_size
-        if s.shared.feed.is_on:
-            db_report_replaced(s, entry)
-        db_remove(s, slot, item.hash)
-        left.keys -= 1
-        left.bytes -= <int64_t>size
-        s.shared.work.removed += 1
-        s.shared.work.bytes += size
+        db_drop_expired(s, slot, item.hash, left)
+
+
+cdef void db_drop_expired(Store *s, Slot *slot, uint64_t hash, Removal *left) noexcept nogil:
+    cdef const Entry *entry = slot_entry(slot[0])
+    cdef uint64_t size = db_key_size(entry) + entry.value_size
+    if s.shared.feed.is_on:
+        db_report_replaced(s, entry)
+    db_remove(s, slot, hash)
+    left.keys -= 1
+    left.bytes -= <int64_t>size
+    s.shared.work.removed += 1
+    s.shared.work.bytes += size
 
 
 cdef inline void db_step(Store *s) noexcept nogil:
@@ -411,11 +413,11 @@ cdef uint64_t db_expire(Databases *all, uint64_t time_ms) noexcept nogil:
 
 
 cdef uint64_t db_next_deadline(Databases *all) noexcept nogil:
-    # Return the earliest deadline, or 0.
-    cdef uint64_t next = 0, deadline
+    # Return the earliest deadline of a key or a field, or 0.
+    cdef uint64_t before = <uint64_t>-1   # less 1, so that 0 is the latest
     cdef uint32_t left = all.used
+    cdef const Store *s
     while left:
-        deadline = db_next(all, &left).next_deadline
-        if deadline and (not next or deadline < next):
-            next = deadline
-    return next
+        s = db_next(all, &left)
+        before = u64_min(before, u64_min(s.next_deadline - 1, s.next_field - 1))
+    return before + 1

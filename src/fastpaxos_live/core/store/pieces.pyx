@@ -8,19 +8,20 @@ cdef bint snapshot_write_pieces(Store *s, const Entry *entry) noexcept nogil:
     cdef Snapshot *snapshot = s.snapshot
     cdef Collection c
     cdef Kept *kept = snapshot_kept(snapshot, db_hash_of(s, entry))
-    cdef Weight weight
-    cdef uint64_t count
+    cdef CollectionHead head
+    cdef uint64_t count, total
     db_verify_whole(s, entry)
     if snapshot.dropped and s.shared.fault == NULL:   # the head does not fit the trees any more
         coll_begin(&c, &s.shared.forest, db_value(entry)[0], LAYOUT_LARGE)
         c.trees = entry_trees(entry)
     elif not db_open_collection(s, entry, &c):
         return False
-    db_weigh(entry, &weight)
-    count = coll_count(&c) + (ordered_count(&c, TREE_EXTRA) if c.type == TYPE_STREAM else 0)
-    if snapshot.dropped + count != weight.members:
+    memcpy(&head, db_value(entry), sizeof(head))
+    total = head.counts[TREE_MAIN] + (head.counts[TREE_EXTRA] if c.type != TYPE_ZSET else 0)
+    count = coll_count(&c) + coll_extra_records(&c)
+    if snapshot.dropped + count != total:
         c.forest.damaged = True
-    elif snapshot.records < weight.members:
+    elif snapshot.records < total:
         snapshot.records = snapshot.dropped + piece_write(
             &snapshot.chunk, &c, snapshot.records - snapshot.dropped, count)
         if kept != NULL and kept.block == entry and not c.forest.damaged:
@@ -114,6 +115,8 @@ cdef bint db_load_collection(
             return not (key.size or record.deadline or record.changed << 64 - ENTRY_FORM_AT) and piece_load(c, value)
         if not text_equals(coll_value(c), value) or not (coll_count(c) or c.type == TYPE_STREAM):
             return False
+        if fields_timed(c) and fields_last_moment(c, fields_key_deadline(c)) != record.deadline:
+            return False
         trees = c.trees
         coll_close(c)
         c.trees = NULL
@@ -144,6 +147,8 @@ cdef bint piece_add(Collection *c, int tree, Text key, Text value) noexcept nogi
     cdef double score
     if c.type == TYPE_STREAM:
         return ordered_put(c, tree, key, value)
+    if c.type == TYPE_HASH and tree == TREE_EXTRA:
+        return fields_load(c, key, value)
     if tree != TREE_MAIN or (c.type != TYPE_HASH and value.size != sizeof(score) * (c.type == TYPE_ZSET)):
         return False
     if c.type == TYPE_ZSET:

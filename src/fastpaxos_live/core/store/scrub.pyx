@@ -368,6 +368,11 @@ cdef void db_check_collection(Store *s, const Entry *entry) noexcept nogil:
     coll_open(&c, &s.shared.forest, db_value(entry), entry.value_size, entry_trees(entry))
     expect(
         text_equals(coll_value(&c), text_of(db_value(entry), entry.value_size)), b"store: a head must fit its trees")
+    expect(entry_due(entry) == fields_first_deadline(&c), b"store: `due` must be the first deadline of a field")
+    expect(not entry_due(entry) or 0 < s.next_field <= entry_due(entry), b"store: `next_field` must be the earliest")
+    expect(
+        not fields_timed(&c) or fields_last_moment(&c, fields_key_deadline(&c)) == db_deadline_of(entry),
+        b"store: a hash must expire with its last field")
     coll_close(&c)
 
 

@@ -21,7 +21,7 @@
 #   store      one key: db_entry, db_put, db_set_deadline, db_delete; db_open, db_expose and db_close change it in place
 #   typed      collections: db_open_collection, db_put_collection, db_update_collection; db_put_copy for any type
 #   table      db_scan lists keys, db_clear removes all; db_prefetch_begin and db_items prefetch
-#   expiry     db_expire before each log entry, db_step before each write
+#   expiry     db_expire before each log entry, db_step before each write; field_expiry has db_expire_fields after it
 #   databases  db_init, db_free, db_swap, db_state_sum; db_tidy in each turn
 #   snapshot   db_begin_snapshot, db_step_snapshot, db_end_snapshot; db_load_chunk
 #   scrub      db_scrub verifies the next entries; db_fault returns the corruption that was found
@@ -96,6 +96,7 @@ cdef struct Shared:
     uint64_t misses      # reads by clients that did not
     Buf failures         # of the last MultiOp: a Failure for each
     uint64_t changes     # by writes, as Redis counts them: a MSET has several
+    uint64_t timed       # fields that the present log entry has given a deadline
     uint64_t choices     # calls of RANDOMKEY so far
     Fault *fault         # memory corruption; NULL: none was found
     bint flipped         # a test has changed the memory: a debugging build must not end the process
@@ -118,6 +119,8 @@ cdef struct Store:
     size_t old_left         # slots still to be moved, from the first one on
     ExpiryNode *expiry      # entries by deadline
     uint64_t expiring       # entries with a deadline
+    TreeChild by_field      # hashes by the first deadline of a field (store/field_expiry.pyx)
+    uint64_t next_field     # the earliest; 0: none
     uint64_t memory         # bytes that this store needs: entries, tables and deadlines
     uint64_t stored         # bytes that its entries take in a snapshot
     Snapshot *snapshot      # its part of the snapshot in progress; NULL: none
@@ -217,10 +220,14 @@ cdef inline uint64_t db_size(Store *s) noexcept nogil:
 # Reports to the feed, while it is on.
 cdef bint db_report_replaced(Store *s, const Entry *entry) noexcept nogil:
     # Run this before a write takes the place of an entry, or of NULL. Return whether the key is new.
-    if entry != NULL and db_hidden(s, entry):
+    if entry == NULL or not db_hidden(s, entry):
+        return entry == NULL
+    if db_key_deadline(s, entry) == db_deadline_of(entry):
         feed_add(&s.shared.feed, EVENT_EXPIRED, s.number, db_key(entry), db_key_size(entry), 0)
-        return True
-    return entry == NULL
+    else:   # it goes with its last field
+        db_report_event(s, text_of(db_key(entry), db_key_size(entry)), EVENT_HEXPIRED)
+        feed_add(&s.shared.feed, EVENT_DEL, s.number, db_key(entry), db_key_size(entry), 0)
+    return True
 
 
 cdef void db_report_written(Store *s, const char *key, size_t size, bint is_new) noexcept nogil:
@@ -303,6 +310,7 @@ cdef Entry *db_put_at(
     else:
         db_verify_short(s, entry, hash)
         db_forget_edit(s.shared, entry)
+        db_forget_due(s, entry)
         s.state_sum -= db_sum(entry)
         before = db_deadline_of(entry)
         old_room = blocks_room(entry_bytes(entry.meta, key_size, entry.value_size))
@@ -348,12 +356,20 @@ cdef void db_set_deadline(Store *s, const Item *item, uint64_t deadline) noexcep
     cdef uint64_t hash = db_hash(s, item.key, item.key_size)
     cdef Slot *slot = db_slot_of(s, item.key, item.key_size, hash)
     cdef Entry *entry = slot_entry(slot[0])
-    cdef uint64_t before = db_deadline_of(entry)
     db_verify_deadline(s, entry, hash)
     if s.shared.feed.is_on:
         feed_add(
             &s.shared.feed, EVENT_EXPIRE if deadline else EVENT_PERSIST, s.number, item.key, item.key_size,
             u64_max(db_stamp(s.shared), 1))
+    if entry_due(entry):
+        db_set_key_deadline(s, slot, text_of(item.key, item.key_size), hash, deadline)
+    else:
+        db_change_deadline(s, slot, hash, deadline)
+
+
+cdef inline void db_change_deadline(Store *s, Slot *slot, uint64_t hash, uint64_t deadline) noexcept nogil:
+    cdef Entry *entry = slot_entry(slot[0])
+    cdef uint64_t before = db_deadline_of(entry)
     db_keep_head(s, entry, hash)
     s.state_sum -= db_sum(entry)
     entry = db_resize(s, slot, entry.value_size, deadline)
@@ -429,6 +445,7 @@ cdef inline void db_unlink(Store *s, Slot *slot, uint64_t hash) noexcept nogil:
     # Take the slot's entry out of the store, except for its memory. db_after_removal must follow.
     cdef Entry *entry = slot_entry(slot[0])
     db_update_expiry(s, hash, db_deadline_of(entry), 0)
+    db_forget_due(s, entry)
     s.state_sum -= db_sum(entry)
     s.stored -= entry_stored(entry)
     s.size -= 1

@@ -277,7 +277,10 @@ cdef void db_clear(Store *s) noexcept nogil:
     s.old = s.next = NULL
     s.old_left = s.next_ready = 0
     s.expiry = NULL
-    s.size = s.longest = s.expiring = s.state_sum = s.next_deadline = s.stored = 0
+    if s.by_field.node != NULL:
+        child_drop(&s.shared.forest, &s.by_field)
+        memset(&s.by_field, 0, sizeof(TreeChild))
+    s.size = s.longest = s.expiring = s.state_sum = s.next_deadline = s.next_field = s.stored = 0
     db_account(s, 0, s.memory)   # the entries and tables are soon freed
     db_new_slots(s, SLOTS_OF_STORE_MIN)
 

@@ -98,6 +98,9 @@ cdef Entry *db_put_typed(
         entry_set_trees(entry, trees)
         db_account(s, entry_trees_memory(entry), 0)
         s.stored += coll_value_stored(value.at)
+        trees.due = 0
+        if value.at[0] == TYPE_HASH:
+            db_note_due(s, key, trees)
     return entry
 
 
@@ -128,6 +131,7 @@ cdef void db_put_collection(
     if s.shared.feed.is_on and db_report_replaced(s, slot_entry(slot[0])):
         db_report_event(s, key, EVENT_NEW)
     db_report_event(s, key, event)
+    deadline = fields_settle(c, deadline)
     db_put_typed(s, slot, key, hash, coll_value(c), c.trees, deadline)
 
 

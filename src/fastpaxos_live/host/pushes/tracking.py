@@ -11,7 +11,7 @@ from itertools import accumulate
 from ...codec.integer import parse_integer
 from ...codec.ops import is_read, op_code, op_count, op_decode, op_parts, part_keys
 from ...codec.reply import array, bulk, integer, null
-from ...spec.events import EVENT_FLUSHDB, EVENT_SWAPDB
+from ...spec.events import EVENT_SWAPDB, WITHOUT_KEY
 from ...spec.operations import EMPTIES, OP_SCRIPT, TESTS
 from ...spec.pushes import CACHING_NONE, CACHING_THIS, MARK_TRACKED, NOBODY_ID
 from .channels import message_push
@@ -165,7 +165,7 @@ class Tracking:
         """Invalidate what has changed. `conn` did it, as far as this replica knows."""
         is_repeated = self._is_swapping and event == EVENT_SWAPDB
         self._is_swapping = event == EVENT_SWAPDB and not is_repeated
-        if event >= EVENT_FLUSHDB:
+        if event in WITHOUT_KEY:
             if not is_repeated:
                 self.invalidate_all()
             return

@@ -134,6 +134,8 @@ class Probe(LogSteps):
             if kind == WRITE:
                 self._dbs.expire(time_ms)
             run(self._dbs, data, 0, time_ms, self._resp, out)
+            if kind == WRITE:
+                self._dbs._expire_fields()
 
     def waiting(self) -> int:
         """Return the number of bytes kept for an incomplete request."""
@@ -155,6 +157,7 @@ class Probe(LogSteps):
     def expire(self, time_ms: int) -> None:
         """Begin a log entry that takes effect at `time_ms`: every key whose deadline is at or before it disappears."""
         self._dbs.expire(time_ms)
+        self._dbs._expire_fields()
 
     def reads_expired(self, operation: bytes, clock_ms: int) -> bool:
         """Return whether this read touches a key whose deadline the clock has reached."""
@@ -240,6 +243,7 @@ class Probe(LogSteps):
         self._dbs.expire(header.time_ms)
         for at in op_places(value, VALUE_BYTES):
             run(self._dbs, value, at, header.time_ms, 2, None)
+        self._dbs._expire_fields()
         return header.operations
 
     def is_sound(self, value: bytes) -> bool:

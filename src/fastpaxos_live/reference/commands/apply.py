@@ -21,7 +21,8 @@ from ...codec.ops import (
 from ...spec.errors import ERR_OPERATION, ERR_WRONGTYPE
 from ...spec.formats import EPOCH, FEATURES, MEMBERS, NOOP, OPERATIONS, VALUE_BYTES
 from ...spec.limits import TIME_MS_MAX
-from ...spec.operations import MULTIOPS, ON_ALL_KEYS, ON_OTHER_KEYS, OP_SCAN, SHOWS_IDLE
+from ...spec.operations import KEYLESS, MULTIOPS, ON_ALL_KEYS, ON_OTHER_KEYS, OP_SCAN, SHOWS_IDLE
+from ...spec.types.hashes import OP_HTTL
 from ..store.databases import Databases
 from ..store.entry import WrongType
 from .bounds import handled_bytes, note_work
@@ -111,17 +112,23 @@ _ENGINE = Engine(_execute, handled_bytes)
 
 # --- questions about a read
 def shows_time_left(all: Databases, data: bytes | memoryview, at: int) -> bool:
-    """Return whether the reply has an idle time, or the time left to a key that has a deadline."""
+    """Return whether the reply has an idle time, or the time left to a key or a field that has a deadline."""
     return any(
         op_code(part, 0) in SHOWS_IDLE
-        or part_asks_time(part) and all.of(op_database(part, 0)).deadline(op_decode(part, 0).items[0][0]) > 0
+        or part_asks_time(part) and _has_deadline(all, part)
         for part in op_parts(data, at)
     )
+
+
+def _has_deadline(all: Databases, part: bytes) -> bool:
+    store, key = all.of(op_database(part, 0)), op_decode(part, 0).items[0][0]
+    return (store._first_field(key) if op_code(part, 0) == OP_HTTL else store.deadline(key)) > 0
 
 
 def reads_expired(all: Databases, data: bytes | memoryview, at: int, clock_ms: int) -> bool:
     """Return whether this read touches a key that is not hidden yet, but whose deadline the clock has reached.
 
+    So does one on a hash with a field whose deadline the clock has reached, until that field is removed.
     For a MultiOp with a SCAN, any such key of the database counts: to list the keys of each SCAN would take too long.
     """
     due = any(_reads_expired(all, part, clock_ms) for part in op_parts(data, at))
@@ -132,6 +139,10 @@ def reads_expired(all: Databases, data: bytes | memoryview, at: int, clock_ms: i
 
 def _reads_expired(all: Databases, part: bytes, clock_ms: int) -> bool:
     store = all.of(op_database(part, 0))
+    if 0 < store._next_field <= clock_ms and op_code(part, 0) not in KEYLESS:
+        keys = (key for key, _ in op_decode(part, 0).items)
+        if op_code(part, 0) in ON_OTHER_KEYS or any(0 < store._first_field(key) <= clock_ms for key in keys):
+            return True
     if not 0 < store.next_deadline <= clock_ms:
         return False
     if op_code(part, 0) in ON_ALL_KEYS or op_code(part, 0) in ON_OTHER_KEYS:

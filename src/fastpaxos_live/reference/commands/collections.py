@@ -9,7 +9,9 @@ from typing import cast
 from ...codec.ops import op_database, op_decode
 from ...spec.collections import TYPE_HASH, TYPE_STREAM
 from ...spec.errors import ERR_WRONGTYPE
+from ...spec.events import EVENT_HEXPIRED
 from ...spec.operations import READS
+from ..store import _fields
 from ..store.collection import Collection
 from ..store.databases import Databases
 from ..store.entry import WrongType, type_of
@@ -59,17 +61,35 @@ def new_collection(call: Call, kind: int) -> Collection:
 def commit(call: Call, c: Collection, event: int) -> None:
     """Store the changes of an opened collection, if it has any, and report the event.
 
-    A collection without members is deleted, unless it is a stream.
+    A collection without members is deleted, unless it is a stream. Hidden fields don't count.
     """
     if not c.changed:
         return
     key = next(key for key, opened in call.opened.items() if opened is c)
-    if c.count or c.type == TYPE_STREAM:
+    stays = c.count > _fields.hidden(c, call.all.shared.time_ms) or c.type == TYPE_STREAM
+    if stays:
         call.store.put_collection(key, c, call.store.deadline(key), event)
     elif c.exists:
         call.store.report(key, event)
         call.store.delete(key)
-    c.exists, c.changed = c.count > 0 or c.type == TYPE_STREAM, False
+    c.exists, c.changed = stays, False
+
+
+def _remove_hidden(call: Call, c: Collection, fields: list[bytes]) -> None:
+    """Remove those of these fields that are hidden. A write on a hash begins so, and need not look for them again."""
+    for field in fields if _fields.hidden(c, call.all.shared.time_ms) else ():
+        if _fields.is_hidden(c, field, call.all.shared.time_ms):
+            _fields.delete(c, field)
+    commit(call, c, EVENT_HEXPIRED)
+
+
+def _visible(call: Call, c: Collection) -> Collection:
+    """Return the collection of the first key without hidden fields, for a read of all of it. Raises Refused."""
+    if not (hidden := _fields.hidden(c, call.all.shared.time_ms)):
+        return c
+    call.afford(hidden, hidden, 0)
+    view = call.all.shared.used[call.store, call.keys[0]] = _fields.visible(c, call.all.shared.time_ms)
+    return view
 
 
 def report(call: Call, at: int, event: int) -> None:
@@ -122,7 +142,7 @@ def field_named(call: Call, key: bytes, field: bytes) -> bytes | None:
     """Return the value of a field in the hash of any key, or None."""
     there = _store_with(call, key)
     c = None if there is None else there.collection(key)
-    value = c.get(field) if c is not None and c.type == TYPE_HASH else None
+    value = _fields.get(c, field, call.all.shared.time_ms) if c is not None and c.type == TYPE_HASH else None
     if there is not None:
         there.check_used()
     return value

@@ -10,7 +10,7 @@ from ...codec.rdb_read import RDB_ARRAY, RDB_OF_MODULES, Payload, TooLarge, has_
 from ...codec.rdb_write import pack_collection
 from ...codec.reply import OK, bulk
 from ...codec.words import pack_words
-from ...spec.collections import TREE_EXTRA, TYPE_STREAM
+from ...spec.collections import TREE_EXTRA, TYPE_HASH, TYPE_STREAM
 from ...spec.errors import ERR_BUSY, ERR_DATA, ERR_SYNTAX
 from ...spec.events import EVENT_RESTORE
 from ...spec.limits import REQUEST_SLACK
@@ -29,17 +29,18 @@ from ...spec.operations import (
 )
 from ...spec.types.dump import (
     ERR_RESTORE_ARRAY,
-    ERR_RESTORE_FIELDS,
     ERR_RESTORE_LARGE,
     ERR_RESTORE_MODULE,
+    OP_RESTORE_FIELDS,
     OP_RESTORE_WORDS,
     RESTORE_TYPE_AT,
     RESTORE_TYPE_MASK,
 )
+from ..store import _fields
 from ._options import Options
 from .call import Call
-from .collections import new_collection, store
-from .dump_items import KINDS, NAMES, fill, items_of, items_of_words, words_of
+from .collections import _visible, new_collection, store
+from .dump_items import KINDS, NAMES, _fields_of_words, _words_of_field, fill, items_of, items_of_words, words_of
 from .request import Encoded, Refused, Request, option_of
 from .strings import run_set
 
@@ -52,8 +53,9 @@ def run_dump(call: Call) -> bytes:
     c = call.store.collection(key)
     if c is None:  # the memory is corrupt
         return call.null
+    c = _visible(call, c)
     extra = c.ordered_count(TREE_EXTRA) if c.type == TYPE_STREAM else 0
-    call.afford(c.count + extra, 0, c.total_bytes)
+    call.afford(c.count + extra, 0, c.total_bytes if extra else c.bytes_of(0, c.count))
     return bulk(pack_collection(NAMES[c.type], items_of(c)))
 
 
@@ -90,28 +92,27 @@ def encode_restore(request: Request) -> Encoded:
     flags = 0 if not ttl else FLAG_ABSOLUTE if b"ABSTTL" in options else FLAG_RELATIVE
     if mistake == MISTAKE_DATA and args[3][0] != RDB_STRING:
         with suppress(Malformed):
-            kind, value = _words(args[3], size_max)
+            opcode, kind, value = _words(args[3], size_max)
             flags = nx | kind << RESTORE_TYPE_AT | flags & FLAG_RELATIVE
-            return request.single(OP_RESTORE_WORDS, flags, ttl or 0, value)
+            return request.single(opcode, flags, ttl or 0, value)
     if ttl is None or mistake:
         return request.single(OP_MISTAKE, nx, mistake)
     return request.single(OP_RESTORE if nx else OP_SET, flags, ttl, value)
 
 
-def _words(payload: bytes, size_max: int) -> tuple[int, bytes]:
-    """Return the type of the collection in a sealed payload, and its words. Raises Malformed, Refused."""
+def _words(payload: bytes, size_max: int) -> tuple[int, int, bytes]:
+    """Return the opcode for the collection in a sealed payload, its type and its words. Raises Malformed, Refused."""
     encoding, is_valkey = payload[0], version_of(payload) == RDB_VALKEY
-    if has_expiring_fields(encoding, is_valkey):
-        raise Refused(ERR_RESTORE_FIELDS)
+    is_timed, reader = has_expiring_fields(encoding, is_valkey), Payload(payload[1:-RDB_END_BYTES], size_max)
     if encoding in RDB_OF_MODULES or encoding == RDB_ARRAY and not is_valkey:
         raise Refused(ERR_RESTORE_ARRAY if encoding == RDB_ARRAY else ERR_RESTORE_MODULE)
-    if (name := type_of(encoding, is_valkey)) is None:
+    if (name := NAMES[TYPE_HASH] if is_timed else type_of(encoding, is_valkey)) is None:
         raise Malformed("the type is unknown")
     words: list[bytes] = []
-    size = 4
+    size, items = 4, reader._timed_fields(encoding, is_valkey) if is_timed else reader.items(encoding)
     try:
-        for count, item in enumerate(Payload(payload[1:-RDB_END_BYTES], size_max).items(encoding), 1):
-            more = words_of(KINDS[name], item)
+        for count, item in enumerate(items, 1):
+            more = _words_of_field(*item) if is_timed else words_of(KINDS[name], item)
             words += more
             size += sum(map(len, more)) + 4 * len(more)
             if count > CHANGED_MAX or size > size_max:
@@ -120,11 +121,12 @@ def _words(payload: bytes, size_max: int) -> tuple[int, bytes]:
         raise Refused(ERR_RESTORE_LARGE) from None
     if not words:
         raise Malformed("the collection is empty")
-    return KINDS[name], pack_words(words)
+    return OP_RESTORE_FIELDS if is_timed else OP_RESTORE_WORDS, KINDS[name], pack_words(words)
 
 
 def check_restore_words(op: Operation) -> bool:
-    return op.arg >= 0 and op.flags >> RESTORE_TYPE_AT & RESTORE_TYPE_MASK in NAMES
+    kind = op.flags >> RESTORE_TYPE_AT & RESTORE_TYPE_MASK
+    return op.arg >= 0 and (kind == TYPE_HASH if op.opcode == OP_RESTORE_FIELDS else kind in NAMES)
 
 
 def run_restore_words(call: Call) -> bytes:
@@ -132,14 +134,16 @@ def run_restore_words(call: Call) -> bytes:
     if call.flags & FLAG_NX and call.store.find(key) is not None:
         return ERR_BUSY
     c = new_collection(call, call.flags >> RESTORE_TYPE_AT & RESTORE_TYPE_MASK)
+    is_timed = call.opcode == OP_RESTORE_FIELDS
     try:
-        fill(c, items_of_words(c.type, call.words))
+        fill(c, _fields_of_words(call.words) if is_timed else items_of_words(c.type, call.words))
     except Malformed:
         return ERR_DATA
     deadline = call.deadline()
     if 0 < deadline <= call.time_ms:
         call.changed(call.store.delete(key))
     else:
+        call.all.shared._timed_fields += _fields.timed(c)
         store(call, 0, c, EVENT_RESTORE, deadline)
         call.changed()
     return OK

@@ -10,7 +10,16 @@ from ...codec.rdb_items import ID_HALF, Item, sound_stream
 from ...codec.rdb_packed import Malformed
 from ...codec.rdb_read import DOUBLE
 from ...codec.reply import bulk
-from ...spec.collections import TREE_EXTRA, TREE_MAIN, TYPE_HASH, TYPE_LIST, TYPE_SET, TYPE_STREAM, TYPE_ZSET
+from ...spec.collections import (
+    FIELD_DEADLINE_MAX,
+    TREE_EXTRA,
+    TREE_MAIN,
+    TYPE_HASH,
+    TYPE_LIST,
+    TYPE_SET,
+    TYPE_STREAM,
+    TYPE_ZSET,
+)
 from ...spec.types.dump import (
     RESTORE_CONSUMER,
     RESTORE_GROUP,
@@ -19,6 +28,7 @@ from ...spec.types.dump import (
     RESTORE_PENDING,
     RESTORE_STATE,
 )
+from ..store import _fields as timed_fields
 from ..store.collection import Collection
 from . import streams_records as records
 
@@ -45,6 +55,24 @@ def words_of(kind: int, item: Item) -> list[bytes]:
         case items.Pending(group, consumer, id, delivered_ms, deliveries):
             return [_head(RESTORE_PENDING, id >> 64, id, delivered_ms, deliveries), group, consumer]
     return [item[0], DOUBLE.pack(item[1])] if kind == TYPE_ZSET else list(item)
+
+
+def _words_of_field(field: bytes, value: bytes, deadline: int = 0) -> list[bytes]:
+    return [field, value, deadline.to_bytes(8, "little")]
+
+
+def _fields_of_words(words: list[bytes]) -> Iterator[Item]:
+    # Yields the items in any words of OP_RESTORE_FIELDS. Raises Malformed.
+    if len(words) % 3:
+        raise Malformed("words are missing")
+    for field, value, time in zip(words[::3], words[1::3], words[2::3], strict=True):
+        if len(time) != 8 or (deadline := int.from_bytes(time, "little")) > FIELD_DEADLINE_MAX:
+            raise Malformed("the deadline of a field is no time")
+        yield _item(field, value, deadline)
+
+
+def _item(field: bytes, value: bytes, deadline: int) -> Item:
+    return (field, value, deadline) if deadline else (field, value)
 
 
 def _head(tag: int, *numbers: int) -> bytes:
@@ -98,8 +126,10 @@ def fill(c: Collection, source: Iterable[Item]) -> None:
     for item in source:
         if c.type == TYPE_LIST:
             c.insert(c.count, *item)
-        elif not (c.put_score(*item) if c.type == TYPE_ZSET else c.put(*item)):
+        elif not (c.put_score(*item) if c.type == TYPE_ZSET else c.put(*item[:2])):
             raise Malformed("a member is there twice")
+        elif len(item) > 2:
+            timed_fields.set_deadline(c, item[0], item[2])
     if not c.count:
         raise Malformed("a collection is empty")
 
@@ -111,16 +141,22 @@ def items_of(c: Collection) -> Iterator[Item]:
         yield from _groups(c)
         return
     for member, value, score in c.walk():
-        yield (member, value) if c.type == TYPE_HASH else (member, score) if c.type == TYPE_ZSET else (member,)
+        if c.type == TYPE_HASH:
+            yield _item(member, value, timed_fields.deadline_of(c, member))
+        else:
+            yield (member, score) if c.type == TYPE_ZSET else (member,)
 
 
 def items_in(kind: int, main: list[tuple[bytes, bytes]], extra: list[tuple[bytes, bytes]]) -> Iterator[Item]:
     """Yield the items of a collection in a snapshot (`disk.snapshots.Members`)."""
+    deadlines = timed_fields.deadlines_in(extra)[0] if kind == TYPE_HASH else {}
     for member, value in main:
         if kind == TYPE_STREAM:
             yield items.Message(records.id_of(member), _fields(value))
+        elif kind == TYPE_HASH:
+            yield _item(member, value, deadlines.get(member, 0))
         else:
-            yield (member, value) if kind == TYPE_HASH else (member, *DOUBLE.unpack(value)) if value else (member,)
+            yield (member, *DOUBLE.unpack(value)) if value else (member,)
     if kind == TYPE_STREAM:
         c = Collection(kind)
         for tree, found in (TREE_MAIN, main), (TREE_EXTRA, extra):  # the head is relative to the entries

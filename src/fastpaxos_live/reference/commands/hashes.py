@@ -16,33 +16,44 @@ from ...spec.types.hashes import (
     ERR_HSET_ARITY,
     HSET_OK,
 )
+from ..store import _fields
 from ..store.collection import Collection
 from ..store.store import Store
 from .call import Call
-from .collections import collection, commit
+from .collections import _remove_hidden, collection, commit
+
+
+def _value(call: Call, field: bytes) -> bytes | None:
+    return _fields.get(collection(call, 0, TYPE_HASH), field, call.all.shared.time_ms)
+
+
+def _open_for(call: Call, fields: list[bytes]) -> Collection:
+    c = collection(call, 0, TYPE_HASH)
+    _remove_hidden(call, c, fields)
+    return c
 
 
 def run_hget(call: Call) -> bytes:
-    value = collection(call, 0, TYPE_HASH).get(call.words[0])
+    value = _value(call, call.words[0])
     return call.null if value is None else bulk(value)
 
 
 def run_hmget(call: Call) -> bytes:
-    values = list(map(collection(call, 0, TYPE_HASH).get, call.words))
+    values = [_value(call, field) for field in call.words]
     if sum(len(value) for value in values if value) > REPLY_BYTES_MAX:
         return ERR_REPLY
     return array([call.null if value is None else bulk(value) for value in values])
 
 
 def run_hstrlen(call: Call) -> bytes:
-    return integer(len(collection(call, 0, TYPE_HASH).get(call.words[0]) or b""))
+    return integer(len(_value(call, call.words[0]) or b""))
 
 
 def run_hset(call: Call) -> bytes:
     if len(call.words) % 2:
         return ERR_HMSET_ARITY if call.flags & HSET_OK else ERR_HSET_ARITY
-    c = collection(call, 0, TYPE_HASH)
-    added = sum(map(c.put, call.words[::2], call.words[1::2]))
+    c = _open_for(call, call.words[::2])
+    added = sum(_fields.put(c, *pair) for pair in zip(call.words[::2], call.words[1::2], strict=True))
     commit(call, c, EVENT_HSET)
     call.changed(len(call.words) // 2)
     return OK if call.flags & HSET_OK else integer(added)
@@ -55,7 +66,7 @@ def _set_field(call: Call, c: Collection, value: bytes, event: int) -> None:
 
 
 def run_hsetnx(call: Call) -> bytes:
-    c = collection(call, 0, TYPE_HASH)
+    c = _open_for(call, call.words[:1])
     is_new = c.get(call.words[0]) is None
     if is_new:
         _set_field(call, c, call.words[1], EVENT_HSET)
@@ -64,7 +75,7 @@ def run_hsetnx(call: Call) -> bytes:
 
 def run_hincrby(call: Call) -> bytes:
     increment = call.integer(1)
-    c = collection(call, 0, TYPE_HASH)
+    c = _open_for(call, call.words[:1])
     text = c.get(call.words[0])
     number = 0 if text is None else parse_integer(text)
     if number is None:
@@ -82,7 +93,7 @@ def run_hincrbyfloat(call: Call) -> bytes:
         return ERR_REAL
     if abs(increment) == INFINITE:
         return ERR_HASH_INFINITE
-    c = collection(call, 0, TYPE_HASH)
+    c = _open_for(call, call.words[:1])
     text = c.get(call.words[0])
     number = 0 if text is None else parse_real(text)
     if number is None:

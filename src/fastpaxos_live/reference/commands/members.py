@@ -10,10 +10,12 @@ from ...codec.score import score
 from ...spec.collections import TYPE_HASH, TYPE_SET, TYPE_ZSET
 from ...spec.errors import ERR_PATTERN, ERR_REPLY, ERR_SYNTAX, ERR_WORK
 from ...spec.events import EVENT_HDEL, EVENT_SREM
+from ...spec.levels import LEVEL_FIELDS
 from ...spec.limits import SCAN_BYTES_MAX, SCAN_KEYS_MAX
 from ...spec.operations import REPLY_BYTES_MAX, SCORE_VISITS
 from ...spec.types.hashes import (
     ERR_MEMBERS_CURSOR,
+    ERR_NOVALUES,
     ERR_RANDOM_COUNT,
     ERR_RANDOM_MANY,
     ERR_RANDOM_PAIRS,
@@ -22,10 +24,11 @@ from ...spec.types.hashes import (
     SHOWS_MEMBERS,
     SHOWS_VALUES,
 )
+from ..store import _fields
 from ..store.collection import Collection, Record
 from ._options import Options
 from .call import Call
-from .collections import collection, commit
+from .collections import _remove_hidden, _visible, collection, commit
 from .request import Refused
 from .scan import SCAN_COUNT, parse_cursor
 
@@ -48,7 +51,7 @@ def _shown(c: Collection, record: Record, shows: int, resp: int) -> list[bytes]:
 
 def all_members(call: Call, c: Collection, shows: int) -> bytes:
     """Return all of a hash or set as a reply. Raises Refused if that is too much."""
-    call.afford(c.count, 0, c.total_bytes)
+    call.afford(c.count, 0, c.bytes_of(0, c.count))
     parts = [part for record in c.walk() for part in _shown(c, record, shows, call.resp)]
     if c.type == TYPE_SET:
         return set_head(c.count, call.resp) + b"".join(parts)
@@ -56,23 +59,25 @@ def all_members(call: Call, c: Collection, shows: int) -> bytes:
 
 
 def run_members_count(call: Call) -> bytes:
-    return integer(_map_of(call).count)
+    c = _map_of(call)
+    return integer(c.count - _fields.hidden(c, call.all.shared.time_ms))
 
 
 def run_members_exist(call: Call) -> bytes:
-    return integer(_map_of(call).get(call.words[0]) is not None)
+    return integer(_fields.get(_map_of(call), call.words[0], call.all.shared.time_ms) is not None)
 
 
 def run_members_delete(call: Call) -> bytes:
     c = _map_of(call)
-    deleted = sum(map(c.delete, call.words))
+    _remove_hidden(call, c, call.words)
+    deleted = sum(_fields.delete(c, member) for member in call.words)
     commit(call, c, EVENT_HDEL if c.type == TYPE_HASH else EVENT_SREM)
     call.changed(deleted)
     return integer(deleted)
 
 
 def run_members_all(call: Call) -> bytes:
-    c = _map_of(call)
+    c = _visible(call, _map_of(call))
     return all_members(call, c, call.arg if c.type == TYPE_HASH and 0 < call.arg <= SHOWS_BOTH else SHOWS_MEMBERS)
 
 
@@ -83,15 +88,20 @@ class _Page(NamedTuple):
     next: int  # the cursor after them
 
 
-def _scan_options(call: Call) -> tuple[bytes, int]:
-    """Return the pattern and the COUNT."""
+def _scan_options(call: Call) -> tuple[bytes, int, int]:
+    """Return the pattern, the COUNT, and what to show."""
     pattern, count, options = b"*", SCAN_COUNT, Options(call.words, 1)
+    shows = SHOWS_BOTH if call.flags in (TYPE_HASH, TYPE_ZSET) else SHOWS_MEMBERS
     while options.left:
         if options.take(b"MATCH", 1):
             pattern = options.text()
+        elif call.all.level >= LEVEL_FIELDS and options.take(b"NOVALUES"):
+            if call.flags != TYPE_HASH:
+                raise Refused(ERR_NOVALUES)
+            shows = SHOWS_MEMBERS
         elif not options.take(b"COUNT", 1) or (count := options.integer()) < 1:
             raise Refused(ERR_SYNTAX)
-    return pattern, min(count, SCAN_KEYS_MAX)
+    return pattern, min(count, SCAN_KEYS_MAX), shows
 
 
 def _page(c: Collection, cursor: int, count: int) -> _Page:
@@ -112,7 +122,7 @@ def run_members_scan(call: Call) -> bytes:
     if cursor is None:
         return ERR_MEMBERS_CURSOR
     c = _members_of(call)
-    pattern, count = _scan_options(call) if c.exists else (b"*", SCAN_COUNT)
+    pattern, count, shows = _scan_options(call) if c.exists else (b"*", SCAN_COUNT, SHOWS_MEMBERS)
     page = _page(c, cursor, count)
     call.afford(len(page.records), 0, page.size)
     try:
@@ -120,8 +130,8 @@ def run_members_scan(call: Call) -> bytes:
     except PatternTooLong:
         return ERR_PATTERN
     glob.work = pattern_work(len(pattern), page.size)
-    shows = SHOWS_MEMBERS if c.type == TYPE_SET else SHOWS_BOTH
-    parts = [part for record in page.records if glob.matches(record.member) for part in _shown(c, record, shows, 2)]
+    records = [record for record in page.records if not _fields.is_hidden(c, record.member, call.all.shared.time_ms)]
+    parts = [part for record in records if glob.matches(record.member) for part in _shown(c, record, shows, 2)]
     return ERR_WORK if glob.work < 0 else array([bulk(b"%d" % page.next), array(parts)])
 
 
@@ -165,13 +175,13 @@ def run_random_members(call: Call) -> bytes:
     if not call.asked:
         return b""
     count, shows = _random_options(call) if call.words else (1, SHOWS_MEMBERS)
-    c = _members_of(call)
+    c = _visible(call, _members_of(call))
     if not call.words:
         return bulk(c.at(call.random() % c.count).member) if c.count else call.null
     each = SCORE_VISITS if shows == SHOWS_BOTH and call.flags == TYPE_ZSET else 1
     ranks: Iterator[int]
     if count >= c.count or not c.count:
-        call.afford(each * c.count, 0, c.total_bytes)
+        call.afford(each * c.count, 0, c.bytes_of(0, c.count))
         ranks = iter(range(c.count))
     elif abs(count) > RANDOM_MEMBERS_MAX:
         return ERR_RANDOM_MANY

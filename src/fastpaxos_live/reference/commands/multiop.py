@@ -4,7 +4,7 @@ The syntax is `[IF test]... [THEN count command...]... [ELSE count command...]..
 words of the command that follows, its name included.
 """
 
-from ...codec.integer import parse_integer
+from ...codec.integer import INTEGER_MAX, parse_integer
 from ...codec.ops import (
     Operation,
     is_read,
@@ -190,7 +190,7 @@ def run_test(call: Call) -> bytes:
     if call.flags & spec.TEST_EPOCH:
         order = _order(call.all.shared.epoch, call.arg)
     elif call.flags & spec.TEST_VERSION:
-        order = _order(call.store.version(key), call.arg)
+        order = _order(_tested_version(call, key), call.arg)
     elif call.flags & spec.TEST_UNCHANGED:
         return integer(_is_unchanged(call, key))
     else:
@@ -201,6 +201,11 @@ def run_test(call: Call) -> bytes:
     return integer(call.flags >> (order + 1) & 1)  # as TEST_LESS, TEST_EQUAL and TEST_GREATER are
 
 
+def _tested_version(call: Call, key: bytes) -> int:
+    # A hash has changed once a field is hidden, but gets its next version only when that is removed.
+    return INTEGER_MAX if 0 < call.store._first_field(key) <= call.all.shared.time_ms else call.store.version(key)
+
+
 def _order(number: int, other: int) -> int:
     return (number > other) - (number < other)
 
@@ -209,7 +214,7 @@ def _is_unchanged(call: Call, key: bytes) -> bool:
     # Returns whether a key is as it was after write `arg`. If other keys came into the database since, this is known
     # only of a key that no database had.
     store, since = call.store, call.arg
-    version, swapped = store.version(key), call.all.shared.created.swapped(store.number) > since
+    version, swapped = _tested_version(call, key), call.all.shared.created.swapped(store.number) > since
     if version or call.flags & spec.TEST_PRESENT:
         return call.flags & spec.TEST_PRESENT > 0 and 0 < version <= since and not swapped
     if swapped and not call.flags & spec.TEST_NOWHERE:

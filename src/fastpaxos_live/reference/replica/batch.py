@@ -120,6 +120,7 @@ class Batches:
                 publish, dbs.publish = dbs.publish, None
                 self._applier.apply(value, clock.time_ms)
                 dbs.publish = publish
+        dbs._expire_fields()
         if batch is not None:
             self._fail(batch)
         self._account()

@@ -152,7 +152,7 @@ class Waiters:
 
     # --- changes
     def _on_change(self, event: int, database: int, name: bytes) -> None:
-        if event >= events.EVENT_FLUSHDB:
+        if event in events.WITHOUT_KEY:
             self.due_databases |= -1 if event >= events.EVENT_FLUSHALL else 1 << database
         elif event not in _SERVES_NOBODY and (key := self.keys.get((database, name))):
             self._note_change(key)

@@ -143,7 +143,7 @@ class Watchers:
             watcher.position = change.instance, change.number
             self._work += WORK_CHANGE
             if self._is_wanted(watcher, change) and self._may_read(watcher.client, change):
-                key = bulk(change.key) if change.event < events.EVENT_FLUSHDB else null(watcher.client.resp)
+                key = null(watcher.client.resp) if change.event in events.WITHOUT_KEY else bulk(change.key)
                 found.append(array([
                     line(events.NAMES[change.event].encode()), key, integer(change.version),
                     reply_cursor(watcher.query.history, watcher.position)]))
@@ -155,7 +155,7 @@ class Watchers:
             return True
         if change.database != watcher.client.database or change.event == events.EVENT_NEW:
             return False
-        if watcher.glob is None or change.event >= events.EVENT_FLUSHDB:
+        if watcher.glob is None or change.event in events.WITHOUT_KEY:
             return True
         allowed = watcher.glob.work = pattern_work(len(watcher.query.pattern or b""), len(change.key))
         matches = watcher.glob.matches(change.key)
@@ -171,7 +171,7 @@ class Watchers:
         if client.grant is None:
             raise _Refused(ERR_NO_AUTH)
         check = Check(client.grant)
-        keys = [(change.key, KEY_READ)] if change.event < events.EVENT_FLUSHDB else []
+        keys = [] if change.event in events.WITHOUT_KEY else [(change.key, KEY_READ)]
         reason = check.denial(Demand(COMMANDS["fpl.changes"], None, keys))
         self._work += PATTERN_WORK_MAX - max(check.work, 0)
         if reason and reason != DENIED_KEY:

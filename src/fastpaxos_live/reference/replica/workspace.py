@@ -11,6 +11,7 @@ from ...codec.ops import (
     op_decode,
     op_encode,
     op_has,
+    op_level,
     op_place,
     op_places,
     op_size,
@@ -281,6 +282,8 @@ class Workspace:
             return errors.ERR_SCRIPT_BARRED
         if kind < REPLY and (op_code(data, 0) not in spec.PARTS or op_code(data, 0) in spec.SCRIPTS):
             return errors.ERR_SCRIPT_BARRED
+        if kind < REPLY and op_level(data, 0) > self._dbs.level:
+            return errors.ERR_LEVEL
         if self._is_read_only and (kind == WRITE or kind == READ and op_code(data, 0) in spec.PUBLISHES):
             return errors.ERR_SCRIPT_WRITE
         return ERR_MEMORY if kind == WRITE and not self._may_grow and op_has(data, spec.NEEDS_MEMORY) else b""

@@ -18,6 +18,7 @@ from ...spec.collections import (
     COLL_HEAD_BYTES,
     COLL_MEMORY_BASE,
     COLL_MEMORY_SHARE,
+    COLL_MEMORY_TIMED,
     COLL_VERIFIED_BYTES,
     LAYOUT_INTEGERS,
     LAYOUT_LARGE,
@@ -120,13 +121,18 @@ class Collection:
         return len(self._trees[TREE_MAIN])
 
     @property
+    def _extra_records(self) -> int:
+        # Those that are no members: of a stream's groups, or of the deadlines of a hash.
+        return 0 if self.type == TYPE_ZSET else len(self._trees[TREE_EXTRA])
+
+    @property
     def is_packed(self) -> bool:
         """Whether the entry's value holds all of it."""
         return self.layout != LAYOUT_LARGE
 
     def bytes_of(self, first: int, end: int) -> int:
         """Return the bytes of the members and values in a range."""
-        if end - first == self.count and self.type != TYPE_STREAM:
+        if end - first == self.count and not self._extra_records:
             return self._bytes
         return self.ordered_bytes(TREE_MAIN, first, end)
 
@@ -283,7 +289,7 @@ class Collection:
 
     @property
     def total_bytes(self) -> int:
-        """The bytes of all members and values, in both maps of a stream."""
+        """The bytes of all members and values, with the extra records of a stream or a hash."""
         return self._bytes
 
     @property
@@ -386,7 +392,7 @@ class Collection:
         elif self.type == TYPE_ZSET:
             self._trees = [_sorted(_by_score, records), _sorted(_by_hash, records)]
         elif self.type != TYPE_LIST:
-            self._trees[TREE_MAIN] = _sorted(_by_hash, records)
+            self._trees = [_sorted(_by_hash, records), _sorted(_by_member, []) if self.type == TYPE_HASH else []]
 
 
 def _members_max(layout: int) -> int:
@@ -421,8 +427,9 @@ def value_memory(value: bytes) -> int:
         return 0
     kind, _, _, main, extra, size, _ = _LARGE_HEAD.unpack_from(value)
     leaves: int = 2 * size if kind == TYPE_ZSET else size
-    leaves += (main + extra * (kind == TYPE_STREAM)) * _LEAF_EXTRA[kind]
-    return COLL_MEMORY_BASE + leaves + leaves // COLL_MEMORY_SHARE
+    leaves += main * _LEAF_EXTRA[kind] + extra * (kind != TYPE_ZSET) * _LEAF_EXTRA[TYPE_STREAM]
+    base = COLL_MEMORY_BASE + (COLL_MEMORY_TIMED if kind == TYPE_HASH and extra else 0)
+    return base + leaves + leaves // COLL_MEMORY_SHARE
 
 
 def _value_stored(value: bytes) -> int:

@@ -16,6 +16,7 @@ from ...spec.limits import (
     CHANGED_KEYS,
     DATABASES_MAX,
     REMOVED_BYTES,
+    REMOVED_FIELDS,
     REMOVED_KEYS,
     SLOT_BYTES,
     SLOTS_OF_STORE_MIN,
@@ -24,6 +25,7 @@ from ...spec.limits import (
     TIDIED_SLOTS,
     USERS_AT,
 )
+from ...spec.operations import HANDLED_CHANGE
 from .feed import HISTORY_KEY
 from .snapshot import Snapshot, Step
 from .store import Store
@@ -87,8 +89,9 @@ class Databases:
 
     @property
     def next_deadline(self) -> int:
-        """The earliest deadline, or 0 without one."""
-        return min((store.next_deadline for store in self._stores.values() if store.next_deadline), default=0)
+        """The earliest deadline of a key or a field, or 0 without one."""
+        deadlines = (ms for store in self._stores.values() for ms in (store.next_deadline, store._next_field))
+        return min(filter(None, deadlines), default=0)
 
     @property
     def state_sum(self) -> int:
@@ -183,6 +186,15 @@ class Databases:
         for store in stores:
             left = store.remove_expired(*left)
         return hidden
+
+    def _expire_fields(self) -> None:
+        # Ends a log entry: removes the first hidden fields. That takes versions, so it must not come before the
+        # operations, which the master may have run on its copies.
+        fields = most = REMOVED_FIELDS + self.shared._timed_fields
+        room, self.shared._timed_fields = REMOVED_BYTES, 0
+        for _, store in self._used() if any(store._by_field for store in self._stores.values()) else ():
+            fields, room = store._remove_expired_fields(fields, room)
+        self.handled += HANDLED_CHANGE * (most - fields)
 
     def is_untidy(self) -> bool:
         """Return whether there are slots to move or to free."""

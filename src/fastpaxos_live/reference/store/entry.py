@@ -1,6 +1,6 @@
 """Entries with their checksums, and finding the flipped bit after memory corruption (PML 6.2)."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from xxhash import xxh64_intdigest
@@ -21,6 +21,7 @@ class Trees:
 
     collection: Collection
     is_shared: bool = False  # another key, a snapshot or a script has had them: a write needs a copy
+    _due: int = field(default=0, kw_only=True)  # the first deadline of a field when the entry got them; 0: none
 
 
 class Entry(NamedTuple):

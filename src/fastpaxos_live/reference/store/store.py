@@ -35,7 +35,7 @@ from typing import NamedTuple
 from xxhash import xxh64_intdigest
 
 from ...codec.chunks import StoredEntry, entries_of
-from ...spec.events import EVENT_EXPIRE, EVENT_EXPIRED, EVENT_NEW, EVENT_PERSIST
+from ...spec.events import EVENT_DEL, EVENT_EXPIRE, EVENT_EXPIRED, EVENT_HEXPIRED, EVENT_NEW, EVENT_PERSIST
 from ...spec.formats import FAULT_DEADLINE, FAULT_SUM, FAULT_VALUE, FORM_COLLECTION
 from ...spec.limits import (
     CHECKED_BYTES,
@@ -48,6 +48,7 @@ from ...spec.limits import (
     SWEPT_SLOTS,
 )
 from ...spec.operations import FORM_SET, SCAN_COUNT_BITS
+from . import _fields
 from .collection import Collection
 from .entry import (
     Entry,
@@ -72,6 +73,19 @@ Rank = tuple[int, bytes]
 _MASK = (1 << 64) - 1
 
 
+def _trees_of(c: Collection) -> Trees:
+    return Trees(c, _due=_fields.first_deadline(c))
+
+
+def _due(entry: Entry | None) -> int:
+    return entry.trees._due if entry and entry.trees else 0
+
+
+def _key_deadline(entry: Entry) -> int:
+    # That of the entry itself may be the deadline of its last field.
+    return _fields.key_deadline(entry.trees.collection) if entry.trees and entry.trees._due else entry.deadline
+
+
 class Store(Tables):
     """Keys and values (bytes) with deadlines (wall clock, ms). Keys expire only in `Databases.expire`."""
 
@@ -87,6 +101,7 @@ class Store(Tables):
         self._entries: dict[bytes, Entry] = {}
         self._order: list[Rank] | None = None  # see `in_order`
         self._expiry = Deadlines()
+        self._by_field: list[tuple[int, bytes]] = []  # the first deadline of each hash that has some, and its key
         self.stored = 0  # bytes that the entries take in a snapshot
         self.longest = 0  # bytes of the longest key so far
         self.state_sum = 0  # sum mod 2^64 over all entries, hidden ones included, in any order
@@ -111,6 +126,11 @@ class Store(Tables):
         """The earliest deadline, or 0 without one; at most the log time while there are hidden keys."""
         first = self._expiry.first()
         return first.deadline if first else 0
+
+    @property
+    def _next_field(self) -> int:
+        # The earliest deadline of a field, or 0.
+        return self._by_field[0][0] if self._by_field else 0
 
     def table_memory(self) -> int:
         """Return the bytes of the tables and of the deadlines in order."""
@@ -188,7 +208,7 @@ class Store(Tables):
         if entry is None or not entry.is_collection or self.checked(key) is None or self._shared.fault:
             return None
         if writes and entry.trees and entry.trees.is_shared:
-            entry = self._entries[key] = entry._replace(trees=Trees(entry.trees.collection.share()))
+            entry = self._entries[key] = entry._replace(trees=Trees(entry.trees.collection.share(), _due=_due(entry)))
         if entry.trees:
             self._shared.used[self, key] = entry.trees.collection
         return collection_of(entry)
@@ -208,7 +228,11 @@ class Store(Tables):
     def deadline(self, key: bytes) -> int:
         """Return the deadline of a key, or 0 if it has none or does not exist."""
         entry = self.find(key)
-        return 0 if entry is None else entry.deadline
+        return 0 if entry is None else _key_deadline(entry)
+
+    def _first_field(self, key: bytes) -> int:
+        # Returns the earliest deadline of a field of that key, or 0.
+        return _due(self.find(key)) if self._by_field else 0
 
     def form(self, key: bytes) -> int:
         """Return how Redis would have stored the value of an existing key."""
@@ -245,7 +269,11 @@ class Store(Tables):
             if self._report_replaced(key):
                 self.report(key, EVENT_NEW)
             self.report(key, event)
-        self._put(key, c.value(), deadline_ms, FORM_COLLECTION, None, None if c.is_packed else Trees(c))
+        self._put_settled(key, c, deadline_ms)
+
+    def _put_settled(self, key: bytes, c: Collection, of_key: int) -> None:
+        deadline = _fields.settle(c, of_key)
+        self._put(key, c.value(), deadline, FORM_COLLECTION, None, None if c.is_packed else _trees_of(c))
 
     def report(self, key: bytes, event: int) -> None:
         """Report an event of the present write, after which the key exists."""
@@ -272,9 +300,12 @@ class Store(Tables):
 
     def _report_replaced(self, key: bytes) -> bool:
         # Returns whether the key is new.
-        feed, is_new = self._shared.feed, self.peek(key) is None
-        if is_new and key in self._entries:
-            feed.add(EVENT_EXPIRED, self.number, key)
+        is_new, entry = self.peek(key) is None, self._entries.get(key)
+        if is_new and entry is not None and _key_deadline(entry) == entry.deadline:
+            self._shared.feed.add(EVENT_EXPIRED, self.number, key)
+        elif is_new and entry is not None:  # it goes with its last field
+            self.report(key, EVENT_HEXPIRED)
+            self._shared.feed.add(EVENT_DEL, self.number, key)
         return is_new
 
     def _report_put(self, key: bytes) -> None:
@@ -287,6 +318,10 @@ class Store(Tables):
         if self._shared.feed.is_on:
             event = EVENT_EXPIRE if deadline_ms else EVENT_PERSIST
             self._shared.feed.add(event, self.number, key, max(self._shared.stamp, 1))
+        if _due(old):
+            if (c := self.collection(key, writes=True)) is not None:
+                self._put_settled(key, c, deadline_ms)
+            return
         self._remove(key, old, value_stays=True)
         new = sealed(old.value, entry_digest(old), deadline_ms, old.form, self._shared.stamp)
         self._add(key, new._replace(trees=old.trees))
@@ -312,6 +347,8 @@ class Store(Tables):
         self._account(entry_memory(key, entry))
         self.stored += _entry_stored(key, entry)
         self.state_sum = (self.state_sum + entry_sum(entry)) & _MASK
+        if _due(entry):
+            insort(self._by_field, (_due(entry), key))
         if entry.deadline and not self._shared.fault:
             self._expiry.add(self._expiry_of(key, entry))
             self._account(DUE_BYTES)
@@ -333,6 +370,8 @@ class Store(Tables):
         self._account(-entry_memory(key, entry))
         self.stored -= _entry_stored(key, entry)
         self.state_sum = (self.state_sum - entry_sum(entry)) & _MASK
+        if _due(entry):
+            del self._by_field[bisect_left(self._by_field, (_due(entry), key))]
         if entry.deadline and not self._shared.fault:
             self._expiry.remove(self._expiry_of(key, entry))
             self._account(-DUE_BYTES)
@@ -451,15 +490,37 @@ class Store(Tables):
             if entry is None or entry.deadline != first.deadline:
                 self._shared.blame(FAULT_DEADLINE, self)
                 break
-            if self._shared.feed.is_on:
-                self._shared.feed.add(EVENT_EXPIRED, self.number, key)
-            self._drop(key, entry)
-            size = len(key) + len(entry.value)
             keys -= 1
-            room -= size
-            self._shared.removed += 1
-            self._shared.bytes += size
+            room -= self._drop_expired(key, entry)
         return keys, room
+
+    def _drop_expired(self, key: bytes, entry: Entry) -> int:
+        # Returns the bytes of a hidden key and its value.
+        if self._shared.feed.is_on:
+            self._report_replaced(key)
+        self._drop(key, entry)
+        size = len(key) + len(entry.value)
+        self._shared.removed += 1
+        self._shared.bytes += size
+        return size
+
+    def _remove_expired_fields(self, fields: int, room: int) -> tuple[int, int]:
+        # Removes up to that many hidden fields, until `room` bytes are removed. Returns the rest of both.
+        shared = self._shared
+        while fields and room > 0 and 0 < self._next_field <= shared.time_ms and not shared.fault:
+            key = self._by_field[0][1]
+            if self.visible(key) is None:
+                fields, room = fields - 1, room - self._drop_expired(key, self._entries[key])
+            elif (c := self.collection(key, writes=True)) is not None:
+                end = c.total_bytes - room
+                while fields and c.total_bytes > end and 0 < _fields.first_deadline(c) <= shared.time_ms:
+                    _fields.delete(c, _fields.at_rank(c, 0)[1])
+                    fields -= 1
+                room = c.total_bytes - end - len(key)
+                shared.stamp += shared.stamp > 0  # this is a write, for WATCH and for snapshots
+                self.put_collection(key, c, self.deadline(key), EVENT_HEXPIRED)
+                shared.check_used()
+        return fields, room
 
     # --- snapshots
     def taken(self, number: int) -> Iterator[Taken]:
@@ -481,7 +542,7 @@ class Store(Tables):
         if entry.form == FORM_COLLECTION and self.number >= DATABASES_MAX:
             raise ValueError("a hidden database has only strings")
         if (c := loading.add(entry)) is not None:
-            self._put(*entry, Trees(c))
+            self._put(*entry, _trees_of(c))
         elif not entry.is_piece:
             self._put(*entry, None)
 

@@ -9,7 +9,9 @@ from typing import NamedTuple
 from ..._api import Change
 from ...codec import ops
 from ...reference.commands.apply import run
+from ...reference.store import _fields
 from ...reference.store import entry as reference
+from ...reference.store.collection import Collection
 from ...reference.store.databases import Databases
 from ...reference.store.pieces import raw_records
 from ...spec.collections import TREE_EXTRA, TREE_MAIN
@@ -29,6 +31,7 @@ class Stored(bytes):
     """The value of an entry, which for a large collection is only a head with its digest."""
 
     entry: reference.Entry  # never changed: a write gets a copy
+    _time_ms = 0  # the fields of a hash that have expired by then are hidden
 
 
 class Done(NamedTuple):
@@ -44,6 +47,7 @@ def execute(operation: bytes, entries: dict[bytes, Entry | None], time_ms: int, 
     databases, opcode = Databases(0), ops.op_code(operation, 0)
     databases.level = LEVEL_MAX
     shared, store = databases.shared, databases.of(ops.op_database(operation, 0))
+    shared.time_ms = max([time_ms, *map(_hidden_until, entries.values())])
     for key, entry in entries.items():
         if entry is not None:
             value, deadline, version = entry
@@ -55,7 +59,7 @@ def execute(operation: bytes, entries: dict[bytes, Entry | None], time_ms: int, 
     shared.feed.listen(True)
     reply = bytearray()
     run(databases, operation, 0, time_ms, resp, reply)
-    changed = {key: new for key, old in entries.items() if (new := _entry(store.peek(key))) != old}
+    changed = {key: new for key, old in entries.items() if (new := _entry(store.peek(key), time_ms)) != old}
     if any(new is not None and new[2] != stamp for new in changed.values()):
         raise Violation(f"operation {opcode} changes one of {[*changed]} without giving it a new version")
     return Done(_decoded(reply, resp), changed, [*iter(shared.feed.next_unheard, None)])
@@ -69,11 +73,58 @@ def contents(value: bytes) -> object:
     return value[0], *([(key, data) for tree, key, data in records if tree == t] for t in (TREE_MAIN, TREE_EXTRA))
 
 
-def _entry(entry: reference.Entry | None) -> Entry | None:
+# --- deadlines of fields. That of an Entry is when the whole key expires, which may be with its last field.
+def _timed_hash(entry: Entry | None) -> Collection | None:
+    trees = entry[0].entry.trees if entry and isinstance(entry[0], Stored) else None
+    return trees.collection if trees and _fields.timed(trees.collection) else None
+
+
+def _hidden_until(entry: Entry | None) -> int:
+    return entry[0]._time_ms if entry and isinstance(entry[0], Stored) else 0
+
+
+def _first_field(entry: Entry | None) -> int:
+    c = _timed_hash(entry)
+    return _fields.first_deadline(c) if c else 0
+
+
+def _key_deadline(entry: Entry | None) -> int:
+    c = _timed_hash(entry)
+    return _fields.key_deadline(c) if c else entry[1] if entry else 0
+
+
+def _next_expiry(entry: Entry | None) -> int:
+    """Return when the key, or a field that is not hidden, expires; 0: never."""
+    c, deadline = _timed_hash(entry), entry[1] if entry else 0
+    if c is None or (rank := _fields.hidden(c, _hidden_until(entry))) == _fields.timed(c):
+        return deadline
+    return min(filter(None, (deadline, _fields.at_rank(c, rank)[0])))
+
+
+def _hiding(entry: Entry, time_ms: int) -> Entry:
+    """Return the entry of a hash as it is at a later time."""
+    assert isinstance(entry[0], Stored)
+    value = Stored(entry[0])
+    value.entry, value._time_ms = entry[0].entry, time_ms
+    return value, *entry[1:]
+
+
+def _without_hidden(key: bytes, entry: Entry, time_ms: int) -> Entry:
+    """Return the entry of a hash after the removal of its hidden fields, but for its version."""
+    c, store = _timed_hash(entry), Databases(0).of(0)
+    assert c is not None
+    c = c.share()
+    while 0 < _fields.first_deadline(c) <= time_ms:
+        _fields.delete(c, _fields.at_rank(c, 0)[1])
+    store._put_settled(key, c, _key_deadline(entry))
+    return _entry(store.peek(key), time_ms) or entry
+
+
+def _entry(entry: reference.Entry | None, time_ms: int) -> Entry | None:
     if entry is None:
         return None
     value = Stored(entry.value)
-    value.entry = entry
+    value.entry, value._time_ms = entry, time_ms
     return value, entry.deadline, entry.version
 
 

@@ -15,7 +15,7 @@ from ...codec import ops
 from ...codec.frames import Value, value_header
 from ...spec import events, operations
 from ...spec.formats import MEMBERS
-from .collections import Entry
+from .collections import Entry, _key_deadline
 from .model import Model, is_typed
 from .requests import FOREVER, database_of, place_of
 from .scripts import run_entry
@@ -92,13 +92,24 @@ class Events(Model):
             self.begin(header)
             for _ in run_entry(self, self.operations(header, value)):
                 pass
+            self._end_entry()
+
+    def _end_entry(self) -> list[bytes]:
+        places = super()._end_entry()
+        for place in places:
+            self._add("hexpired", place)
+        return places
 
     def begin(self, header: Value) -> list[bytes]:
         self._instance, self._number = self._instance + 1, 0
         before, epoch = dict(self.entries) if self.next_deadline <= header.time_ms else {}, self.epoch
-        expired = super().begin(header)
+        stamp, expired = self.stamp, super().begin(header)
         for place in sorted(expired, key=lambda place: (database_of(place), before[place][1], self._order(place))):
-            self._add("expired", place)
+            if _key_deadline(before[place]) == before[place][1]:
+                self._add("expired", place)
+            else:  # it goes with its last field
+                self._note(database_of(place), "hexpired", place.rpartition(b"/")[2], stamp)
+                self._add("del", place)
         if header.kind == MEMBERS and self.epoch > epoch:
             self._end()
         return expired

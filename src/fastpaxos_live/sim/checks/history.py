@@ -15,8 +15,8 @@ that
   sent;
 * a blocking command that has timed out is a read that found nothing, and has waited for its time. Otherwise it is the
   one of its tries that has a reply;
-* keys vanish exactly at their deadlines in log time, and that time follows the true one as well as the clocks
-  of the cell allow: no key vanishes early, and none is shown late;
+* keys and fields vanish exactly at their deadlines in log time, and that time follows the true one as well as the
+  clocks of the cell allow: no key vanishes early, and none is shown late;
 * the remaining time of a key counts from a time that is not below the log's at that place, that the clocks allow, and
   that is not below the time of any such answer given before the request was sent, by any master.
 
@@ -36,7 +36,7 @@ from ...codec.ops import op_code, op_decode
 from ...spec.formats import ACCEPT, EPOCH, HEADER_BYTES, LEARN
 from ...spec.limits import SHOWN_AHEAD_MS
 from ...spec.operations import OP_CURSOR, OP_STOPCHANGES
-from .collections import WAITS, Entry
+from .collections import WAITS, Entry, _key_deadline, _next_expiry
 from .invariants import Violation
 from .messages import messages_in
 from .model import Model
@@ -120,7 +120,7 @@ class Log:
     """The applied log, replayed.
 
     Place 0 is before the log. Each instance has a place at which keys expire, and one more for each operation that
-    takes effect.
+    takes effect, and for each hash from which it then removes expired fields.
     """
 
     def __init__(
@@ -159,6 +159,8 @@ class Log:
             self._changed(EPOCH_PLACE, (b"", 0, model.epoch))
         for key in expired:
             self.states[key].add(self.last, None)
+        for key in model._expiring:
+            self.states[key].add(self.last, model.entries[key])
         for operation, reply, changed in run_entry(model, model.operations(header, value)):
             self.last += 1
             if messages := messages_in(operation):
@@ -167,6 +169,9 @@ class Log:
                 self.writes.setdefault(without_tests(operation), Places([], [])).add(self.last, reply)
             for key in dict.fromkeys(changed):
                 self._changed(key, model.entries.get(key))
+        for key in model._end_entry():
+            self.last += 1
+            self._changed(key, model.entries[key])
 
     def _changed(self, key: bytes, entry: Entry | None) -> None:
         states = self.states.get(key)
@@ -367,7 +372,7 @@ class HistoryCheck:
         return f"never so between place {least}, where it is {there!r:.200}, and {last}"
 
     def _late_ms(self, request: Request, entries: list[Entry | None]) -> int:
-        deadlines = [entry[1] for entry in entries if entry and entry[1]]
+        deadlines = [*filter(None, map(_next_expiry, entries))]
         return self.clocks.earliest_ms(request.asked - self.clocks.late_us) - min(deadlines) if deadlines else 0
 
     def _parts_fit(self, request: Request, seen: dict[bytes, Entry | None], place: int, until: int) -> bool:
@@ -381,13 +386,13 @@ class HistoryCheck:
 
     def _time_left(self, entry: Entry | None, reply: object, request: Request, place: int, until: int) -> bool:
         # May that time be left at some place from this one to the other?
-        clocks = self.clocks
-        if entry is None or not entry[1]:
+        clocks, deadline = self.clocks, _key_deadline(entry)
+        if not deadline:
             return reply == (-2 if entry is None else -1)
         if not isinstance(reply, int) or reply < 0:
             return False
         log_time = self.log.times[self.log.instance(place)]
-        shown = entry[1] - reply
+        shown = deadline - reply
         latest = min(clocks.latest_ms(request.answered), self.log.times[self.log.instance(until)])
         if shown > latest + SHOWN_AHEAD_MS:
             return False

@@ -14,7 +14,7 @@ from ...codec.frames import Value
 from ...spec import operations
 from ...spec.formats import EPOCH, MEMBERS, OPERATIONS, VALUE_BYTES
 from ...spec.limits import CREATED_PLACES, SESSION_MS, SHOWN_AHEAD_MS, STAMPS_LOST
-from .collections import WAITS, Entry, execute
+from .collections import WAITS, Entry, _first_field, _hiding, _key_deadline, _without_hidden, execute
 from .requests import FOREVER, LATER_REQUEST, NO_SESSION, NOT_A_NUMBER, OK, TOO_HEAVY, database_of, place_of
 
 Items = list[tuple[bytes, bytes]]
@@ -35,6 +35,8 @@ class Model:
         self.sessions: dict[bytes, Last] = {}
         self.database = 0  # of the present write
         self.next_deadline = FOREVER  # nothing expires before
+        self._timed: set[bytes] = set()  # keys that have had fields with deadlines, ...
+        self._expiring: list[bytes] = []  # ... and those with hidden fields when the present log entry began
         self.time_ms = 0
         self.told_ms = 0  # no reply of this epoch counts the time left from an earlier time
         self.epoch = 0
@@ -57,6 +59,9 @@ class Model:
         self.told_ms = max(self.told_ms, self.time_ms)
         if self.sessions:
             self.sessions = {id: last for id, last in self.sessions.items() if last[2] > self.time_ms}
+        if self._timed:
+            self._expiring = self._with_hidden_fields()
+            self.entries |= {key: _hiding(self.entries[key], self.time_ms) for key in self._expiring}
         if self.next_deadline > self.time_ms:
             return []
         due = [key for key, (_, deadline, _) in self.entries.items() if 0 < deadline <= self.time_ms]
@@ -64,6 +69,21 @@ class Model:
             del self.entries[key]
         self.next_deadline = min([deadline for _, deadline, _ in self.entries.values() if deadline], default=FOREVER)
         return due
+
+    def _with_hidden_fields(self) -> list[bytes]:
+        # In the order of their removal.
+        firsts = {key: first for key in self._timed if (first := _first_field(self.entries.get(key)))}
+        self._timed = set(firsts)
+        due = (key for key, first in firsts.items() if first <= self.time_ms < (self.entries[key][1] or FOREVER))
+        return sorted(due, key=lambda key: (database_of(key), firsts[key], key))
+
+    def _end_entry(self) -> list[bytes]:
+        """Remove hidden fields, which are never too many for one log entry here; return their keys."""
+        keys, self._expiring = self._with_hidden_fields() if self._timed else [], []
+        for key in keys:
+            self.stamp += 1
+            self._put(key, *_without_hidden(key.rpartition(b"/")[2], self.entries[key], self.time_ms)[:2])
+        return keys
 
     def operations(self, header: Value, value: bytes) -> list[bytes]:
         """Return the operations of a log entry that have an effect: none if it was sealed in another epoch."""
@@ -88,6 +108,8 @@ class Model:
         self.database = ops.op_database(operation, 0)
         if is_typed(opcode):
             return self._typed(operation, [key for key, _ in items])
+        if opcode in _ON_DEADLINE and _first_field(self.entries.get(place_of(self.database, items[0][0]))):
+            return self._typed(operation, [items[0][0]])
         placed = [(place_of(self.database, key), value) for key, value in items]
         before = list(self.entries) if opcode in _ON_DATABASES else []
         reply = _RUN[opcode](self, flags, arg, placed)
@@ -141,8 +163,7 @@ class Model:
         return entry[0] if entry else None
 
     def _deadline(self, key: bytes) -> int:
-        entry = self.entries.get(key)
-        return entry[1] if entry else 0
+        return _key_deadline(self.entries.get(key))
 
     def _version(self, key: bytes) -> int:
         entry = self.entries.get(key)
@@ -161,6 +182,8 @@ class Model:
             self.next_deadline = min(self.next_deadline, deadline)
         else:
             self.entries.pop(key, None)  # a key that has already expired is not kept
+        if type(value) is not bytes and _first_field(self.entries.get(key)):
+            self._timed.add(key)
 
     # --- reads
     def _literal(self, flags: int, arg: int, items: Items) -> object:
@@ -317,6 +340,7 @@ class Model:
             database, _, key = place.rpartition(b"/")
             if (number := to(int(database or b"0"))) is not None:
                 self.entries[place_of(number, key)] = entry
+        self._timed = set(self.entries) if self._timed else set()
 
 
 def is_typed(opcode: int) -> bool:
@@ -334,6 +358,7 @@ def _rehashed_bytes(parts: list[bytes]) -> int:
     return total
 
 
+_ON_DEADLINE = {operations.OP_EXPIRE, operations.OP_PERSIST}
 _ON_DATABASES = {operations.OP_MOVE, operations.OP_FLUSH, operations.OP_SWAPDB}
 _RUN: dict[int, Callable[[Model, int, int, Items], object]] = {
     operations.OP_PUBLISH: Model._literal,  # `messages.py` judges its effect

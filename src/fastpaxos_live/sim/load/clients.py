@@ -19,6 +19,7 @@ from itertools import accumulate
 from random import Random
 from typing import TYPE_CHECKING, Any
 
+from ...codec.ops import op_level
 from ..cell.link import Error, Link, decode, encode
 from ..cell.plan import ALWAYS_MOVED
 from ..checks.handover import check_unnoticed
@@ -303,7 +304,8 @@ class Client:
         if word == b"OOM" or reply.endswith(FULL_MEMORY):
             return world.plan.memory_bytes_max > 0 and not self.sessions.has_answer(request)  # that needs no memory
         if LOW_LEVEL in reply:
-            has_level = world.levels.is_born_latest or not link.dead and link.node.program.has_had(2, request.asked)
+            level = max(2, op_level(request.encoded(), 0)) if request.has(Kind.TYPED) else 2
+            has_level = world.levels.is_born_latest or not link.dead and link.node.program.has_had(level, request.asked)
             return (request.has(Kind.DELIFEQ) or request.has(Kind.TYPED) or bool(request.script)) and not has_level
         if word == b"EXECABORT":
             return request.kind == Kind.EXEC and self.refused  # a command since MULTI

@@ -10,6 +10,7 @@ from collections.abc import Callable
 from random import Random
 from typing import TYPE_CHECKING
 
+from ...codec.ops import op_level
 from ...spec.commands import COMMANDS as ROWS
 from ..checks.requests import TYPED_DATABASE, Kind, Parts, Request, _altered, typed
 from .clients import Client
@@ -26,7 +27,9 @@ COMMANDS = {
     "h": """
         HSET $h $m $v; HSET $h $m $v $m $n; HMSET $h $m $v; HSETNX $h $m $v; HDEL $h $m $m; HINCRBY $h $m $i;
         HINCRBYFLOAT $h $m $f; HGET $h $m; HMGET $h $m $m; HLEN $h; HEXISTS $h $m; HSTRLEN $h $m; HKEYS $h; HVALS $h;
-        HGETALL $h; HSCAN $h 0 COUNT 5""",
+        HGETALL $h; HSCAN $h 0 COUNT 5; HPEXPIRE $h $w FIELDS 2 $m $m; HPEXPIRE $h $w GT FIELDS 1 $m;
+        HSETEX $h PX $w FIELDS 1 $m $v; HSETEX $h FNX PX $w FIELDS 2 $m $v $m $v; HPERSIST $h FIELDS 1 $m;
+        HGETEX $h PX $w FIELDS 1 $m; HGETDEL $h FIELDS 2 $m $m; HPEXPIRETIME $h FIELDS 2 $m $m""",
     "l": """
         LPUSH $l $v; RPUSH $l $m $v; RPUSH $l $m $m $m; LPUSHX $l $v; LPOP $l; RPOP $l $n; LSET $l $i $v;
         LTRIM $l $n -2; LINSERT $l AFTER $m $v; LREM $l $i $m; LMOVE $l $l LEFT RIGHT; RPOPLPUSH $l $l;
@@ -120,7 +123,9 @@ class TypedClient(Client, ABC):
         parts = Parts(() if test is None else (test,), tuple(then))
         request = _altered(self._request(Kind.EXEC if is_exec else Kind.MULTIOP, ()), parts=parts)
         if form < SCRIPT_SHARE and self.world.plan.scripts and len(request.encoded()) <= SCRIPT_BYTES_MAX:
-            request.script = b"EVAL" if all(map(_may_be_in_script, then)) else b""
+            # The level would refuse one command in the middle of a script, which the model does not know.
+            has_level = self.world.levels.is_born_latest or op_level(request.encoded(), 0) <= 2
+            request.script = b"EVAL" if has_level and all(map(_may_be_in_script, then)) else b""
         return request
 
 

@@ -10,6 +10,8 @@ from ..rows import *
 
 # `arg` is the deadline, or with FLAG_RELATIVE the time to live. FLAG_NX: the key must be missing.
 OP_RESTORE_WORDS = row(205, WRITES, WORDS, NEEDS_MEMORY, level=2, check="restore_words")
+# The same for a hash with a third word for each field: its deadline in 8 bytes, or 0.
+OP_RESTORE_FIELDS = row(206, WRITES, WORDS, NEEDS_MEMORY, level=3, check="restore_words", run="restore_words")
 RESTORE_TYPE_AT = 1  # the flags have the type from this bit on, ...
 RESTORE_TYPE_MASK = 7  # ... in these bits
 
@@ -21,7 +23,7 @@ RESTORE_CONSUMER = 3  # when it was seen, when it was active; group, name
 RESTORE_PENDING = 4  # id, when it was delivered, how often; group, consumer
 RESTORE_NUMBERS_MAX = 5
 
-ERR_RESTORE_FIELDS = b"-ERR Bad data format: hashes with fields that expire are not supported\r\n"
+ERR_RESTORE_FIELDS = b"-ERR Bad data format: hashes with fields that expire are not supported\r\n"  # up to 0.2.0
 ERR_RESTORE_MODULE = b"-ERR Bad data format: the data of modules is not supported\r\n"
 ERR_RESTORE_ARRAY = b"-ERR Bad data format: arrays are not supported\r\n"
 ERR_RESTORE_LARGE = (
