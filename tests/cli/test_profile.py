@@ -2,8 +2,11 @@
 
 import numpy as np
 import pytest
+import typer
 
-from fastpaxos_live.cli.profile import DOES, MEASURES, distributions, table
+from fastpaxos_live import _busy
+from fastpaxos_live.cli.errors import CommandFailed
+from fastpaxos_live.cli.profile import DOES, MEASURES, distributions, profile, table
 from fastpaxos_live.server.admin.profile import BUCKETS, bounds, difference, parts, quantile
 from fastpaxos_live.server.edge import _edge
 
@@ -100,6 +103,18 @@ def test_each_stage_and_part_is_described() -> None:
     assert (*_edge.STAGE_NAMES, *_edge.PART_NAMES) == tuple(DOES)
     shown = table(difference(reading(0, 1, 5, 0, 0), reading(10, 2, 5, 10, 0)))
     assert list(shown.columns[-1].cells) == [DOES["idle"], DOES["turn"]]
+
+
+def test_a_flame_graph_gets_no_name_of_another_type(tmp_path):
+    with pytest.raises(typer.BadParameter, match="writes SVG"):
+        profile(start=True, flame=tmp_path / "master.PNG")
+
+
+def test_a_busy_machine_is_not_blamed_for_a_missing_program(tmp_path, monkeypatch):
+    monkeypatch.setenv("PATH", str(tmp_path))
+    monkeypatch.setattr(_busy, "share", lambda: 1.0)
+    with pytest.raises(CommandFailed, match=r"needs redis-benchmark \([^;]*$"):
+        profile(start=True)
 
 
 def test_without_rounds_nothing_is_divided() -> None:

@@ -43,6 +43,11 @@ _LOAD_S = 5.0  # for those to come
 
 ACCEPT_S = 2.0  # for the replica to accept a connection
 POLL_S = 0.02
+_OTHER_PICTURES = (".png", ".jpg", ".jpeg", ".gif", ".webp", ".avif", ".bmp", ".tif", ".tiff", ".pdf", ".eps", ".ps")
+
+
+class _Delayed(CommandFailed):
+    """A failure that a busy machine may have caused."""
 
 
 def profile(
@@ -65,6 +70,8 @@ def profile(
     """
     if out is not None and out.suffix != ".png":
         raise typer.BadParameter("--out takes a .png file")
+    if flame is not None and flame.suffix.lower() in _OTHER_PICTURES:
+        raise typer.BadParameter(f"--flame writes SVG, not {flame.suffix}: give it a .svg file")
     for file in filter(None, (out, flame)):
         if not file.parent.is_dir():
             raise CommandFailed(f"can't write {file}: there is no directory {file.parent}")
@@ -77,7 +84,7 @@ def profile(
         try:
             with _loaded_cell(clients, depth, command) as addresses:
                 result = measure(addresses, seconds, flame)
-        except CommandFailed as error:
+        except _Delayed as error:
             raise CommandFailed(f"{error}; {busy}" if busy else str(error), error.more) from None
     if out is not None:
         plot(result, out)
@@ -110,7 +117,7 @@ def _loaded_cell(clients: int, depth: int, command: str, below: Path | None = No
             master = stack.enter_context(cell).wait_ready()
             before = wait_until(lambda: int(cell.info(master)["total_commands_processed"]), "INFO")
         except AssertionError as error:
-            raise CommandFailed(f"the temporary cell did not start: {error}", _last_lines(logs.getvalue())) from None
+            raise _Delayed(f"the temporary cell did not start: {error}", _last_lines(logs.getvalue())) from None
         # -l: until it is killed
         load = ["redis-benchmark", "-l", "-q", "-r", "100000", "-c", str(clients), "-P", str(depth)]
         process = subprocess.Popen(
@@ -145,11 +152,11 @@ def measure(addresses: str | list[Address], seconds: float, flame: Path | None) 
         before = report(cell, members, asker.ask_all(members))
         rows = [row for row in before["replicas"] if row["role"] != "down"]
         if not rows:
-            raise CommandFailed(f"no replica answers at the cell's own addresses: {before['problems'][0]}")
+            raise _Delayed(f"no replica answers at the cell's own addresses: {before['problems'][0]}")
         rows.sort(key=lambda row: row["role"] != "master")
         if flame is not None:
             if before["master"] is None or rows[0]["pid"] is None:
-                raise CommandFailed(f"--flame needs the master's process: {', '.join(before['problems'])}")
+                raise _Delayed(f"--flame needs the master's process: {', '.join(before['problems'])}")
             check_process(rows[0]["pid"], parse_address(rows[0]["admin"]))
         first = [read(row["admin"]) for row in rows]
         if flame is None:
@@ -159,7 +166,7 @@ def measure(addresses: str | list[Address], seconds: float, flame: Path | None) 
         second = [read(row["admin"]) for row in rows]
         after = report(cell, members, asker.ask_all(members))
     if before["master"] != after["master"]:
-        raise CommandFailed(f"the master changed during the measurement: {before['master']}, then {after['master']}")
+        raise _Delayed(f"the master changed during the measurement: {before['master']}, then {after['master']}")
     for old, new in zip(first, second, strict=True):
         if new["rounds"] < old["rounds"] or new["time_ns"] <= old["time_ns"]:
             raise CommandFailed(f"{new['replica']} restarted during the measurement")
@@ -300,7 +307,7 @@ def record(pid: int, seconds: float, file: Path, admin: str = "") -> None:
     first = read(admin) if admin else None
     root, waits = _flame.fold(_sample(pid, seconds))
     if not root.samples + waits:
-        raise CommandFailed("py-spy took no sample of the master's loop: give more --seconds")
+        raise _Delayed("py-spy took no sample of the master's loop: give more --seconds")
     writer = {}
     if first is not None:
         found = difference(first, read(admin))
