@@ -23,9 +23,9 @@ from fastpaxos_live.server.config import ConfigError
 from fastpaxos_live.testing import HOST, Cell
 
 from .load.generator import Load
-from .load.redis_benchmark import KEYS, VALUE_BYTES, LoadError, Shape
+from .load.redis_benchmark import KEYS, VALUE_BYTES, LoadError, Shape, _SetupError
 from .places import CHECKOUT, PROGRAM
-from .report import markdown, paper
+from .report import machine, markdown, paper
 from .report import report as report_run
 from .report.results import OUT, save
 from .runs import _failover_beside, recovery, sweep, table1, workloads
@@ -48,6 +48,7 @@ from .runs import scripts as scripts_run
 from .runs import snapshot as snapshot_run
 from .runs import stages as stages_run
 from .runs import tls as tls_run
+from .runs.cost_core import OnMembers
 from .runs.hotpath import HotpathError
 from .systems import programs
 from .systems.commits import CommitError
@@ -57,6 +58,7 @@ AGAIN_S = 0.05
 INTERRUPTED = 128 + signal.SIGINT  # typer's exit code
 DELAY_MAX_MS = 100  # the default lease is too short for much more
 FILE_WIDTH = 132  # columns of the output when it goes to a file
+_COST_LOADS = ", ".join(cost_run.LOADS)
 
 app = typer.Typer(
     help="Benchmarks of fastpaxos_live, on this machine.", add_completion=False, pretty_exceptions_enable=False,
@@ -103,6 +105,14 @@ def _milliseconds(text: str) -> float:
     return number
 
 
+def _size(text: str) -> int:
+    # K is 1024, as in the loads of `peers` and `cost`.
+    found = re.fullmatch(r"\+?(\d{1,18}(?:_\d{1,18})*)\s*(?:([km])(?:i?b)?|b?)", str(text).strip().lower())
+    if found is None:
+        raise typer.BadParameter(f"{text!r}: expected a size such as 100, 4K or 1MiB")
+    return int(found[1]) << {None: 0, "k": 10, "m": 20}[found[2]]
+
+
 class Replicas(StrEnum):
     """Sizes of cells, as an option."""
 
@@ -137,9 +147,12 @@ Seconds = Annotated[float | None, typer.Option(min=0.05, help="Length of one mea
 Delay = Annotated[
     float, typer.Option(parser=_milliseconds, metavar="MS", help="Round trip between replicas, in ms, such as 1 or 10.")
 ]
+_AllowBusy = Annotated[bool, typer.Option("--allow-busy", help="Write figures of a busy machine, with a remark.")]
+_AllowPartial = Annotated[bool, typer.Option("--allow-partial", help="Write tables that lose rows or columns.")]
 REDIS = ("redis-benchmark", "redis-server")
 # AssertionError: a server did not start.
 ERRORS = (CommitError, LoadError, HotpathError, AssertionError, OSError, RedisError)
+_DELAYS = (LoadError, AssertionError, TimeoutError, ConnectionError, RedisError)  # a busy machine may cause these
 
 
 def _run(
@@ -161,22 +174,22 @@ def _run(
     except ConfigError as error:
         _fail(str(error), 2)
     except ERRORS as error:
-        _fail("; ".join([str(error), *_circumstances(logs.getvalue(), out)]), 1)
+        _fail("; ".join([str(error), *_circumstances(error, logs.getvalue(), out)]), 1)
     finally:
         Cell._log_output = None
     if as_json:
         print(json.dumps(result))
     else:
         show(result, Console(width=None if sys.stdout.isatty() else width))
-        if busy := _busy.remark(result["machine"].get("busy_share", 0)):
+        if busy := machine._busy_remark(result):
             print(f"{busy}, so rates and times are unsteady")
     return result
 
 
-def _circumstances(logs: str, out: Path) -> Iterator[str]:
+def _circumstances(error: Exception, logs: str, out: Path) -> Iterator[str]:
     if not logs:  # no cell was running
         return
-    if busy := _busy.remark(_busy.share()):
+    if isinstance(error, _DELAYS) and not isinstance(error, _SetupError) and (busy := _busy.remark(_busy.share())):
         yield busy
     with suppress(OSError):
         out.mkdir(parents=True, exist_ok=True)
@@ -207,6 +220,13 @@ def _integers(text: str) -> list[int]:
     return numbers
 
 
+def _sizes(text: str) -> list[int]:
+    try:
+        return [_size(word) for word in text.split(",")]
+    except typer.BadParameter as error:
+        _fail(error.message, 2)
+
+
 def _shapes(text: str) -> list[Shape]:
     found = [re.fullmatch(r"([1-9]\d*)x([1-9]\d*)", word) for word in text.split(",")]
     shapes = [Shape(int(match[1]), int(match[2])) for match in found if match]
@@ -224,7 +244,7 @@ def quick(as_json: AsJson = False, out: Out = OUT, rounds: Rounds = None, second
 @app.command()
 def reads(as_json: AsJson = False, out: Out = OUT, rounds: Rounds = None, seconds: Seconds = None) -> None:
     """Compare GET at a follower and at the master, and SET with and without reads at every replica."""
-    _run(lambda console: reads_run.run(rounds or 3, seconds or 0.7, console), reads_run.show, as_json, out)
+    _run(lambda console: reads_run.run(rounds or 3, seconds or 0.7, console), reads_run.show, as_json, out, REDIS[:1])
 
 
 @app.command()
@@ -323,7 +343,7 @@ def cost(
     out: Out = OUT,
     loads: Annotated[
         str, typer.Option(help="Loads, separated by commas, such as SET:50x16, SET:16x1:64K, GET95:50x16 (95 % GETs).")
-    ] = ", ".join(cost_run.LOADS),
+    ] = _COST_LOADS,
     keys: Annotated[
         int | None, typer.Option(min=1, max=10**7, help="Number of keys; by default 100,000, or 10 MB of values.")
     ] = None,
@@ -342,6 +362,11 @@ def cost(
         asked = list(dict.fromkeys(cost_run.asked(word, keys) for word in loads.split(",")))
     except ValueError as error:
         _fail(str(error), 2)
+    if only is Part.cell and (in_core := [one for one in asked if isinstance(one, OnMembers)]):
+        if loads != _COST_LOADS:
+            names = ", ".join(map(cost_run.name_of, in_core))
+            _fail(f"{names}: HSET and ZADD are counted only in the core, which --only cell leaves out", 2)
+        asked = [one for one in asked if one not in in_core]
     if require is not None and (not against or only is Part.cell):
         _fail("--require compares the instructions of two cores: give --against, and not --only cell", 2)
     if against and not cost_run.is_checkout(against):
@@ -468,7 +493,7 @@ def load(
     depth: Annotated[int, typer.Option(min=1, max=10_000, help="Requests that a connection sends at once.")] = 1,
     reads: Annotated[float, typer.Option(min=0, max=1, help="Share of GETs among the requests.")] = 0.0,
     keys: Annotated[int, typer.Option(min=1, max=10**12, help="Number of keys, drawn at random.")] = KEYS,
-    value_bytes: Annotated[int, typer.Option(min=0, help="Size of a value.")] = VALUE_BYTES,
+    value_bytes: Annotated[int, typer.Option(parser=_size, metavar="SIZE", help="Such as 100 or 4K.")] = VALUE_BYTES,
     wait: Annotated[int, typer.Option(min=0, help="End each burst with a WAIT for this number of replicas.")] = 0,
     seconds: Seconds = None,
     compare: Annotated[bool, typer.Option("--compare", help="Compare the generator with redis-benchmark.")] = False,
@@ -511,7 +536,7 @@ def table1_(
         not no_snapshots,
         1 if quick else table1.SNAPSHOTS,
     )
-    _run(lambda console: table1.run(settings, console), table1.show, as_json, out)
+    _run(lambda console: table1.run(settings, console), table1.show, as_json, out, REDIS[:1])
 
 
 @app.command("sweep")
@@ -521,10 +546,10 @@ def sweep_(
     quick: Annotated[bool, typer.Option("--quick", help="A small grid, in at most 3 minutes.")] = False,
     rounds: Annotated[int | None, typer.Option(min=1, help="Fresh cells for each setting.")] = None,
     seconds: Seconds = None,
-    batch_bytes: Annotated[str | None, typer.Option(help="Batch limits, separated by commas.")] = None,
+    batch_bytes: Annotated[str | None, typer.Option(help="Batch limits, such as 4K,1M.")] = None,
     window: Annotated[str | None, typer.Option(help="Batches in flight, separated by commas; 0 adapts.")] = None,
     fsync: Annotated[str | None, typer.Option(help="Fsync policies, separated by commas.")] = None,
-    value_bytes: Annotated[str | None, typer.Option(help="Value sizes, separated by commas.")] = None,
+    value_bytes: Annotated[str | None, typer.Option(help="Value sizes, such as 100,4K.")] = None,
     load: Annotated[str | None, typer.Option(help="Loads, such as 1x1,50x16: clients x depth.")] = None,
     core: Annotated[Core | None, typer.Option(help="The cells' core; by default both, with --quick compiled.")] = None,
     twice: Annotated[bool, typer.Option("--twice", help="A control: measure the first setting as two.")] = False,
@@ -533,10 +558,10 @@ def sweep_(
     """Compare batch limits, windows and fsync policies: throughput and p99 with intervals, and what to choose."""
     grid = sweep.QUICK if quick else sweep.FULL
     grid = sweep.Grid(
-        _integers(batch_bytes) if batch_bytes else grid.batch_bytes,
+        _sizes(batch_bytes) if batch_bytes else grid.batch_bytes,
         _integers(window) if window else grid.window,
         [word.strip() for word in fsync.split(",")] if fsync else grid.fsync,
-        _integers(value_bytes) if value_bytes else grid.value_bytes,
+        _sizes(value_bytes) if value_bytes else grid.value_bytes,
         _shapes(load) if load else grid.shapes,
         grid.cores if core is None else list(sweep.CORES) if core is Core.both else [core.value],
         twice,
@@ -632,7 +657,7 @@ def hotpath(
 @app.command()
 def stages(as_json: AsJson = False, out: Out = OUT, seconds: Seconds = None) -> None:
     """Measure where the master's loop spends its time under SET 50x16."""
-    _run(lambda console: stages_run.run(seconds or 5.0, console), stages_run.show, as_json, out, REDIS[1:])
+    _run(lambda console: stages_run.run(seconds or 5.0, console), stages_run.show, as_json, out, REDIS[:1])
 
 
 @app.command()
@@ -653,13 +678,23 @@ def tables(
     files: Annotated[list[Path] | None, typer.Argument(help="Results, or directories of them.")] = None,
     out: Annotated[Path, typer.Option(help="Directory for throughput.png and sweep.png.")] = OUT,
     into: Annotated[list[Path] | None, typer.Option(help="Replace the marked tables of this page; repeatable.")] = None,
+    allow_busy: _AllowBusy = False,
+    allow_partial: _AllowPartial = False,
 ) -> None:
     """Make the Markdown tables and the pictures of the documentation from the newest results."""
+
+    def check(made: dict[str, str]) -> None:
+        if objections := list(markdown._objections(into or (), out, made, allow_busy, allow_partial)):
+            _fail("\n  ".join(["no page or picture was changed:", *objections]), 1)
+
     try:
-        made = markdown.make(files or [OUT], out, docs_run.SHOWS)
+        made = markdown.make(files or [OUT], out, docs_run.SHOWS, check)
         for page in into or ():
             stale = markdown.put(page, made)
-            print(f"{page}: updated" + (f", except for lack of a result: {', '.join(stale)}" if stale else ""))
+            if len(stale) == len(markdown.PLACE.findall(markdown._text_of(page))):
+                print(f"{page}: unchanged, for lack of a result: {', '.join(stale)}")
+            else:
+                print(f"{page}: updated" + (f", except for lack of a result: {', '.join(stale)}" if stale else ""))
     except report_run.ReportError as error:
         _fail(str(error), 1)
     if not into:
@@ -668,9 +703,11 @@ def tables(
 
 @app.command()
 def docs(
-    only: Annotated[list[str] | None, typer.Option(help="Run only this command; repeatable.")] = None,
+    only: Annotated[list[str] | None, typer.Option(help="Run only these commands, such as peers,stages.")] = None,
     out: Annotated[Path, typer.Option(help="Directory for the results.")] = OUT / "docs",
     pages: Annotated[Path | None, typer.Option(help="Another directory with README.md and docs/.")] = None,
+    allow_busy: _AllowBusy = False,
+    allow_partial: _AllowPartial = False,
 ) -> None:
     """Measure all that the documentation shows, and write its tables and pictures."""
     _need_checkout("`docs`")
@@ -682,6 +719,8 @@ def docs(
     marked = [page for page in (root / "README.md", *sorted(root.glob("docs/*.md"))) if markdown._has_places(page)]
     if not marked:
         _fail(f"{root} has no page with a place for a table", 2)
+    if not allow_busy and (busy := _busy.remark(machine._busy_share())):  # rather than after all measurements
+        _fail(f"{busy}, so nothing was measured or changed (--allow-busy goes on, and marks the tables)", 1)
     places = [out / "-".join(word.lstrip("-") for word in line if "," not in word) for line in lines]
 
     def execute(line: list[str]) -> bool:
@@ -692,7 +731,12 @@ def docs(
     failed = docs_run.run(lines, execute, Console(stderr=True))
     lacking = {line.split()[0] for line in failed}  # several commands may share a table
     if found := [at / f"{line[0]}.json" for at, line in zip(places, lines, strict=True) if line[0] not in lacking]:
-        tables(found, root / "docs", marked)
+        try:
+            tables(found, root / "docs", marked, allow_busy, allow_partial)
+        except typer.Exit:
+            print(f"bench: `tables {out}/* --out {root / 'docs'} --into PAGE` uses these results", file=sys.stderr)
+            if not failed:
+                raise
     if failed:
         _fail(f"these failed, and their tables are as before: {'; '.join(failed)}", 1)
 

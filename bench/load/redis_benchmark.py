@@ -29,6 +29,10 @@ class LoadError(Exception):
     """A measurement failed; the text says why."""
 
 
+class _SetupError(LoadError):
+    """A measurement can't be made as asked, however quiet the machine is."""
+
+
 def measure(
     port: int,
     command: str,

@@ -11,6 +11,7 @@ from typing import Any
 
 from .figures import SERIES_MAX, Axis, Dots, Figure, Lines, Number, Series, short
 from .intervals import _deviation_text, spread_text
+from .machine import _busy_remark
 from .results import Row
 
 Result = dict[str, Any]
@@ -520,10 +521,11 @@ def _no_figures(runs: Sequence[Result]) -> list[list[Figure]]:
 
 
 def run_name(result: Result) -> str:
-    """Return the name of a run: its date and commit."""
+    """Return the name of a run: its date and commit, and whether the machine was busy."""
     date = str(result.get("date") or "undated")[:16].replace("T", " ")
     commit = str(result.get("commit") or "")
-    return f"{date} {commit[:8]}{'+' if commit.endswith('-changed') else ''}".strip()
+    name = f"{date} {commit[:8]}{'+' if commit.endswith('-changed') else ''}".strip()
+    return f"{name} (busy)" if _busy_remark(result) else name
 
 
 KINDS = {

@@ -19,17 +19,20 @@ from ..places import CHECKOUT
 SYNC_SAMPLES = 200
 SYNC_BYTES = 512  # a small append, as from a write of one client
 SYNC_FILE_BYTES = 4 << 20
+_SETTLE_S = 1.0  # for the kernel to clean up after an earlier benchmark
+_BESIDE_REDIS = ("quick", "scripts", "tls", "recovery", "latency", "load-compare")  # they run the redis-server of PATH
 
 
 def describe(directory: Path) -> dict[str, Any]:
     """Describe the machine, and the disk that holds `directory`."""
+    busy_share = _busy_share()
     p50, p99 = sync_latency_us(directory)
     return {
         "system": f"{platform.system()} {platform.release()} {platform.machine()}",
         "processor": processor(),
         "processors": os.cpu_count(),
         "memory_bytes": os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES"),
-        "busy_share": _busy.share(),
+        "busy_share": busy_share,
         "file_system": file_system(directory),
         "fdatasync_us_p50": p50,
         "fdatasync_us_p99": p99,
@@ -40,6 +43,38 @@ def describe(directory: Path) -> dict[str, Any]:
         "redis_server": first_line("redis-server", "--version"),
         "redis_benchmark": first_line("redis-benchmark", "--version"),
     }
+
+
+def _busy_share() -> float:
+    # Call it while no process of the benchmark runs. What an earlier one left to the kernel passes: so look twice.
+    if not _busy.remark(share := _busy.share()):
+        return share
+    time.sleep(_SETTLE_S)
+    return _busy.share()
+
+
+def _busy_remark(result: dict[str, Any]) -> str:
+    # Returns "" for a quiet machine, and for a result of a release that did not look.
+    share = result["machine"].get("busy_share")
+    return _busy.remark(share) if isinstance(share, int | float) else ""
+
+
+def _rivals(result: dict[str, Any]) -> dict[str, str]:
+    """Return the versions of the other products that a run measured, by product; not those merely installed."""
+    kind, settings = result["kind"], result["settings"] if isinstance(result["settings"], dict) else {}
+    if kind == "peers" and isinstance(versions := settings.get("versions"), dict):
+        named = {name.removesuffix(" alone"): str(text) for name, text in versions.items() if text and name != "h2load"}
+        return {name: text if name in text.lower() else f"{name} {text}" for name, text in named.items()}
+    if kind == "collections":
+        redis = settings.get("redis")
+    else:
+        redis = result["machine"].get("redis_server") if kind in _BESIDE_REDIS and "distance" not in result else ""
+    return {"redis": str(redis).partition(" sha=")[0]} if redis else {}
+
+
+def _beside(result: dict[str, Any]) -> str:
+    # Returns the end of a line about the run.
+    return f"; beside {', '.join(rivals.values())}" if (rivals := _rivals(result)) else ""
 
 
 def _cython() -> str:
@@ -112,7 +147,7 @@ def lines(result: dict[str, Any]) -> list[str]:
         f"{facts['processors']} x {facts['processor']}, {facts['memory_bytes'] / 2**30:.0f} GiB, {facts['system']}",
         f"{facts['file_system']}, fdatasync of a small append: "
         f"{facts['fdatasync_us_p50']} us (p99 {facts['fdatasync_us_p99']} us)",
-        f"Python {facts['python']}, Cython {facts['cython']}, uvloop {facts['uvloop']}; {facts['redis_server']}",
+        f"Python {facts['python']}, Cython {facts['cython']}, uvloop {facts['uvloop']}{_beside(result)}",
         f"fastpaxos_live {facts['fastpaxos_live']}, commit {result['commit'] or 'unknown'}",
     ]
 
@@ -120,7 +155,8 @@ def lines(result: dict[str, Any]) -> list[str]:
 def processor_seconds(pid: int) -> float:
     """Return the user and system time of a process so far, with its threads and the children that have ended."""
     fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
-    return sum(map(int, fields[11:15])) / os.sysconf("SC_CLK_TCK")
+    # The clock of clock_getcpuclockid(3): the ticks of /proc are longer than the work in a short window.
+    return time.clock_gettime(~pid << 3 | 2) + sum(map(int, fields[13:15])) / os.sysconf("SC_CLK_TCK")
 
 
 def resident_bytes(pid: int) -> int:

@@ -5,7 +5,9 @@ A page marks the place of a table with `<!-- bench: NAME -->` and `<!-- end -->`
 
 import io
 import re
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections import Counter
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from itertools import takewhile
 from pathlib import Path
 from typing import Any
 
@@ -16,6 +18,7 @@ from . import choice
 from .figures import Axis, Bars, Dots, to_png
 from .intervals import _deviation_text
 from .kinds import Result, sweep_curves
+from .machine import _busy_remark
 from .report import ReportError, need, read
 from .results import Row
 
@@ -35,15 +38,24 @@ _MAIN_LOADS = (
     "script of 2 writes 50 x 16", "connect, GET, close 50 x 1", "BullMQ jobs 50 x 1",
 )  # fmt: skip
 PLACE = re.compile(r"(<!-- bench: ([\w-]+) -->\r?\n).*?(<!-- end -->)", re.S)
+_PICTURED = ("headline", "throughput", "sweep", "sentinels")  # the tables whose figures are also in a picture
+_BUSY = re.compile(r"^\*While this was measured, (.*)\.\*$", re.M)  # as `_marked` writes it
+_NAMED_MAX = 3  # rows or columns in a message
 
 
 Show = Callable[[Result, Console], None]
 
 
-def make(paths: Sequence[Path], out: Path, shows: Mapping[str, Show] | None = None) -> dict[str, str]:
+def make(
+    paths: Sequence[Path],
+    out: Path,
+    shows: Mapping[str, Show] | None = None,
+    check: Callable[[dict[str, str]], None] | None = None,
+) -> dict[str, str]:
     """Draw the pictures into `out`, and return the tables by name, each from the newest run that has it.
 
-    The kinds of `shows` get the tables that these functions print. Raises ReportError.
+    The kinds of `shows` get the tables that these functions print. A table says so if the machine was busy.
+    `check` sees the tables before anything is written, and may raise. Raises ReportError.
     """
     need("matplotlib")
     runs = sorted(read(paths), key=lambda run: str(run.get("date")))
@@ -51,9 +63,11 @@ def make(paths: Sequence[Path], out: Path, shows: Mapping[str, Show] | None = No
         tables = _tables(runs)
         for kind, show in (shows or {}).items():
             if run := _newest(runs, kind, lambda run: True):
-                tables[kind] = _printed(show, run)
+                tables |= _marked([run], {kind: _printed(show, run)})
         if not tables:
             raise ReportError(f"no current result of peers, sweep, latency or failover in {', '.join(map(str, paths))}")
+        if check:
+            check(tables)
         out.mkdir(parents=True, exist_ok=True)
         if run := _newest(runs, "peers", _has_rivals):
             to_png(_ratios_picture(run), out)
@@ -70,43 +84,103 @@ def make(paths: Sequence[Path], out: Path, shows: Mapping[str, Show] | None = No
 
 def put(page: Path, tables: dict[str, str]) -> list[str]:
     """Replace the marked tables of a page, and return the names of those that stay as they are. Raises ReportError."""
+    text = _text_of(page)
+    new = PLACE.sub(lambda at: f"{at[1]}{tables[at[2]]}\n{at[3]}" if at[2] in tables else at[0], text)
+    try:
+        page.write_bytes(new.encode())
+    except OSError as error:
+        raise ReportError(f"{page}: {error.strerror}") from None
+    return [found[2] for found in PLACE.finditer(text) if found[2] not in tables]
+
+
+def _text_of(page: Path) -> str:
     try:
         text = page.read_bytes().decode()
-        if not (names := [found[2] for found in PLACE.finditer(text)]):
-            raise ReportError(f"{page}: no place is marked with <!-- bench: NAME --> and <!-- end -->")
-        new = PLACE.sub(lambda at: f"{at[1]}{tables[at[2]]}\n{at[3]}" if at[2] in tables else at[0], text)
-        page.write_bytes(new.encode())
     except (OSError, UnicodeError) as error:
         raise ReportError(f"{page}: {getattr(error, 'strerror', error)}") from None
-    return [name for name in names if name not in tables]
+    if not PLACE.search(text):
+        raise ReportError(f"{page}: no place is marked with <!-- bench: NAME --> and <!-- end -->")
+    return text
+
+
+def _objections(
+    pages: Sequence[Path], out: Path, tables: dict[str, str], allow_busy: bool, allow_partial: bool
+) -> Iterator[str]:
+    """Yield why these tables should not go into the pages, nor their pictures into `out`. Raises ReportError."""
+    pictured = {name: table for name, table in tables.items() if name in _PICTURED}
+    named = {page.resolve() for page in pages}
+    neighbours = [page for page in sorted(out.glob("*.md")) if page.resolve() not in named and _has_places(page)]
+    for page in (*pages, *neighbours):
+        new = tables if page in pages else pictured
+        for place in PLACE.finditer(_text_of(page)):
+            if (name := place[2]) not in new:
+                continue
+            if not allow_busy and (busy := _BUSY.search(new[name])):
+                yield f"{page}, {name}: {busy[1]} (--allow-busy writes it, with that remark)"
+            if not allow_partial and (lost := _lost(place[0], new[name])):
+                yield f"{page}, {name}: the results lack {lost} (--allow-partial writes it all the same)"
+
+
+def _lost(old: str, new: str) -> str:
+    """Name the rows, or else the columns, whose figures the new tables lack; "" if they have all."""
+    kept = _filled(new)
+    lost, kept_rows = _filled(old) - kept, {row for row, _ in kept}
+    rows = [row for row, _ in lost if row not in kept_rows]
+    names = [repr(name) for name in dict.fromkeys(rows or (column for _, column in lost))]
+    more = f" and {len(names) - _NAMED_MAX} more" if len(names) > _NAMED_MAX else ""
+    return f"{'the rows' if rows else 'figures under'} {', '.join(names[:_NAMED_MAX])}{more}" if lost else ""
+
+
+def _filled(text: str) -> Counter[tuple[str, str]]:
+    """Count the cells with content in Markdown tables, by the names of their row and column."""
+    found: Counter[tuple[str, str]] = Counter()
+    for table in re.findall(r"(?:^\|.*\n?)+", text, re.M):
+        header, *lines = ([cell.strip() for cell in line.strip()[1:-1].split("|")] for line in table.splitlines())
+        for first, *cells in lines[1:]:
+            row = ", ".join([first, *takewhile(lambda cell: cell[:1].isalpha(), cells)])
+            found.update((_name(row), _name(title)) for title, cell in zip(header[1:], cells, strict=False) if cell)
+    return found
+
+
+def _name(text: str) -> str:
+    # Versions and measured round trips vary from run to run.
+    return " ".join(re.sub(r"\d+(\.\d+)+", "", text).split())
 
 
 def _has_places(page: Path) -> bool:
     return page.is_file() and PLACE.search(page.read_text(errors="replace")) is not None
 
 
+def _marked(runs: Iterable[Result], tables: dict[str, str]) -> dict[str, str]:
+    """Return the tables of these runs, with a remark below each if the machine was busy in any."""
+    busy = next(filter(None, map(_busy_remark, runs)), "")
+    return {name: f"{table}\n\n*While this was measured, {busy}.*" if busy else table for name, table in tables.items()}
+
+
 def _tables(runs: Sequence[Result]) -> dict[str, str]:
     tables = {}
     if run := _newest(runs, "peers", _has_rivals):
-        tables |= {"headline": _headline(run), "machine": _machine(run), "throughput": _throughput(run)}
-        tables["costs"] = _costs(run)
+        tables |= _marked([run], {"headline": _headline(run), "machine": _machine(run)})
+        tables |= _marked([run], {"throughput": _throughput(run), "costs": _costs(run)})
     if run := _newest(runs, "peers", lambda run: "load" in run["rows"][0] and bool(_others(run))):
-        tables["others"] = _replicated(run, _others(run), run["rows"])
+        tables |= _marked([run], {"others": _replicated(run, _others(run), run["rows"])})
         if names := [name for name in _others(run) if name in _ALIKE]:
-            tables["alike"] = _replicated(run, names, [row for row in run["rows"] if row["load"] in _ALIKE_LOADS])
+            rows = [row for row in run["rows"] if row["load"] in _ALIKE_LOADS]
+            tables |= _marked([run], {"alike": _replicated(run, names, rows)})
     if run := _newest(runs, "sweep", _has_intervals):
-        tables["sweep"] = f"{_sweep(run)}\n\n![Throughput against p99, by fsync policy and batch limit](sweep.png)"
+        picture = "![Throughput against p99, by fsync policy and batch limit](sweep.png)"
+        tables |= _marked([run], {"sweep": f"{_sweep(run)}\n\n{picture}"})
     if run := _newest(runs, "latency", lambda run: True):
-        tables |= {"lone": _lone(run), "tails": _tails(run)}
+        tables |= _marked([run], {"lone": _lone(run), "tails": _tails(run)})
     if distant := {run["settings"]["delay_ms"]: run for run in runs if run["kind"] == "latency" and "distance" in run}:
-        tables["distance"] = _distance([distant[delay] for delay in sorted(distant)])
+        tables |= _marked(distant.values(), {"distance": _distance([distant[delay] for delay in sorted(distant)])})
     empty = [run for run in runs if run["kind"] == "failover" and not run["settings"].get("fill_mib")]
     if faults := {run["settings"]["fault"]: run for run in empty}:
-        tables["failover"] = _failover(faults)
+        tables |= _marked(faults.values(), {"failover": _failover(faults)})
     if run := _newest(runs, "failover", lambda run: "beside" in run):
-        tables["sentinels"] = _sentinels(run)
+        tables |= _marked([run], {"sentinels": _sentinels(run)})
     if run := _newest(runs, "cost", lambda run: len(run["settings"]["parts"]) > 1):
-        tables["operation"] = _operation(run)
+        tables |= _marked([run], {"operation": _operation(run)})
     return tables
 
 

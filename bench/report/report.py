@@ -21,6 +21,7 @@ from .kinds import (
     kind_of,
     run_name,
 )
+from .machine import _beside, _busy_remark, _rivals
 
 TITLE = "fastpaxos_live: benchmarks"
 PAGE, FIGURES = "report.html", "figures"
@@ -131,7 +132,7 @@ def _by_kind(found: Sequence[Result]) -> dict[str, list[Result]]:
 
 
 def machine_line(result: Result) -> str:
-    """Return the machine and the versions, in one line."""
+    """Return the machine and the versions that all kinds of runs depend on, in one line."""
     facts = result["machine"]
 
     def fact(name: str) -> str:
@@ -140,7 +141,7 @@ def machine_line(result: Result) -> str:
     return (
         f"{fact('processors')} x {fact('processor')}, {bytes_text(facts.get('memory_bytes'))}, {fact('system')}, "
         f"{fact('file_system')}; Python {fact('python')}, Cython {fact('cython')}, uvloop {fact('uvloop')}; "
-        f"{fact('redis_server').partition(' sha=')[0]}; fastpaxos_live {fact('fastpaxos_live')}"
+        f"fastpaxos_live {fact('fastpaxos_live')}"
     )
 
 
@@ -223,7 +224,9 @@ def _section(name: str, runs: Sequence[Result], usual: str) -> Iterator[str]:
     kind, run = kind_of(name), runs[-1]
     yield f"<h2>{escape(kind.title)}</h2>\n<p>{escape(kind.about)}</p>\n"
     where = "" if machine_line(run) == usual else f"; {machine_line(run)}"
-    yield f'<p class="quiet">{escape(f"{run_name(run)}; {disk_line(run)}{where}")}</p>\n'
+    yield f'<p class="quiet">{escape(f"{run_name(run)}; {disk_line(run)}{where}{_beside(run)}")}</p>\n'
+    if busy := _busy_remark(run):
+        yield f'<p class="worse">{escape(busy.capitalize())}, so rates and times are unsteady.</p>\n'
     for group in kind.figures(runs):
         yield '<div class="side">\n'
         for figure in group:
@@ -239,6 +242,9 @@ def _section(name: str, runs: Sequence[Result], usual: str) -> Iterator[str]:
 
 
 def _runs(name: str, kind: Kind, runs: Sequence[Result]) -> Iterator[str]:
+    busy = [bool(_busy_remark(run)) for run in runs[-RUNS_MAX:]]
+    if any(busy):
+        yield '<p class="worse">The machine was busy in the runs marked so: they say nothing about a change.</p>\n'
     if (figure := _comparison(name, kind, runs)) is not None:
         yield f"<h3>{escape(figure.title)}</h3>\n{to_html(figure)}\n"
     names, lines = _compared(kind, runs)
@@ -247,15 +253,16 @@ def _runs(name: str, kind: Kind, runs: Sequence[Result]) -> Iterator[str]:
         yield f"<details><summary>All runs: {escape(kind.unit)}{note}</summary>\n<div class=wide><table><tr><th>"
         yield "".join(f"<th class=number>{escape(label)}" for label in names)
         for line, values in lines.items():
-            first = next((value for value in values if value is not None), None)
+            first = next((at for at, value in enumerate(values) if value is not None), 0)
             yield f"\n<tr><td>{escape(line)}"
             for at, value in enumerate(values):
-                change, style = _change(kind, first, value) if at else ("", "")
+                is_compared = at > first and not (busy[first] or busy[at])
+                change, style = _change(kind, values[first], value) if is_compared else ("", "")
                 yield f'<td class="number {style}">{escape(figure_text(value) + change)}'
         yield "\n</table></div></details>\n"
-    machines = {machine_line(run) for run in runs}
-    if len(machines) > 1:
-        rows = [[run_name(run), machine_line(run)] for run in runs]
+    rivals = {pair for run in runs for pair in _rivals(run).items()}  # a product that a run left out is no difference
+    if len({machine_line(run) for run in runs}) > 1 or len(dict(rivals)) < len(rivals):
+        rows = [[run_name(run), machine_line(run) + _beside(run)] for run in runs]
         yield from _table(Table("These runs differ in machine or versions", ["run", "machine"], rows))
 
 

@@ -32,7 +32,8 @@ SHOWS: dict[str, Show] = {
 
 
 def chosen(only: Sequence[str]) -> list[list[str]]:
-    """Return the arguments of the commands with these names, or of all. Raises ValueError."""
+    """Return the arguments of the commands with these names, or of all; commas separate names. Raises ValueError."""
+    only = [name.strip() for text in only for name in text.split(",")]
     lines = [line.split() for line in COMMANDS]
     names = dict.fromkeys(line[0] for line in lines)
     if unknown := [name for name in only if name not in names]:

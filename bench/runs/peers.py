@@ -15,7 +15,7 @@ from fastpaxos_live.testing import connect
 
 from ..load import bullmq, generator, redis_benchmark, writes
 from ..load.measuring import Steps, medians, steady
-from ..load.redis_benchmark import LoadError, Shape
+from ..load.redis_benchmark import LoadError, Shape, _SetupError
 from ..report import machine, results
 from ..report.tables import new_table, print_notes
 from ..systems import contestants, distance, etcd, floor, programs, pysyncobj_peer, zookeeper
@@ -237,6 +237,8 @@ def run(
         if name == OURS or (not beside or name in beside) and (name, replicas) != (ONE, 1)
     }
     skipped = {name: why for name in known if (why := known[name].missing())}
+    if beside and skipped and skipped.keys() == known.keys() - {OURS}:
+        raise LoadError("; ".join(dict.fromkeys(skipped.values())))
     lacking = _lacking(workloads or ALL)
     if lacking and lacking.keys() >= set(workloads or ALL):
         raise LoadError(next(iter(lacking.values())))
@@ -248,6 +250,8 @@ def run(
             print_notes(console, f"starting {name}")
             peers += stack.enter_context(known[name].start(directory / name.replace(" ", "-")))
         planned = {one: those for one, those in plan(peers, workloads).items() if one not in lacking}
+        if beside and peers[1:] and not any(those[1:] for those in planned.values()):
+            raise _SetupError(f"none of these loads can be sent to {' or '.join(peer.name for peer in peers[1:])}")
         seconds = seconds or round(min(WINDOW_S, BUDGET_S / sum(map(len, planned.values())) / (rounds + WARM_UP)), 1)
         rows = _measure_all(planned, rounds, max(seconds, 0.05), console)
     if replicas != contestants.REPLICAS or setup.delay_ms:
@@ -260,19 +264,30 @@ def run(
         "delay_ms": setup.delay_ms,
         "io_threads": setup.io_threads,
         "guarantees": {peer.name: peer.guarantee() for peer in peers},
-        "load": {peer.name: peer.load for peer in peers},
+        "load": {peer.name: _sources(peer, planned) for peer in peers},
         "skipped": skipped,
         "skipped_loads": {str(one): why for one, why in lacking.items()},
         "versions": {"etcd": "", "h2load": machine.first_line("h2load", "--version"), "pysyncobj": "", **versions},
         "where": "all processes and the load share this machine; the others idle meanwhile",
     }
-    facts.machine["redis_server"] = ", ".join(versions[name] for name in ALONE if name in versions) or "no Redis"
+    if measured := dict.fromkeys(versions[name] for name in (*ALONE, "redis", "valkey") if name in versions):
+        facts.machine["redis_server"] = ", ".join(measured)
     result = results.result("peers", facts, settings, rows)
     if setup.delay_ms:
         judged = dict(zip(planned, rows, strict=True)).get(Workload("SET", distance.SHAPE, 100), {"results": {}})
         p50 = {name: figures["p50_ms"] for name, figures in judged["results"].items() if name not in (ONE, *ALONE)}
         result["distance"] = distance.judge(facts, setup.delay_ms, p50)
     return result
+
+
+def _sources(peer: Peer, planned: Mapping[Workload, list[Peer]]) -> str:
+    # Returns the programs that load a system: its usual one can't send all loads.
+    loads: dict[str, list[str]] = {}
+    for one in (one for one, those in planned.items() if peer in those):
+        is_other = one.words and not peer.load.startswith(REDIS_BENCHMARK)
+        loads.setdefault("BullMQ" if one == JOBS else REDIS_BENCHMARK if is_other else peer.load, []).append(one.name)
+    others = [f"{source} for {', '.join(dict.fromkeys(loads[source]))}" for source in loads if source != peer.load]
+    return "; ".join([peer.load, *others] if peer.load in loads else others) or "none"
 
 
 def _lacking(workloads: Sequence[Workload]) -> dict[Workload, str]:
@@ -290,7 +305,7 @@ def plan(peers: Sequence[Peer], workloads: Sequence[Workload]) -> dict[Workload,
 
     found = {one: [peer for peer in peers if takes(peer, one)] for one in workloads or ALL if peers[0].takes(one)}
     if not found:
-        raise LoadError(f"{REDIS_BENCHMARK} sends neither transactions nor mixed loads")
+        raise _SetupError(f"{REDIS_BENCHMARK} sends neither transactions nor mixed loads")
     return found
 
 

@@ -1,6 +1,7 @@
 """The loads of `peers`, and their names on the command line."""
 
 import re
+from dataclasses import replace
 
 from ..load.redis_benchmark import VALUE_BYTES, Shape
 from ..systems.contestants import Workload
@@ -76,7 +77,12 @@ GROUPS = {
     **{name: [workload] for name, workload in YCSB.items()},
 }
 LOAD = re.compile(r"(set|multi|get([1-9]\d?)?):([1-9]\d{0,3})x([1-9]\d{0,3})(?::(\d+)(?:([km])(?:i?b)?|b?))?")
-EXAMPLES = f"{', '.join(GROUPS)}, or loads such as SET:50x16, GET:50x1, GET95:50x16 (95 % GETs) or SET:4x1:1MiB"
+# The other rows, by their names without spaces, and up to a comma, which would end the load.
+_ROWS = {"".join(one.name.partition(",")[0].lower().split()): one for one in (*COMMANDS, *SCRIPTS)}
+_ROW = re.compile(rf"({'|'.join(_ROWS)}):([1-9]\d{{0,3}})x([1-9]\d{{0,3}})")
+EXAMPLES = (
+    f"{', '.join(GROUPS)}, or loads such as SET:50x16, GET:50x1, GET95:50x16 (95 % GETs), SET:4x1:1MiB or HSET:50x1"
+)
 
 
 def parse(text: str) -> list[Workload]:
@@ -91,6 +97,8 @@ def parse(text: str) -> list[Workload]:
             value_bytes = int(size or VALUE_BYTES) << {None: 0, "k": 10, "m": 20}[unit]
             shape = Shape(int(clients), int(depth))
             named.append(Workload("MIXED" if percent else command.upper(), shape, value_bytes, int(percent or 0) / 100))
+        elif found := _ROW.fullmatch(plain):
+            named.append(replace(_ROWS[found[1]], shape=Shape(int(found[2]), int(found[3]))))
         else:
             raise ValueError(f"{word!r}: expected {EXAMPLES}")
     return [*(one for one in ALL if one in named), *dict.fromkeys(one for one in named if one not in ALL)]

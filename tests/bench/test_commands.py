@@ -121,7 +121,7 @@ def test_docs_measures_and_writes_the_marked_tables(tmp_path):
     (tmp_path / "docs").mkdir()
     page = tmp_path / "docs" / "page.md"
     page.write_text("<!-- bench: hotpath -->\nold\n<!-- end -->\n<!-- bench: scale -->\nkept\n<!-- end -->\n")
-    done = bench("docs", "--only", "hotpath", "--pages", str(tmp_path), "--out", str(tmp_path / "out"))
+    done = bench("docs", "--only", "hotpath", "--allow-busy", "--pages", str(tmp_path), "--out", str(tmp_path / "out"))
     assert done.returncode == 0, done.stderr
     assert "\nold\n" not in page.read_text() and "\nkept\n" in page.read_text()
     assert "| part | compiled |" in page.read_text() and "| store put |" in page.read_text()

@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from bench.__main__ import app
 from bench.load import process_counts
 from bench.runs import cost, cost_cell, cost_core
 from bench.runs.cost_cell import Reading
@@ -62,6 +63,18 @@ def test_loads() -> None:
     for text in ("", "SET", "SET:0x1", "GET100:1x1", "SET:1x1:0", "SET:1x1:5M"):
         with pytest.raises(ValueError, match=repr(text)):
             cost.asked(text)
+
+
+def test_a_cell_alone_counts_no_members(tmp_path, capsys, monkeypatch):
+    asked = []
+    monkeypatch.setattr(cost, "run", lambda settings, _: asked.extend(settings.loads) or sys.exit())
+    command = ["cost", "--only", "cell", "--out", str(tmp_path)]
+    for loads in ("ZADD:50x16", "SET:1x1,HSET:1x1"):
+        assert app([*command, "--loads", loads], standalone_mode=False) == 2
+        assert "counted only in the core" in capsys.readouterr().err
+    with pytest.raises(SystemExit):
+        app(command, standalone_mode=False)
+    assert tuple(map(cost.name_of, asked)) == cost.LOADS[:-2]
 
 
 def test_instructions_are_those_of_the_core_and_of_its_calls_of_the_c_library() -> None:

@@ -15,6 +15,7 @@ from bench.report.report import ReportError
 from bench.runs import peers, workloads
 from bench.systems import contestants, distance, programs
 from bench.systems.contestants import Workload
+from rich.console import Console
 from tests.kit.programs import require_tool
 
 from fastpaxos_live.testing import HOST, WAIT_S, connect, free_ports
@@ -48,6 +49,26 @@ def test_loads_as_people_name_them() -> None:
     for wrong in ("", "PUT:1x1", "SET:0x1", "GET100:1x1", "SET:1x1:1G"):
         with pytest.raises(ValueError, match="expected main"):
             workloads.parse(wrong)
+
+
+def test_rows_of_other_commands_can_be_named() -> None:
+    for one in (*workloads.COMMANDS, *workloads.SCRIPTS):
+        assert workloads.parse(f"{one.name.partition(',')[0]}:{one.shape}") == [one]
+
+
+@pytest.mark.parametrize(("name", "delay_ms", "why"), [("floor", 1, "no --delay"), ("valkey", 0, "not installed")])
+def test_nothing_starts_without_a_system_to_compare_with(name, delay_ms, why, tmp_path, monkeypatch):
+    monkeypatch.setenv("PATH", str(tmp_path))
+    monkeypatch.setattr(peers.etcd, "find", lambda *_: None)
+    monkeypatch.delattr(results, "workspace")
+    with pytest.raises(LoadError, match=why):
+        peers.run(1, 0.05, peers.LOADGEN, 3, [name], Console(quiet=True), [SETS], peers.Setup(delay_ms))
+
+
+def test_the_sources_of_the_loads_are_named() -> None:
+    peer, script = contestants.Peer("cell", lambda *_: {}, "", "", "loadgen"), workloads.SCRIPTS[0]
+    assert peers._sources(peer, {SETS: [peer], script: [peer]}) == "loadgen; redis-benchmark for script of a GET"
+    assert peers._sources(peer, {SETS: [], script: [peer]}) == "redis-benchmark for script of a GET"
 
 
 def test_skewed_keys_follow_zipf() -> None:

@@ -10,9 +10,9 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from bench.report import kinds, results
+from bench.report import kinds, machine, results
 from bench.report.figures import Figure, log_ticks, short
-from bench.report.report import FIGURES, PAGE, ReportError, make, read
+from bench.report.report import FIGURES, PAGE, ReportError, _section, make, read
 from tests.kit import ROOT
 
 pytest.importorskip("plotly")
@@ -169,6 +169,30 @@ def test_runs_are_compared_oldest_first_and_once(tmp_path: Path) -> None:
     assert "Newest run: 2026-01-02 10:00 22222222" in text
     assert "2026-01-01 10:00 111111112026-01-02 10:00 22222222" in text
     assert "compiled4,3218,642 (+100%)" in text
+
+
+def run_of(kind: str, day: int, settings: dict[str, Any], **facts: Any) -> kinds.Result:
+    rows = [{"name": "p50", "value": 100 * day}]
+    return results.result(kind, results.Facts(MACHINE | facts, "", f"2026-01-{day:02}"), settings, rows)
+
+
+@pytest.mark.parametrize("shares", [(0.0, 0.1), (1.0, 0.0), (0.0, 1.0)])
+def test_a_busy_run_is_marked_and_not_compared(shares: tuple[float, float]) -> None:
+    runs = [run_of("latency", day, {}, busy_share=share) for day, share in enumerate(shares, 1)]
+    text = Page("".join(_section("latency", runs, ""))).text
+    assert ("(busy)" in text) == ("machine was busy" in text) == ("(+100%)" not in text) == (1.0 in shares)
+    assert ("took 100% of its processors" in text) == (shares[-1] == 1.0)
+
+
+def test_only_measured_products_are_named_and_compared() -> None:
+    def differ(*versions: dict[str, str]) -> bool:
+        runs = [run_of("peers", day, {"versions": of}) | {"rows": []} for day, of in enumerate(versions, 1)]
+        return "These runs differ" in "".join(_section("peers", runs, ""))
+
+    assert not differ({"redis alone": "Redis 8.8.0"}, {"etcd": "etcd 3.5.0"})
+    assert differ({"redis alone": "Redis 8.8.0"}, {"redis": "Redis 7.0.15"})
+    for kind in ("quick", "cost", "sweep", "stages"):
+        assert bool(machine._beside(run_of(kind, 1, {}, redis_server="Redis server v=7"))) == (kind == "quick")
 
 
 @pytest.mark.long

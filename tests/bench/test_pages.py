@@ -1,0 +1,83 @@
+"""`tables` and `docs` spoil no page unless they are asked to."""
+
+import pytest
+from bench.__main__ import _sizes, app
+from bench.report import machine, markdown, results
+from bench.runs import docs
+from tests.kit import ROOT
+
+from fastpaxos_live import _busy
+
+pytest.importorskip("matplotlib")
+
+OLD = """\
+<!-- bench: failover -->
+| fault at the master | min | median | max |
+|---|---|---|---|
+| `kill`: kill -9 | 1 | 2 | 3 |
+| `stop`: SIGSTOP | 1 | 2 | 3 |
+<!-- end -->
+"""
+
+
+@pytest.fixture
+def page(tmp_path):
+    (tmp_path / "README.md").write_text(OLD)
+    return tmp_path / "README.md"
+
+
+def run(*arguments):
+    return app(list(map(str, arguments)), standalone_mode=False)
+
+
+@pytest.mark.parametrize(
+    ("faults", "share", "why", "flag"),
+    [(("kill", "stop"), 1.0, "was busy", "--allow-busy"), (("kill",), 0.0, "`stop`: SIGSTOP", "--allow-partial")],
+)
+def test_busy_or_partial_results_need_their_flag(faults, share, why, flag, page, tmp_path, capsys):
+    for day, fault in enumerate(faults, 1):
+        facts = results.Facts({"busy_share": share if day == 1 else 0}, "", f"2026-01-0{day}")
+        summary = dict.fromkeys(("min_ms", "median_ms", "max_ms"), 77)
+        results.save(results.result("failover", facts, {"fault": fault}, [], summary=summary), tmp_path)
+    command = ("tables", tmp_path, "--out", tmp_path / "pictures", "--into", page)
+    (other,) = {"--allow-busy", "--allow-partial"} - {flag}
+    assert run(*command, other) == 1
+    said = capsys.readouterr().err
+    assert why in said and flag in said
+    assert page.read_text() == OLD and not (tmp_path / "pictures").exists()
+    assert not run(*command, flag)
+    assert "| 77 |" in page.read_text() and ("was busy" in page.read_text()) == bool(share)
+
+
+def test_docs_does_not_measure_on_a_busy_machine(page, tmp_path, capsys, monkeypatch):
+    monkeypatch.setattr(machine, "_busy_share", lambda: 1.0)
+    monkeypatch.delattr(docs, "run")
+    assert run("docs", "--only", "stages,tls", "--pages", tmp_path) == 1
+    assert "was busy" in capsys.readouterr().err and page.read_text() == OLD
+
+
+def test_a_page_next_to_the_pictures_is_protected(tmp_path):
+    (tmp_path / "page.md").write_text(OLD.replace("failover", "sentinels"))
+    assert list(markdown._objections([], tmp_path, {"sentinels": ""}, False, False))
+
+
+def test_what_a_table_loses():
+    old = "| load | cell | etcd 3.5 |\n|---|---|---|\n| SET | 1 | 2 |\n| GET | 3 | |\n"
+    assert markdown._lost(old, old.replace("3.5", "3.6").replace("| 3 | |", "| 4 | 5 |")) == ""
+    assert markdown._lost(old, old.replace("GET", "PUT")) == "the rows 'GET'"
+    assert markdown._lost(old, old.replace("| 2 |", "| |")) == "figures under 'etcd'"
+
+
+def test_other_figures_are_no_loss_for_the_real_pages():
+    for place in markdown.PLACE.finditer((ROOT / "docs/performance.md").read_text()):
+        assert markdown._lost(place[0], place[0].replace(".1", ".2")) == ""
+
+
+def test_a_moment_of_work_is_not_a_busy_machine(monkeypatch):
+    monkeypatch.setattr(_busy, "share", iter([0.9, 0.0]).__next__)
+    monkeypatch.setattr(machine, "_SETTLE_S", 0)
+    assert machine._busy_share() == 0
+
+
+def test_sizes_as_the_tables_print_them():
+    assert _sizes("100,4K, 4 KiB,1mb,5 B") == [100, 4096, 4096, 1 << 20, 5]
