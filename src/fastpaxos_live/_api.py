@@ -5,7 +5,7 @@ never calls the driver. Everything is single-threaded.
 """
 
 from collections.abc import Callable
-from typing import Any, NamedTuple, Protocol, TypedDict
+from typing import Any, NamedTuple, NotRequired, Protocol, TypedDict
 
 # Why a connection was ended; `drain_complaints` returns indexes of this tuple.
 COMPLAINTS = (
@@ -52,6 +52,7 @@ class Config(TypedDict, total=False):
     client_bytes_max: int  # requests buffered for a client that does not read its replies (absent: CLIENT_BYTES_MAX)
     clients_bytes_max: int  # requests and replies buffered here for all clients together (absent: no limit)
     memory_bytes_max: int  # memory for the store (absent or 0: no limit)
+    eviction: int  # the policy until `choose_eviction`, for revision 0 (absent: none)
     feed_bytes: int  # memory for the latest changes of keys (absent: FEED_BYTES)
     work_max: int  # work for clients' requests in the feeds of a turn, and again in `turn` (absent: WORK_MAX)
     step_cost_max: int  # of a request on the copies, in a step that is not announced (absent: SCRIPT_COST_MAX)
@@ -145,6 +146,7 @@ class Counts(TypedDict):
     misses: int
     changes: int  # of the data, by all entries applied since the snapshot from which the replica started
     expired: int
+    evicted: NotRequired[int]
     bytes_in: int  # from clients
     bytes_out: int
 
@@ -156,7 +158,7 @@ class Memory(TypedDict):
     program itself.
     """
 
-    used: int  # the sum of store, log and clients
+    used: int  # the sum of store, log, clients and uses
     peak: int  # the most since the start
     store: int  # entries, tables and deadlines of all databases, sessions included: what the limit is for
     entries: int  # of these, keys and values
@@ -164,6 +166,7 @@ class Memory(TypedDict):
     log: int  # its newest entries, and the positions of the others
     clients: int  # requests and replies
     limit: int  # for the store; 0: no limit
+    uses: NotRequired[int]  # the table by which keys are chosen for eviction
     refused: int  # requests since the start, because there was no memory for them
 
 
@@ -924,6 +927,13 @@ class ReplicaDriver(LogInterface, ReplicaTools, Protocol):
         """Refuse writes that need memory while the store needs more than `size` bytes; 0: never.
 
         Only the master does so, before they get into the log.
+        """
+
+    def choose_eviction(self, policy: int, revision: int) -> None:
+        """As the master, evict keys by that policy (spec/eviction.py) to stay within the limit of `limit_memory`.
+
+        Both must be those of the whole cell. `revision` is that of the table of users whose settings they are: nothing
+        is evicted while the table has another one.
         """
 
     def explain_outage(self, error: bytes) -> None:

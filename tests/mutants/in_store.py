@@ -4,6 +4,16 @@ from fastpaxos_live.mutants.core_mutant import Mutant
 
 MUTANTS = (
     Mutant(
+        "evict a key that was written since it was chosen", "reference/commands/_evict",
+        ' and entry.version == int.from_bytes(victim[:-1], "little"):', ":",
+        "eviction",
+    ),
+    Mutant(
+        "refuse writes although eviction makes room", "reference/replica/admission",
+        "return is_full and not self._may_evict()", "return is_full",
+        "eviction",
+    ),
+    Mutant(
         "grow the table at once", "reference/store/store",
         "shared.moved += self.move(MOVED_SLOTS)", "shared.moved += self.move(self.old_slots)",
         "swarm",

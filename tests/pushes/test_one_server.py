@@ -84,6 +84,24 @@ def test_settings_and_users_change_independently_and_need_their_own_rights(core)
     assert cell.ask("at other", "ACL USERS") == words("admin", "default", "tuner")
 
 
+def test_with_a_policy_of_eviction_the_limit_is_that_of_the_cell(core):
+    cell = opened(core)
+
+    def limits():
+        return [cell.replicas[id].memory()["limit"] for id in (cell.serving, cell.follower, cell.other)]
+
+    assert cell.ask("at follower", "CONFIG SET maxmemory 20kb") + cell.ask("master", "CONFIG SET maxmemory 1") == OK * 2
+    assert limits() == [1, 20480, 0]
+    assert cell.ask("at follower", "CONFIG SET maxmemory-policy allkeys-lru") == OK
+    assert limits() == [20480] * 3
+    assert [cell.ask("other", f"SET k{at} {'v' * 1000}") for at in range(40)] == [OK] * 40
+    assert b"\r\nmaxmemory_policy:allkeys-lru\r\n" in cell.ask("other", "INFO memory")
+    assert 20 < cell.replicas[cell.other].counts()["evicted"] < 30
+    assert cell.ask("at other", "CONFIG SET maxmemory 30kb; CONFIG SET maxmemory-policy noeviction") == OK * 2
+    assert cell.ask("at other", "CONFIG SET maxmemory 40kb") == OK
+    assert limits() == [30720, 30720, 40960]
+
+
 def test_a_setting_that_is_not_logged_changes_nothing_else():
     cell = opened()
     cell.down |= {cell.serving, cell.other}

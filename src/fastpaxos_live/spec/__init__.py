@@ -8,7 +8,7 @@ TABLES = [
     Path(__file__).parent / f"{name}.py"
     for name in (
         "formats", "limits", "operations", "drops", "levels", "handover_codes", "rights", "events", "pushes",
-        "collections",
+        "collections", "eviction",
     )
 ]
 SPECS = [Path(__file__).parent / f"{name}.py" for name in MACHINES]

@@ -196,8 +196,8 @@ GROUPS["generic"] = [
         "Returns some keys, and a cursor for the next ones.", Core("scan", OP_SCAN), "O(count)",
         tips=f"{VARYING} request_policy:special"),
     Command(
-        "touch", "key...", READ, "3.2.1", "Counts how many of the keys exist.", Core("keys", OP_EXISTS), "O(A)",
-        key_flags="RO", tips=SUM),
+        "touch", "key...", READ, "3.2.1", "Counts how many of the keys exist, and notes their use.",
+        Core("keys", OP_EXISTS, EXISTS_USES), "O(A)", key_flags="RO", tips=SUM),
     Command(
         "ttl", "key", READ, "1.0.0", "Returns the time to live in seconds.", Core("keys", OP_TTL, 0, 1000), "O(1)",
         key_flags="RO access", tips=VARYING),

@@ -60,6 +60,10 @@ ERR_BUSY = b"-BUSYKEY Target key name already exists.\r\n"
 ERR_TTL = b"-ERR Invalid TTL value, must be >= 0\r\n"
 ERR_DUMP = b"-ERR DUMP payload version or checksum are wrong\r\n"
 ERR_DATA = b"-ERR Bad data format\r\n"
+ERR_IDLETIME = (
+    b"-ERR An LFU maxmemory policy is selected, idle time not tracked. Please note that when switching between "
+    b"policies at runtime LRU and LFU data will take some time to adjust.\r\n"
+)
 ERR_FREQ = (
     b"-ERR An LFU maxmemory policy is not selected, access frequency not tracked. Please note that when switching "
     b"between policies at runtime LRU and LFU data will take some time to adjust.\r\n"

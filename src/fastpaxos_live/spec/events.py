@@ -88,6 +88,7 @@ EVENT_LOST = _event("lost", "")  # stands for events that a listener took too la
 EVENT_HEXPIRE = _event("hexpire", "h")
 EVENT_HPERSIST = _event("hpersist", "h")
 EVENT_HEXPIRED = _event("hexpired", "h")  # when fields are removed; they are hidden from their deadlines on
+EVENT_EVICTED = _event("evicted", "e")  # the key is gone
 
 WITHOUT_KEY = {EVENT_FLUSHDB, EVENT_SWAPDB, EVENT_FLUSHALL, EVENT_LOST}
 

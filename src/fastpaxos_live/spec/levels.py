@@ -62,5 +62,7 @@ LEVEL_SETTINGS = 3
 """CONFIG SET logs some settings, in the table of users"""
 LEVEL_FIELDS = 3
 """the fields of a hash may have deadlines, and HSCAN takes NOVALUES"""
+LEVEL_EVICTION = 3
+"""a master may log the eviction of keys"""
 LEVEL_REMOTE_CLIENTS = 3
 """a replica asks another one to end or unblock a connection, by CLIENT_CONTROL"""

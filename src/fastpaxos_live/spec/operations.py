@@ -83,6 +83,9 @@ OP_SESSION_CLOSE = row(52, WRITES, KEYLESS, SESSIONS)
 # users: the item has their table (rights.py), and `arg` is the revision that it replaces
 OP_USERS = row(53, WRITES, KEYLESS, level=2)
 
+# evict: an item has a key, its version and its database. `arg` is the revision of the settings that chose them
+OP_EVICT = row(59, WRITES, KEYLESS, SEVERAL_ITEMS, level=3)
+
 # scripts: the keys of OP_SCRIPT are the words of its request. OP_REPLY gives a session the reply that it must keep
 OP_SCRIPT = row(54, WRITES, KEYLESS, SEVERAL_ITEMS, SCRIPTS, level=2)
 OP_CATALOG = row(55, WRITES, KEYLESS, NEEDS_MEMORY, level=2, check="catalog")
@@ -132,6 +135,8 @@ TAKES_LONG |= {opcode for opcode in ON_MEMBERS & VISITS & READS if FUNCTIONS["vi
 GROWS = LENGTHENS | GAINS
 REPLACES = {OP_DEL, OP_SET, OP_MSET}  # without FLAG_NX and FLAG_GET, nothing is left of the values of its keys
 MAY_OUTGROW = CONTAINERS | {sorted_sets.OP_ZREMRANGE}  # its own limits don't keep it within HANDLED_BYTES_MAX
+# As in Redis, these are no use of a key, for eviction. The parts of a container count by themselves.
+IS_NO_USE = CONTAINERS | {OP_EXISTS, OP_TYPE, OP_TTL, OP_OBJECT, OP_DIGEST, OP_TEST, OP_VERSION}
 ON_HISTORY = {OP_CURSOR, OP_STOPCHANGES}  # the copies know nothing of the history of changes
 MULTIPLIES = NEEDS_MEMORY & (LENGTHENS - APPENDS - MOVES)  # may need far more memory than the request has bytes
 
@@ -165,6 +170,7 @@ BITOP_AND = 0
 BITOP_OR = 1
 BITOP_XOR = 2
 BITOP_NOT = 3
+EXISTS_USES = 1  # EXISTS: it is TOUCH
 PUBLISH_SHARD = 1  # PUBLISH: to a shard channel
 FLUSH_ALL = 1  # FLUSH: all databases
 FIELD_ALONE = 1  # BITFIELD: reply with the only result, not with an array

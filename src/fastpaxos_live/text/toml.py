@@ -90,6 +90,8 @@ def check_keys(table: dict[str, Any], known: list[str], where: str, homes: Mappi
         if key not in known:
             if homes and key in homes:
                 raise InputError(f"{where}: `{key}` belongs in `{homes[key]}`")
+            if homes and key.replace("_", "-") == "maxmemory-policy":
+                raise InputError(f"{where}: unknown key {quoted(key)}; `CONFIG SET` stores it in the cell")
             if homes and (ours := _OF_REDIS.get(key, "")) in homes:
                 raise InputError(f"{where}: unknown key {quoted(key)}; Redis's `{key}` is `{ours}` in `{homes[ours]}`")
             raise InputError(f"{where}: unknown key {quoted(key)}{did_you_mean(key, known)}")

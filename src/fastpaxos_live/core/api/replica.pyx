@@ -28,6 +28,7 @@ cdef class Replica(LogInterface):
             self.set_address(id, address)
         self.state.access.users.configured = config.get("login", LOGIN_ANONYMOUS)
         replica_init(&self.state)
+        eviction_choose(&self.state, config.get("eviction", POLICY_NONE), 0)
         workspace_init(&self.state, config.get("interpreter", {}))
         self.state.dbs.shared.feed.bytes_max = config.get("feed_bytes", FEED_BYTES)
         texts_from_config(self.log, config)
@@ -263,6 +264,9 @@ cdef class Replica(LogInterface):
     def limit_encodings(self, dict limits not None):
         limit_encodings(limits)
 
+    def choose_eviction(self, uint32_t policy, uint64_t revision):
+        eviction_choose(&self.state, policy, revision)
+
     def limit_memory(self, uint64_t size):
         self.state.settings.memory_bytes_max = size or <uint64_t>INSTANCE_MAX
 
@@ -341,6 +345,7 @@ cdef class Replica(LogInterface):
             "log": log_memory(&replica.log),
             "clients": replica.clients_bytes,
             "limit": limit if limit < <uint64_t>INSTANCE_MAX else 0,
+            "uses": uses_memory(&replica.dbs.uses),
             "refused": replica.refused_memory,
         }
 
@@ -370,6 +375,7 @@ cdef class Replica(LogInterface):
             "misses": replica.dbs.shared.misses,
             "changes": replica.dbs.shared.changes,
             "expired": n.expired,
+            "evicted": replica.dbs.shared.evicted,
             "bytes_in": n.bytes_in,
             "bytes_out": n.bytes_out,
         }

@@ -82,6 +82,23 @@ cdef inline void db_run_hashed(
         reply_text(out, REPLY_ERR_OPERATION)
     else:
         db_run_of[opcode](&call)
+    if db_unlikely(all.uses.records != NULL):
+        db_note_uses(all, op)
+
+
+cdef void db_note_uses(Databases *all, const char *op) noexcept nogil:
+    cdef const char *at = op + OP_BYTES
+    cdef Store *s = db_of(all, op)
+    cdef uint64_t hash
+    cdef Item item
+    cdef uint32_t _
+    if IS_NO_USE[db_op_code(op)] and not (db_op_code(op) == OP_EXISTS and db_op_flags(op) & EXISTS_USES):
+        return
+    for _ in range(db_part_keys(op)):
+        at = db_item(at, &item)
+        hash = db_hash(s, item.key, item.key_size)
+        if db_peek(s, &item, hash) != NULL:
+            uses_note(&all.uses, hash + s.number)
 
 
 # Questions about a read.

@@ -127,8 +127,8 @@ cdef void db_run_object(DbCall *call) noexcept nogil:
         reply_bulk(call.out, encoding, strlen(encoding))
     elif call.flags == OBJECT_REFCOUNT:
         reply_integer(call.out, references)
-    elif call.flags == OBJECT_IDLETIME:
-        reply_integer(call.out, 0)   # accesses are not recorded
+    elif call.flags == OBJECT_IDLETIME or call.flags == OBJECT_FREQ:
+        db_reply_use(call, db_hash(call.store, item.key, item.key_size) + call.store.number)
     elif call.flags == OBJECT_MEMORY:
         reply_integer(call.out, <int64_t>entry_memory(entry))
     elif call.flags == OBJECT_ALL:
@@ -137,6 +137,16 @@ cdef void db_run_object(DbCall *call) noexcept nogil:
         db_measure(call, &item, entry, encoding[0] == c'i' or db_is_collection(entry))
     else:
         reply_text(call.out, REPLY_ERR_FREQ)
+
+
+cdef void db_reply_use(DbCall *call, uint64_t hash) noexcept nogil:
+    cdef const Uses *uses = &call.all.uses
+    if uses.by_frequency != (call.flags == OBJECT_FREQ):
+        reply_text(call.out, REPLY_ERR_IDLETIME if uses.by_frequency else REPLY_ERR_FREQ)
+    elif uses.by_frequency:
+        reply_integer(call.out, <int64_t>uses_frequency(uses, hash))
+    else:
+        reply_integer(call.out, <int64_t>(uses_idle_ms(uses, hash) // 1000))
 
 
 cdef void db_describe(

@@ -224,9 +224,11 @@ cdef inline bint replica_is_over_memory(const ReplicaState *replica) noexcept no
 
 
 cdef bint replica_is_memory_full(ReplicaState *replica) noexcept nogil:
-    # Expired keys that are not removed yet will free memory soon.
+    # Expired keys that are not removed yet will free memory soon, and so will eviction.
     cdef uint64_t due = db_next_deadline(&replica.dbs)
-    return replica_is_over_memory(replica) and (due == 0 or due > replica.dbs.shared.time_ms)
+    if not replica_is_over_memory(replica) or 0 < due <= replica.dbs.shared.time_ms:
+        return False
+    return not eviction_may_help(replica)
 
 
 cdef inline bint replica_lacks_memory(ReplicaState *replica, const Client *c) noexcept nogil:
@@ -240,7 +242,7 @@ cdef bint replica_refuse_memory(ReplicaState *replica, Client *c) noexcept nogil
     cdef bint done
     debug_expect(replica_is_over_memory(replica), b"an OOM refusal needs a store above its limit")
     if not replica_is_memory_full(replica):
-        return replica_wait_for_expiry(replica, c)   # each log entry removes some of the expired keys
+        return replica_wait_for_expiry(replica, c)   # each log entry removes some expired keys, or evicts some
     done = replica_refuse(replica, c, text)
     replica.refused_memory += done
     return done

@@ -128,6 +128,8 @@ cdef bint replica_seal(ReplicaState *replica) noexcept nogil:
     if (b.count or b.force) and log_full(&replica.log, batch_size(b)):   # it has filled up since then
         replica_fail_open(replica, DISK_FULL)
         return False
+    if db_unlikely(replica.eviction.policy):
+        eviction_add_victims(replica, b)
     replica.sealed_ms = replica_master_ms(replica)
     v.checksum = 0
     v.time_ms = replica.sealed_ms
@@ -143,7 +145,7 @@ cdef bint replica_seal(ReplicaState *replica) noexcept nogil:
     replica.open = batch_new()
     instance = log_proposed(&replica.log) + 1
     log_propose(&replica.log, &b.body)
-    if buf_size(&b.hooks):
+    if buf_size(&b.hooks) or b.evicted_bytes:
         expect(replica.in_flight[instance % SLOTS] == NULL, b"the slot of a new batch in flight must be free")
         b.instance = instance
         replica.in_flight[instance % SLOTS] = b
@@ -316,6 +318,9 @@ cdef void replica_apply_with_hooks(ReplicaState *replica, const char *value, siz
                 replica, c, hook.command, b.extra.data + hook.offset, hook.size, replica.time_ms,
                 hook.kind == LATE_READ_HOOK)
         client_reply_done(replica, c)
+    if b.evicted_bytes:
+        expect(at < size and db_op_code(value + at) == OP_EVICT, b"the eviction follows the clients' operations")
+        db_run_next(&replica.dbs, &ahead, value + at, replica.time_ms, 2, NULL)
 
 
 cdef inline void client_reply_done(ReplicaState *replica, Client *c) noexcept nogil:

@@ -22,6 +22,8 @@ cdef bint follower_read(ReplicaState *replica, Client *c) noexcept nogil:
         if is_late or c.read_index > log_highest(log) or replica.masterless:
             return replica_route(replica, c)
         return request_park(replica, c, WAITS_TURN)
+    if eviction_must_forward(replica):
+        return replica_route(replica, c)
     replica_answer_read(replica, c, c.request.command, request_op(c), request_size(c), replica.time_ms, False)
     client_touch(replica, c)
     replica.follower_reads += 1

@@ -81,6 +81,7 @@ cdef struct ReplicaState:
     uint64_t idle_us                       # how long a client may be idle; 0: forever
     uint64_t idle_at                       # when to check that next
     bint stopping                          # requests about data are refused
+    Eviction eviction                      # its policy, and where the sampling goes on
     Access access                          # the users of the connections
     Postponing postponing                  # CLIENT PAUSE
     Watchers watchers                      # calls of FPL.CHANGES
@@ -178,6 +179,8 @@ cdef void replica_turn(ReplicaState *replica, uint64_t boot_us, uint64_t wall_ms
     if db_unlikely(replica.resuming.has_undecided):
         resuming_turn(replica)
     replica_force_expiry(replica)
+    if db_unlikely(replica.eviction.policy):
+        eviction_turn(replica)
     db_tidy(&replica.dbs)
     spares_tidy(replica.now, replica_spare_bytes(replica))
     replica_tidy_inputs(replica)
@@ -234,7 +237,7 @@ cdef inline bint replica_serving(ReplicaState *replica) noexcept nogil:
 cdef inline uint64_t replica_memory_used(const ReplicaState *replica) noexcept nogil:
     cdef uint64_t bytes = replica.dbs.shared.memory + log_memory(&replica.log) + replica.clients_bytes
     cdef uint32_t peer
-    bytes += replica.dbs.shared.feed.memory
+    bytes += replica.dbs.shared.feed.memory + uses_memory(&replica.dbs.uses)
     for peer in range(1, REPLICAS_MAX + 1):
         bytes += buf_size(&replica.assemblies[peer].data)
     return bytes

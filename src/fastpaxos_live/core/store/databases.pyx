@@ -36,6 +36,7 @@ cdef void db_free(Databases *all) noexcept nogil:
     db_sweep(&all.shared, <size_t>-1, <size_t>-1)
     db_end_loading(&all.shared)
     handles_free(&all.handles)
+    uses_end(&all.uses)
     forest_free(&all.shared.forest)
     db_free_edits(&all.shared)
     db_free_fault(&all.shared)

@@ -224,6 +224,18 @@ cdef Expiry *expiry_first(ExpiryNode *root) noexcept nogil:
     return &root.items[0]
 
 
+cdef const Expiry *expiry_at(const ExpiryNode *node, uint64_t rank) noexcept nogil:
+    # Return the item with that rank, which the tree has.
+    cdef uint32_t at
+    while not node.leaf:
+        at = 0
+        while at + 1 < node.used and rank >= expiry_inner(node).counts[at]:
+            rank -= expiry_inner(node).counts[at]
+            at += 1
+        node = expiry_inner(node).children[at]
+    return &node.items[u64_min(rank, node.used - 1)]
+
+
 cdef uint64_t expiry_count(const ExpiryNode *node, uint64_t time_ms) noexcept nogil:
     # Return how many items have expired at this time.
     cdef uint64_t total = 0

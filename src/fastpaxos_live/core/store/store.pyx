@@ -97,6 +97,7 @@ cdef struct Shared:
     Buf failures         # of the last MultiOp: a Failure for each
     uint64_t changes     # by writes, as Redis counts them: a MSET has several
     uint64_t timed       # fields that the present log entry has given a deadline
+    uint64_t evicted     # keys so far
     uint64_t choices     # calls of RANDOMKEY so far
     Fault *fault         # memory corruption; NULL: none was found
     bint flipped         # a test has changed the memory: a debugging build must not end the process
@@ -143,6 +144,7 @@ cdef struct Databases:
     bint has_new_users              # a write has replaced their table since the replica read it
     int64_t (*publish)(void *, const char *) noexcept nogil  # sends a message; NULL: another replica does
     void *publisher                 # its first argument
+    Uses uses                       # of keys, for eviction
     Handles handles                 # of the present operation
     Store *(*beneath)(void *, uint32_t, Text) noexcept nogil  # see Scratch.store_with; NULL: these are the real ones
     void *scratch                   # its first argument

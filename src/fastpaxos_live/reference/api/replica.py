@@ -206,6 +206,9 @@ class Replica(LogInterface, ReplicaTools):
     def limit_encodings(self, limits: dict[str, int]) -> None:
         limit_encodings(limits)
 
+    def choose_eviction(self, policy: int, revision: int) -> None:
+        self._eviction.choose(policy, revision)
+
     def limit_memory(self, size: int) -> None:
         self.admission.memory_max = size or INSTANCE_MAX
 
@@ -247,6 +250,7 @@ class Replica(LogInterface, ReplicaTools):
             "log": self.log.memory(),
             "clients": self.clients.bytes,
             "limit": limit if limit < INSTANCE_MAX else 0,
+            "uses": self.dbs._uses.memory if self.dbs._uses else 0,
             "refused": self.admission.refused_memory,
         }
 

@@ -17,11 +17,22 @@ from ...codec.ops import (
     op_places,
     op_size,
     part_asks_time,
+    part_keys,
 )
 from ...spec.errors import ERR_OPERATION, ERR_WRONGTYPE
-from ...spec.formats import EPOCH, FEATURES, MEMBERS, NOOP, OPERATIONS, VALUE_BYTES
+from ...spec.formats import EPOCH, FEATURES, MEMBERS, NOOP, OP_BYTES, OPERATIONS, VALUE_BYTES
 from ...spec.limits import TIME_MS_MAX
-from ...spec.operations import KEYLESS, MULTIOPS, ON_ALL_KEYS, ON_OTHER_KEYS, OP_SCAN, SHOWS_IDLE
+from ...spec.operations import (
+    EXISTS_USES,
+    IS_NO_USE,
+    KEYLESS,
+    MULTIOPS,
+    ON_ALL_KEYS,
+    ON_OTHER_KEYS,
+    OP_EXISTS,
+    OP_SCAN,
+    SHOWS_IDLE,
+)
 from ...spec.types.hashes import OP_HTTL
 from ..store.databases import Databases
 from ..store.entry import WrongType
@@ -105,6 +116,11 @@ def _execute(all: Databases, data: bytes | memoryview, at: int, time_ms: int, re
         return ERR_WRONGTYPE
     finally:
         end_call(call)
+        if all._uses and (op.opcode not in IS_NO_USE or op.opcode == OP_EXISTS and op.flags & EXISTS_USES):
+            store = all.of(op_database(data, at))
+            for key in call.keys[: part_keys(bytes(data[at : at + OP_BYTES]))]:
+                if store.peek(key):
+                    all._uses.note(store._hash(key) + store.number)
 
 
 _ENGINE = Engine(_execute, handled_bytes)

@@ -5,7 +5,7 @@ from ...codec.integer import parse_integer
 from ...codec.rdb import packed_bytes
 from ...codec.reply import OK, array, bulk, integer, line
 from ...spec import operations as spec
-from ...spec.errors import ERR_FREQ, ERR_NO_KEY, ERR_NO_TEXT, ERR_REPLY, ERR_SYNTAX
+from ...spec.errors import ERR_FREQ, ERR_IDLETIME, ERR_NO_KEY, ERR_NO_TEXT, ERR_REPLY, ERR_SYNTAX
 from ...spec.limits import REQUEST_KEYS_MAX
 from ..store.entry import Entry, weight
 from ._options import Options
@@ -83,7 +83,11 @@ def run_object(call: Call) -> bytes:
         return bulk(encoding)
     if call.flags == spec.OBJECT_REFCOUNT:
         return integer(references)
-    return integer(0) if call.flags == spec.OBJECT_IDLETIME else ERR_FREQ  # accesses are not recorded
+    uses, hash = call.all._uses, call.store._hash(key) + call.store.number
+    if uses and uses.by_frequency:
+        return ERR_IDLETIME if call.flags == spec.OBJECT_IDLETIME else integer(uses.frequency(hash))
+    idle_ms = uses.idle_ms(hash) if uses else 0
+    return integer(idle_ms // 1000) if call.flags == spec.OBJECT_IDLETIME else ERR_FREQ
 
 
 def _stored(call: Call, key: bytes, entry: Entry) -> tuple[bytes, int]:

@@ -109,6 +109,7 @@ class Admission:
         self.outage = b""  # the driver's error in place of ERR_NO_MASTER
         self.admitted_at = 0  # when a request last got into the open batch
         self.with_scripts: Callable[[Client], bool | None]  # `Scripts` sets it
+        self._may_evict: Callable[[], bool] = lambda: False  # `Eviction` sets it
 
     # --- 1. after parsing
     def admit_request(self, client: Client, oversized: bool = False) -> bool:
@@ -249,8 +250,9 @@ class Admission:
         return self.dbs.shared.memory > self.memory_max
 
     def is_memory_full(self) -> bool:
-        # Expired keys that are not removed yet will free memory soon.
-        return self.is_over_memory() and not 0 < self.dbs.next_deadline <= self.dbs.shared.time_ms
+        # Expired keys that are not removed yet will free memory soon, and so will eviction.
+        is_full = self.is_over_memory() and not 0 < self.dbs.next_deadline <= self.dbs.shared.time_ms
+        return is_full and not self._may_evict()
 
     def _lacks_memory(self, operation: bytes) -> bool:
         # A retry in a session needs none: it gets its first reply.
@@ -259,7 +261,7 @@ class Admission:
 
     def _refuse_memory(self, client: Client) -> bool:
         if not self.is_memory_full():
-            return self.wait_for_expiry(client)  # each log entry removes some of the expired keys
+            return self.wait_for_expiry(client)  # each log entry removes some expired keys, or evicts some
         done = self.refuse(client, ERR_EXEC_MEMORY if is_exec(client) else ERR_MEMORY)
         self.refused_memory += done
         return done

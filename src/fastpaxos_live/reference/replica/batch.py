@@ -1,5 +1,7 @@
 """Batches: propose the open one, apply chosen log entries, and answer the clients that wait for them (PML 4.2)."""
 
+from collections.abc import Callable
+
 from ...codec.frames import value_encode, value_header
 from ...codec.ops import op_size
 from ...spec.formats import EPOCH, FEATURE_VERSIONS, FEATURES, MEMBERS, NOOP, OPERATIONS, VALUE_BYTES
@@ -34,6 +36,7 @@ class Batches:
         self.expire_at = 0  # until then no batch is sealed only to expire keys
         self.opened = 0  # the sequence number at which the current epoch began
         self.operations = 0  # applied
+        self._evict: Callable[[Batch], None] = lambda batch: None  # `Eviction` sets it
 
     # --- writes under way
     def is_disk_full(self, more: int = 0) -> bool:
@@ -65,6 +68,7 @@ class Batches:
         if (batch.count or batch.force) and self.is_disk_full():  # it has filled up since the requests were admitted
             self.fail_open(DISK_FULL)
             return False
+        self._evict(batch)
         clock.sealed_ms = clock.master_ms()
         value = value_encode(
             self.config["cell_id"], clock.sealed_ms, self.dbs.shared.epoch, batch.count, OPERATIONS,
@@ -73,7 +77,7 @@ class Batches:
         batch.sealed_us = clock.now
         batch.body.clear()
         self.open = Batch()
-        if batch.hooks:
+        if batch.hooks or batch._evicted_bytes:
             self.in_flight[log.proposed() + 1] = batch
             self.flight_memory += batch.growth.memory
         log.propose(value)
@@ -153,6 +157,8 @@ class Batches:
                 replies.read(client, command, data, self.clock.time_ms, hold=kind == LATE_READ_HOOK)
             client.pending -= 1
             replies.wake(client)
+        if batch._evicted_bytes:
+            run(self.dbs, value, at, self.clock.time_ms, 2, None)
 
     def _apply_script(self, client: Client, command: str, data: bytes, value: bytes, at: int) -> int:
         # Returns where the script's writes end.

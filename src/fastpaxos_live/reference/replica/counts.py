@@ -88,6 +88,7 @@ class Counts:
             "misses": shared.misses,
             "changes": shared.changes,
             "expired": self.expired,
+            "evicted": shared._evicted,
             "bytes_in": self.bytes_in,
             "bytes_out": self.bytes_out,
         }

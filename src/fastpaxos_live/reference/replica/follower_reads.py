@@ -5,6 +5,8 @@ its clients only in a turn, whose clock was sampled after all input. There a cli
 that have arrived. They are answered once that instance is applied, however long that takes.
 """
 
+from collections.abc import Callable
+
 from ...codec.ops import op_code, op_has
 from ...spec.operations import OP_KEYS, PUBLISHES
 from ..commands.apply import reads_expired, shows_time_left
@@ -27,6 +29,7 @@ class FollowerReads:
         self.replies, self.admission = replies, admission
         self.wait_us = config["beat_us"]  # for a read index; after that the master may be quicker
         self.answered = 0
+        self._must_forward: Callable[[], bool] = lambda: False  # `Eviction` decides that
 
     def read(self, client: Client) -> bool:
         """Answer a read, or route it; return False if it has to wait. The sub-lease lasts, by the present clock."""
@@ -42,6 +45,8 @@ class FollowerReads:
             if is_late or client.read_index > log.highest() or self.admission.masterless:
                 return self.admission.route(client)
             return self.scheduler.park(client, _WAITS_TURN)
+        if self._must_forward():
+            return self.admission.route(client)
         self.replies.read(client, client.command, client.data, self.clock.time_ms, hold=False)
         self.replies.clients.touch(client)
         self.answered += 1

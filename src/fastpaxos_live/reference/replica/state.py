@@ -14,6 +14,7 @@ from ...spec.limits import FEED_BYTES, WORK_MAX
 from ..commands.apply import operations_level, value_is_sound
 from ..log.paxos import PaxosLog
 from ..store.databases import Databases
+from ._eviction import Eviction
 from ._resuming import Resuming
 from ._stranded import Stranding
 from .access import Access
@@ -67,6 +68,9 @@ class ReplicaState:
         transactions = Transactions(clock, log, dbs, scheduler, replies, batches, forwarding, admission)
         self.access = Access(config, clock, log, dbs, clients, scheduler, self.limits)
         self.follower_reads = FollowerReads(config, clock, log, dbs, scheduler, replies, admission)
+        self._eviction = Eviction(admission, self.access)
+        self._eviction.choose(config.get("eviction", 0), 0)
+        self.follower_reads._must_forward = self._eviction.must_forward
         self.tap = Tap(clock, log, clients, scheduler, batches)
         self.postponing = Postponing(config, clock, log, clients, scheduler, forwarding)
         workspace = partial(Workspace, config, dbs, self.access, self.tap, self.pushes)  # made for the first script
@@ -110,6 +114,7 @@ class ReplicaState:
         self.forwarding.follow()
         self._resuming.turn()
         self.batches.force_expiry()
+        self._eviction.turn()
         self.dbs.tidy()
         self.comparing.scrub()
         self._time_out()
@@ -154,7 +159,7 @@ class ReplicaState:
         return max(now, at)
 
     def memory_used(self) -> int:
-        data = self.dbs.shared.memory + self.dbs.shared.feed.memory
+        data = self.dbs.shared.memory + self.dbs.shared.feed.memory + (self.dbs._uses.memory if self.dbs._uses else 0)
         return data + self.log.memory() + self.clients.bytes + self.forwarding.memory()
 
     def _time_out(self) -> None:

@@ -26,6 +26,7 @@ from ...spec.limits import (
     USERS_AT,
 )
 from ...spec.operations import HANDLED_CHANGE
+from ._uses import Uses
 from .feed import HISTORY_KEY
 from .snapshot import Snapshot, Step
 from .store import Store
@@ -53,6 +54,7 @@ class Databases:
         self.has_new_users = False  # a write has replaced their table since the replica read it
         self.publish: Callable[[bytes, bytes, int], int] | None = None  # sends a message; None: another replica does
         self.beneath: Callable[[int, bytes], Store | None] | None = None  # see `Scratch.store_with`
+        self._uses: Uses | None = None  # while the policy of eviction needs them
         self._seed = seed
         self._stores: dict[int, Store] = {}
 

@@ -45,6 +45,9 @@ class Deadlines:
         """Return the earliest item, or None."""
         return self._marks[0] if self._marks else None
 
+    def _at(self, rank: int) -> Expiry:
+        return self._marks[rank]
+
     def count(self, time_ms: int) -> int:
         """Return the number of items that have expired at `time_ms`."""
         return bisect_right(self._marks, (time_ms, inf, b""))

@@ -18,6 +18,7 @@ from ...host.pushes.driver import Driver
 from ...host.pushes.hub import Hub
 from ...host.roster import Roster
 from ...host.saving import Saving
+from ...spec.eviction import POLICIES
 from ...spec.rights import LOGIN_ANONYMOUS
 from ..access.changes import UserChanges
 from ..access.gate import Gate
@@ -27,7 +28,7 @@ from ..readiness import Readiness
 from ..tls.certificates import Certificates
 from ..tools.tools import Tools
 from .reply import LATER, CommandError, encode, encode_error
-from .settings import Settings
+from .settings import _POLICY, Settings
 
 log = structlog.get_logger()
 
@@ -141,6 +142,7 @@ class Counters:
         now["hits"] -= base["hits"]
         now["misses"] -= base["misses"]
         now["expired"] -= base["expired"]
+        now["evicted"] = now.get("evicted", 0) - base.get("evicted", 0)
         now["bytes_in"] -= base["bytes_in"]
         now["bytes_out"] -= base["bytes_out"]
         now["calls"] = _less(counts["calls"], base["calls"])
@@ -207,6 +209,7 @@ class Context:
         """Take the settings that the log holds."""
         for name, value in self.settings._take_logged(self.gate._settings()).items():
             log.info("CONFIG SET has changed a setting of the cell", name=name, value=value)
+        self.replica.choose_eviction(POLICIES[self.settings.values[_POLICY]], self.gate.users().revision)
 
     def set_monitor(self, client: Client, on: bool) -> None:
         if on != (client.conn in self.tools.monitors.conns):

@@ -106,6 +106,7 @@ class View:
     waiting: Waiting = NO_WAITING
     blocked: int = 0  # clients that wait, or that CLIENT PAUSE has postponed
     generation: int = 0
+    _policy: str = "noeviction"
 
     @cached_property
     def assessment(self) -> Assessment:
@@ -145,6 +146,7 @@ def view_of(context: Context) -> View:
         stored=catalog.counts_of(replica.get), secret_step=context.secret_step, tools=context.tools,
         waiting=replica.waiting(), blocked=_blocked_clients(context),
         generation=context.roster.generation if context.roster else 0,
+        _policy=context.settings.values["maxmemory-policy"],
     )  # fmt: skip
 
 
@@ -409,10 +411,11 @@ memory_section = Section(
            metric="redis_total_system_memory_bytes"),
     *_size("maxmemory", lambda v: v.memory["limit"],
            "The limit for `used_memory` minus `mem_not_counted_for_evict`; 0: none.", metric="redis_memory_max_bytes"),
-    Field("maxmemory_policy", lambda _: "noeviction", "Always `noeviction`."),
+    Field("maxmemory_policy", lambda v: v._policy, AS_IN_REDIS),
     Field("maxmemory_refused", lambda v: v.memory["refused"], "Requests refused for lack of memory since the start.",
           metric="fastpaxos_memory_refusals_total"),
-    Field("mem_not_counted_for_evict", lambda v: v.memory["log"] + v.memory["clients"], "Memory for log and clients.",
+    Field("mem_not_counted_for_evict", lambda v: v.memory["log"] + v.memory["clients"] + v.memory.get("uses", 0),
+          "Memory for the log, for clients, and for what [eviction](eviction.md) knows of the use of keys.",
           metric="redis_mem_not_counted_for_eviction_bytes"),
     Field("mem_clients_normal", lambda v: v.memory["clients"], "Memory for clients.",
           metric="redis_mem_clients_normal"),
@@ -477,7 +480,8 @@ stats_section = Section(
           metric="redis_rejected_connections_total"),
     *_constants(sync_full=0, sync_partial_ok=0, sync_partial_err=0),
     Field("expired_keys", lambda v: v.counts["expired"], AS_IN_REDIS, metric="redis_expired_keys_total"),
-    *_constants(expired_stale_perc="0.00", expired_time_cap_reached_count=0, evicted_keys=0),
+    *_constants(expired_stale_perc="0.00", expired_time_cap_reached_count=0),
+    Field("evicted_keys", lambda v: v.counts.get("evicted", 0), AS_IN_REDIS, metric="redis_evicted_keys_total"),
     Field("keyspace_hits", lambda v: v.counts["hits"], "As in Redis; forwarded requests count at the master.",
           metric="redis_keyspace_hits_total"),
     Field("keyspace_misses", lambda v: v.counts["misses"], "As in Redis; forwarded requests count at the master.",

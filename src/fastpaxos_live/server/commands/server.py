@@ -2,6 +2,7 @@
 
 from time import time_ns
 
+from ...spec.errors import ERR_LEVEL
 from ...spec.levels import LEVEL_SETTINGS
 from ...spec.rights import USERS_SETTINGS
 from ..access.changes import Change
@@ -11,7 +12,7 @@ from .cluster import Cluster
 from .context import Args, Client, Context
 from .info import info_text, view_of
 from .reply import LATER, OK, CommandError, Simple, Verbatim
-from .settings import _LOGGED, OLD_NAMES
+from .settings import OLD_NAMES, _evicts, _for_the_cell
 
 PATTERNS_MAX = 16  # in one request
 GLOB_BYTES = frozenset(b"*?[")  # a name of CONFIG GET with one of these is a pattern
@@ -30,7 +31,7 @@ def config_get(context: Context, client: Client, args: Args) -> object:
         context._follow_settings()
         return {plain.get(name, name): values[name] for name in names}
 
-    is_logged = any(OLD_NAMES.get(name, name) in _LOGGED for name in names)
+    is_logged = _for_the_cell(dict.fromkeys((OLD_NAMES.get(name, name) for name in names), ""), values)
     return context.current(client, made) if is_logged else made()
 
 
@@ -40,7 +41,14 @@ def config_set(context: Context, client: Client, args: Args) -> object:
     pairs = [(text(name), text(value)) for name, value in zip(args[2::2], args[3::2], strict=True)]
     changed = context.settings._checked(pairs)
     is_logging = context.replica.levels().current >= LEVEL_SETTINGS and hasattr(context, "user_changes")  # and an edge
-    logged = {name: value for name, value in changed.items() if is_logging and name in _LOGGED}
+    logged = _for_the_cell(changed, context.settings.values | changed) if is_logging else {}
+    if _evicts(changed) and not is_logging:
+        raise CommandError(ERR_LEVEL[1:].decode().rstrip())
+
+    def edit(book: Book) -> None:
+        if _evicts(logged) and not _evicts(book._settings):  # this replica's limit becomes that of the cell
+            book._settings["maxmemory"] = context.settings.values["maxmemory"]
+        book._settings.update(logged)
 
     def apply_own() -> object:
         context.settings._apply({name: value for name, value in changed.items() if name not in logged})
@@ -53,7 +61,7 @@ def config_set(context: Context, client: Client, args: Args) -> object:
 
     if not logged:
         return apply_own()
-    context.user_changes.add(Change(client.login, USERS_SETTINGS, lambda book: book._settings.update(logged), end))
+    context.user_changes.add(Change(client.login, USERS_SETTINGS, edit, end))
     return LATER
 
 

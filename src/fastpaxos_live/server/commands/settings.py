@@ -9,6 +9,7 @@ from ...host.pushes.hub import Hub
 from ...host.pushes.keyspace import normalized
 from ...host.pushes.outlets import SUBSCRIBER_LIMIT, BufferLimit
 from ...host.pushes.tracking import KEYS_MAX
+from ...spec.eviction import POLICIES
 from ...spec.limits import DATABASES_MAX, INSTANCE_MAX
 from ..config import CellConfig, ReplicaConfig
 from ..memory import SHARE, memory_bytes
@@ -18,6 +19,7 @@ from .reply import CommandError, encode_text
 FSYNC = {"always": "always", "interval": "everysec", "never": "no"}  # the nearest policies of Redis, safest first
 INTEGER_MAX, INT_MAX = (1 << 63) - 1, (1 << 31) - 1
 UNITS = {"": 1, "b": 1, "k": 1000, "kb": 1 << 10, "m": 1000**2, "mb": 1 << 20, "g": 1000**3, "gb": 1 << 30}
+_POLICY = "maxmemory-policy"
 BUFFERS = "client-output-buffer-limit"
 BUFFER_LIMITS = "normal 0 0 0 slave 268435456 67108864 60 pubsub {} {} {}".format(*SUBSCRIBER_LIMIT)  # only pubsub acts
 IS_IMMUTABLE = "can't set immutable config"
@@ -154,6 +156,7 @@ EFFECTIVE = {
     "tracking-table-max-keys": _integer(KEYS_MAX),
     "timeout": _integer(0, 0, INT_MAX),
     "maxmemory": _memory(0, INSTANCE_MAX),  # initially the limit that the replica has
+    _POLICY: _choice("noeviction", *POLICIES),
     "maxmemory-clients": Setting("0", _memory_or_percent),
     "client-query-buffer-limit": _memory(0, least=1 << 20),  # initially that of the cell
     "latency-monitor-threshold": _integer(0),
@@ -172,7 +175,8 @@ ENCODINGS = {  # with the names that the core has for them (commands/encodings.p
     "zset-max-listpack-value": ("zset_bytes", _memory(64)),
 }
 EFFECTIVE |= {name: setting for name, (_, setting) in ENCODINGS.items()}
-_LOGGED = frozenset({"notify-keyspace-events", *ENCODINGS})  # from LEVEL_SETTINGS on, they hold for the whole cell
+_LOGGED = frozenset({"notify-keyspace-events", _POLICY, "maxmemory", *ENCODINGS})
+"""From LEVEL_SETTINGS on, these hold for the whole cell; see `_for_the_cell`."""
 # Programs that were written for Redis change these, but they have no effect here. Each is about work that this program
 # does in its own way, or about safety: a write is always in the log before its reply.
 WITHOUT_EFFECT = {
@@ -240,6 +244,16 @@ IMMUTABLE = frozenset(  # settings that Redis itself can't change while it runs,
 )
 
 
+def _evicts(settings: dict[str, str]) -> bool:
+    return POLICIES.get(settings.get(_POLICY, ""), 0) > 0
+
+
+def _for_the_cell(changed: dict[str, str], settings: dict[str, str]) -> dict[str, str]:
+    # With eviction the limit is one of them, or a failover to a smaller machine would delete keys.
+    names = _LOGGED if _evicts(settings) else _LOGGED - {"maxmemory"}
+    return {name: value for name, value in changed.items() if name in names}
+
+
 class Settings:
     """The settings that CONFIG GET shows."""
 
@@ -257,7 +271,6 @@ class Settings:
             "databases": str(DATABASES_MAX),
             "dir": str(me.data),
             "maxclients": str(cell.limits.clients_max),
-            "maxmemory-policy": "noeviction",
             "port": str(me.client.port),
             "proto-max-bulk-len": str(cell.limits.value_bytes_max),
             "replica-read-only": "no" if cell.is_standalone else "yes",
@@ -314,7 +327,8 @@ class Settings:
     def _take_logged(self, logged: dict[str, str]) -> dict[str, str]:
         # Returns those that differ from the last ones. A later version may log further names. The hub takes its
         # setting by itself, at the right place among the changes.
-        new = {name: value for name, value in logged.items() if name in _LOGGED and self._logged.get(name) != value}
+        logged = _for_the_cell(logged, logged)
+        new = {name: value for name, value in logged.items() if self._logged.get(name) != value}
         self._logged = logged
         self._store(new)
         return new
@@ -325,21 +339,21 @@ class Settings:
             self._change({"notify-keyspace-events": normalized(letters)})
         if changed.keys() & ENCODINGS:
             self._limit_encodings()
+        if "maxmemory" in changed:
+            self._replica.limit_memory(int(changed["maxmemory"]))
+        if changed.keys() & {"maxmemory", "maxmemory-clients", "client-query-buffer-limit"}:
+            self._replica.limit_clients(int(self.values["client-query-buffer-limit"]), self._clients_bytes_max())
 
     def _apply(self, changed: dict[str, str]) -> None:
         self._store(changed)
         if "timeout" in changed:
             self._replica.limit_idle(int(changed["timeout"]) * 1_000_000)
-        if "maxmemory" in changed:
-            self._replica.limit_memory(int(changed["maxmemory"]))
         if self._hub is not None:
             self._hub.outlets.limit = BufferLimit(*map(int, self.values[BUFFERS].split()[-3:]))
             if (letters := changed.get("notify-keyspace-events")) is not None:
                 self._hub.choose_events(letters)
             if "tracking-table-max-keys" in changed:
                 self._hub.limit_tracking(int(changed["tracking-table-max-keys"]))
-        if changed.keys() & {"maxmemory", "maxmemory-clients", "client-query-buffer-limit"}:
-            self._replica.limit_clients(int(self.values["client-query-buffer-limit"]), self._clients_bytes_max())
 
     def _clients_bytes_max(self) -> int:
         value = self.values["maxmemory-clients"]

@@ -645,6 +645,7 @@ class Node:
             window=own.window, batch_bytes=own.batch_bytes, value_bytes_max=plan.value_bytes_max,
             wait_master_us=plan.wait_master_us, write_timeout_us=own.write_timeout_us, redirect=own.redirect,
             quorum_reads=plan.quorum_reads, memory_bytes_max=plan.memory_bytes_max, work_max=plan.work_max,
+            eviction=plan.eviction,
             sub_leases=plan.sub_leases and Random(f"{world.seed} reads {self.id} {self.boots}").random() < 0.9,
             feed_bytes=plan.feed_bytes, busy_us_max=plan.busy_us, step_cost_max=plan.step_cost_max,
             # States are small here. So with short turns, catch-up has many parts, and values wait for their turn.

@@ -138,6 +138,7 @@ class Plan:
     # Long steps: `sim/cell/_long_steps.py`.
     busy_us: int = field(default=0, repr=False)  # the longest time of one at each replica; 0: there are none
     step_cost_max: int = field(default=SCRIPT_COST_MAX, repr=False)  # a script that costs more needs one
+    eviction: int = field(default=0, repr=False)  # the policy (spec/eviction.py)
 
     @property
     def drift_bound_ppm(self) -> int:

@@ -121,6 +121,11 @@ class Events(Model):
         opcode = ops.op_code(operation, 0)
         if opcode in _WITHOUT_EVENTS:
             return super().run(operation)
+        if opcode == operations.OP_EVICT:
+            reply, places = super().run(operation)
+            for place in places:
+                self._add("evicted", place)
+            return reply, places
         database = ops.op_database(operation, 0)
         if is_typed(opcode):
             result = super().run(operation)

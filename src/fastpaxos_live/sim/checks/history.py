@@ -35,7 +35,7 @@ from ...codec.frames import value_header
 from ...codec.ops import op_code, op_decode
 from ...spec.formats import ACCEPT, EPOCH, HEADER_BYTES, LEARN
 from ...spec.limits import SHOWN_AHEAD_MS
-from ...spec.operations import OP_CURSOR, OP_STOPCHANGES
+from ...spec.operations import OP_CURSOR, OP_EVICT, OP_STOPCHANGES
 from .collections import WAITS, Entry, _key_deadline, _next_expiry
 from .invariants import Violation
 from .messages import messages_in
@@ -43,6 +43,7 @@ from .model import Model
 from .requests import EPOCH_PLACE, FOREVER, OK, Kind, Request, database_of, without_tests
 from .scripts import run_entry
 
+_JUDGED_ELSEWHERE = {OP_CURSOR, OP_STOPCHANGES, OP_EVICT}  # see feed.py; the last one is no request
 NEVER = 1 << 62  # a place after all others
 SLACK_MS = 50  # rounding, and the time from a candidate's promises, which give its clock, to its mastership
 
@@ -165,7 +166,7 @@ class Log:
             self.last += 1
             if messages := messages_in(operation):
                 self.published |= dict.fromkeys(messages, self.applied_at[len(self.starts) - 1])
-            elif reply is not WAITS and op_code(operation, 0) not in (OP_CURSOR, OP_STOPCHANGES):  # see feed.py
+            elif reply is not WAITS and op_code(operation, 0) not in _JUDGED_ELSEWHERE:
                 self.writes.setdefault(without_tests(operation), Places([], [])).add(self.last, reply)
             for key in dict.fromkeys(changed):
                 self._changed(key, model.entries.get(key))

@@ -105,6 +105,8 @@ class Model:
             return self._multiop(flags, [*ops.op_parts(operation)], *ops.op_counts(arg))
         if opcode in operations.SESSIONS:
             return self._session(opcode, arg, items)
+        if opcode == operations.OP_EVICT:
+            return OK, self._evict(items)
         self.database = ops.op_database(operation, 0)
         if is_typed(opcode):
             return self._typed(operation, [key for key, _ in items])
@@ -124,6 +126,14 @@ class Model:
             else:
                 self._put(place_of(self.database, key), *entry[:2])
         return reply, [place_of(self.database, key) for key in changed]
+
+    def _evict(self, victims: Items) -> list[bytes]:
+        evicted = []
+        for key, victim in victims:
+            if self._version(place := place_of(victim[-1], key)) == int.from_bytes(victim[:-1], "little"):
+                del self.entries[place]
+                evicted.append(place)
+        return evicted
 
     def _multiop(self, flags: int, parts: list[bytes], tests: int, then: int, _: int) -> tuple[object, list[bytes]]:
         # PML 5.6

@@ -20,6 +20,7 @@ from random import Random
 from typing import TYPE_CHECKING, Any
 
 from ...codec.ops import op_level
+from ...spec.eviction import POLICY_VOLATILE
 from ..cell.link import Error, Link, decode, encode
 from ..cell.plan import ALWAYS_MOVED
 from ..checks.handover import check_unnoticed
@@ -291,7 +292,7 @@ class Client:
 
     def _check_transaction(self, request: Request) -> None:
         # A transaction is checked at once, as far as that is possible without the log.
-        if balance := request.balance():
+        if not self.world.plan.eviction and (balance := request.balance()):
             raise Violation(f"{request}: the accounts add up to {balance}, so this is not the state of one moment")
         since = request.asked if request.once is None else request.once.asked
         for epoch in request.shown_epochs():
@@ -302,6 +303,8 @@ class Client:
         # May this error be the answer?
         world, link = self.world, self.link
         if word == b"OOM" or reply.endswith(FULL_MEMORY):
+            if world.plan.eviction and not world.plan.eviction & POLICY_VOLATILE:
+                return False
             return world.plan.memory_bytes_max > 0 and not self.sessions.has_answer(request)  # that needs no memory
         if LOW_LEVEL in reply:
             level = max(2, op_level(request.encoded(), 0)) if request.has(Kind.TYPED) else 2

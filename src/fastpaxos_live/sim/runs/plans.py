@@ -8,6 +8,7 @@ from collections.abc import Callable
 from dataclasses import replace
 from random import Random
 
+from ...spec.eviction import POLICIES
 from ...spec.levels import LEVEL_MAX
 from ...spec.limits import SNAPSHOT_CHUNK_BYTES
 from ..cell.plan import (
@@ -541,6 +542,15 @@ def memory_full_plan(random: Random) -> Plan:
     )  # fmt: skip
 
 
+def eviction_plan(random: Random) -> Plan:
+    """Draw a plan in which the master evicts keys all the time, among any faults."""
+    plan = random.choice((basic_plan, failover_plan, restart_plan, scripts_plan, feed_plan, watches_plan))(random)
+    return replace(
+        plan, value_bytes=3000, keys=60, memory_bytes_max=random.choice((60_000, 90_000)),
+        snapshot_us=random.choice((0, 200_000)), eviction=random.choice([*filter(None, POLICIES.values())]),
+    )  # fmt: skip
+
+
 def watches_plan(random: Random) -> Plan:
     """Draw a plan in which masters change between WATCH and EXEC, while clients stay with other replicas."""
     return replace(duel_plan(random), clients=8, readers=0, pipeline=1, think_us=50_000, watches=True)
@@ -887,5 +897,5 @@ PLANS.update((draw.__name__.removesuffix("_plan"), draw) for draw in (
     watches_plan, steady_plan, small_disk_plan, distant_plan, runbook_plan, upgrade_plan, heavy_plan, bootstrap_plan,
     members_plan, changes_plan, sub_leases_plan, masked_plan, lost_snapshot_plan, outdated_plan, scripts_plan,
     pushes_plan, feed_plan, collections_plan, queues_plan, slips_plan, late_nack_plan,
-    long_steps_plan, troubled_long_steps_plan, script_reads_plan,
+    long_steps_plan, troubled_long_steps_plan, script_reads_plan, eviction_plan,
 ))  # fmt: skip

@@ -1,0 +1,229 @@
+# Eviction: the master chooses keys, and logs their removal at the end of a batch (docs/internals/eviction.md).
+
+cdef struct Eviction:
+    uint32_t policy                  # POLICY_NONE and so on
+    uint64_t revision                # of the table of users whose settings have that policy
+    uint64_t cursors[DATABASES_MAX]  # for SCAN
+    uint64_t credits[DATABASES_MAX]  # what is left of a database's share of the samples
+    uint64_t draws                   # of pseudo-random numbers
+    uint64_t retry_at                # until then no key is looked for, since the last search found none
+    uint64_t reads                   # that this replica could answer as a follower
+
+cdef struct Sample:
+    uint64_t worth      # the lowest goes first, ...
+    uint64_t version    # ... and then by this
+    const Entry *entry  # NULL once it is chosen
+    uint32_t database   # of the entry
+
+cdef struct Samples:
+    Sample items[EVICT_SAMPLES + DATABASES_MAX]  # each database may round its share up
+    size_t count                                 # of these
+
+# The operation that is being added to a batch.
+cdef struct Victims:
+    size_t at        # where it begins in the body
+    uint32_t count   # of its items
+    int64_t room     # bytes for more
+    uint64_t needed  # bytes of memory that must go
+
+
+cdef void eviction_choose(ReplicaState *replica, uint32_t policy, uint64_t revision) noexcept nogil:
+    # See `_api.ReplicaDriver.choose_eviction`.
+    cdef uint32_t order = policy & ~POLICY_VOLATILE
+    cdef Uses *uses = &replica.dbs.uses
+    expect(order <= POLICY_TTL, b"a policy must be known")
+    replica.eviction.policy, replica.eviction.revision, replica.eviction.retry_at = policy, revision, 0
+    if order != POLICY_LRU and order != POLICY_LFU:
+        uses_end(uses)
+    elif uses.records == NULL:
+        uses_begin(uses)
+    uses.by_frequency = order == POLICY_LFU
+    uses_set_time(uses, replica.now)
+
+
+cdef void eviction_turn(ReplicaState *replica) noexcept nogil:
+    # Let the table of uses grow with the keys, and have a log entry made if keys must go.
+    cdef uint64_t most = replica.settings.memory_bytes_max // USES_SHARE // (USES_WAYS * sizeof(UseRecord))
+    debug_expect(replica.eviction.policy != POLICY_NONE, b"a cell without a policy pays nothing")
+    replica.dbs.uses.wanted = u64_min(db_entries(&replica.dbs) // USES_KEYS, u64_min(most, 1 << USES_BITS_MAX))
+    uses_set_time(&replica.dbs.uses, replica.now)
+    if eviction_needed(replica):
+        replica.open.force = True
+
+
+cdef inline bint eviction_must_forward(ReplicaState *replica) noexcept nogil:
+    # Whether a follower leaves this read to the master.
+    if replica.dbs.uses.records == NULL:
+        return False
+    debug_expect(not replica_serving(replica), b"the master sees its own reads")
+    replica.eviction.reads += 1
+    return replica.eviction.reads % EVICT_FORWARDED == 0
+
+
+cdef inline uint64_t eviction_candidates(const ReplicaState *replica, uint32_t number) noexcept nogil:
+    # Count those of a database, with hidden keys.
+    cdef const Store *s = replica.dbs.of[number]
+    return s.expiring if replica.eviction.policy & POLICY_VOLATILE else s.size
+
+
+cdef uint64_t eviction_all_candidates(const ReplicaState *replica) noexcept nogil:
+    cdef uint64_t total = 0
+    cdef uint32_t number
+    for number in range(DATABASES_MAX):
+        total += eviction_candidates(replica, number)
+    return total
+
+
+cdef bint eviction_may_help(const ReplicaState *replica) noexcept nogil:
+    # Whether a store above its limit is about to shrink.
+    if not replica.eviction.policy or replica.dbs.level < LEVEL_EVICTION:
+        return False
+    return replica.now >= replica.eviction.retry_at and eviction_all_candidates(replica) > 0
+
+
+cdef uint64_t eviction_needed(ReplicaState *replica) noexcept nogil:
+    # Return the bytes that must go now. Below the limit there is room for the writes that come meanwhile.
+    cdef uint64_t most = replica.settings.memory_bytes_max, left = most - most // GROWN_SHARE, instance
+    cdef const Shared *shared = &replica.dbs.shared
+    if shared.memory <= left or not replica_serving(replica):
+        return 0
+    for instance in range(log_applied(&replica.log) + 1, log_proposed(&replica.log) + 1):
+        if replica.in_flight[instance % SLOTS] != NULL:
+            left += replica.in_flight[instance % SLOTS].evicted_bytes
+    if shared.memory <= left or not eviction_may_help(replica):
+        return 0
+    if replica.eviction.revision != pushes_users_revision(replica):
+        return 0   # the driver has yet to read new settings
+    if 0 < db_next_deadline(&replica.dbs) <= shared.time_ms:
+        return 0   # expired keys will make room
+    return 0 if log_full(&replica.log, batch_size(replica.open) + EVICT_BYTES) else shared.memory - left
+
+
+cdef void eviction_add_victims(ReplicaState *replica, Batch *b) noexcept nogil:
+    # End a batch that is being sealed with the removal of keys, if some must go. This looks at no more keys than there
+    # are, or it would choose the same ones again.
+    cdef uint64_t total = eviction_all_candidates(replica), wanted = u64_min(total, EVICT_SAMPLES), _
+    cdef Samples samples
+    cdef Victims v
+    v.needed, v.at, v.count = eviction_needed(replica), buf_size(&b.body), 0
+    if not v.needed:
+        return
+    expect(wanted > 0 and not b.evicted_bytes, b"a batch gets its victims once, and only if there are candidates")
+    v.room = <int64_t>(replica.settings.batch_bytes + EVICT_BYTES + VALUE_BYTES) - <int64_t>v.at
+    buf_reserve(&b.body, OP_BYTES)
+    b.body.end += OP_BYTES
+    for _ in range(u64_min(EVICT_ROUNDS + b.count, total // wanted)):
+        eviction_draw_all(replica, &samples, wanted, total)
+        if not eviction_take(replica, b, &samples, &v):
+            break
+    if v.count:
+        db_op_header(
+            b.body.data + b.body.start + v.at, <uint32_t>(buf_size(&b.body) - v.at), v.count,
+            <int64_t>replica.eviction.revision, OP_EVICT, 0)
+        b.count += 1
+        return
+    b.body.end -= OP_BYTES
+    if v.room >= 0:
+        replica.eviction.retry_at = replica.now + replica.settings.log.beat_us
+
+
+cdef bint eviction_take(ReplicaState *replica, Batch *b, Samples *samples, Victims *v) noexcept nogil:
+    # Add the least useful samples to the operation. Return whether it takes more.
+    cdef char victim[VICTIM_BYTES]
+    cdef const Entry *entry
+    cdef Sample *least
+    cdef size_t size, _
+    for _ in range((samples.count + EVICT_SHARE - 1) // EVICT_SHARE):
+        least = samples_least(samples)
+        expect(least != NULL, b"a sample is chosen only once")
+        entry, least.entry = least.entry, NULL
+        size = ITEM_BYTES + db_key_size(entry) + VICTIM_BYTES
+        v.room -= <int64_t>size
+        if v.room < 0 and (v.count or b.count):
+            return False
+        memcpy(victim, &least.version, sizeof(uint64_t))
+        victim[VICTIM_BYTES - 1] = <char>least.database
+        buf_reserve(&b.body, size)
+        db_op_item(b.body.data + b.body.end, db_key(entry), <uint32_t>db_key_size(entry), victim, VICTIM_BYTES)
+        b.body.end += size
+        v.count += 1
+        b.evicted_bytes += entry_memory(entry) + (DUE_BYTES if db_deadline_of(entry) else 0)
+        if b.evicted_bytes >= v.needed:
+            return False
+    return True
+
+
+cdef Sample *samples_least(Samples *samples) noexcept nogil:
+    cdef Sample *least = NULL
+    cdef Sample *one
+    cdef size_t i
+    for i in range(samples.count):
+        one = &samples.items[i]
+        if one.entry != NULL and (
+            least == NULL or one.worth < least.worth or (one.worth == least.worth and one.version < least.version)
+        ):
+            least = one
+    return least
+
+
+cdef void eviction_draw_all(ReplicaState *replica, Samples *samples, uint64_t wanted, uint64_t total) noexcept nogil:
+    # Draw about that many keys: from each database by its share of the candidates.
+    cdef Eviction *e = &replica.eviction
+    cdef uint64_t credit
+    cdef uint32_t number
+    expect(0 < wanted <= total, b"no more keys are drawn than there are")
+    samples.count = 0
+    for number in range(DATABASES_MAX):
+        credit = u64_min(e.credits[number], total - 1) + wanted * eviction_candidates(replica, number)
+        e.credits[number] = credit % total
+        if credit >= total:
+            e.draws += 1
+            if e.policy & POLICY_VOLATILE:
+                eviction_draw_volatile(replica, replica.dbs.of[number], samples, credit // total)
+            else:
+                eviction_draw_any(replica, replica.dbs.of[number], samples, credit // total)
+
+
+cdef void eviction_draw_volatile(ReplicaState *replica, Store *s, Samples *samples, uint64_t count) noexcept nogil:
+    cdef uint64_t first = uses_scrambled(0, replica.eviction.draws) % s.expiring, at
+    cdef const Expiry *item
+    cdef const Slot *slot
+    for at in range(count):
+        item = expiry_at(s.expiry, (first + at * (s.expiring // count)) % s.expiring)
+        slot = db_expired_slot(s, item)
+        if slot != NULL and db_key_deadline(s, slot_entry(slot[0])):   # a hash may only end with its last field
+            eviction_sample(replica, s, samples, slot_entry(slot[0]), item.hash)
+
+
+cdef void eviction_draw_any(ReplicaState *replica, Store *s, Samples *samples, uint64_t count) noexcept nogil:
+    cdef uint64_t *cursor = &replica.eviction.cursors[s.number]
+    cdef uint64_t slots = count * EVICT_SLOTS_EACH, first, left = count, i
+    cdef const Found *found
+    cdef Scan scan
+    debug_expect(0 < count <= s.size, b"no more keys are drawn than there are")
+    while left:
+        first = cursor[0]
+        memset(&scan, 0, sizeof(scan))
+        db_scan(s, &scan, first, left, <uint64_t>-1, slots)
+        for i in range(u64_min(scan.count, left)):
+            found = scan_found(&scan) + i
+            eviction_sample(replica, s, samples, found.entry, bits_reversed(found.reversed))
+        buf_free(&scan.found)
+        cursor[0] = scan.next
+        left = left - u64_min(scan.count, left) if first and not scan.next else 0   # it goes on at the beginning
+
+
+cdef inline void eviction_sample(
+    ReplicaState *replica, const Store *s, Samples *samples, const Entry *entry, uint64_t hash
+) noexcept nogil:
+    cdef uint32_t order = replica.eviction.policy & ~POLICY_VOLATILE
+    cdef Sample *sample = &samples.items[samples.count]
+    expect(samples.count < EVICT_SAMPLES + DATABASES_MAX, b"the samples must fit")
+    samples.count += 1
+    sample.entry, sample.database, sample.version = entry, s.number, db_counted(s.shared, entry_changed(entry))
+    if replica.dbs.uses.records != NULL:
+        sample.worth = uses_worth(&replica.dbs.uses, hash + s.number)
+    elif order == POLICY_RANDOM:
+        sample.worth = uses_scrambled(hash + s.number, replica.eviction.draws)
+    else:
+        sample.worth = db_deadline_of(entry) if order == POLICY_TTL else 0

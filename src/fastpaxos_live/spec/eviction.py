@@ -1,0 +1,42 @@
+"""Eviction: its policies, and the numbers by which a master chooses keys (docs/internals/eviction.md).
+
+Replicas need not agree on these numbers, since the log has the keys that were chosen.
+"""
+
+POLICY_NONE = 0
+POLICY_LRU = 1  # least recently used, ...
+POLICY_LFU = 2  # ... least frequently used, ...
+POLICY_LRM = 3  # ... least recently modified, ...
+POLICY_RANDOM = 4
+POLICY_TTL = 5  # ... or closest to its deadline
+POLICY_VOLATILE = 8  # a bit: only keys with a deadline
+
+_ORDERS = {"lru": POLICY_LRU, "lfu": POLICY_LFU, "lrm": POLICY_LRM, "random": POLICY_RANDOM}
+POLICIES = {
+    **{f"volatile-{name}": order | POLICY_VOLATILE for name, order in (_ORDERS | {"ttl": POLICY_TTL}).items()},
+    **{f"allkeys-{name}": order for name, order in _ORDERS.items()},
+    "noeviction": POLICY_NONE,
+}
+"""By the value of `maxmemory-policy`."""
+
+EVICT_SAMPLES = 64  # keys that are compared at once, ...
+EVICT_SHARE = 16  # ... of which one in so many goes
+EVICT_ROUNDS = 128  # such comparisons for one log entry, besides one for each of its operations: about a millisecond
+EVICT_BYTES = 1 << 20  # by which the keys may make a log entry longer than a full batch
+EVICT_SLOTS_EACH = 64  # of a table that are searched for one sample
+EVICT_FORWARDED = 8  # a follower that answers reads leaves one in so many to the master, which must see what is in use
+VICTIM_BYTES = 9  # the value of an item of OP_EVICT: the key's version, and its database
+
+# The table of uses. A record has 8 bytes: 24 bits of the key's hash, a counter of 8, and a time of 32.
+USES_WAYS = 8  # records in a bucket
+USES_KEYS = 4  # keys for each bucket, ...
+USES_SHARE = 8  # ... while the table takes at most this part of the memory limit
+USES_BITS_MIN = 8  # of a bucket's number. A record has the next bits of the hash, so a bucket can be split
+USES_BITS_MAX = 26
+USES_TICK_MS = 16
+
+# The counter is that of Redis with its default settings.
+LFU_FIRST = 5
+LFU_MAX = 255
+LFU_FACTOR = 10  # each step needs so many uses more than the one before
+LFU_DECAY_TICKS = 60_000 // USES_TICK_MS  # without a use, for each step back

@@ -1,0 +1,190 @@
+"""Eviction: which keys a master chooses, how many, and that all replicas lose the same ones."""
+
+from random import Random
+
+import pytest
+from tests.core.store.probes import KINDS, T
+from tests.core.store.test_typed import ask, new
+from tests.kit.feed import Watched
+from tests.kit.hand import CLIENT
+
+from fastpaxos_live.codec.ops import op_encode
+from fastpaxos_live.spec import events
+from fastpaxos_live.spec.errors import ERR_FREQ, ERR_IDLETIME
+from fastpaxos_live.spec.eviction import POLICIES
+from fastpaxos_live.spec.limits import GROWN_SHARE
+from fastpaxos_live.spec.operations import OP_EVICT
+from fastpaxos_live.testing import request
+
+CORES = pytest.mark.parametrize("core", ["cython", "python"])
+VALUE, LIMIT = "v" * 1000, 150_000  # room for about 135 keys
+
+
+class Cache(Watched):
+    def __init__(self, core, policy, replicas=1, limit=LIMIT, **more):
+        super().__init__(core, replicas, memory_bytes_max=limit, eviction=POLICIES[policy], **more)
+        self.ready()
+
+    def ask(self, *lines, at=None):
+        """Send requests at once to the master, and return their replies."""
+        at = at or self.master()
+        data = b"".join(request(*line.encode().split()) for line in [*lines, "ECHO end"])
+        self.replicas[at].feed_client(CLIENT, data)
+        self.until(lambda: self.heard.get((at, CLIENT), b"").endswith(b"$3\r\nend\r\n"))
+        return self.heard.pop((at, CLIENT)).removesuffix(b"$3\r\nend\r\n")
+
+    def put(self, names, more=""):
+        assert self.ask(*(f"SET {name} {VALUE} {more}" for name in names)) == b"+OK\r\n" * len(names)
+
+    def count(self, names):
+        return int(self.ask(f"EXISTS {' '.join(names)}")[1:])
+
+    def store(self, id=1):
+        return self.replicas[id].memory()["store"]
+
+
+def named(prefix, count, first=0):
+    return [f"{prefix}{at}" for at in range(first, first + count)]
+
+
+@CORES
+@pytest.mark.parametrize("policy", ["allkeys-lru", "allkeys-lfu", "volatile-lru", "volatile-lfu"])
+def test_keys_in_use_stay(core, policy):
+    cache, hot = Cache(core, policy), named("hot", 20)
+    cache.put(hot, "EX 999")
+    for first in range(0, 400, 20):
+        cache.ask(f"TOUCH {' '.join(hot[:10])}", *(f"STRLEN {name}" for name in hot[10:]))
+        cache.run(20_000)
+        cache.put(named("cold", 20, first), "EX 999")
+    assert cache.count(hot) == 20
+    assert cache.count(named("cold", 100)) < 10 < cache.count(named("cold", 20, 380))
+
+
+@CORES
+@pytest.mark.parametrize("policy", [name for name in POLICIES if name != "noeviction"])
+def test_no_write_is_refused_and_no_more_keys_go_than_must(core, policy):
+    cache = Cache(core, policy)
+    cache.replicas[1].listen_to_changes(True)
+    cache.put(named("k", 400), "EX 999")
+    cache.until(lambda: cache.store() <= LIMIT - LIMIT // GROWN_SHARE)
+    cache.run(200_000)
+    assert cache.store() > LIMIT - LIMIT // GROWN_SHARE - 2 * len(VALUE)
+    evicted = {one.key.decode() for one in cache.changes(1) if one.event == events.EVENT_EVICTED}
+    assert (cache.count(evicted), cache.count(named("k", 400))) == (0, 400 - len(evicted))
+    assert cache.replicas[1].counts()["evicted"] == len(evicted)
+
+
+@CORES
+@pytest.mark.parametrize(("policy", "stays"), [("volatile-ttl", "old"), ("allkeys-lrm", "new")])
+def test_the_order_of_deadlines_and_of_writes(core, policy, stays):
+    cache = Cache(core, policy)
+    cache.put(named("old", 60), "EX 2000")
+    cache.put(named("new", 60), "EX 1000")
+    cache.put(named("last", 45), "EX 3000")
+    assert cache.count(named(stays, 60)) == 60
+
+
+@CORES
+def test_without_volatile_keys_writes_are_refused(core):
+    cache = Cache(core, "volatile-lru")
+    cache.put(named("volatile", 50), "EX 999")
+    cache.ask("HSETEX h EX 999 FIELDS 1 a 1")  # its key has no deadline
+    assert cache.ask(*(f"SET {name} {VALUE}" for name in named("k", 200))).endswith(b"'maxmemory'.\r\n")
+    assert (cache.count(named("volatile", 50)), cache.count(["h", *named("k", 120)])) == (0, 121)
+
+
+@CORES
+def test_a_small_database_in_use_outlives_a_large_one(core):
+    cache, hot = Cache(core, "allkeys-lru"), named("hot", 5)
+    cache.ask("SELECT 3")
+    cache.put(hot)
+    for first in range(0, 400, 20):
+        assert cache.ask("SELECT 3", f"TOUCH {' '.join(hot)}", "SELECT 0") == b"+OK\r\n:5\r\n+OK\r\n"
+        cache.run(20_000)
+        cache.put(named("cold", 20, first))
+
+
+@CORES
+def test_scripts_and_transactions_wait_for_room(core):
+    cache, script = Cache(core, "allkeys-random"), "return(redis.call('SET',KEYS[1],ARGV[1]))"
+    for name in named("k", 100):
+        lines = f"EVAL {script} 1 a{name} {VALUE * 4}", "MULTI", f"SET b{name} {VALUE * 4}", "EXEC"
+        assert cache.ask(*lines) == b"+OK\r\n+OK\r\n+QUEUED\r\n*1\r\n+OK\r\n"
+
+
+@CORES
+def test_all_replicas_lose_the_same_keys_and_a_new_master_goes_on(core):
+    cache = Cache(core, "allkeys-lru", 3)
+    cache.put(named("first", 200))
+    cache.stop(cache.master())
+    cache.run(20_000)
+    cache.put(named("second", 100))
+    cache.run(200_000)
+    cache.settle()
+    assert len({replica.glance().state_sum for replica in cache.replicas.values()}) == 1
+    assert cache.count(named("second", 100)) == 100 and cache.store(cache.master()) <= LIMIT
+
+
+@CORES
+def test_nothing_goes_until_the_driver_has_read_new_settings(core):
+    cache = Cache(core, "allkeys-lru")
+    cache.put(named("k", 100))
+    cache.replicas[1].choose_eviction(POLICIES["allkeys-lru"], 7)
+    cache.replicas[1].limit_memory(LIMIT // 2)
+    cache.run(200_000)
+    assert cache.count(named("k", 100)) == 100
+    cache.replicas[1].choose_eviction(POLICIES["allkeys-lru"], 0)
+    cache.until(lambda: cache.store() <= LIMIT // 2)
+
+
+@pytest.mark.parametrize("kind", KINDS)
+def test_a_victim_stays_if_it_or_the_settings_have_changed(kind):
+    probe = new(kind)
+    ask(probe, "MSET a 1 b 1")
+    victim = probe.version(b"a").to_bytes(8, "little")
+    items = [(b"a", victim + b"\0"), (b"b", victim + b"\0"), (b"b", victim + b"\xff"), (b"b", b"")]
+    ask(probe, "SET b 2")
+    for revision, left in (1, b":2\r\n"), (0, b":1\r\n"):
+        probe.run(op_encode(OP_EVICT, 0, revision, items), T)
+        assert ask(probe, "EXISTS a b") == left
+
+
+@CORES
+def test_object_shows_the_use_of_a_key(core):
+    cache = Cache(core, "allkeys-lru")
+    cache.put(["k"])
+    cache.run(2_100_000)
+    assert cache.ask("EXISTS k", "OBJECT IDLETIME k", "OBJECT FREQ k") == b":1\r\n:2\r\n" + ERR_FREQ
+    assert cache.ask("STRLEN k", "OBJECT IDLETIME k") == b":1000\r\n:0\r\n"
+    cache.replicas[1].choose_eviction(POLICIES["allkeys-lfu"], 0)
+    assert cache.ask("OBJECT FREQ k", "OBJECT IDLETIME k") == b":6\r\n" + ERR_IDLETIME
+    cache.ask(*["STRLEN k"] * 300)
+    assert 9 <= int(cache.ask("OBJECT FREQ k")[1:]) <= 18
+    cache.replicas[1].choose_eviction(POLICIES["noeviction"], 0)
+    assert cache.replicas[1].memory()["uses"] == 0
+
+
+def test_both_cores_choose_the_same_while_the_table_of_uses_grows():
+    states = set()
+    for core in "cython", "python":
+        cache, random = Cache(core, "allkeys-lfu", limit=300_000), Random(0)
+        for _ in range(12):
+            names = [int(random.paretovariate(0.1)) % 9000 for _ in range(900)]
+            cache.ask(f"MSET {' '.join(f'k{name} {VALUE[:50]}' for name in names)}", f"TOUCH k1 k{names[0]}")
+        memory = cache.replicas[1].memory()
+        assert cache.replicas[1].counts()["evicted"] and 30_000 < memory["uses"] <= 300_000 // 8
+        states.add((cache.replicas[1].glance().state_sum, memory["uses"]))
+    assert len(states) == 1
+
+
+@CORES
+def test_the_master_sees_some_of_the_reads_of_followers(core):
+    cache = Cache(core, "allkeys-lru", 3, sub_leases=True)
+    cache.put(["k"])
+    master = cache.master()
+    follower = cache.replicas[master % 3 + 1]
+    for _ in range(300):
+        cache.run(10_000)
+        cache.ask("STRLEN k", at=master % 3 + 1)
+    assert follower.counts()["hits"] > 200
+    assert cache.ask("OBJECT IDLETIME k") == b":0\r\n"
