@@ -31,8 +31,8 @@ def test_import_and_export(cell: Cell, tmp_path: Path, capsys: Capture) -> None:
         for database in DATABASES:
             connect(port, db=database).mset({"a": database, "b": "x" * database})
         connect(port, db=17).set("far", 1)
-        told = asked(capsys, "import", f"redis://127.0.0.1:{port}", address)
-        assert told.splitlines() == ["6 keys were written", "left out, in db17: 1"]
+        told = asked(capsys, "import", f"redis://127.0.0.1:{port}", address, "--allow-partial")
+        assert told.splitlines()[:2] == ["6 keys were written", "left out, in db17: 1"]
         state = state_of(port)
         assert state_of(cell.ports[1]) == state
         keyspace = connect(cell.ports[cell.master()]).info("keyspace")

@@ -68,7 +68,7 @@ def test_a_dry_run_writes_nothing(client, address, capsys, monkeypatch):
     for more in ([], [address]):
         give(monkeypatch, b"key,value\na,1\n")
         said = json.loads(asked(capsys, "import", "-", *more, "--dry-run", "--json"))
-        assert said == {"written": 0, "would_write": 1, "left_out": {}}
+        assert (said["written"], said["would_write"], said["left_out"]) == (0, 1, {})
     assert client.dbsize() == 0
     assert "--dry-run" in asked(capsys, "import", "-", code=2)
 

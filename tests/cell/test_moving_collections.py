@@ -70,7 +70,7 @@ def test_a_whole_redis_moves(source, port, capsys, small_pieces, name):
     folder, there, wanted = source
     asker(port)(b"RPUSH", b"list:many", b"old")
     said = asked(capsys, "import", folder / name if name else f"redis://{HOST}:{there}", f"{HOST}:{port}", "--json")
-    assert json.loads(said) == {"written": len(wanted), "left_out": {}}
+    assert (json.loads(said)["written"], json.loads(said)["left_out"]) == (len(wanted), {})
     assert state(port) == wanted
 
 

@@ -213,8 +213,10 @@ def test_a_redis_server_with_more_than_a_cell_takes(target: Cell, capsys: Captur
         source.mset({"short": "x", "": "", "long": "x" * ((1 << 16) + 1)})
         source.lpush("list", *["x" * (1 << 16)] * 2)
         source.lpush("long list", "x" * ((1 << 16) + 1))
-        said = asked(capsys, "import", f"redis://{HOST}:{port}", f"{HOST}:{target.ports[1]}", "--json")
-        assert json.loads(said) == {"written": 3, "left_out": {"longer than the cell allows": 2}}
+        words = "import", f"redis://{HOST}:{port}", f"{HOST}:{target.ports[1]}", "--json", "--allow-partial"
+        said = json.loads(asked(capsys, *words))
+        assert (said["written"], said["left_out"]) == (3, {"longer than the cell allows": 2})
+        assert sorted(each["key"] for each in said["left_out_keys"]) == ["long", "long list"]
         assert sorted(target.client(1).keys()) == [b"", b"list", b"short"]
         for wrong in ("/all", "/1/2"):
             assert "is a number" in asked(

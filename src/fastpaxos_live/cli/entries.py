@@ -56,8 +56,11 @@ def _fields(entry: Entry | Compound, items: Iterable[Item]) -> dict[str, Any]:
         data = entry.value
         value = _text("value", lambda text: text(data))
     more = {"expires_ms": entry.deadline, "database": entry.database}
-    key = _text("key", lambda text: text(entry.key))
-    return {**key, **value, **{name: number for name, number in more.items() if number}}
+    return {**_key_fields(entry.key), **value, **{name: number for name, number in more.items() if number}}
+
+
+def _key_fields(key: bytes) -> dict[str, Any]:
+    return _text("key", lambda text: text(key))
 
 
 def _text(name: str, make: Callable[[Callable[[bytes], str]], Any]) -> dict[str, Any]:

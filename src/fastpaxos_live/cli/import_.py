@@ -21,14 +21,17 @@ from ..login import Login
 from ..spec.limits import VALUE_BYTES_MAX
 from ..spec.operations import LEVELS
 from ..spec.types.dump import OP_RESTORE_WORDS
-from ..text import STANDARD, Address, InputError, escape, is_url, parse_addresses, parse_url, read_text
+from ..text import STANDARD, Address, InputError, Url, escape, is_url, parse_addresses, parse_url, read_text
+from ._copy_extras import copy_libraries, copy_users
+from ._import_report import Report
 from .compound import Compound, distinct
 from .entries import request_of
 from .errors import CommandFailed
 from .pieces import write_in_pieces
 from .query import ADDRESS_HELP, Asker, answering, members_of
 from .sources import files, server
-from .sources.tally import PASSED, Tally, shown
+from .sources._extras import Extras
+from .sources.tally import Tally, shown
 from .terminal import progress
 
 BATCH_KEYS = 500
@@ -94,7 +97,7 @@ def import_(
         bool, typer.Option("--dry-run", help="Read and count all keys, but write none; the address is optional.")
     ] = False,
     strict: Annotated[
-        bool, typer.Option("--strict", help="Exit with 1 if a key is left out that has not expired.")
+        bool, typer.Option("--strict", help="Also fail for keys in other databases than that of the URL.")
     ] = False,
     password_file: Annotated[
         str | None,
@@ -103,47 +106,59 @@ def import_(
     one_node: Annotated[
         bool, typer.Option("--one-node", help="Read only this node of a Redis Cluster, not all masters.")
     ] = False,
+    allow_partial: Annotated[
+        bool, typer.Option("--allow-partial", help="Exit with 0 although keys, libraries or users are left out.")
+    ] = False,
+    no_functions: Annotated[bool, typer.Option("--no-functions", help="Copy no function libraries.")] = False,
+    no_users: Annotated[bool, typer.Option("--no-users", help="Copy no users.")] = False,
 ) -> None:
     """Write keys from a file or a redis-server to a running cell.
 
-    Existing keys are overwritten; all others stay. A file with an error writes nothing.
+    Keys, function libraries and users of the same name are overwritten; all others stay. What can't be copied is named,
+    and makes the command fail after it has written the rest. A file with an error writes nothing.
 
     From Redis it copies strings, hashes, lists, sets, sorted sets and streams with their expiry times, from all
     databases or the one in the URL (redis://HOST:PORT/3). Keys that change during the import may have either value.
     """
     if address is None and not dry_run:
         raise typer.BadParameter("name the cell's address after the source, or use --dry-run")
+    if strict and allow_partial:
+        raise typer.BadParameter("choose one of --strict and --allow-partial")
     if address is not None and (address == STANDARD or os.path.exists(address)) and not _has_port(address):
         raise InputError(f"{address} is no address: the source comes first, as in `import FILE HOST:PORT`")
     target = None if address is None else Target(answering(address))
-    tally = Tally(VALUE_BYTES_MAX if target is None else longest_value(target.client))
+    extras = Extras(None if no_functions else {}, None if no_users else {})
+    tally = Tally(VALUE_BYTES_MAX if target is None else longest_value(target.client), _extras=extras)
     tally.takes_collections = target is None or target.takes_collections
     count = copy(entries_of(source, tally, password_file, one_node), tally, None if dry_run else target)
+    ask = None if target is None or dry_run else partial(_ask, target)
+    try:
+        report = Report(count, copy_libraries(extras, tally, ask), copy_users(extras, tally, ask), tally, dry_run)
+    except redis.RedisError as error:
+        raise CommandFailed(f"{error}; {count} keys had been written, but not all libraries and users") from None
     for note in tally.notes:
         print(escape(note), file=sys.stderr)
-    if as_json:
-        counts = {"written": 0, "would_write": count} if dry_run else {"written": count}
-        print(json.dumps({**counts, "left_out": tally.left}, indent=2))
-    else:
-        print(f"{count} keys would be written" if dry_run else f"{count} keys were written")
-        for reason, number in sorted(tally.left.items()):
-            print(f"left out, {escape(reason)}: {number}")
-    if strict and (missing := tally.left.total() - tally.left[PASSED]):
-        raise CommandFailed(f"{missing} keys were left out")
+    print(json.dumps(report.fields(), indent=2) if as_json else "\n".join(report.lines()))
+    if not allow_partial and (failure := report.failure(strict)):
+        raise CommandFailed(failure)
 
 
 def entries_of(source: str, tally: Tally, password_file: str | None, one_node: bool) -> Iterator[Entry | Compound]:
     """Yield the keys of a source. Raises InputError, CommandFailed."""
     if not is_url(source) and not is_address(source):
         yield from files.entries(source, tally)
-        return
+    else:
+        yield from server.entries(_url_of(source, password_file), tally, one_node)
+
+
+def _url_of(source: str, password_file: str | None) -> Url:
     url = parse_url(source if is_url(source) else f"redis://{source.strip()}")
     if password_file is not None:
         password = read_text(password_file, PASSWORD_BYTES_MAX).rstrip("\r\n")
         if not password or "\n" in password:
             raise InputError(f"{password_file}: expected the password alone, in one line")
         url = url._replace(password=password)
-    yield from server.entries(url, tally, one_node)
+    return url
 
 
 def _has_port(text: str) -> bool:
@@ -230,15 +245,23 @@ def write(target: Target, batch: list[Single]) -> None:
 def write_large(target: Target, found: Compound, tally: Tally) -> None:
     """Write a large collection. Raises as `write`."""
     def once(*request: Any) -> Any:
-        try:
-            target.client.execute_command("SELECT", found.database)
-            return target.client.execute_command(*request)
-        except redis.ResponseError as error:
-            if code_of(error) in TRANSIENT:
-                raise redis.ConnectionError(str(error)) from None
-            raise
+        _once(target, "SELECT", found.database)
+        return _once(target, *request)
 
     write_in_pieces(lambda *request: repeated(target, partial(once, *request)), once, found, tally.longest, tally.show)
+
+
+def _ask(target: Target, *request: Any) -> Any:
+    return repeated(target, partial(_once, target, *request))
+
+
+def _once(target: Target, *request: Any) -> Any:
+    try:
+        return target.client.execute_command(*request)
+    except redis.ResponseError as error:
+        if code_of(error) in TRANSIENT:
+            raise redis.ConnectionError(str(error)) from None
+        raise
 
 
 def repeated(target: Target, attempt: Callable[[], Any]) -> Any:

@@ -93,7 +93,7 @@ def redis_at_least(version: Version, folder: Path, *more: str, product: str = "R
 
 
 @contextmanager
-def redis_server(folder: Path, *more: str, port: int = 0, program: str | None = None) -> Iterator[int]:
+def redis_server(folder: Path, *more: str, port: int = 0, program: Path | str | None = None) -> Iterator[int]:
     """Run a redis-server with these arguments and without persistence; yield its port, a free one unless given."""
     program = program or shutil.which("redis-server")
     if program is None:

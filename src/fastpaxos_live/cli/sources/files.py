@@ -17,7 +17,7 @@ from ...text import STANDARD, InputError, Stream, open_bytes
 from ..compound import Compound, Items
 from ..entries import found_of
 from ..files import is_ours, lack_of_room, spooled
-from ..libraries import keys_in
+from ..libraries import _keys_in
 from . import records
 from .keyspace import Keyspace, is_command
 from .rdb import MAGIC, Rdb
@@ -123,7 +123,7 @@ def _of_stream(stream: Stream, tally: Tally) -> Iterator[Found]:
 def _of_backup(stream: Stream, tally: Tally) -> Iterator[Found]:
     try:
         with closing(spooled(stream)) as file:
-            yield from map(found_of, keys_in(file, tally.note_libraries))
+            yield from map(found_of, _keys_in(file, tally._take_libraries))
     except BadSnapshot as error:
         raise InputError(f"{stream.label}: {error}") from None
 
@@ -133,8 +133,7 @@ def _of_dump(stream: Stream, tally: Tally) -> Iterator[Found]:
     rdb = Rdb(stream, stream.label)
     if not re.search(rb"aof-(preamble|base)\xc0\x01", stream.head):
         yield from rdb.keys()
-        if rdb.has_libraries:
-            tally.note_libraries()
+        tally._take_libraries(rdb._libraries)
         # Reading to the end also has a decompressor check its sum. A master's dump may end with an EOF marker.
         if not re.fullmatch(rb"[0-9a-f]{40}|\s*", stream.read(100)):
             raise InputError(f"{stream.label}: trailing data after the end of the dump")
@@ -175,6 +174,5 @@ def _replayed(requests: Iterator[list[bytes]], label: str, tally: Tally) -> Iter
 
 
 def _drained(keyspace: Keyspace, tally: Tally) -> Iterator[Found]:
-    if keyspace.has_libraries:
-        tally.note_libraries()
+    tally._take_libraries(keyspace._libraries)
     return keyspace.drain()

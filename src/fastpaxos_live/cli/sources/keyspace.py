@@ -16,7 +16,7 @@ from typing import NamedTuple
 
 from ...codec.integer import parse_integer
 from ...codec.ops import DEADLINE_MAX
-from ...codec.rdb import version_of
+from ...codec.rdb import RDB_END_BYTES, version_of
 from ...codec.rdb_items import TYPES
 from ...codec.real import add_reals, format_real, parse_real
 from ...disk.snapshots import Entry
@@ -24,6 +24,7 @@ from ...spec.limits import BULK_BYTES_MAX
 from ...spec.types import GROUPS
 from ...text import InputError
 from ..compound import Compound
+from ._extras import library_name
 from .executor import Executor, Live
 from .rdb import MEMBERS_EXPIRE, Rdb, extend
 from .tally import FIELDS_EXPIRE, Found, Other, check_deadline, now_ms, shown
@@ -48,6 +49,8 @@ LATER = {
     **dict.fromkeys(b"spexpireat saddex".split(), MEMBERS_EXPIRE),
     **dict.fromkeys(b"hgetdel lmovem zmove xdelex xackdel xnack vrem vsetattr ardel ardelrange arseek".split(), ""),
 }
+_XADD_OPTIONS = {  # with their numbers of values
+    b"nomkstream": 0, b"keepref": 0, b"delref": 0, b"acked": 0, b"maxlen": 1, b"minid": 1, b"limit": 1}
 EXECUTED = {command.name.encode() for commands in GROUPS.values() for command in commands}
 TIMES = {b"ex": (1000, False), b"px": (1, False), b"exat": (1000, True), b"pxat": (1, True)}  # ms a unit; since 1970?
 EXPIRES = {b"expire": b"ex", b"pexpire": b"px", b"expireat": b"exat", b"pexpireat": b"pxat"}
@@ -80,13 +83,18 @@ class Keyspace:
         self._executor = Executor()
         self._selected = 0
         self._in_transaction = False
-        self.has_libraries = False  # also if FUNCTION DELETE has removed the last one
+        self._libraries: dict[bytes, bytes] = {}  # the code of each, by its name
+
+    @property
+    def has_libraries(self) -> bool:
+        """Whether the server has function libraries."""
+        return bool(self._libraries)
 
     def load(self, dump: Rdb) -> None:
         """Add the keys of a dump."""
         for found in dump.keys():
             self._hold(found)
-        self.has_libraries |= dump.has_libraries
+        self._libraries |= dump._libraries
 
     def replay(self, requests: Iterable[list[bytes]], label: str) -> None:
         """Execute the requests of one file. Raises InputError."""
@@ -223,9 +231,18 @@ class Keyspace:
     def run_select(self, database: bytes) -> None:
         self._selected = _natural(database)
 
-    def run_function(self, action: bytes, *_: bytes) -> None:
-        if action.lower() in (b"load", b"restore", b"flush"):
-            self.has_libraries = action.lower() != b"flush"
+    def run_function(self, action: bytes, *args: bytes) -> None:
+        match action.lower():
+            case b"load":
+                self._libraries[library_name(args[-1])] = args[-1]
+            case b"delete":
+                self._libraries.pop(args[0], None)
+            case b"flush":
+                self._libraries.clear()
+            case b"restore":
+                if b"flush" in map(bytes.lower, args[1:]):
+                    self._libraries.clear()
+                self._libraries |= _reader_of(args[0])._functions(len(args[0]) - RDB_END_BYTES)
 
     def run_multi(self) -> None:
         self._in_transaction = True
@@ -271,11 +288,9 @@ class Keyspace:
             there[to] = Held(value.copy() if isinstance(value, bytearray | Live) else value, deadline)
 
     def run_restore(self, key: bytes, time: bytes, payload: bytes, *options: bytes) -> None:
-        if len(payload) < 11 or int.from_bytes(payload[-8:], "little") not in (0, extend(0, payload[:-8])):
-            raise ValueError("the checksum of its payload is wrong")
+        reader = _reader_of(payload)
         unit = b"pxat" if b"absttl" in [option.lower() for option in options] else b"px"
         deadline = self._deadline(unit, time) if _natural(time) else 0
-        reader = Rdb(BytesIO(payload[:-10]), "its payload")
         self._hold(reader.payload(version_of(payload), key, deadline, self._selected))
 
     def _expire(self, unit: bytes, key: bytes, time: bytes, *options: bytes) -> None:
@@ -297,6 +312,15 @@ class Keyspace:
             self._on_collections(b"hset", [key, *args[3:]])
         else:
             self._lose(b"hsetex", [key], [key])
+
+    def run_xadd(self, key: bytes, *args: bytes) -> None:
+        # Redis logs only an entry that it has added, so the option against duplicates has done its job.
+        words, at = [word.lower() for word in args], 0
+        while words[at] in _XADD_OPTIONS:
+            at += 1 + _XADD_OPTIONS[words[at]] + (words[at + 1] in (b"=", b"~"))
+        if self._is_logged and words[at] in (b"idmp", b"idmpauto"):
+            args = args[:at] + args[at + 2 + (words[at] == b"idmp") :]
+        self._on_collections(b"xadd", [key, *args])
 
     def run_set(self, key: bytes, value: bytes, *options: bytes) -> None:
         if options:
@@ -430,6 +454,12 @@ def is_command(word: bytes) -> bool:
     """Return whether a file of requests may begin with that word."""
     name = word.lower()
     return hasattr(Keyspace, f"run_{name.decode('latin-1')}") or name in EXPIRES or name in CREATORS
+
+
+def _reader_of(payload: bytes) -> Rdb:
+    if len(payload) < RDB_END_BYTES or int.from_bytes(payload[-8:], "little") not in (0, extend(0, payload[:-8])):
+        raise ValueError("the checksum of its payload is wrong")
+    return Rdb(BytesIO(payload[:-RDB_END_BYTES]), "its payload")
 
 
 def _type_of(held: Held) -> str:

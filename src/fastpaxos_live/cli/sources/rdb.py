@@ -8,6 +8,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from functools import cache
 from io import BufferedIOBase
+from string import ascii_lowercase, ascii_uppercase, digits
 from typing import Any
 
 import numpy as np
@@ -19,7 +20,8 @@ from ...codec.rdb_read import Reader, has_expiring_fields, type_of
 from ...disk.snapshots import Entry
 from ...text import InputError
 from ..compound import Compound, Items
-from .tally import FIELDS_EXPIRE, Found, Other
+from ._extras import library_name
+from .tally import _MODULE, FIELDS_EXPIRE, Found, Other
 
 MAGIC = re.compile(rb"REDIS([0-9]{4})|VALKEY([0-9]{3})")
 PART_BYTES = 1 << 20
@@ -34,15 +36,16 @@ UNREAD = "in an encoding that only its server reads"
 Layout = tuple[Any, ...]
 
 LANE_BYTES = 512
+_MODULE_LETTERS = ascii_uppercase + ascii_lowercase + digits + "-_"
 
 _TABLE = [crc64(bytes([byte])) for byte in range(256)]
 
 # What is skipped, by its number: the name of the type, and its layout. Without a name it is a record that is no key.
 Types = dict[int, tuple[str, Layout]]
 COMMON: Types = {
-    7: ("module", ("n", "module")), 9: ("hash", ("s",)),
+    7: (_MODULE, ("module",)), 9: ("hash", ("s",)),
     244: ("", ("n", "n", "n")),  # the sizes of a slot
-    LIBRARY: ("", ("s",)),
+    LIBRARY: ("", ("library",)),
     247: ("", ("n", "module")),  # the state of a module
     248: ("", ("n",)),  # the idle time of the next key
     249: ("", (1,)),  # its frequency
@@ -75,7 +78,12 @@ class Rdb(Reader):
         self._crc, self._summed = 0, 0  # the checksum of the first bytes, and their number
         self._unsummed = bytearray()
         self._templates: dict[int, int] = {}  # the number of fields, by id
-        self.has_libraries = False  # in what `keys` has read
+        self._libraries: dict[bytes, bytes] = {}  # the code of each, by its name
+
+    @property
+    def has_libraries(self) -> bool:
+        """Whether there were function libraries in what `keys` has read."""
+        return bool(self._libraries)
 
     def keys(self) -> Iterator[Found]:
         """Yield all keys. Raises InputError, for a wrong checksum only after the last key; and CommandFailed."""
@@ -104,7 +112,6 @@ class Rdb(Reader):
                     f"{self._label}, byte {self._place() - 1}: unknown type {kind} in a dump of version {version}; if "
                     "the file is intact, start its server on it, and import from redis://HOST:PORT")
             else:
-                self.has_libraries |= kind == LIBRARY
                 if types[kind][0]:
                     yield self._value(kind, version, self.string(), deadline, database)
                     deadline = 0
@@ -124,6 +131,15 @@ class Rdb(Reader):
                 raise Malformed("a collection is empty")
         return found
 
+    def _functions(self, size: int) -> dict[bytes, bytes]:
+        # Returns the libraries in the first bytes of a payload of FUNCTION DUMP. Raises InputError.
+        with self._naming_damage():
+            while self._place() < size:
+                if self.take(1)[0] != LIBRARY:
+                    raise Malformed("it has something else than libraries")
+                self._skip_library()
+        return self._libraries
+
     def _value(self, kind: int, version: int, key: bytes, deadline: int, database: int) -> Found:
         # The value of an Other stays unread.
         if kind == STRING:
@@ -132,6 +148,8 @@ class Rdb(Reader):
             items = self.items(kind)
             return Compound(key, type, Items(sound_stream(items) if type == STREAM else items), deadline, database)
         name = _types_of(version).get(kind, ("unknown",))[0]
+        if name == _MODULE:
+            return Other(key, name, deadline, database, _module_name(self.number()))
         why = FIELDS_EXPIRE if has_expiring_fields(kind, version >= VALKEY_FIRST) else UNREAD * (name in TYPES)
         return Other(key, name, deadline, database, MEMBERS_EXPIRE if name == SET else why)
 
@@ -155,6 +173,13 @@ class Rdb(Reader):
                     self._skip(part)
             else:
                 getattr(self, f"_skip_{part}")()
+
+    def _skip_library(self) -> None:
+        code = self.string()
+        try:
+            self._libraries[library_name(code)] = code
+        except ValueError as error:
+            raise Malformed(str(error)) from None
 
     def _skip_module(self) -> None:
         while tag := self.number():
@@ -202,6 +227,11 @@ class Rdb(Reader):
 
 def _types_of(version: int) -> Types:
     return OF_VALKEY if version >= VALKEY_FIRST else OF_REDIS
+
+
+def _module_name(id: int) -> str:
+    # The id of a module's type has nine letters of six bits, and then ten bits for its version.
+    return "".join(_MODULE_LETTERS[id >> shift & 63] for shift in range(58, 4, -6))
 
 
 def extend(crc: int, data: bytes | bytearray) -> int:

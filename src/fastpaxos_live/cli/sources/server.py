@@ -163,24 +163,35 @@ def _of_server(url: Url, tally: Tally, master: Master | None) -> Iterator[Entry 
     with closing(_connect(url)) as server:
         info: Any = server.info()
         identity = _identity(info)
-        if info.get("number_of_libraries"):
-            tally.note_libraries()
+        _read_extras(server, info, tally)
         counts = {int(name[2:]): found["keys"] for name, found in info.items() if re.fullmatch("db[0-9]+", name)}
         if _is_replica_of_cell(info):
             counts = dict.fromkeys(range(DATABASES_MAX), 0) | counts
         if master:
             _check_node(server, master)
         for database, count in counts.items():
-            if url.database in (None, database) and database < DATABASES_MAX:
+            if url.database in (None, database):
                 yield from _of_database(url, database, identity, tally)
             elif count:
                 tally.left[f"in db{database}"] += count
+                tally._unselected += count
         _check_identity(server, identity)
         if master:
             _check_node(server, master)
     if url.database:  # a wrong number must not pass for an empty database
         with closing(_connect(url, url.database)) as server:
             server.dbsize()
+
+
+def _read_extras(server: redis.Redis, info: dict[str, Any], tally: Tally) -> None:
+    if info.get("number_of_libraries"):
+        if tally._extras.libraries is None:
+            tally.note_libraries()
+        else:
+            tally._extras.read_libraries(server)
+    has_users = not re.match(r"[0-5]\.", str(info.get("redis_version")))
+    if has_users and tally._extras.users is not None:
+        tally._extras.read_users(server)
 
 
 def _check_node(server: redis.Redis, master: Master) -> None:
@@ -205,10 +216,14 @@ def _of_database(url: Url, database: int, identity: object, tally: Tally) -> Ite
         while cursor != 0:
             step: Any = server.scan(cursor or 0, count=STEP_KEYS)
             cursor, keys = step
-            for found in reader.read(keys):
+            for found in reader.read(keys) if database < tally._databases else _unread(keys, database):
                 if tally.admits(found) and not isinstance(found, Other):
                     yield found
             _check_identity(server, identity)  # redis-py reconnects silently
+
+
+def _unread(keys: list[bytes], database: int) -> Iterator[Found]:
+    return (Other(key, "unknown", 0, database) for key in keys)
 
 
 class _Reader:
@@ -238,7 +253,7 @@ class _Reader:
                 raise _refusal(key, reply)
             size = reply if isinstance(reply, int) else UNKNOWN_BYTES
             if type == STRING and isinstance(reply, int) and size > self._tally.longest:
-                self._tally.left[TOO_LONG] += 1
+                self._tally._leave(TOO_LONG, self._database, key)
             elif type != STRING and size > DUMP_BYTES_MAX:
                 yield from self._alone(key, may_dump=True)
             else:

@@ -2,22 +2,26 @@
 
 import time
 from collections import Counter
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from ...codec.rdb_items import TYPES
 from ...disk.snapshots import Entry
 from ...spec.limits import DATABASES_MAX
-from ...text import quoted
+from ...text import escape, quoted
 from ..compound import Compound
 from ..libraries import LEFT_OUT
+from ._extras import Extras
 
 DEADLINE_MIN = 10**12  # ms since 1970: September 2001. In seconds it is 30,000 years ahead, as a duration 31 years
 PASSED = "deadline has passed"
 TOO_LONG = "longer than the cell allows"
 FIELDS_EXPIRE = "with fields that expire"
 ONLY_STRINGS = "the cell takes only strings until `fastpaxos-live upgrade finish` has raised its level"
+_MODULE = "module"  # the type of a module's value in a file
+_NAMED_MAX = 20  # keys, for each reason
+_SHOWN_BYTES = 200  # of a key
 
 
 class Other(NamedTuple):
@@ -27,7 +31,7 @@ class Other(NamedTuple):
     type: str
     deadline: int
     database: int
-    why: str = ""  # if the type is one that a cell has
+    why: str = ""  # if the type is one that a cell has; for a module's value, the name of its type if that is known
 
 
 Found = Entry | Compound | Other
@@ -35,32 +39,49 @@ Found = Entry | Compound | Other
 
 @dataclass
 class Tally:
-    """Decides which keys the cell gets, and counts the others by reason."""
+    """Decides which keys the cell gets, counts the others by reason, and names the first of them."""
 
     longest: int  # bytes of a key or a value
     left: Counter[str] = field(default_factory=Counter)
     notes: list[str] = field(default_factory=list)  # for the operator, about the source
     takes_collections: bool = False
     show: Callable[[str], None] = lambda text: None  # tells the operator how far the work is
+    _extras: Extras = field(default_factory=Extras, kw_only=True)
+    _databases: float = field(default=DATABASES_MAX, kw_only=True)  # from this number on, values are of no use
+    # By reason: the database, the key, and the name of a module's type.
+    _named: dict[str, list[tuple[int, bytes, str]]] = field(default_factory=dict, init=False)
+    _unselected: int = field(default=0, init=False)  # of `left`: in other databases than that of the URL
 
     def admits(self, found: Found) -> bool:
         """Return whether the key is to be written now; count it otherwise."""
+        module = found.why if isinstance(found, Other) and found.type == _MODULE else ""
         if 0 < found.deadline <= now_ms():
             reason = PASSED  # writing it would delete a key of that name
-        elif found.database >= DATABASES_MAX:
+        elif found.database >= self._databases:
             reason = f"in db{found.database}"
         elif not isinstance(found, Entry) and not self.takes_collections:
             reason = f"of type {found.type}"
             if found.type in TYPES and ONLY_STRINGS not in self.notes:
                 self.notes.append(ONLY_STRINGS)
         elif isinstance(found, Other):
-            reason = f"of type {found.type} {found.why}".rstrip()
+            reason = f"of type {found.type} {'' if module else found.why}".rstrip()
         elif longest_of(found) > self.longest:
             reason = TOO_LONG
         else:
             return True
-        self.left[reason] += 1
+        self._leave(reason, found.database, found.key, module)
         return False
+
+    def _leave(self, reason: str, database: int, key: bytes, module: str = "") -> None:
+        self.left[reason] += 1
+        if reason != PASSED and self.left[reason] <= _NAMED_MAX:
+            self._named.setdefault(reason, []).append((database, key, module))
+
+    def _take_libraries(self, libraries: Mapping[bytes, bytes]) -> None:
+        if self._extras.libraries is not None:
+            self._extras.libraries.update(libraries)
+        elif libraries:
+            self.note_libraries()
 
     def note_libraries(self) -> None:
         """Note that the source has function libraries; once, though each node of a cluster has them."""
@@ -88,4 +109,10 @@ def check_deadline(deadline: int, name: str) -> int:
 
 def shown(key: bytes) -> str:
     """Return a key for a message."""
-    return quoted(key[:200].decode(errors="replace"))
+    return quoted(key[:_SHOWN_BYTES].decode(errors="replace"))
+
+
+def _place(database: int, key: bytes) -> str:
+    """Return a key for a list, in the quotes that redis-cli reads."""
+    text = escape(key[:_SHOWN_BYTES].replace(b"\\", b"\\\\").replace(b'"', b'\\"'))
+    return f'db{database} "{text}"{"..." * (len(key) > _SHOWN_BYTES)}'
