@@ -161,7 +161,12 @@ def test_all_masters_of_a_cluster(client, address, capsys, tmp_path):
                     node.set(number, "v")
         assert "20 keys" in asked(capsys, "import", url, address)
         assert client.dbsize() == 20
+        assert asked(capsys, "compare", url, address) == "A has 20 keys, and B has 20\nno difference\n"
         assert f"{first.dbsize()} keys" in asked(capsys, "import", url, "--dry-run", "--one-node")
+        for number, node in enumerate(nodes):
+            node.function_load(f"#!lua name=split\nredis.register_function('f', function() return {number} end)")
+        assert "1 libraries were left out" in asked(capsys, "import", url, address, code=1)
+        assert "split: the cluster's masters have different" in asked(capsys, "compare", url, address, code=1)
         second.execute_command("CLUSTER", "SETSLOT", 9000, "MIGRATING", first.execute_command("CLUSTER", "MYID"))
         assert "moving a slot" in asked(capsys, "import", url, address, code=1)
 

@@ -10,7 +10,10 @@ from tests.kit.payloads import content, filling
 from tests.kit.servers import RELEASES, server_of
 
 from fastpaxos_live.cli.application import run
+from fastpaxos_live.cli.sources import server
+from fastpaxos_live.cli.sources.tally import Tally
 from fastpaxos_live.testing import HOST, LONG_LEASE, Cell, connect
+from fastpaxos_live.text import parse_url
 
 PASSWORD = "of the cell"
 LIBRARY = "#!lua name={0}\nredis.register_function('{0}', function() return {1} end)"
@@ -162,3 +165,38 @@ def test_users(imported, here, running, tmp_path, release):
         ask("ACL", "SETUSER", "default", "-acl", "-function")
         code, out, _ = imported(url)
         assert code == 1 and "all users: the source refuses" in out and "all libraries: the source refuses" in out
+
+
+@pytest.mark.parametrize(
+    "release", [pytest.param(name, marks=[pytest.mark.long] * (name != "Redis 7")) for name in RELEASES])
+def test_compare_sees_an_exact_copy_and_each_change(imported, here, running, tmp_path, capsys, monkeypatch, release):
+    def compared(*words):
+        return run(["compare", *map(str, words)]), capsys.readouterr().out.splitlines()[1:]
+
+    cell, same = f"{HOST}:{running.ports[1]}", (0, ["no difference"])
+    with source(tmp_path, release) as (url, ask):
+        for args in [*filling(10), ["SET", "text", 1, "EX", 9000], ["EXPIRE", "s", 9000], ["PFADD", "counted", 1]]:
+            ask(*args)
+        ask("FUNCTION", "LOAD", LIBRARY.format("f", 1))
+        ask("COPY", "text", "text", "DB", 3)
+        ask("SAVE")
+        monkeypatch.setattr(server, "_SKEW_MS_MAX", 60_000)  # a busy machine must not pass for a wrong clock
+        assert imported(url)[0] == 0 and here("PFCOUNT", "counted") == 1
+        assert compared(url, cell, "--tolerance", 0) == compared(cell, tmp_path / "dump.rdb", "--tolerance", 0) == same
+        with monkeypatch.context() as patch:
+            patch.setattr(server, "DUMP_BYTES_MAX", 0)  # so all are read in pages
+            assert compared(tmp_path / "dump.rdb", url) == compared(tmp_path / "dump.rdb", cell) == same
+        here("XACK", "s", "g", "2-0")
+        here("FUNCTION", "FLUSH")
+        assert compared(url, cell) == (1, ["another value: 1", '  db0 "s": stream', "the library f: only in A"])
+        assert compared(f"{url}/3", cell, "--no-functions") == same
+        monkeypatch.delenv("FASTPAXOS_PASSWORD")
+        assert run(["compare", url, cell]) == 1 and "FASTPAXOS_PASSWORD" in capsys.readouterr().err
+
+
+def test_a_source_with_a_wrong_clock_keeps_the_time_that_is_left(tmp_path, monkeypatch):
+    with source(tmp_path, "Redis 7") as (url, ask):
+        ask("SET", "key", 1, "EX", 9000)
+        monkeypatch.setattr(server, "now_ms", lambda: 4_000_000_000_000)
+        [entry] = server.entries(parse_url(url), Tally(100))
+    assert 0 < entry.deadline - 4_000_000_000_000 <= 9_000_000

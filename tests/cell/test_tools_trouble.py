@@ -299,7 +299,7 @@ def test_a_redis_server_that_refuses_to_show_a_key(target: Cell, capsys: Capture
     """That is no key that has gone meanwhile."""
     with redis_server(tmp_path) as port:
         connect(port).set("key", "x")
-        connect(port).execute_command("ACL", "SETUSER", "default", f"-{command}")
+        connect(port).execute_command("ACL", "SETUSER", "default", f"-{command}", "-pexpiretime")
         said = asked(capsys, "import", f"redis://{HOST}:{port}", f"{HOST}:{target.ports[1]}", code=1)
     assert "key 'key'" in said and command in said
 

@@ -39,7 +39,7 @@ _OPTIONS = {
 def _with_access(name: str, command: Callable[..., None]) -> Callable[..., None]:
     """Return the command with these options. One that it has already keeps its meaning."""
     own = signature(command).parameters
-    place = "source" if name == "export" else "address"
+    place = {"export": "source", "compare": "second"}.get(name, "address")
     added = [option for option in _OPTIONS if option not in own]
 
     @wraps(command)

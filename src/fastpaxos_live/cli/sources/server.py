@@ -23,11 +23,13 @@ from ...codec.rdb import version_of
 from ...codec.rdb_items import STREAM, TYPES, Item, sound_stream
 from ...codec.rdb_packed import Malformed
 from ...disk.snapshots import Entry
+from ...login import Login, refusal_of
 from ...spec.limits import DATABASES_MAX
 from ...text import Address, InputError, Url, parse_address
 from ..compound import Compound, Items
 from ..errors import CommandFailed
 from . import paging
+from ._pipeline import ask_each
 from .rdb import UNREAD, Rdb
 from .tally import FIELDS_EXPIRE, TOO_LONG, Found, Other, Tally, now_ms, shown
 
@@ -39,10 +41,11 @@ PAGED_ATTEMPTS = 3
 TIMEOUT_S = 30.0
 DUMP_TIMEOUT_S = 600.0
 STRING = "string"
-GONE = -2  # the reply to PTTL: the key was removed meanwhile
+GONE = -2  # the reply to PTTL or PEXPIRETIME: the key was removed meanwhile
 CLUSTER_SLOTS = 16384
 PASSWORD_VARIABLES = ("REDISCLI_AUTH", "VALKEYCLI_AUTH")
-AGAIN = "so keys may be missing: import again"
+AGAIN = "so keys may be missing: try again"
+_SKEW_MS_MAX = 500  # between the server's clock and ours, up to which its deadlines are taken as they are
 
 
 class Incomplete(redis.RedisError):
@@ -57,8 +60,27 @@ class Master(NamedTuple):
     slots: tuple[str, ...]
 
 
+class _CellUrl(Url):
+    """Addresses that are reached with the password and the CA that all tools use for a cell."""
+
+    @classmethod
+    def of(cls, text: str) -> Url:
+        """Parse a list of them. Raises InputError."""
+        return cls("redis", tuple(Login.of_environment().addresses(text)), "", None, None, None, {})
+
+    def __str__(self) -> str:
+        return ",".join(map(str, self.addresses))
+
+
 def entries(url: Url, tally: Tally, one_node: bool = False) -> Iterator[Entry | Compound]:
     """Yield the keys that fit the cell, and count the other keys. Raises CommandFailed."""
+    for found in _keys(url, tally, one_node):
+        if tally.admits(found) and not isinstance(found, Other):
+            yield found
+
+
+def _keys(url: Url, tally: Tally, one_node: bool) -> Iterator[Found]:
+    # Yields all keys but strings above `tally.longest`, which it counts. Raises CommandFailed.
     place = url
     try:
         url = _reachable(url)
@@ -71,16 +93,23 @@ def entries(url: Url, tally: Tally, one_node: bool = False) -> Iterator[Entry | 
         place = url
         if masters:
             if _masters(url) != masters:
-                raise Incomplete(f"the cluster has moved slots or changed a master during the import, {AGAIN}")
+                raise Incomplete(f"the cluster has moved slots or changed a master meanwhile, {AGAIN}")
             tally.notes.append(f"{url} is a cluster: read all {len(masters)} of its masters")
-    except redis.AuthenticationError as error:
-        raise CommandFailed(f"{place}: {error} A password comes from --password-file or REDISCLI_AUTH") from None
     except (redis.RedisError, ValueError, TypeError) as error:  # TypeError: an option in the URL that no client has
-        raise CommandFailed(f"{place}: {error}") from None
+        raise CommandFailed(f"{place}: {_reason(url, error)}") from None
+
+
+def _reason(url: Url, error: Exception) -> str:
+    is_login = isinstance(error, redis.AuthenticationError)
+    if isinstance(url, _CellUrl):
+        return (refusal_of(error) or str(error)) + "; if it is no cell, write redis://HOST:PORT" * is_login
+    return str(error) + " A password comes from --password-file or REDISCLI_AUTH" * is_login
 
 
 def _connect(url: Url, database: int = 0, timeout_s: float = TIMEOUT_S) -> redis.Redis:
     options: dict[str, Any] = {"socket_timeout": timeout_s, "socket_connect_timeout": TIMEOUT_S, "protocol": 2}
+    if isinstance(url, _CellUrl):
+        return Login.of_environment().connect(url.addresses[0], db=database, **options)
     options |= parse_url(f"redis://?{urlencode(url.options)}")  # gives them their types
     if url.scheme == "unix":
         options["unix_socket_path"] = url.path
@@ -154,12 +183,12 @@ def _identity(info: dict[str, Any]) -> object:
         return info.get("run_id")
     if info.get("master_link_status") != "up":
         raise Incomplete(
-            "this replica has no link to its master, so it may lack keys: import from the master, or promote the "
+            "this replica has no link to its master, so it may lack keys: name the master, or promote the "
             "replica with REPLICAOF NO ONE")
     return info.get("run_id"), info.get("master_replid")
 
 
-def _of_server(url: Url, tally: Tally, master: Master | None) -> Iterator[Entry | Compound]:
+def _of_server(url: Url, tally: Tally, master: Master | None) -> Iterator[Found]:
     with closing(_connect(url)) as server:
         info: Any = server.info()
         identity = _identity(info)
@@ -205,10 +234,10 @@ def _check_node(server: redis.Redis, master: Master) -> None:
 def _check_identity(server: redis.Redis, identity: object) -> None:
     info: Any = server.info()
     if _identity(info) != identity:
-        raise Incomplete(f"the server was restarted or replaced during the import, {AGAIN}")
+        raise Incomplete(f"the server was restarted or replaced meanwhile, {AGAIN}")
 
 
-def _of_database(url: Url, database: int, identity: object, tally: Tally) -> Iterator[Entry | Compound]:
+def _of_database(url: Url, database: int, identity: object, tally: Tally) -> Iterator[Found]:
     with closing(_connect(url, database)) as server, closing(_connect(url, database, DUMP_TIMEOUT_S)) as patient:
         patient.response_callbacks.clear()
         reader = _Reader(server, patient, database, tally)
@@ -216,9 +245,8 @@ def _of_database(url: Url, database: int, identity: object, tally: Tally) -> Ite
         while cursor != 0:
             step: Any = server.scan(cursor or 0, count=STEP_KEYS)
             cursor, keys = step
-            for found in reader.read(keys) if database < tally._databases else _unread(keys, database):
-                if tally.admits(found) and not isinstance(found, Other):
-                    yield found
+            if keys:
+                yield from reader.read(keys) if database < tally._databases else _unread(keys, database)
             _check_identity(server, identity)  # redis-py reconnects silently
 
 
@@ -232,23 +260,24 @@ class _Reader:
     def __init__(self, server: redis.Redis, patient: redis.Redis, database: int, tally: Tally) -> None:
         """`patient` is a client for single long values, which does not convert replies."""
         self._server, self._patient, self._database, self._tally = server, patient, database, tally
+        self._expiry = ""  # the command for a key's deadline
 
     def read(self, keys: list[bytes]) -> Iterator[Found]:
         """Yield these keys, except for those that are gone, and for long strings, which are counted."""
-        pipeline = self._server.pipeline(transaction=False)
-        for key in keys:
-            pipeline.type(key)
+        self._expiry = self._expiry or self._choose_expiry(keys[0])
         wanted = []
-        for key, reply in zip(keys, pipeline.execute(), strict=True):
+        for key, reply in zip(keys, ask_each(self._server, [("TYPE", key) for key in keys]), strict=True):
+            if isinstance(reply, redis.RedisError):
+                raise _refusal(key, reply)
             type = reply.decode(errors="replace")
             if type == STRING or type in TYPES and self._tally.takes_collections:
                 wanted.append((key, type))
-                pipeline.execute_command(*(["STRLEN"] if type == STRING else ["MEMORY", "USAGE"]), key)
             elif type != "none":  # it is gone
                 yield Other(key, type, 0, self._database)
         group: list[tuple[bytes, str]] = []
         total = 0
-        for (key, type), reply in zip(wanted, pipeline.execute(raise_on_error=False), strict=True):
+        sizes = ask_each(self._server, [("STRLEN" if type == STRING else "MEMORY USAGE", key) for key, type in wanted])
+        for (key, type), reply in zip(wanted, sizes, strict=True):
             if type == STRING and isinstance(reply, redis.RedisError) and code_of(reply) != "WRONGTYPE":
                 raise _refusal(key, reply)
             size = reply if isinstance(reply, int) else UNKNOWN_BYTES
@@ -264,21 +293,28 @@ class _Reader:
                 total += size
         yield from self._together(group)
 
+    def _choose_expiry(self, key: bytes) -> str:
+        # PEXPIRETIME is exact. But Redis 6 lacks it, and by a clock that is wrong keys would expire early or late.
+        info: Any = self._server.info("server")
+        is_in_step = abs(info.get("server_time_usec", 0) // 1000 - now_ms()) <= _SKEW_MS_MAX
+        is_exact = is_in_step and isinstance(ask_each(self._server, [("PEXPIRETIME", key)])[0], int)
+        return "PEXPIRETIME" if is_exact else "PTTL"
+
+    def _deadline(self, now: int, expiry: int) -> int:
+        return 0 if expiry < 0 else min(now + expiry if self._expiry == "PTTL" else max(1, expiry), DEADLINE_MAX)
+
     def _together(self, keys: list[tuple[bytes, str]]) -> Iterator[Found]:
-        pipeline = self._server.pipeline(transaction=False)
-        for key, type in keys:
-            pipeline.execute_command("GET" if type == STRING else "DUMP", key)
-            pipeline.pttl(key)
-        replies: list[Any] = pipeline.execute(raise_on_error=False)
+        replies = ask_each(self._server, [
+            (command, key) for key, type in keys for command in ("GET" if type == STRING else "DUMP", self._expiry)])
         now = now_ms()  # after the replies: a key may live a little longer, but not shorter
-        for (key, type), value, left_ms in zip(keys, replies[::2], replies[1::2], strict=True):
-            if isinstance(left_ms, redis.RedisError):
-                raise _refusal(key, left_ms)
-            if value is None or left_ms == GONE:
+        for (key, type), value, expiry in zip(keys, replies[::2], replies[1::2], strict=True):
+            if isinstance(expiry, redis.RedisError):
+                raise _refusal(key, expiry)
+            if value is None or expiry == GONE:
                 continue
             if isinstance(value, bytes) and type == STRING:
-                yield Entry(key, value, _deadline(now, left_ms), self._database)
-            elif isinstance(value, bytes) and (found := self._of_payload(key, value, _deadline(now, left_ms))):
+                yield Entry(key, value, self._deadline(now, expiry), self._database)
+            elif isinstance(value, bytes) and (found := self._of_payload(key, value, self._deadline(now, expiry))):
                 yield found
             elif type == STRING and code_of(value) != "WRONGTYPE":
                 raise _refusal(key, value)
@@ -303,16 +339,16 @@ class _Reader:
             if may_dump and (found := self._dumped(key)):
                 return iter([found])
             may_dump = False
-        raise Incomplete(f"key {shown(key)} keeps changing, and DUMP does not return it: import while it rests")
+        raise Incomplete(f"key {shown(key)} keeps changing, and DUMP does not return it: try again while it rests")
 
     def _dumped(self, key: bytes) -> Found | None:
         with suppress(redis.ResponseError):
             pipeline = self._patient.pipeline(transaction=False)
             pipeline.dump(key)
-            pipeline.pttl(key)
-            payload, left_ms = pipeline.execute()
-            if payload is not None and left_ms != GONE:
-                return self._of_payload(key, payload, _deadline(now_ms(), left_ms))
+            pipeline.execute_command(self._expiry, key)
+            payload, expiry = pipeline.execute()
+            if payload is not None and expiry != GONE:
+                return self._of_payload(key, payload, self._deadline(now_ms(), expiry))
         return None
 
     def _paged(self, key: bytes) -> list[Found]:
@@ -323,9 +359,9 @@ class _Reader:
                 found = self._value(pipeline.execute_command, key)
             finally:  # after a change, that is the error
                 pipeline.multi()
-                pipeline.pttl(key)
-                [left_ms] = pipeline.execute()
-        return [] if left_ms == GONE else [found._replace(deadline=_deadline(now_ms(), left_ms))]
+                pipeline.execute_command(self._expiry, key)
+                [expiry] = pipeline.execute()
+        return [] if expiry == GONE else [found._replace(deadline=self._deadline(now_ms(), expiry))]
 
     def _value(self, ask: paging.Ask, key: bytes) -> Found:
         type = ask("TYPE", key).decode(errors="replace")
@@ -344,10 +380,6 @@ class _Reader:
             if count % paging.PAGE_ITEMS_MAX == 0:
                 self._tally.show(f"reading {shown(key)}: {count} members")
             yield item
-
-
-def _deadline(now: int, left_ms: int) -> int:
-    return min(now + left_ms, DEADLINE_MAX) if left_ms >= 0 else 0
 
 
 def _refusal(key: bytes, error: Exception) -> redis.RedisError:

@@ -1,0 +1,116 @@
+"""Finds the differences between the keys of two sources.
+
+No source is sorted, and either may be larger than memory. So each key goes to a table, with the digest of its value.
+"""
+
+from collections import Counter
+from collections.abc import Iterable, Iterator, Mapping
+from typing import NamedTuple
+
+from ..disk.snapshots import Entry
+from ._digests import digest_of_collection, digest_of_string, temporary_database
+from .compound import Compound
+from .sources.tally import _MODULE, Found
+
+SIDES = "a", "b"
+ONLY_IN_A, ONLY_IN_B, TYPE, VALUE, DEADLINE, UNREADABLE = KINDS = (
+    "only_in_a", "only_in_b", "type", "value", "deadline", "unreadable")
+
+
+class Summary(NamedTuple):
+    """What one side has under a key."""
+
+    type: str
+    deadline: int
+    digest: bytes | None  # None: the value can't be read
+
+
+class Difference(NamedTuple):
+    """A key that is not the same on both sides."""
+
+    kind: str
+    database: int
+    key: bytes
+    a: Summary | None
+    b: Summary | None
+
+
+class Comparison:
+    """The keys of both sides. Each method raises sqlite3.Error."""
+
+    def __init__(self) -> None:
+        self._tables = temporary_database()
+        for side in SIDES:
+            columns = "db INT, key BLOB, type TEXT, deadline INT, digest BLOB, PRIMARY KEY (db, key)"
+            self._tables.execute(f"CREATE TABLE {side} ({columns}) WITHOUT ROWID")
+
+    def close(self) -> None:
+        """Remove the tables."""
+        self._tables.close()
+
+    def add(self, side: str, keys: Iterable[Found]) -> int:
+        """Add keys to a side, and return their number. A key that comes again replaces the earlier one."""
+        return self._tables.executemany(f"REPLACE INTO {side} VALUES (?, ?, ?, ?, ?)", map(_row, keys)).rowcount
+
+    def count(self, side: str, now_ms: int) -> int:
+        """Return how many keys of a side have not expired."""
+        query = f"SELECT count(*) FROM {side} WHERE deadline NOT BETWEEN 1 AND ?"
+        return int(self._tables.execute(query, (now_ms,)).fetchone()[0])
+
+    def differences(self, now_ms: int, tolerance_ms: int) -> Iterator[Difference]:
+        """Yield them. `now_ms` is a time after both sides were read."""
+        for database, key, *columns in self._tables.execute("""
+            SELECT db, key, a.type, a.deadline, a.digest, b.type, b.deadline, b.digest
+            FROM a LEFT JOIN b USING (db, key)
+            WHERE a.type IS NOT b.type OR a.deadline != b.deadline OR a.digest IS NOT b.digest OR a.digest IS NULL
+            UNION ALL
+            SELECT db, key, NULL, NULL, NULL, b.type, b.deadline, b.digest FROM b LEFT JOIN a USING (db, key)
+            WHERE a.type IS NULL
+        """):
+            a, b = (None if part[0] is None else Summary(*part) for part in (columns[:3], columns[3:]))
+            if kind := _kind_of(a, b, now_ms, tolerance_ms):
+                yield Difference(kind, database, key, a, b)
+
+
+def _row(found: Found) -> tuple[int, bytes, str, int, bytes | None]:
+    if isinstance(found, Entry):
+        return found.database, found.key, "string", found.deadline, digest_of_string(found.value)
+    if isinstance(found, Compound):
+        return found.database, found.key, found.type, found.deadline, digest_of_collection(found)
+    type = {_MODULE: found.why or _MODULE, "hyperloglog": "string"}.get(found.type, found.type)  # as TYPE names it
+    return found.database, found.key, type, found.deadline, None
+
+
+def _kind_of(a: Summary | None, b: Summary | None, now_ms: int, tolerance_ms: int) -> str | None:
+    if all(0 < side.deadline <= now_ms for side in (a, b) if side):
+        return None  # a file keeps expired keys
+    if a is None or b is None:
+        if any(0 < side.deadline <= now_ms + tolerance_ms for side in (a, b) if side):
+            return None  # it may just have expired on the other side
+        return ONLY_IN_A if a else ONLY_IN_B
+    if a.type != b.type and (a.digest or b.digest):
+        return TYPE
+    if a.digest is None or b.digest is None:
+        return UNREADABLE
+    if a.digest != b.digest:
+        return VALUE
+    is_close = bool(a.deadline) == bool(b.deadline) and abs(a.deadline - b.deadline) <= tolerance_ms
+    return None if is_close else DEADLINE
+
+
+def first_of_each_kind(differences: Iterable[Difference], limit: int) -> tuple[Counter[str], list[Difference]]:
+    """Return the number of differences of each kind, and up to `limit` of each."""
+    counts: Counter[str] = Counter()
+    first = []
+    for difference in differences:
+        counts[difference.kind] += 1
+        if counts[difference.kind] <= limit:
+            first.append(difference)
+    return counts, sorted(first, key=lambda difference: (KINDS.index(difference.kind), *difference[1:3]))
+
+
+def differing_libraries(a: Mapping[bytes, bytes], b: Mapping[bytes, bytes]) -> dict[bytes, str]:
+    """Return the kind of difference for each library that has one."""
+    return {
+        name: ONLY_IN_A if name not in b else ONLY_IN_B if name not in a else VALUE
+        for name in sorted({*a, *b}) if a.get(name) != b.get(name)}

@@ -1,0 +1,72 @@
+"""Digests of values, which are equal if commands show the same, whatever the encodings are."""
+
+import marshal
+import sqlite3
+from collections.abc import Iterable, Iterator
+from contextlib import closing
+
+from xxhash import xxh3_128, xxh3_128_digest
+
+from ..codec.rdb_items import LIST, STREAM, ZSET, Consumer, Group, Item, Message, Pending
+from .compound import Compound
+
+HYPERLOGLOGS = (b"HYLL\0\0\0\0", b"HYLL\1\0\0\0")  # how one begins; eight bytes follow that PFCOUNT changes
+PLAIN = 2  # the last version of `marshal` whose bytes do not depend on which objects are shared
+
+
+def digest_of_string(value: bytes) -> bytes:
+    """Return the digest of a string."""
+    if value.startswith(HYPERLOGLOGS) and len(value) >= 16:
+        value = value[:8] + bytes(8) + value[16:]
+    return xxh3_128_digest(value)
+
+
+def digest_of_collection(found: Compound) -> bytes:
+    """Return the digest of a collection, in bounded memory. Raises sqlite3.Error, CommandFailed."""
+    digest = xxh3_128()
+
+    def unordered() -> Iterator[tuple[bytes, bytes]]:
+        for item in found.items:
+            name, content = _named(found.type, item)
+            if name is None:
+                digest.update(marshal.dumps(content, PLAIN))
+            else:
+                yield name, marshal.dumps(content, PLAIN)
+
+    # A source may name a member again, and then the last one counts.
+    for _, data in sorted(dict(unordered()).items()) if found.items.is_short else _sorted_on_disk(unordered()):
+        digest.update(data)
+    return digest.digest()
+
+
+def _named(type: str, item: Item) -> tuple[bytes | None, Item]:
+    # Returns what identifies an item if its position does not, and what is compared of it.
+    if type == ZSET:
+        return item[0], (item[0], item[1] + 0.0)  # some encodings of Redis drop the sign of a zero
+    if type != STREAM:
+        return None if type == LIST else item[0], tuple(item)
+    # Times are not compared: a server shows them only as ages, and waiting for messages changes them.
+    match item:
+        case Group(name):
+            return b"g" + name, tuple(item)
+        case Consumer(group, name):
+            return b"c%d %b%b" % (len(group), group, name), (group, name)
+        case Pending(group, consumer, id, _, deliveries):
+            return b"p%d %b" % (id, group), (group, consumer, id, deliveries)
+        case Message(id, fields):
+            return None, (id, list(fields))
+    return None, tuple(item)
+
+
+def _sorted_on_disk(pairs: Iterable[tuple[bytes, bytes]]) -> Iterator[tuple[bytes, bytes]]:
+    with closing(temporary_database()) as database:
+        database.execute("CREATE TABLE items (name BLOB PRIMARY KEY, content BLOB) WITHOUT ROWID")
+        database.executemany("REPLACE INTO items VALUES (?, ?)", pairs)
+        yield from database.execute("SELECT * FROM items ORDER BY name")
+
+
+def temporary_database() -> sqlite3.Connection:
+    """Return an empty database. What exceeds 32 MiB goes to a file in TMPDIR, which has no name."""
+    database = sqlite3.connect("")
+    database.executescript("PRAGMA journal_mode = OFF; PRAGMA cache_size = -32768")
+    return database
