@@ -6,7 +6,7 @@ from ..disk.snapshots import Entry, Readable, cell_of, entries_in
 from ..scripts.catalog import _unpack, holds_libraries
 from ..spec.limits import SESSIONS_AT
 
-LEFT_OUT = "the source's function libraries are left out: FUNCTION DUMP and FUNCTION RESTORE copy them"
+LEFT_OUT = "the source's function libraries are left out: `import` and `export --format rdb` copy them"
 
 
 def keys_in(file: Readable, on_libraries: Callable[[], None]) -> Iterator[Entry]:

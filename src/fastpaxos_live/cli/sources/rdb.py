@@ -6,18 +6,16 @@ Values have no length, so the reader must know the layout even of a type that it
 import re
 from collections.abc import Iterator
 from contextlib import contextmanager
-from functools import cache
 from io import BufferedIOBase
 from string import ascii_lowercase, ascii_uppercase, digits
 from typing import Any
 
-import numpy as np
-
-from ...codec.crc64 import crc64
 from ...codec.rdb_items import SET, STREAM, TYPES, sound_stream
 from ...codec.rdb_packed import Malformed
 from ...codec.rdb_read import Reader, has_expiring_fields, type_of
 from ...disk.snapshots import Entry
+from ...disk.tools._crc64 import LANE_BYTES as LANE_BYTES
+from ...disk.tools._crc64 import extend
 from ...text import InputError
 from ..compound import Compound, Items
 from ._extras import library_name
@@ -35,10 +33,7 @@ UNREAD = "in an encoding that only its server reads"
 # count and then that many times the layout in the list; another word, the method of `Rdb` that skips something.
 Layout = tuple[Any, ...]
 
-LANE_BYTES = 512
 _MODULE_LETTERS = ascii_uppercase + ascii_lowercase + digits + "-_"
-
-_TABLE = [crc64(bytes([byte])) for byte in range(256)]
 
 # What is skipped, by its number: the name of the type, and its layout. Without a name it is a record that is no key.
 Types = dict[int, tuple[str, Layout]]
@@ -232,34 +227,3 @@ def _types_of(version: int) -> Types:
 def _module_name(id: int) -> str:
     # The id of a module's type has nine letters of six bits, and then ten bits for its version.
     return "".join(_MODULE_LETTERS[id >> shift & 63] for shift in range(58, 4, -6))
-
-
-def extend(crc: int, data: bytes | bytearray) -> int:
-    """Return the checksum of earlier bytes, which have the checksum `crc`, and of these.
-
-    A CRC is linear. So numpy computes it for many parts side by side, and each is then added to the sum before it.
-    """
-    whole = len(data) - len(data) % LANE_BYTES if len(data) >= 64 * LANE_BYTES else 0
-    if whole:
-        lanes = np.frombuffer(data, np.uint8, whole).reshape(-1, LANE_BYTES)
-        for lane in _of_lanes(np.zeros(len(lanes), np.uint64), lanes):
-            for shifted, byte in zip(_shifts(), crc.to_bytes(8, "little"), strict=True):
-                lane ^= shifted[byte]
-            crc = lane
-    for byte in data[whole:]:
-        crc = crc >> 8 ^ _TABLE[(crc ^ byte) & 255]
-    return crc
-
-
-def _of_lanes(sums: np.ndarray, lanes: np.ndarray) -> list[int]:
-    table = np.array(_TABLE, np.uint64)
-    for column in np.ascontiguousarray(lanes.T):
-        sums = sums >> np.uint64(8) ^ table[sums.astype(np.uint8) ^ column]
-    return list(sums.tolist())
-
-
-@cache
-def _shifts() -> list[list[int]]:
-    # For each value of each byte of a checksum: its part in the checksum after a lane of zeros.
-    zeros = np.zeros((256, LANE_BYTES), np.uint8)
-    return [_of_lanes(np.arange(256, dtype=np.uint64) << np.uint64(8 * at), zeros) for at in range(8)]

@@ -1,0 +1,57 @@
+"""Reads the keys of a snapshot without holding a large collection in memory."""
+
+from collections.abc import Iterable, Iterator
+from itertools import islice
+from typing import NamedTuple
+
+from ...codec.chunks import StoredEntry, entries_of, records_of
+from ...spec.formats import CHUNK_BYTES, FORM_COLLECTION, SECTION_ENTRIES
+from ..files import Readable
+from ..snapshots import OF_DATABASES, _chunk, _chunks, _handle, cell_of
+
+Record = tuple[int, bytes, bytes]  # of a collection: the tree, a key and its value
+
+
+class Stored(NamedTuple):
+    """A key, or an entry of a database that no client can select."""
+
+    database: int
+    entry: StoredEntry
+    records: Iterable[Record] | None  # of a collection; they can be read again and again
+
+
+class _Pieces:
+    """The records of a large collection, which stay in the file."""
+
+    def __init__(self, file: Readable, cell_id: int) -> None:
+        self._file, self._cell_id = file, cell_id
+        self.places: list[tuple[int, int, int]] = []  # the offset and the number of a chunk, and the index in it
+
+    def __iter__(self) -> Iterator[Record]:
+        for offset, number, index in self.places:
+            chunk = _chunk(self._file, offset, number, self._cell_id)
+            yield from records_of(next(islice(entries_of(chunk.payload, chunk.records, chunk.version), index, None)))
+
+
+def walk(file: Readable) -> Iterator[Stored]:
+    """Yield all that has not expired at the snapshot's log time. Raises BadSnapshot, ValueError, OSError."""
+    from ...reference.store.collection import Collection, is_large, is_sound  # late, as in `snapshots`
+    from ...reference.store.pieces import raw_records
+
+    cell_id = cell_of(file)
+    handle, pieces = _handle(file, cell_id), _Pieces(file, cell_id)
+    for number, chunk in enumerate(_chunks(file, cell_id, handle, OF_DATABASES), 1):  # the first has the members
+        entries = entries_of(chunk.payload, chunk.records, chunk.version) if chunk.section == SECTION_ENTRIES else ()
+        for index, entry in enumerate(entries):
+            records: Iterable[Record] | None = None
+            if entry.is_piece:
+                pieces.places.append((chunk.end - len(chunk.payload) - CHUNK_BYTES, number, index))
+                continue
+            if entry.form == FORM_COLLECTION:
+                if not is_sound(entry.value):
+                    raise ValueError("a collection is malformed")
+                records = pieces if is_large(entry.value) else list(raw_records(Collection.from_value(entry.value)))
+            if pieces.places:
+                pieces = _Pieces(file, cell_id)
+            if not 0 < entry.deadline <= handle.time_ms:
+                yield Stored(chunk.database, entry, records)
