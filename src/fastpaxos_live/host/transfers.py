@@ -100,6 +100,10 @@ class Transfers:
         """Return the snapshots that peers are fetching."""
         return self._pins.held(self._context.now(), log_end(self._replica))
 
+    def _pin(self, instance: int, size: int) -> None:
+        """Keep a snapshot that is being read for `pin_s` more."""
+        self._pins.renew(self._context.now(), log_end(self._replica), instance, size)
+
     def on_frame(self, peer: int, type: int, part: Part) -> None:
         """Take a peer's request for a part, or a part."""
         if type == SNAPSHOT_FETCH:
@@ -119,7 +123,7 @@ class Transfers:
         except (OSError, RuntimeError):
             return  # the peer asks again
         if part.instance:
-            self._pins.renew(self._context.now(), log_end(self._replica), part.instance, part.size)
+            self._pin(part.instance, part.size)
             if part.offset + len(part.data) >= part.size and self._sent.get(peer) != part.instance:
                 self._sent[peer] = part.instance
                 self._context.log.info("snapshot sent", peer=peer, instance=part.instance, size=part.size)

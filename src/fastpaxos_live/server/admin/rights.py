@@ -28,7 +28,8 @@ def refusal(gate: Gate, path: str, authorization: bytes | None) -> tuple[int, st
 
 def _lacking(grant: Grant, path: str) -> str | None:
     if path == "/snapshot":
-        return None if _may_copy(grant) else "the rights %R~* +dump +acl|list"
+        may_copy = _may_copy(grant, [[b"DUMP", b"any"], [b"ACL", b"LIST"]])  # it has the hashes of all passwords
+        return None if may_copy else "the rights %R~* +dump +acl|list"
     return None if denial_of(grant, [Demand(COMMANDS["info"])]) is None else "the right +info"
 
 
@@ -41,10 +42,9 @@ def _login(gate: Gate, authorization: bytes) -> int | None:
     return gate.login(name or DEFAULT, password) if colon and scheme.lower() == b"basic" else None
 
 
-def _may_copy(grant: Grant) -> bool:
-    # A snapshot has every key, and the hashes of all passwords. So only patterns that match any key count.
+def _may_copy(grant: Grant, requests: list[list[bytes]]) -> bool:
+    # A copy has every key, so only patterns that match any key count for the requests that it stands for.
     rules = tuple(rule for rule in grant.rules if rule.kind != spec.RULE_KEYS or _matches_all(rule))
-    requests = [b"DUMP", b"any"], [b"ACL", b"LIST"]
     demands = [demand_of(command, args) for args in requests if (command := command_of(args))]
     return denial_of(grant._replace(rules=rules), demands) is None
 
