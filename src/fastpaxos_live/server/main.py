@@ -34,6 +34,7 @@ from ..peers.seats import Membership, Seat
 from ..peers.secret import Secret
 from ..spec.limits import REPLAY_WORK_MAX, REPLICAS_MAX
 from ..text import escape
+from ._dumps import Dumps
 from ._silence import Prober
 from ._watcher import Watcher, reap_earlier
 from .access.changes import Loopback, UserChanges
@@ -301,7 +302,7 @@ class Process:
     def _equip_commands(self, stop: StopRequest, secret: bytes | None) -> None:
         context, host = self.commands.context, self.host
         context.host, context.roster, context.certificates = host.context, host.roster, self._certificates
-        context.stop = stop.ask
+        context.stop, context._dumps = stop.ask, Dumps(context, host.transfers._pin).begin
         context.secret_step = None if secret is None else Secret.of(secret).step
         context.tools.spikes.profile = lambda: self.edge.profile()
         context.counters.memory_faults = host.faults.known

@@ -305,6 +305,7 @@ GROUPS["server"] = [
             "Returns how many bytes of memory a key takes, with its value.", Core("memory"), key_flags="RO"),
         core=Core("memory"), help_since="4.0.0", complexity="O(1)"),
     Command("monitor", "", ADMIN, "1.0.0", "Shows each request that this replica gets."),
+    Command("replconf", "[option...]", f"{ADMIN} allow_busy", "3.0.0", "Takes the options for SYNC."),
     Command(
         "role", "", CONNECTION, "2.8.12", "Returns the role of this replica, and the other replicas.",
         acl="@admin @dangerous"),
@@ -314,6 +315,9 @@ GROUPS["server"] = [
     Command(
         "shutdown", "[nosave_save=NOSAVE|SAVE] [NOW] [FORCE] [ABORT]", f"{ADMIN} no_multi allow_busy", "1.0.0",
         "Stops this replica, as SIGTERM does."),
+    Command(
+        "sync", "", "admin noscript no_async_loading no_multi", "1.0.0",
+        "Sends a dump.rdb to `redis-cli --rdb`, but no writes after it.", acl="@dangerous"),
     container(
         "slowlog", "2.2.12", "Shows the slow requests of this replica's clients.",
         Command(
@@ -590,8 +594,5 @@ COMMANDS = {
 
 # Missing commands of Redis, with a hint for the log: one line for each client.
 HINTS = {
-    "SYNC PSYNC REPLCONF": (
-        "no replica sends a dump (redis-cli --rdb, --replica, --cluster backup): `fastpaxos-live backup` copies all "
-        "keys"
-    ),
+    "PSYNC": "no redis-server can be a replica of a cell: `redis-cli --rdb` or `fastpaxos-live export` copies all keys",
 }

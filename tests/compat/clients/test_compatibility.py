@@ -1,6 +1,5 @@
 """Libraries and tools that need more than data: reads at replicas, INFO for monitors, missing commands."""
 
-import os
 import subprocess
 from pathlib import Path
 
@@ -128,20 +127,12 @@ def test_stat(cell: Cell) -> None:
     assert all("-9223" not in line for line in lines)
 
 
-@pytest.mark.parametrize(
-    ("arguments", "error"),
-    [
-        (["--rdb", os.devnull], "unknown command"),
-        (["--replica"], "unknown command"),
-    ],
-)
-def test_an_unsupported_tool_fails_with_a_reason(cell: Cell, arguments: list[str], error: str) -> None:
+def test_an_unsupported_tool_fails_with_a_reason(cell: Cell) -> None:
     program, port = require_tool("redis-cli"), cell.ports[cell.master()]
     done = subprocess.run(
-        [program, "-h", HOST, "-p", str(port), *arguments], capture_output=True, text=True, timeout=60
+        [program, "-h", HOST, "-p", str(port), "--replica"], capture_output=True, text=True, timeout=60
     )
-    assert error in done.stdout + done.stderr
-    wait_until(lambda: "no replica sends a dump" in cell.log(cell.master()).read_text(), "the sentence in the log")
+    assert "no stream of writes" in done.stdout + done.stderr
 
 
 @pytest.mark.long

@@ -85,6 +85,7 @@ CLUSTER = ["cluster|info", "cluster|keyslot", "cluster|myid", "cluster|nodes", "
 CLUSTER += ["readonly", "readwrite", "cluster", "hello", "reset", "select", "command|info", "info", "client|id"]
 # These would stop the comparison, or their replies depend on times: test_tools.py has them.
 TOOLS = {"client|pause", "latency|doctor", "latency|histogram", "monitor", "shutdown", "slowlog|get", "slowlog|len"}
+TOOLS |= {"replconf", "sync"}  # the witness would take its client for a replica
 # These have a reply for each channel, and change what later requests do: test_pushes.py has them.
 SUBSCRIBING = {name for name in COMMANDS if name.endswith("subscribe")}
 NO_PLAIN = TOOLS | SUBSCRIBING | {"readonly", "readwrite", "cluster", "quit"}  # other than on a standalone server

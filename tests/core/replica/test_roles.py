@@ -256,7 +256,7 @@ def test_a_hint_is_logged_once_for_a_host_and_the_reply_stays(served: Served) ->
     clients = [Client(served, served.serving) for _ in range(2)]
     with capture_logs() as logs:
         for client in clients:
-            for line in ("PSYNC a b", "sync a", "NOSUCH a", "GET a"):
+            for line in ("PSYNC a b", "psync a", "NOSUCH a", "GET a"):
                 reply = client.ask(line)
                 if "SYNC" in line.upper():
                     assert reply == f"-{unknown(line.encode().split()).decode()}\r\n"

@@ -82,6 +82,7 @@ class Client:
     login: int = LOGIN_ANONYMOUS
     user: str = "default"
     switches: str = ""  # the flags of CLIENT NO-EVICT and NO-TOUCH
+    _sync_options: frozenset[tuple[bytes, bytes]] = frozenset()  # of REPLCONF
 
     def rename(self) -> None:
         """Rebuild the cached parts of `line`. Call this when any field except `last` has changed."""
@@ -185,6 +186,7 @@ class Context:
         assert cell.password_file is None or cell.password, "a replica must have read its password"
         self.gate = Gate(replica, cell.password)
         self.user_changes: UserChanges  # whoever has the edge sets it
+        self._dumps: Callable[[Client, bool], None]  # begins to send one, with keys or without; the process sets it
         self._remote_calls: dict[int, Client] = {}  # by number: who waits for the answer of another replica
         self.counters = Counters()
         self.saving = Saving()

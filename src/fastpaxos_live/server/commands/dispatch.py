@@ -20,6 +20,7 @@ from ..access.users import Book
 from ..config import CellConfig
 from . import (
     _sentinel,
+    _sync,
     cluster,
     connection,
     debug,
@@ -53,7 +54,7 @@ HANDLERS: dict[str, Handler] = {
     name: one
     for group in (
         connection, introspection, server, debug, scripting, cluster, upgrade, failover, members, joining, users,
-        feed, pubsub, tracking, tools, shutdown, _sentinel)
+        feed, pubsub, tracking, tools, shutdown, _sentinel, _sync)
     for name, one in vars(group).items()
     if isinstance(one, FunctionType) and one.__module__ == group.__name__
 }
