@@ -165,7 +165,7 @@ def test_all_masters_of_a_cluster(client, address, capsys, tmp_path):
         assert f"{first.dbsize()} keys" in asked(capsys, "import", url, "--dry-run", "--one-node")
         for number, node in enumerate(nodes):
             node.function_load(f"#!lua name=split\nredis.register_function('f', function() return {number} end)")
-        assert "1 libraries were left out" in asked(capsys, "import", url, address, code=1)
+        assert "left out, the library split" in asked(capsys, "import", url, address, "--allow-partial")
         assert "split: the cluster's masters have different" in asked(capsys, "compare", url, address, code=1)
         second.execute_command("CLUSTER", "SETSLOT", 9000, "MIGRATING", first.execute_command("CLUSTER", "MYID"))
         assert "moving a slot" in asked(capsys, "import", url, address, code=1)

@@ -1,4 +1,4 @@
-"""`export` and `import` say that they leave out the function libraries of their source."""
+"""An export as text, and a reader that takes only keys, say that they leave out the function libraries."""
 
 from pathlib import Path
 
