@@ -13,7 +13,8 @@ from .smc.emit_python import emit_python
 from .smc.emit_steps import emit_steps
 from .smc.ir import SpecError, Unit
 from .smc.tables import Table, emit_tables
-from .spec import CONNECTION, SPECS, TABLES, errors, events, operations, types
+from .spec import CONNECTION, SPECS, TABLES, _powers, errors, events, operations, types
+from .spec._absent import REFUSED
 from .spec.commands import COMMANDS, HINTS
 from .spec.drops import DROPS
 from .spec.limits import UNCOUNTED
@@ -44,7 +45,8 @@ def _messages(unit: Unit, frames: Table) -> str:
 
 def _commands() -> str:
     lines = ["# Made by the build from spec/commands.py and spec/operations.py."]
-    lines += [*_strings({"RESP_ABSENT": " ".join(HINTS) + " "}), "", "cdef void resp_table() noexcept nogil:"]
+    lines += _strings({"RESP_ABSENT": " ".join([*HINTS, *REFUSED.values()]) + " "})
+    lines += ["", "cdef void resp_table() noexcept nogil:"]
     for name, command in COMMANDS.items():
         arity, (encoder, opcode, flags, arg) = command.dispatched()
         row = f"{arity}, resp_{encoder}, {opcode}, {flags}, {arg}, {NUMBERS.get(name, UNCOUNTED)}"
@@ -97,6 +99,16 @@ def _event_tables() -> str:
     return "\n".join(lines) + "\n"
 
 
+def _power_tables() -> str:
+    bits, exponents = zip(*_powers.POWERS, strict=True)
+    lines = ["# Made by the build from spec/_powers.py.", "cdef extern from *:", '    """']
+    lines.append(f"    static const unsigned long long POWER_BITS[] = {{{', '.join(f'{one}ULL' for one in bits)}}};")
+    lines.append(f"    static const short POWER_EXPONENTS[] = {{{', '.join(map(str, exponents))}}};")
+    lines += ['    """', "    const unsigned long long *POWER_BITS", "    const short *POWER_EXPONENTS", "cdef enum:"]
+    lines += [f"    {name} = {getattr(_powers, name)}" for name in ("POWER_FIRST", "POWER_STEP", "POWERS_COUNT")]
+    return "\n".join(lines) + "\n"
+
+
 def _drop_names() -> str:
     return f"# Made by the build from spec/drops.py.\nDROP_NAMES = {tuple(DROPS)}\n"
 
@@ -127,6 +139,7 @@ def generate(mutants: bool = True) -> None:
         ("errors.pxi", _errors()),
         ("types.pxi", _types(tables)),
         ("event_tables.pxi", _event_tables()),
+        ("powers.pxi", _power_tables()),
         ("drop_names.pxi", _drop_names()),
         *((f"{table.file.stem}.pxi", emit_tables(table)) for table in tables),
     )

@@ -393,7 +393,7 @@ def part_of(path: Path) -> str:
 
 def test_core_and_reference_mirror_each_other() -> None:
     core = {part_of(path) for path in CORE_FILES if path.parent.name != "base"}
-    python = {part_of(path) for path in [*REFERENCE.glob("*/*[!_].py"), *PACKAGE.glob("codec/[!_]*.py")]}
+    python = {part_of(path) for path in [*REFERENCE.glob("*/*[!_].py"), *PACKAGE.glob("codec/*[!_].py")]}
     assert (core - python, python - core) == (C_ONLY, PYTHON_ONLY)
 
 
@@ -420,7 +420,8 @@ def test_constants_are_the_same_in_both_cores() -> None:
     for path in CORE_FILES:
         if path.parent.name != "base" and part_of(path) not in C_ONLY:
             package = "fastpaxos_live" if path.parent.name == "codec" else "fastpaxos_live.reference"
-            inner = "_" * (REFERENCE / path.parent.name / f"_{path.stem}.py").exists()
+            folder = (PACKAGE if path.parent.name == "codec" else REFERENCE) / path.parent.name
+            inner = "_" * (folder / f"_{path.stem}.py").exists()
             compiled, named = enums(path), constants(import_module(f"{package}.{path.parent.name}.{inner}{path.stem}"))
             assert [name for name in compiled.keys() & named.keys() if compiled[name] != named[name]] == [], path
 

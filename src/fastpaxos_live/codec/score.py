@@ -1,8 +1,10 @@
-"""Scores: doubles in decimal notation, as Redis 7.0 reads and writes them."""
+"""Scores: doubles in decimal notation, as Redis reads and writes them."""
 
 import math
 import re
 
+from ..spec.levels import LEVEL_REDIS_7_4
+from ._shortest import format_shortest
 from .reply import bulk
 
 _DECIMAL = re.compile(rb"[+-]?(?:(?P<digits>[0-9]+(?:\.[0-9]*)?|\.[0-9]+)(?:e[+-]?[0-9]+)?|inf|infinity)", re.I)
@@ -35,11 +37,12 @@ def parse_bound(text: bytes) -> float | None:
     return _read(text.lstrip())[0] if text else 0.0
 
 
-def format_score(number: float) -> bytes:
-    """Return a score with 17 significant digits, which always give the same double again."""
-    return b"%.17g" % number
+def format_score(number: float, level: int = 1) -> bytes:
+    """Return a score as a text that gives the same double again. Below LEVEL_REDIS_7_4 it has 17 significant digits."""
+    return format_shortest(number) if level >= LEVEL_REDIS_7_4 else b"%.17g" % number
 
 
-def score(number: float, resp: int) -> bytes:
+def score(number: float, resp: int, level: int = 1) -> bytes:
     """Return a score as a reply."""
-    return b",%b\r\n" % format_score(number) if resp == 3 else bulk(format_score(number))
+    text = format_score(number, level)
+    return b",%b\r\n" % text if resp == 3 else bulk(text)

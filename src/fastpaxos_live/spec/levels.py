@@ -66,3 +66,7 @@ LEVEL_EVICTION = 3
 """a master may log the eviction of keys"""
 LEVEL_REMOTE_CLIENTS = 3
 """a replica asks another one to end or unblock a connection, by CLIENT_CONTROL"""
+LEVEL_REDIS_7_4 = 3
+"""operations reply as Redis 7.4 does, not as 7.0: short scores, XREAD with +, cursors, and a stream that is gone"""
+LEVEL_USER_NAMES = 3
+"""the rules of a user begin with its name"""

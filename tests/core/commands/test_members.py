@@ -49,7 +49,7 @@ def test_a_scan_returns_each_lasting_member_once(make: Any) -> None:
         if cursor == b"0":
             break
     assert [found[member] for member in lasting] == [1] * len(lasting)
-    assert store.ask("SSCAN", "s", 1 << 32) == store.ask("SSCAN", "s", -1) == [b"0", []]
+    assert store.ask("SSCAN", "s", 1 << 32) == store.ask("SSCAN", "s", 2**64 - 1) == [b"0", []]
 
 
 @PROBES

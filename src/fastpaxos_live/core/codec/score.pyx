@@ -1,5 +1,5 @@
-# Scores: doubles in decimal notation, as Redis 7.0 reads and writes them. The C library rounds both ways exactly, so
-# all machines agree.
+# Scores: doubles in decimal notation, as Redis reads and writes them. The C library rounds both ways exactly, so all
+# machines agree.
 from libc.math cimport isinf, isnan
 from libc.stdlib cimport strtod
 
@@ -78,18 +78,20 @@ cdef bint score_parse_bound(const char *text, size_t size, double *score) noexce
     return score_read_short(text, size, score) or score_read(text, strnlen(text, size), score)
 
 
-cdef size_t score_format(double score, char *text) noexcept nogil:
+cdef size_t score_format(double score, char *text, uint32_t level) noexcept nogil:
     if -1e15 < score < 1e15 and <double><int64_t>score == score and (score != 0 or 1 / score > 0):
         return integer_format(<int64_t>score, text)
+    if level >= LEVEL_REDIS_7_4:
+        return shortest_format(score, text)
     return <size_t>snprintf(text, SCORE_BYTES_MAX, b"%.17g", score)
 
 
-cdef void reply_score(Buf *out, double score, int resp) noexcept nogil:
+cdef void reply_score(Buf *out, double score, int resp, uint32_t level) noexcept nogil:
     cdef char text[SCORE_BYTES_MAX]
     cdef size_t size
     if out == NULL:
         return
-    size = score_format(score, text)
+    size = score_format(score, text, level)
     if resp != 3:
         reply_bulk(out, text, size)
         return

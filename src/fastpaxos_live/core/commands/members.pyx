@@ -18,12 +18,14 @@ cdef inline Collection *db_members_of(DbCall *call) noexcept nogil:
     return db_collection(call, 0, TYPE_ZSET) if call.flags == TYPE_ZSET else db_map_of(call)
 
 
-cdef inline void members_show(Buf *out, const Collection *c, const Cursor *cur, int shows, int resp) noexcept nogil:
+cdef inline void members_show(
+    const DbCall *call, Buf *out, const Collection *c, const Cursor *cur, int shows, int resp
+) noexcept nogil:
     # Write the member, its value or score, or both.
     if shows & SHOWS_MEMBERS:
         reply_bulk(out, cur.member.at, cur.member.size)
     if shows & SHOWS_VALUES and c.type == TYPE_ZSET:
-        reply_score(out, cur.score, resp)
+        reply_score(out, cur.score, resp, call.all.level)
     elif shows & SHOWS_VALUES:
         reply_bulk(out, cur.value.at, cur.value.size)
 
@@ -43,7 +45,7 @@ cdef bint db_reply_members(DbCall *call, Collection *c, int shows) noexcept nogi
         reply_array(call.out, count)
     more = call.out != NULL and coll_at(c, 0, &cur)
     while more:
-        members_show(call.out, c, &cur, shows, call.resp)
+        members_show(call, call.out, c, &cur, shows, call.resp)
         more = cursor_next(&cur)
     return True
 
@@ -88,7 +90,7 @@ cdef Collection *members_open_page(DbCall *call, MembersPage *page) noexcept nog
     cdef Text cursor = db_word(call, 0)
     cdef int64_t count = SCAN_COUNT
     cdef Collection *c
-    if not cursor_parse(cursor.at, cursor.size, &page.cursor):
+    if not cursor_parse(cursor.at, cursor.size, &page.cursor, call.all.level):
         reply_text(call.out, REPLY_ERR_MEMBERS_CURSOR)
         return NULL
     c = db_members_of(call)
@@ -152,7 +154,7 @@ cdef void db_run_members_scan(DbCall *call) noexcept nogil:
         if fields_is_hidden(c, cur.member, call.all.shared.time_ms):
             continue
         if glob_matches(&glob, cur.member.at, cur.member.size):
-            members_show(&shown, c, &cur, page.shows, 2)
+            members_show(call, &shown, c, &cur, page.shows, 2)
             matching += 1
     if glob.work < 0:
         reply_text(call.out, REPLY_ERR_WORK)
@@ -220,7 +222,7 @@ cdef void members_reply_random(DbCall *call, Collection *c, int64_t count, int s
             break
         if nests:
             reply_array(call.out, 2)
-        members_show(call.out, c, &cur, shows, call.resp)
+        members_show(call, call.out, c, &cur, shows, call.resp)
     hashes_free(&moved)
 
 

@@ -44,15 +44,25 @@ cdef inline uint64_t position_of(uint64_t seed, uint64_t cursor) noexcept nogil:
     return place if place or not cursor else cursor_decrypt(seed, 0)
 
 
-cdef bint cursor_parse(const char *text, size_t size, uint64_t *cursor) noexcept nogil:
-    # Redis reads a cursor as C does: it may have a sign, and be empty.
+cdef bint cursor_parse(const char *text, size_t size, uint64_t *cursor, uint32_t level) noexcept nogil:
+    # Redis reads a cursor as C does: it may have a sign. 7.0 takes an empty one. 7.4 skips blanks before it, and
+    # refuses a plain negative integer.
     cdef size_t at = 0
-    cdef bint negative = size > 0 and text[0] == c'-'
+    cdef int64_t plain
+    cdef bint negative
     cdef uint8_t digit
+    if level >= LEVEL_REDIS_7_4 and integer_parse(text, size, &plain) and plain < 0:
+        return False
     size, cursor[0] = strnlen(text, size), 0
-    if negative or (size and text[0] == c'+'):
-        at = 1
-        if size == 1:
+    if level >= LEVEL_REDIS_7_4:
+        while at < size and resp_is_blank(text[at]):
+            at += 1
+        if at == size:
+            return False
+    negative = at < size and text[at] == c'-'
+    if negative or (at < size and text[at] == c'+'):
+        at += 1
+        if at == size:
             return False
     while at < size:
         digit = <uint8_t>(text[at] - c'0')
@@ -72,7 +82,7 @@ cdef int resp_scan(const RespRequest *q, const RespCommand *row) noexcept nogil:
     cdef uint64_t cursor
     cdef int64_t count = SCAN_COUNT
     cdef uint8_t flags = 0
-    if not cursor_parse(resp_text(q, 1), resp_size(q, 1), &cursor):
+    if not cursor_parse(resp_text(q, 1), resp_size(q, 1), &cursor, LEVEL_REDIS_7_4):
         return resp_error(q, b"invalid cursor")
     while options_left(&o):
         if options_take(&o, b"COUNT", 1):

@@ -43,7 +43,7 @@ cdef void zset_reply_range(
             reply_text(call.out, b"*2\r\n")
         reply_bulk(call.out, cur.member.at, cur.member.size)
         if with_scores:
-            reply_score(call.out, cur.score, call.resp)
+            reply_score(call.out, cur.score, call.resp, call.all.level)
         left -= 1
         if not left:
             return
@@ -136,7 +136,7 @@ cdef inline void zadd_members(
     if not options & ZADD_INCR:
         reply_integer(call.out, added + updated if options & ZADD_CH else added)
     elif taken:
-        reply_score(call.out, score, call.resp)
+        reply_score(call.out, score, call.resp, call.all.level)
     else:
         reply_null(call.out, call.resp)
 
@@ -179,7 +179,7 @@ cdef void db_run_zcard(DbCall *call) noexcept nogil:
 cdef void zset_reply_score(DbCall *call, Collection *c, uint32_t at) noexcept nogil:
     cdef double score
     if zset_get(c, db_word(call, at), &score):
-        reply_score(call.out, score, call.resp)
+        reply_score(call.out, score, call.resp, call.all.level)
     else:
         reply_null(call.out, call.resp)
 
@@ -221,7 +221,7 @@ cdef void db_run_zrank(DbCall *call) noexcept nogil:
             reply_array(call.out, 2)
         reply_integer(call.out, <int64_t>(coll_count(c) - 1 - rank if reverse else rank))
         if with_score:
-            reply_score(call.out, score, call.resp)
+            reply_score(call.out, score, call.resp, call.all.level)
     elif with_score:
         reply_null_array(call.out, call.resp)
     else:

@@ -17,7 +17,7 @@ cdef void zpop_take(DbCall *call, Collection *c, uint64_t count, const Text *key
     else:
         coll_at(c, first, &cur)
         reply_bulk(call.out, cur.member.at, cur.member.size)
-        reply_score(call.out, cur.score, call.resp)
+        reply_score(call.out, cur.score, call.resp, call.all.level)
     if count:
         coll_remove(c, first, first + count)
         db_commit(call, c, EVENT_ZPOPMAX if reverse else EVENT_ZPOPMIN)

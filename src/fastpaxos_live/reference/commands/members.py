@@ -41,18 +41,18 @@ def _members_of(call: Call) -> Collection:
     return collection(call, 0, TYPE_ZSET) if call.flags == TYPE_ZSET else _map_of(call)
 
 
-def _shown(c: Collection, record: Record, shows: int, resp: int) -> list[bytes]:
+def _shown(call: Call, c: Collection, record: Record, shows: int, resp: int) -> list[bytes]:
     """Return the member, its value or score, or both, as replies."""
     parts = [bulk(record.member)] if shows & SHOWS_MEMBERS else []
     if shows & SHOWS_VALUES:
-        parts.append(score(record.score, resp) if c.type == TYPE_ZSET else bulk(record.value))
+        parts.append(score(record.score, resp, call.all.level) if c.type == TYPE_ZSET else bulk(record.value))
     return parts
 
 
 def all_members(call: Call, c: Collection, shows: int) -> bytes:
     """Return all of a hash or set as a reply. Raises Refused if that is too much."""
     call.afford(c.count, 0, c.bytes_of(0, c.count))
-    parts = [part for record in c.walk() for part in _shown(c, record, shows, call.resp)]
+    parts = [part for record in c.walk() for part in _shown(call, c, record, shows, call.resp)]
     if c.type == TYPE_SET:
         return set_head(c.count, call.resp) + b"".join(parts)
     return pairs(parts, call.resp) if shows == SHOWS_BOTH else array(parts)
@@ -118,7 +118,7 @@ def _page(c: Collection, cursor: int, count: int) -> _Page:
 
 
 def run_members_scan(call: Call) -> bytes:
-    cursor = parse_cursor(call.words[0])
+    cursor = parse_cursor(call.words[0], call.all.level)
     if cursor is None:
         return ERR_MEMBERS_CURSOR
     c = _members_of(call)
@@ -130,13 +130,14 @@ def run_members_scan(call: Call) -> bytes:
     except PatternTooLong:
         return ERR_PATTERN
     glob.work = pattern_work(len(pattern), page.size)
-    records = [record for record in page.records if not _fields.is_hidden(c, record.member, call.all.shared.time_ms)]
-    parts = [part for record in records if glob.matches(record.member) for part in _shown(c, record, shows, 2)]
+    records = (record for record in page.records if not _fields.is_hidden(c, record.member, call.all.shared.time_ms))
+    matching = (record for record in records if glob.matches(record.member))
+    parts = [part for record in matching for part in _shown(call, c, record, shows, 2)]
     return ERR_WORK if glob.work < 0 else array([bulk(b"%d" % page.next), array(parts)])
 
 
 def visits_members_scan(call: Call) -> int:
-    cursor = parse_cursor(call.words[0])
+    cursor = parse_cursor(call.words[0], call.all.level)
     if cursor is None:
         return 0
     c = _members_of(call)
@@ -193,7 +194,7 @@ def run_random_members(call: Call) -> bytes:
         size += len(record.member) + len(record.value) * (shows == SHOWS_BOTH)
         if size > REPLY_BYTES_MAX:
             return ERR_REPLY
-        shown = _shown(c, record, shows, call.resp)
+        shown = _shown(call, c, record, shows, call.resp)
         parts += [array(shown)] if shows == SHOWS_BOTH and call.resp == 3 else shown
     return array(parts)
 

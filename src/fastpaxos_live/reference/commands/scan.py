@@ -13,10 +13,12 @@ from typing import NamedTuple
 from xxhash import xxh64_intdigest
 
 from ...codec.glob import Glob, PatternTooLong, pattern_work
+from ...codec.integer import parse_integer
 from ...codec.ops import Operation, op_decode
 from ...codec.reply import TYPE_NAMES, array, bulk
 from ...spec.collections import TYPE_NONE, TYPE_STRING
 from ...spec.errors import ERR_KEYS, ERR_PATTERN, ERR_RANDOM, ERR_REPLY, ERR_SYNTAX, ERR_WORK
+from ...spec.levels import LEVEL_REDIS_7_4
 from ...spec.limits import (
     KEYS_BYTES_MAX,
     KEYS_SLOTS_MAX,
@@ -91,9 +93,17 @@ def _position_of(seed: int, cursor: int) -> int:
     return cursor and (_decrypt(seed, cursor) or _decrypt(seed, 0))
 
 
-def parse_cursor(text: bytes) -> int | None:
-    """Read a cursor as Redis does, in the way of C: it may have a sign, and be empty."""
-    found = _CURSOR.fullmatch(text.partition(b"\0")[0])
+def parse_cursor(text: bytes, level: int = 1) -> int | None:
+    """Read a cursor as Redis does, in the way of C: it may have a sign.
+
+    Redis 7.0 takes an empty one. 7.4 skips blanks before it, and refuses a plain negative integer.
+    """
+    digits = text.partition(b"\0")[0]
+    if level >= LEVEL_REDIS_7_4:
+        digits = digits.lstrip()
+        if not digits or (parse_integer(text) or 0) < 0:
+            return None
+    found = _CURSOR.fullmatch(digits)
     number = int(found[2] or b"0") if found else 1 << 64
     if found is None or number >= 1 << 64:
         return None
@@ -103,7 +113,7 @@ def parse_cursor(text: bytes) -> int | None:
 # --- SCAN
 def encode_scan(request: Request) -> Encoded:
     args = request.args
-    cursor, pattern, count, flags = parse_cursor(args[1]), b"*", SCAN_COUNT, 0
+    cursor, pattern, count, flags = parse_cursor(args[1], LEVEL_REDIS_7_4), b"*", SCAN_COUNT, 0
     if cursor is None:
         raise Refused(b"invalid cursor")
     options = Options(args, 2)

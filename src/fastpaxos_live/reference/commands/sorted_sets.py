@@ -52,7 +52,7 @@ def members_reply(call: Call, records: Sequence[Record], with_scores: bool, pair
     """Return members as an array. With scores each is an array of two if `paired`; otherwise they alternate."""
     if not with_scores:
         return array([bulk(record.member) for record in records])
-    rows = [[bulk(record.member), score(record.score, call.resp)] for record in records]
+    rows = [[bulk(record.member), score(record.score, call.resp, call.all.level)] for record in records]
     return array([array(row) for row in rows] if paired else [part for row in rows for part in row])
 
 
@@ -102,7 +102,7 @@ def add_members(call: Call, options: int, given: list[tuple[float, bytes]]) -> b
 
 
 def _score_or_null(call: Call, number: float | None) -> bytes:
-    return call.null if number is None else score(number, call.resp)
+    return call.null if number is None else score(number, call.resp, call.all.level)
 
 
 def run_zadd(call: Call) -> bytes:
@@ -155,4 +155,4 @@ def run_zrank(call: Call) -> bytes:
         return null_array(call.resp) if with_score else call.null
     rank = members.rank(found, call.words[0])
     reply = integer(members.count - 1 - rank if call.flags & ZSET_REVERSE else rank)
-    return array([reply, score(found, call.resp)]) if with_score else reply
+    return array([reply, score(found, call.resp, call.all.level)]) if with_score else reply

@@ -64,7 +64,7 @@ def run_bzpop(call: Call) -> bytes:
     if found is None:
         return nothing(call, null_array(call.resp))
     [record] = _take(call, found[1], 1)
-    return array([bulk(found[0]), bulk(record.member), score(record.score, call.resp)])
+    return array([bulk(found[0]), bulk(record.member), score(record.score, call.resp, call.all.level)])
 
 
 def encode_zmpop(request: Request) -> Encoded:
