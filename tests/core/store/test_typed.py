@@ -30,7 +30,7 @@ CORES = pytest.mark.parametrize("core", KINDS)
 TYPES = "hash", "set", "list", "zset", "stream"
 LIMITS = {
     "hash_entries": 512, "hash_bytes": 64, "set_integers": 512, "zset_entries": 128, "zset_bytes": 64,
-    "stream_entries": 100, "hll_sparse_bytes": 3000,
+    "stream_entries": 100, "hll_sparse_bytes": 3000, "set_entries": 128, "set_bytes": 64, "list_size": -2,
 }  # fmt: skip
 
 
@@ -142,15 +142,15 @@ def test_the_encoding_follows_the_members_and_the_settings(core: str) -> None:
     def encodings() -> list[bytes]:
         return [ask(probe, f"OBJECT ENCODING {kind}").split()[1] for kind in TYPES]
 
-    assert encodings() == [b"listpack", b"intset", b"quicklist", b"skiplist", b"stream"]
+    assert encodings() == [b"listpack", b"intset", b"listpack", b"skiplist", b"stream"]
     try:
-        probe.limit_encodings(LIMITS | {"hash_bytes": 3, "set_integers": 128, "zset_entries": 129})
+        probe.limit_encodings(LIMITS | {"hash_bytes": 3, "set_integers": 128, "zset_entries": 129, "list_size": 128})
         assert encodings() == [b"hashtable", b"hashtable", b"quicklist", b"listpack", b"stream"]
     finally:
         probe.limit_encodings(LIMITS)
     for line in "SADD set x", "DEL set", "SADD set 1 x", "SREM set x":
         ask(probe, line)
-        assert line == "DEL set" or encodings()[1] == b"hashtable"
+        assert line == "DEL set" or encodings()[1] == (b"hashtable" if line == "SADD set x" else b"listpack")
 
 
 @CORES

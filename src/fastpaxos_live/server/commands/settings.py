@@ -169,7 +169,10 @@ ENCODINGS = {  # with the names that the core has for them (commands/encodings.p
     "hash-max-listpack-entries": ("hash_entries", _integer(512)),
     "hash-max-listpack-value": ("hash_bytes", _memory(64)),
     "hll-sparse-max-bytes": ("hll_sparse_bytes", _memory(3000)),
+    "list-max-listpack-size": ("list_size", _integer(-2, ~INT_MAX, INT_MAX)),
     "set-max-intset-entries": ("set_integers", _integer(512)),
+    "set-max-listpack-entries": ("set_entries", _integer(128)),
+    "set-max-listpack-value": ("set_bytes", _integer(64)),
     "stream-node-max-entries": ("stream_entries", _integer(100)),
     "zset-max-listpack-entries": ("zset_entries", _integer(128)),
     "zset-max-listpack-value": ("zset_bytes", _memory(64)),
@@ -181,7 +184,6 @@ _LOGGED = frozenset({"notify-keyspace-events", _POLICY, "maxmemory", *ENCODINGS}
 # does in its own way, or about safety: a write is always in the log before its reply.
 WITHOUT_EFFECT = {
     "list-compress-depth": _integer(0, 0, INT_MAX),
-    "list-max-listpack-size": _integer(-2, ~INT_MAX, INT_MAX),
     "stream-node-max-bytes": _memory(4096),
     "acllog-max-len": _integer(128),
     "active-expire-effort": _integer(1, 1, 10),
@@ -198,9 +200,9 @@ WITHOUT_EFFECT = {
     "lazyfree-lazy-user-flush": _flag("no"),
     "lfu-decay-time": _integer(1, 0, INT_MAX),
     "lfu-log-factor": _integer(10, 0, INT_MAX),
-    "loglevel": _choice("notice", "debug", "verbose", "notice", "warning"),
+    "loglevel": _choice("notice", "debug", "verbose", "notice", "warning", "nothing"),
     "maxmemory-eviction-tenacity": _integer(10, 0, 100),
-    "maxmemory-samples": _integer(5, 1, INT_MAX),
+    "maxmemory-samples": _integer(5, 1, 64),
     "masterauth": Setting("", str),
     "masteruser": Setting("", str),
     "min-replicas-max-lag": _integer(10, 0, INT_MAX),
@@ -228,7 +230,7 @@ WITHOUT_EFFECT = {
     "save": Setting("", _save),
     "stop-writes-on-bgsave-error": _flag("yes"),
 }
-OLD_NAMES = {name.replace("listpack", "ziplist"): name for name in EFFECTIVE | WITHOUT_EFFECT if "listpack" in name}
+OLD_NAMES = {name.replace("listpack", "ziplist"): name for name in ENCODINGS if re.match("(?!set).*listpack", name)}
 OLD_NAMES |= {name.replace("replica-", "slave-"): name for name in WITHOUT_EFFECT if "replica-" in name}
 OLD_NAMES["lua-time-limit"] = "busy-reply-threshold"
 OLD_NAMES |= {f"min-slaves-{end}": f"min-replicas-{end}" for end in ("to-write", "max-lag")}
