@@ -898,6 +898,18 @@ class ReplicaDriver(LogInterface, ReplicaTools, Protocol):
         reply is 0. It is called in feeds and turns, and must not call the replica.
         """
 
+    def _answer_scripts(self, answer: Callable[[list[bytes], int, int], bytes]) -> None:
+        """Let scripts call the commands of `drain_calls`: `answer(args, resp, login)` returns the reply at once.
+
+        It checks the rights of that login. It is called in turns, and may only ask the replica for its state.
+        """
+
+    def _is_muted(self, conn: int) -> bool:
+        """Return whether CLIENT REPLY discards the reply to the current call of a connection."""
+
+    def _watched_keys(self, conn: int) -> int:
+        """Return the number of keys that a connection watches at this replica."""
+
     def announce_commits(self, is_on: bool) -> None:
         """As master, send a heartbeat after each entry that no other one follows: followers have listeners."""
 

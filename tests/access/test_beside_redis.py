@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 from tests.access.guarded import Guarded, words
-from tests.compat.redis_server.witness import Reader, Redis, redis_server, shown
+from tests.compat.redis_server.witness import MODEL, Reader, Redis, Version, installed, redis_server, shown
 from tests.kit import ROOT
 
 from fastpaxos_live.spec.commands import COMMANDS
@@ -19,6 +19,7 @@ LOGIN = "a: AUTH u pw"
 
 # Requests are separated by semicolons. "a:" sends one on another connection, which begins without a user. The others
 # are the default user's. "!topic" marks a reply that differs, as that row of the table in docs/security.md says.
+# "!in 7.0" marks one that Redis itself has changed since.
 CASES = {
     "strangers": "a: GET k; a: PING; a: GET; a: NOSUCH x; a: MULTI; a: EXEC; a: INFO; a: CONFIG GET dir; a: CONFIG NO; "
     "a: ACL WHOAMI; a: HELLO; a: HELLO 3; a: HELLO 4; a: HELLO 3 AUTH default no; a: HELLO 3 AUTH default; "
@@ -46,7 +47,7 @@ CASES = {
     "descriptions": "ACL SETUSER u ~a* %R~b %W~c %RW~d %w~b &x &y &x +get; ACL GETUSER u; ACL LIST; "
     "ACL SETUSER u resetkeys resetchannels -get +@all; ACL LIST; ACL SETUSER u allkeys allchannels -set; ACL LIST; "
     "ACL SETUSER u nocommands (+get ~k) (␣+set␣%W~w␣&c␣) (); ACL GETUSER u; ACL LIST; ACL SETUSER u clearselectors; "
-    "ACL LIST; ACL SETUSER u +@read -@read; ACL GETUSER u !rules",
+    "ACL LIST; ACL SETUSER u +@read -@read; ACL GETUSER u !in 7.0",
     "commands": f"ACL SETUSER u on >pw ~* +@read -strlen +set +config|get +select|1 +object -object|freq; {LOGIN}; "
     "a: SET k v; a: GET k; a: STRLEN k; a: DEL k; a: PING; a: CONFIG GET hz; a: CONFIG SET hz 10; a: SELECT 2; "
     "a: SELECT 1; a: SELECT 0; a: OBJECT ENCODING k; a: OBJECT FREQ k; a: MEMORY USAGE none; a: STRLEN; "
@@ -84,6 +85,15 @@ CASES = {
 }  # fmt: skip
 
 
+BEFORE_THE_MODEL = [  # what Redis 7.0 words in another way, or lacks
+    (r"(this user|This user|User \w+) has no", "no"),
+    (r"[Nn]o permissions to access (?:a|one of the) (key|channel)(s used as arguments)?", r"no \1"),
+    ("HELLO <proto> AUTH", "HELLO AUTH"),
+    (r'(, "| )sanitize-payload"?', ""),
+    (r', "entry-id", :\d+, "timestamp-created", , "timestamp-last-updated", ', ""),
+]
+
+
 def asked(redis: Redis, line: str) -> bytes:
     try:
         return redis.ask(*words(line))
@@ -91,15 +101,18 @@ def asked(redis: Redis, line: str) -> bytes:
         return b""
 
 
-def comparable(line: str, reply: bytes) -> str:
-    """Return a reply without what depends on the server: times, addresses, and its own description."""
+def comparable(line: str, reply: bytes, version: Version) -> str:
+    """Return a reply without what depends on the server: times, addresses, its description, and the words of 7.0."""
     text = shown(Reader(reply).next()) if reply else "closed"
     if line.startswith("HELLO") and not reply.startswith(b"-"):
         return reply[:1].decode()
+    text = re.sub(r'("timestamp-[a-z-]+", ):\d+', r"\1", text)
+    for pattern, common in BEFORE_THE_MODEL if version < MODEL else ():
+        text = re.sub(pattern, common, text)
     return re.sub(r'("age-seconds", )"[^"]*"(, "client-info", )"[^"]*"', r"\1\2", text)
 
 
-def differences(cell: Guarded, at: int, port: int, case: str) -> Iterator[str]:
+def differences(cell: Guarded, at: int, port: int, case: str, version: Version) -> Iterator[str]:
     pairs = {"": (cell.connect(at), Redis(port))}
     for step in ["AUTH top", *case.split("; ")]:
         name, line, topic = re.fullmatch(r"(?:(\w): )?(.*?)(?: !(\D.{2,12}))?", step).groups("")
@@ -107,7 +120,9 @@ def differences(cell: Guarded, at: int, port: int, case: str) -> Iterator[str]:
             pairs[name] = cell.connect(at), Redis(port)
         ours, theirs = pairs[name]
         cell.step()
-        here, there = comparable(line, ours.ask(line)), comparable(line, asked(theirs, line))
+        here, there = (comparable(line, reply, version) for reply in (ours.ask(line), asked(theirs, line)))
+        if topic == "in 7.0":
+            topic = "rules" * (version < MODEL)
         if (here != there) != bool(topic) or topic and f"| {topic} |" not in (ROOT / "docs/security.md").read_text():
             yield f"{step[:80]}: {here}, and Redis: {there}"
     for _, theirs in pairs.values():
@@ -122,15 +137,16 @@ def test_replies_are_those_of_redis(core: str, where: str, case: str, tmp_path: 
     if where == "after a fail-over":
         cell.connect(cell.serving, "AUTH top", "ACL SETUSER gone").ask("ACL DELUSER gone")
         cell.fail_over()
-    with redis_server(tmp_path, "--requirepass", "top") as port:
-        assert list(differences(cell, cell.place(where), port, CASES[case])) == []
+    with redis_server(tmp_path, "--requirepass", "top", program=installed().get(MODEL)) as port:
+        version = MODEL if MODEL in installed() else min(installed())
+        assert list(differences(cell, cell.place(where), port, CASES[case], version)) == []
 
 
 def test_categories_have_the_commands_that_they_have_in_redis(tmp_path: Path) -> None:
     cell = Guarded("cython")
     ours = cell.connect(cell.serving)
     names = {one.name.encode() for command in COMMANDS.values() for one in (command, *command.subcommands)}
-    with redis_server(tmp_path) as port, closing(Redis(port)) as theirs:
+    with redis_server(tmp_path, program=installed().get(MODEL)) as port, closing(Redis(port)) as theirs:
         common = names & set(Reader(theirs.ask(b"COMMAND", b"LIST")).next()) - {b"wait"}  # @blocking since 7.2
         for category in CATEGORIES:
             here, there = (Reader(reply).next() for reply in (

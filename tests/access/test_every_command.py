@@ -134,7 +134,7 @@ def test_no_script_reaches_a_foreign_key(core: str) -> None:
     client = cell.connect(cell.place("follower"), "AUTH u pw")
     lines = [line for line in on_keys() if not line.startswith("WATCH")]
     client.send(*(f"EVAL return␣redis.pcall(unpack(ARGV)) 0 {line}" for line in lines))
-    assert [line for line in lines if b"can't access at least one of the keys" not in client.reply()] == []
+    assert [line for line in lines if b"No permissions to access a key" not in client.reply()] == []
 
 
 def test_a_part_without_a_number_needs_all_rights_to_its_keys(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -18,5 +18,5 @@ def test_the_message_is_only_the_cause(tmp_path: Path) -> None:
         cell.client(cell.wait_ready()).execute_command("ACL", "SETUSER", "app", "on", ">pw", "+info")
         addresses = f"{HOST}:{free_ports(1)[0]},{HOST}:{cell.ports[1]}"
         with closing(Remote(addresses, Login("app", b"pw"))) as remote:
-            with pytest.raises(CommandFailed, match=r"^this user has no permissions to run the 'fpl\.member"):
+            with pytest.raises(CommandFailed, match=r"^User \w+ has no permissions to run the 'fpl\.member"):
                 transfer(remote, None, dry_run=False)

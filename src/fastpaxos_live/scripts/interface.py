@@ -32,7 +32,7 @@ class View(Protocol):
     def call(self, args: list[bytes], resp: int) -> bytes | None:
         """Execute a command of at least one word, and return its reply in that protocol. Raises nothing.
 
-        Refusals are error replies in the words of Redis 7.0: for an unknown command, a wrong number of arguments, a
+        Refusals are error replies in the words of Redis: for an unknown command, a wrong number of arguments, a
         command that scripts or the user may not use, a write of a read-only script, and full memory.
 
         None: the request has exceeded its budget. The script must end, and nothing that it returns counts.

@@ -23,7 +23,7 @@ GROUPS["string"] = [
         Core("number", OP_INCRBY, 0, -1), "O(1)", key_flags="RW access update"),
     Command(
         "delifeq", "key value", DELETE, "9.0.0", "Deletes a key if it has this value, as in Valkey.",
-        Core("pairs", OP_DELIFEQ), "O(V)", key_flags="RM delete"),
+        Core("pairs", OP_DELIFEQ), "O(V)", key_flags="RW access delete"),
     Command(
         "get", "key", READ, "1.0.0", "Returns the value of a key.", Core("keys", OP_GET), "O(V)",
         key_flags="RO access"),
@@ -60,8 +60,7 @@ GROUPS["string"] = [
         "O(A + V)", key_flags="OW update", tips="request_policy:multi_shard response_policy:all_succeeded"),
     Command(
         "msetnx", "<key value>...", "write denyoom", "1.0.1", "Sets several keys if none of them exists.",
-        Core("pairs", OP_MSETNX), "O(A + V)", key_flags="OW insert",
-        tips="request_policy:multi_shard response_policy:agg_min"),
+        Core("pairs", OP_MSETNX), "O(A + V)", key_flags="OW insert"),
     Command(
         "psetex", "key milliseconds value", "write denyoom", "2.6.0", "Sets a value and its TTL in milliseconds.",
         Core("setex", OP_SET, 0, 1), "O(V)", key_flags="OW update"),
@@ -100,7 +99,7 @@ GROUPS["bitmap"] = [
         "bitfield_ro", "key [GET encoding offset]...", READ, "6.0.0", "Reads integers of any length within a value.",
         Core("bitfield", OP_BITFIELD_RO), "O(A)", key_flags="RO access"),
     Command(
-        "bitop", "operation destkey:key key...", "write denyoom", "2.6.0",
+        "bitop", "<operation=AND|OR|XOR|NOT> destkey:key key...", "write denyoom", "2.6.0",
         "Sets a key to the AND, OR, XOR or NOT of other values.", Core("bitop", OP_BITOP), "O(A + V)",
         key_flags="OW update|RO access"),
     Command(
@@ -180,7 +179,7 @@ GROUPS["generic"] = [
         key_flags="RO access", tips=VARYING),
     Command(
         "randomkey", "", "readonly", "1.0.0", "Returns a random key.", Core("keys", OP_RANDOMKEY), "O(1)",
-        tips=f"request_policy:all_shards {VARYING}"),
+        tips=f"request_policy:all_shards response_policy:special {VARYING}"),
     Command(
         "rename", "key newkey:key", "write", "1.0.0", "Renames a key.", Core("keys", OP_RENAME), "O(V)",
         key_flags="RW access delete|OW update"),
@@ -194,7 +193,7 @@ GROUPS["generic"] = [
     Command(
         "scan", "cursor:integer [MATCH pattern] [COUNT count:integer] [TYPE type]", "readonly", "2.8.0",
         "Returns some keys, and a cursor for the next ones.", Core("scan", OP_SCAN), "O(count)",
-        tips=f"{VARYING} request_policy:special"),
+        tips=f"{VARYING} request_policy:special response_policy:special"),
     Command(
         "touch", "key...", READ, "3.2.1", "Counts how many of the keys exist, and notes their use.",
         Core("keys", OP_EXISTS, EXISTS_USES), "O(A)", key_flags="RO", tips=SUM),
@@ -207,20 +206,23 @@ GROUPS["generic"] = [
         "unlink", "key...", DELETE, "4.0.0", "Deletes keys.", Core("keys", OP_DEL), "O(A)", key_flags="RM delete",
         tips=SUM),
     Command(
-        "wait", "numreplicas timeout", "noscript", "3.0.0",
+        "wait", "numreplicas timeout", "blocking", "3.0.0",
         "Returns how many other replicas are known to have the earlier writes.", acl="@connection",
         tips="request_policy:all_shards response_policy:agg_min"),
     Command(
-        "waitaof", "numlocal:integer numreplicas timeout", "noscript", "7.2.0",
+        "waitaof", "numlocal:integer numreplicas timeout", "blocking", "7.2.0",
         "Returns how many disks are known to have synced the earlier writes.", acl="@connection",
         tips="request_policy:all_shards response_policy:agg_min"),
 ]
 
+BY_SHARD = f"{VARYING} request_policy:all_shards response_policy:special"
+LOADS = "admin noscript no_async_loading"
 GROUPS["server"] = [
     container(
         "acl", "6.0.0", "Shows and changes the users of the cell.",
         Command("cat", "[categoryname]", DESCRIBING, "6.0.0", "Lists the categories, or the commands of one."),
-        Command("deluser", "username...", ADMIN, "6.0.0", "Deletes users, and closes their connections."),
+        Command(
+            "deluser", "username...", ADMIN, "6.0.0", "Deletes users, and closes their connections.", tips=EACH_NODE),
         Command(
             "dryrun", "username command [arg...]", ADMIN, "7.0.0", "Returns whether a user may make a request."),
         Command("genpass", "[bits:integer]", DESCRIBING, "6.0.0", "Returns a random password."),
@@ -229,8 +231,10 @@ GROUPS["server"] = [
         Command("load", "", ADMIN, "6.0.0", "Is refused: there is no ACL file."),
         Command(
             "log", "[operation=count:integer|RESET]", ADMIN, "6.0.0", "Returns what this replica has refused lately."),
-        Command("save", "", ADMIN, "6.0.0", "Is refused: each change is stored at once."),
-        Command("setuser", "username [rule...]", ADMIN, "6.0.0", "Creates or changes a user, on all replicas."),
+        Command("save", "", ADMIN, "6.0.0", "Is refused: each change is stored at once.", tips=EACH_NODE),
+        Command(
+            "setuser", "username [rule...]", ADMIN, "6.0.0", "Creates or changes a user, on all replicas.",
+            tips=EACH_NODE),
         Command("users", "", ADMIN, "6.0.0", "Returns the names of all users."),
         Command("whoami", "", DESCRIBING, "6.0.0", "Returns the user of the connection."),
         acl="", help_since="6.0.0"),
@@ -261,9 +265,9 @@ GROUPS["server"] = [
         acl="@connection", tips=UNORDERED, alone=True),
     container(
         "config", "2.0.0", "Shows settings under their Redis names.",
-        Command("get", "<parameter=parameter>...", ADMIN, "2.0.0", "Returns the settings whose names match."),
-        Command("resetstat", "", ADMIN, "2.0.0", "Sets the counters of INFO to zero."),
-        Command("rewrite", "", ADMIN, "2.8.0", "Is refused: replicas never write cell.toml."),
+        Command("get", "parameter...", ADMIN, "2.0.0", "Returns the settings whose names match."),
+        Command("resetstat", "", ADMIN, "2.0.0", "Sets the counters of INFO to zero.", tips=EACH_NODE),
+        Command("rewrite", "", ADMIN, "2.8.0", "Is refused: replicas never write cell.toml.", tips=EACH_NODE),
         Command(
             "set", "<parameter value>...", ADMIN, "2.0.0",
             "Changes a few settings, some for the whole cell; of all others it accepts only the present value.",
@@ -287,6 +291,7 @@ GROUPS["server"] = [
     Command(
         "lastsave", "", "loading stale fast", "1.0.0", "Returns when this replica took its last snapshot.",
         acl="@admin @dangerous", tips=VARYING),
+    Command("lolwut", "[VERSION version:integer]", READ, "5.0.0", "Returns the version of Redis that INFO reports."),
     container(
         "latency", "2.8.13", "Shows the latency spikes of this replica, and the times of commands.",
         Command("doctor", "", ADMIN, "2.8.13", "Describes the spikes, with advice.", tips=BY_NODE),
@@ -296,14 +301,26 @@ GROUPS["server"] = [
             tips=BY_NODE),
         Command("history", "event", ADMIN, "2.8.13", "Returns the spikes of an event.", tips=BY_NODE),
         Command("latest", "", ADMIN, "2.8.13", "Returns the last and the highest spike of each event.", tips=BY_NODE),
-        Command("reset", "[event...]", ADMIN, "2.8.13", "Forgets the spikes of some events, or all.", tips=EACH_NODE),
+        Command(
+            "reset", "[event...]", ADMIN, "2.8.13", "Forgets the spikes of some events, or all.",
+            tips="request_policy:all_nodes response_policy:agg_sum"),
         help_since="2.8.13"),
     container(
-        "memory", "4.0.0", "Shows how much memory a key takes.",
+        "memory", "4.0.0", "Shows how much memory a key takes, or the replica.",
+        Command("doctor", "", "", "4.0.0", "Says where to look for a lack of memory.", tips=BY_SHARD),
+        Command("malloc-stats", "", "", "4.0.0", "Says that the allocator has no statistics.", tips=BY_SHARD),
+        Command("purge", "", "", "4.0.0", "Has no effect: free memory is returned without it.", tips=ALL),
+        Command("stats", "", "", "4.0.0", "Returns the sizes of INFO memory under Redis's names.", tips=BY_SHARD),
         Command(
             "usage", "key [SAMPLES count:integer]", "readonly", "4.0.0",
             "Returns how many bytes of memory a key takes, with its value.", Core("memory"), key_flags="RO"),
         core=Core("memory"), help_since="4.0.0", complexity="O(1)"),
+    container(
+        "module", "4.0.0", "Says that a cell has no modules.",
+        Command("list", "", "admin noscript", "4.0.0", "Returns no modules.", tips=UNORDERED),
+        Command("load", "path [arg...]", LOADS, "4.0.0", "Is refused."),
+        Command("loadex", "path [CONFIG name value]... [ARGS args...]", LOADS, "7.0.0", "Is refused."),
+        Command("unload", "name", LOADS, "4.0.0", "Is refused.")),
     Command("monitor", "", ADMIN, "1.0.0", "Shows each request that this replica gets."),
     Command("replconf", "[option...]", f"{ADMIN} allow_busy", "3.0.0", "Takes the options for SYNC."),
     Command(
@@ -474,21 +491,21 @@ GROUPS["connection"] = [
             "kill",
             "<filter=ip:port:string|<new-format=[ID client-id:integer]|"
             "[TYPE <normal_master_slave_pubsub=NORMAL|MASTER|SLAVE|REPLICA|PUBSUB>]|[USER username]|"
-            "[ADDR ip:port:string]|[LADDR ip:port:string]|[SKIPME yes/no]>...>",
+            "[ADDR ip:port:string]|[LADDR ip:port:string]|[SKIPME <YES|NO>]|[MAXAGE seconds]>...>",
             ADMIN, "2.4.0", "Closes connections of this replica, or by ID of any."),
         Command(
-            "list", "[TYPE <NORMAL|MASTER|REPLICA|PUBSUB>] [id=ID client-id...]", ADMIN, "2.4.0",
+            "list", "[TYPE <NORMAL|MASTER|REPLICA|PUBSUB>] [ID client-id...]", ADMIN, "2.4.0",
             "Describes all connections of this replica.", tips=VARYING),
         Command("no-evict", "<enabled=ON|OFF>", ADMIN, "7.0.0", "Only sets the flag in CLIENT LIST."),
         Command("no-touch", "<enabled=ON|OFF>", DESCRIBING, "7.2.0", "Has no effect: accesses are not recorded."),
         Command(
-            "pause", "timeout [mode=WRITE|ALL]", ADMIN, "2.9.50", "Postpones the requests that this replica gets."),
+            "pause", "timeout [mode=WRITE|ALL]", ADMIN, "3.0.0", "Postpones the requests that this replica gets."),
         Command(
             "reply", "<ON|OFF|SKIP>", DESCRIBING, "3.2.0", "Drops the replies to this connection, or the next one."),
         Command(
             "setinfo", "<attr=LIB-NAME libname|LIB-VER libver>", DESCRIBING, "7.2.0",
-            "Names the client's library and its version."),
-        Command("setname", "connection-name", DESCRIBING, "2.6.9", "Names the connection."),
+            "Names the client's library and its version.", tips=EACH_NODE),
+        Command("setname", "connection-name", DESCRIBING, "2.6.9", "Names the connection.", tips=EACH_NODE),
         Command(
             "tracking",
             "<status=ON|OFF> [REDIRECT client-id] [PREFIX prefix]... [BCAST] [OPTIN] [OPTOUT] [NOLOOP]", DESCRIBING,
@@ -515,7 +532,7 @@ PUBSUB = "pubsub loading stale"
 
 GROUPS["pubsub"] = [
     Command(
-        "psubscribe", "<pattern=pattern>...", SUBSCRIBING, "2.0.0", "Receives the messages of channels that match.",
+        "psubscribe", "pattern...", SUBSCRIBING, "2.0.0", "Receives the messages of channels that match.",
         Core("subscribe")),
     Command(
         "publish", "channel message", f"{PUBSUB} fast", "2.0.0", "Sends a message to the subscribers at all replicas.",
@@ -550,10 +567,13 @@ GROUPS["cluster"] = [
         Command("info", "", "stale", "3.0.0", "Describes the state of the cluster.", tips=VARYING),
         Command("keyslot", "key:string", "stale", "3.0.0", "Returns the hash slot of a key."),
         Command("myid", "", "stale", "3.0.0", "Returns the node id of this replica."),
-        Command("myshardid", "", "stale", "7.2.0", "Returns the id of the one shard."),
+        Command("myshardid", "", "stale", "7.2.0", "Returns the id of the one shard.", tips=VARYING),
         Command("nodes", "", "stale", "3.0.0", "Lists the replicas as nodes.", tips=VARYING),
-        Command("shards", "", "stale", "7.0.0", "Returns the one shard and its nodes.", tips=VARYING),
-        Command("slots", "", "stale", "3.0.0", "Maps all slots to the master and the other replicas.", tips=VARYING)),
+        Command("shards", "", "loading stale", "7.0.0", "Returns the one shard and its nodes.", tips=VARYING),
+        Command(
+            "slots", "", "loading stale", "3.0.0", "Maps all slots to the master and the other replicas.",
+            tips=VARYING)),
+    Command("asking", "", "fast", "3.0.0", "Has no effect: no slot ever migrates.", acl="@connection"),
     Command(
         "readonly", "", "loading stale fast", "3.0.0", "Lets any replica answer reads; writes are redirected.",
         acl="@connection"),

@@ -98,14 +98,14 @@ ERR_SCRIPT_ARITY = b"-ERR Wrong number of args calling Redis command from script
 ERR_SCRIPT_BARRED = b"-ERR This Redis command is not allowed from script\r\n"
 ERR_SCRIPT_WRITE = b"-ERR Write commands are not allowed from read-only scripts.\r\n"
 ERR_SCRIPT_ARGUMENT = b"-ERR an argument of a command of the script is longer than value_bytes_max\r\n"
-ERR_SCRIPT_COMMAND = b"-ERR The user executing the script can't run this command or subcommand\r\n"
-ERR_SCRIPT_KEY = (
-    b"-ERR The user executing the script can't access at least one of the keys mentioned in the command arguments\r\n"
-)
-ERR_SCRIPT_CHANNEL = b"-ERR The user executing the script can't publish to the channel mentioned in the command\r\n"
+ERR_SCRIPT_DENIED = b"-ERR ACL failure in script: "  # in a script this takes the place of -NOPERM
+ERR_SCRIPT_COMMAND = ERR_SCRIPT_DENIED + b"%s has no permissions to run the '%s' command\r\n"  # the user, the command
+ERR_SCRIPT_KEY = ERR_SCRIPT_DENIED + b"No permissions to access a key\r\n"
+ERR_SCRIPT_CHANNEL = ERR_SCRIPT_DENIED + b"No permissions to access a channel\r\n"
 ERR_NO_AUTH = b"-NOAUTH Authentication required.\r\n"
-ERR_KEY_DENIED = b"-NOPERM this user has no permissions to access one of the keys used as arguments\r\n"
-ERR_CHANNEL_DENIED = b"-NOPERM this user has no permissions to access one of the channels used as arguments\r\n"
+ERR_COMMAND_DENIED = b"-NOPERM %s has no permissions to run the '%s' command\r\n"
+ERR_KEY_DENIED = b"-NOPERM No permissions to access a key\r\n"
+ERR_CHANNEL_DENIED = b"-NOPERM No permissions to access a channel\r\n"
 ERR_USERS_UNKNOWN = b"-TRYAGAIN this replica does not know the users yet, nothing was done\r\n"
 ERR_OFFSET = b"-ERR bit offset is not an integer or out of range\r\n"
 ERR_INDEX = b"-ERR DB index is out of range\r\n"

@@ -28,6 +28,7 @@ RULE_SELECTOR = 0  # begins the next selector
 RULE_ALLOW = 1  # the commands of the categories in `bits`, or the one in the text: "GET", "CONFIG|GET". ...
 RULE_DENY = 2  # ... The last rule that matches decides
 RULE_KEYS = 3  # the keys or channels that match the text, for the uses in `bits`; with KEYS_ALL, all
+RULE_NAME = 4  # the text is the user's name, up to DENIAL_BYTES_MAX, for errors. Only the first rule can be this
 
 KEY_READ = 1  # the reply may show something of the value
 KEY_WRITE = 2

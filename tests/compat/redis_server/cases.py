@@ -18,7 +18,7 @@ from itertools import permutations
 from typing import NamedTuple
 
 from tests.compat.redis_server.comparison import END, Difference, differ, rules
-from tests.compat.redis_server.witness import Line, Reader, split
+from tests.compat.redis_server.witness import AUTH_BUG, Line, Reader, Version, split
 from tests.kit import ROOT
 
 from fastpaxos_live.codec.rdb import pack
@@ -133,13 +133,14 @@ class Talk(NamedTuple):
             at = end
 
 
-def talks(resp: int, mode: Mode) -> list[Talk]:
-    """Return all cases, in connections."""
+def talks(resp: int, mode: Mode, version: Version) -> list[Talk]:
+    """Return all cases for that Redis, in connections."""
+    not_queued = (*NOT_QUEUED, b"AUTH") if version >= AUTH_BUG else NOT_QUEUED
     found: list[Talk] = []
     begins = True
     for case in cases():
         alone = any(args[0].upper() in ALONE for args in case.asked)
-        if mode is in_transaction and any(args[0].upper() in NOT_QUEUED for args in case.asked):
+        if mode is in_transaction and any(args[0].upper() in not_queued for args in case.asked):
             continue
         if begins or alone or len(found[-1].cases) == CASES_EACH:
             found.append(Talk([], [[b"HELLO", b"%d" % resp]], mode))
@@ -158,14 +159,14 @@ class Failure(NamedTuple):
         return f"{self.case.place}: {self.case.text[:200]}\n{self.difference}"
 
 
-def failures(talk: Talk, here: list[bytes], there: list[bytes], follower: bool) -> Iterator[Failure]:
+def failures(talk: Talk, here: list[bytes], there: list[bytes], follower: bool, version: Version) -> Iterator[Failure]:
     """Yield the differences that docs/commands.md does not list."""
     at = {"any", "follower" if follower else "master"}
     for (case, ours), (_, theirs) in zip(talk.replies(here), talk.replies(there), strict=True):
         pairs = zip(answers(case, talk.mode, ours), answers(case, talk.mode, theirs), strict=False)
         for (args, one), (_, other) in pairs:
-            difference = differ(args, one, other) or time_difference(args, one, other)
-            if difference is not None and not is_documented(at, difference):
+            difference = differ(args, one, other, version) or time_difference(args, one, other)
+            if difference is not None and not any(rule.fits(at, version, difference) for rule in rules()):
                 yield Failure(case, difference)
         if len(ours) != len(theirs):
             yield Failure(case, Difference("all", f"{len(ours)} replies", f"{len(theirs)} replies"))
@@ -184,7 +185,3 @@ def time_difference(args: list[bytes], ours: bytes, theirs: bytes) -> Difference
     if name.endswith(b"TTL") and (far or abs(x - y) <= 2 * unit) or name.endswith(b"TIME") and not far:
         return None  # `differ` has compared the clocks
     return Difference(str(args), str(x), str(y))
-
-
-def is_documented(at: set[str], difference: Difference) -> bool:
-    return any(rule.fits(at, difference) for rule in rules())

@@ -1,6 +1,7 @@
 """Compare the replies of a cell with those of a redis-server (`python -m tests.compat.redis_server.comparison --help`).
 
-Intended differences are in a table of docs/commands.md; any other difference is a failure.
+Intended differences are in a table of docs/commands.md; any other difference is a failure. The redis-server is the
+newest one among that on PATH and those that FPL_REDIS names, unless `--redis` names one.
 """
 
 import argparse
@@ -19,16 +20,30 @@ from typing import Any, NamedTuple, Protocol
 
 from tests.compat.redis_server.connection_requests import (
     CONNECTS,
-    OF_7_2,
     OTHER_TALKS,
     SAMPLES,
     AnyCommand,
-    names,
     pieces,
+    shared_with,
 )
 from tests.compat.redis_server.resp_requests import Sensible
 from tests.compat.redis_server.served import Served
-from tests.compat.redis_server.witness import Line, Map, Reader, Redis, alike, printable, redis_server, shown, split
+from tests.compat.redis_server.witness import (
+    AUTH_BUG,
+    MODEL,
+    Line,
+    Map,
+    Reader,
+    Redis,
+    Version,
+    alike,
+    newest,
+    printable,
+    redis_server,
+    shown,
+    split,
+    version_at,
+)
 from tests.kit import ROOT
 
 from fastpaxos_live.spec.commands import COMMANDS
@@ -36,16 +51,29 @@ from fastpaxos_live.spec.levels import LEVEL_MAX
 from fastpaxos_live.testing import HOST, WAIT_S, Cell, request
 
 DOCS = ROOT / "docs" / "commands.md"
-HEAD = "| request | at | here | redis-server 7.0 | why |"
+HEAD = "| request | at | Redis | here | there | why |"
 END = b"the end of these requests"
 ONE_WORD = (b"HELLO", b"INFO", b"ROLE", b"TIME")  # the argument after these is no subcommand
+MAY_LOG_IN = re.compile(rb"(?=\*\d+\r\n\$(?:4\r\nAUTH|5\r\nHELLO)\r\n)", re.IGNORECASE)
 REQUESTS_EACH = 25  # in a conversation
 NEAR = 300_000  # ms, or a little of it in s: how far two clocks may differ
 MASKED = {"server", "version", "id", "mode", "role", "modules"}
-KNOWN = (set(names()) | COMMANDS.keys()) - OF_7_2  # to both
-RANKS = (b"zrank", b"zrevrank")  # WITHSCORE is new in Redis 7.2
 LAST_OPTIONAL = (b"geohash", b"geopos", b"pfmerge")  # as their arity says; the docs of Redis 7.0 do not
-OURS = (b"# Cell", b"# Replica")  # sections of INFO
+# The commands whose entries in COMMAND INFO or DOCS have changed with Redis 7.2 or 7.4, ...
+OTHERWISE_BEFORE = set("""
+    acl|deluser acl|save acl|setuser bitop blmove blpop brpop brpoplpush bzpopmax bzpopmin client|kill client|list
+    client|pause client|setname cluster|shards cluster|slots command|getkeys command|getkeysandflags config|get
+    config|resetstat config|rewrite georadius georadiusbymember hscan latency|reset module|loadex msetnx psubscribe
+    randomkey scan sinterstore wait zrank zrevrank
+""".split())
+# ... and after that: a cell has the flags of the model, ...
+OTHERWISE_AFTER = set("""
+    cluster|info cluster|keyslot cluster|myid cluster|myshardid cluster|nodes psubscribe ssubscribe subscribe
+""".split())
+# ... and most options of later versions.
+MORE_OPTIONS = set("bitop hscan set xadd xreadgroup xtrim zinter zinterstore zunion zunionstore".split())
+OURS = (b"# Cell", b"# Replica")  # sections of INFO, ...
+LATER = (b"# Threads", b"# Hotkeys", b"# Keysizes")  # ... and those that the model lacks, too
 
 
 class Rule(NamedTuple):
@@ -53,12 +81,17 @@ class Rule(NamedTuple):
 
     request: str
     at: str  # "any", "follower" or "cluster"
+    versions: str  # "any", "before 7.4" or "from 8.0"
     here: str
     there: str
 
-    def fits(self, at: set[str], texts: tuple[str, str, str]) -> bool:
+    def holds_for(self, version: Version) -> bool:
+        side, _, bound = self.versions.partition(" ")
+        return side == "any" or (version >= tuple(map(int, bound.split(".")))) == (side == "from")
+
+    def fits(self, at: set[str], version: Version, texts: tuple[str, str, str]) -> bool:
         patterns = (self.request, self.here, self.there)
-        return self.at in at and all(matches(p, text) for p, text in zip(patterns, texts, strict=True))
+        return self.at in at and self.holds_for(version) and all(map(matches, patterns, texts))
 
 
 def matches(pattern: str, text: str) -> bool:
@@ -76,8 +109,8 @@ def rules() -> list[Rule]:
         if not line.startswith("|"):
             break
         cells = [cell.strip().strip("`") for cell in re.split(r"(?<!\\)\|", line)[1:-1]]
-        assert len(cells) == 5 and all(cells), line
-        found.append(Rule(*(cell.replace("\\|", "|") for cell in cells[:4])))
+        assert len(cells) == 6 and all(cells), line
+        found.append(Rule(*(cell.replace("\\|", "|") for cell in cells[:5])))
     return found
 
 
@@ -89,13 +122,13 @@ class Witnesses(NamedTuple):
 
 
 @contextmanager
-def witnesses() -> Iterator[Witnesses]:
+def witnesses(program: str | None = None) -> Iterator[Witnesses]:
     with TemporaryDirectory() as folder:
         other = Path(folder) / "cluster"
         other.mkdir()
         with (
-            redis_server(Path(folder)) as plain,
-            redis_server(other, "--cluster-enabled", "yes") as cluster,
+            redis_server(Path(folder), program=program) as plain,
+            redis_server(other, "--cluster-enabled", "yes", program=program) as cluster,
         ):
             redis = Redis(cluster)
             assert redis.ask(b"CLUSTER", b"ADDSLOTSRANGE", b"0", b"16383") == b"+OK\r\n"
@@ -114,17 +147,23 @@ class Difference(NamedTuple):
         return f"  {self.request[:300]}\n    here   {self.here[:300]}\n    Redis  {self.there[:300]}"
 
 
-def differ(args: list[bytes], here: bytes, there: bytes) -> Difference | None:
+def differ(args: list[bytes], here: bytes, there: bytes, version: Version) -> Difference | None:
     """Return None if both replies are equal, apart from values that always differ between two servers."""
     if here == there or alike(args, here, there):
         return None
-    ours, theirs = (essence(args, Reader(reply).next()) for reply in (here, there))
+    ours, theirs = (essence(args, Reader(reply).next(), version) for reply in (here, there))
     if ours == theirs and here[:1] == there[:1]:
         return None
     if Sensible.is_time(args) and is_near(ours, theirs):
         return None
     text = " ".join(map(printable, args))
     return Difference(text if is_ours(args) else f"(not in COMMAND) {text}", shown(ours), shown(theirs))
+
+
+def is_documented(args: list[bytes], here: bytes, there: bytes, version: Version) -> bool:
+    """Return whether the table has this difference of a master."""
+    texts = " ".join(map(printable, args)), *(shown(Reader(reply).next()) for reply in (here, there))
+    return any(rule.fits({"any"}, version, texts) for rule in rules())
 
 
 def is_ours(args: list[bytes]) -> bool:
@@ -145,11 +184,13 @@ def is_near(ours: object, theirs: object) -> bool:
     return x == y if min(x, y) < 0 else abs(x - y) <= NEAR
 
 
-def essence(args: list[bytes], reply: object) -> object:
+def essence(args: list[bytes], reply: object, version: Version) -> object:
     """Return a reply without the parts that always differ between two servers."""
     if isinstance(reply, Line) and reply.text[:1] == b"-":
         return reply
     name = b"|".join(arg.lower() for arg in args[:2])
+    if name in DESCRIPTIONS:
+        return DESCRIPTIONS[name](reply, version)
     extract = ESSENCES.get(name) or ESSENCES.get(args[0].lower() if args[0].upper() in ONE_WORD else b"")
     return extract(reply) if extract else reply
 
@@ -160,32 +201,37 @@ def entries(reply: Any) -> list[tuple[Any, Any]]:
     return list(zip(items[::2], items[1::2], strict=True))
 
 
-def listed(reply: Any) -> list[Any]:
-    """Return the entries of COMMAND INFO in a fixed order, without commands that this product lacks."""
-    return sorted((described(entry) for entry in reply if entry and entry[0].decode() in KNOWN), key=str)
+@cache
+def comparable(version: Version) -> set[bytes]:
+    """Return the commands that a cell describes as that Redis does."""
+    others = OTHERWISE_BEFORE if version < MODEL else OTHERWISE_AFTER if version > MODEL else set()
+    return {name.encode() for name in shared_with(version) - others}
 
 
-def described(entry: Any) -> object:
+def listed(reply: Any, version: Version) -> list[Any]:
+    """Return the entries of COMMAND INFO in a fixed order, without commands that one of the two lacks."""
+    return sorted((described(entry, version) for entry in reply if entry and entry[0] in comparable(version)), key=str)
+
+
+def described(entry: Any, version: Version) -> object:
     """Return an entry of COMMAND INFO without the notes on its keys."""
     keys = [
         [(k, sorted(flag.text for flag in v) if k == b"flags" else v) for k, v in entries(spec) if k != b"notes"]
         for spec in entry[8]
     ]
     flags, categories = (sorted(item.text for item in entry[i]) for i in (2, 6))
-    if b"+blocking" in flags:  # since Redis 7.2 scripts may call all of these
-        flags = [flag for flag in flags if flag != b"+noscript"]
-    arity = entry[1].text.replace(b"-", b"") if entry[0] in RANKS else entry[1]
-    return [entry[0], arity, flags, *entry[3:6], categories, sorted(entry[7]), keys, listed(entry[9]), shape(entry)]
+    subcommands = listed(entry[9], version)
+    return [*entry[:2], flags, *entry[3:6], categories, sorted(entry[7]), keys, subcommands, shape(entry)]
 
 
-def documented(reply: Any) -> list[Any]:
+def documented(reply: Any, version: Version) -> list[Any]:
     """Return the entries of COMMAND DOCS in a fixed order, without their texts."""
     found = []
     for name, entry in entries(reply):
-        if name and name.decode() in KNOWN:
+        if name in comparable(version):
             parts = dict(entries(entry))
-            subcommands = documented(parts.get(b"subcommands", Map([])))
-            taken = arguments(parts.get(b"arguments", []))[: 2 if name in RANKS else None]
+            subcommands = documented(parts.get(b"subcommands", Map([])), version)
+            taken = [] if name.decode() in MORE_OPTIONS else arguments(parts.get(b"arguments", []))
             if name in LAST_OPTIONAL:
                 taken[-1].flags[:] = [flag for flag in taken[-1].flags if flag != b"+optional"]
             found.append((name, parts[b"since"], parts[b"group"], taken, subcommands))
@@ -193,7 +239,6 @@ def documented(reply: Any) -> list[Any]:
 
 
 class Argument(NamedTuple):
-    name: bytes
     type: bytes
     token: bytes | None
     key_spec_index: object
@@ -210,21 +255,23 @@ class Argument(NamedTuple):
 
 
 def arguments(found: Any) -> list[Argument]:
-    """Return the arguments without their history."""
+    """Return the arguments without their history, and without their names, which each version changes."""
     named = [dict(entries(one)) for one in found]
     return [
         Argument(
-            one[b"name"], one[b"type"], one.get(b"token"), one.get(b"key_spec_index"),
+            one[b"type"], one.get(b"token"), one.get(b"key_spec_index"),
             sorted(flag.text for flag in one.get(b"flags", ())), arguments(one.get(b"arguments", [])),
         ).hoisted()
         for one in named
     ]  # fmt: skip
 
 
-def fields(reply: Any) -> list[bytes]:
-    """Return the names in a line of CLIENT LIST; Redis 7.2 has more of them."""
-    first = reply.partition(b"\n")[0].split(b" ")
-    return [field.partition(b"=")[0] for field in first if not field.startswith(b"lib-")]
+def fields(reply: Any, version: Version) -> list[bytes]:
+    """Return the names in a line of CLIENT LIST that both that Redis and the model have."""
+    names = [field.partition(b"=")[0] for field in reply.partition(b"\n")[0].split(b" ") if field]
+    if version < MODEL:
+        return [name for name in names if name not in (b"watch", b"lib-name", b"lib-ver")]
+    return [name for name in names[: names.index(b"lib-ver") + 1] if not name.startswith(b"omem-")] if names else []
 
 
 def shape(node: Any) -> object:
@@ -232,20 +279,23 @@ def shape(node: Any) -> object:
     return [type(part).__name__ for part in node]
 
 
+DESCRIPTIONS: dict[bytes, Callable[[Any, Version], object]] = {
+    b"client|info": fields,
+    b"client|list": fields,
+    b"command": listed,
+    b"command|info": listed,
+    b"command|list": lambda reply, version: sorted(comparable(version).intersection(reply)),
+    b"command|docs": documented,
+}
 ESSENCES: dict[bytes, Callable[[Any], object]] = {
     b"client|id": lambda reply: reply.text[:1],
-    b"client|info": fields,
-    b"client|list": lambda reply: fields(reply) if reply else [],
-    b"cluster|info": lambda reply: [line.partition(b":")[0] for line in reply.split(b"\r\n")],
+    b"cluster|info": lambda reply: re.findall(rb"^(?!cluster_slot_migration)\w+", reply, re.MULTILINE),
     b"cluster|myid": len,
+    b"cluster|myshardid": len,
     b"cluster|nodes": lambda reply: {len(line.split(b" ")) for line in reply.splitlines() if b"master" in line},
     b"cluster|shards": lambda reply: [[key for key, _ in entries(shard)] for shard in reply]
     + [key for key, _ in entries(entries(reply[0])[1][1][0])],
     b"cluster|slots": lambda reply: [reply[0][:2], shape(reply[0][2])],
-    b"command": listed,
-    b"command|info": listed,
-    b"command|list": lambda reply: sorted(name for name in reply if name.decode() in KNOWN),
-    b"command|docs": documented,
     b"debug|digest": lambda reply: len(reply.text),
     b"debug|digest-value": lambda reply: [(len(one.text), int(one.text, 16) > 0, reply.index(one)) for one in reply],
     b"debug|object": lambda reply: re.sub(rb"at:\w+|refcount:[12]\b|lru:\w+|idle:\w+", b"", reply.text),
@@ -253,9 +303,10 @@ ESSENCES: dict[bytes, Callable[[Any], object]] = {
     b"config|get": lambda reply: sorted(key for key, _ in entries(reply)),
     b"hello": lambda reply: [(k, None if k.decode() in MASKED else v) for k, v in entries(reply)],
     b"lastsave": lambda reply: reply.text[:1],
+    b"memory|stats": lambda reply: type(reply).__name__,
     b"role": lambda reply: reply[0],
     b"time": lambda reply: [text.isdigit() for text in reply],
-    b"info": lambda reply: [line for line in reply.split(b"\r\n") if line[:1] == b"#" and line not in OURS],
+    b"info": lambda reply: [line for line in reply.split(b"\r\n") if line[:1] == b"#" and line not in OURS + LATER],
 }
 
 
@@ -309,7 +360,11 @@ class OverSockets:
 def ask_redis(port: int, data: bytes) -> list[bytes]:
     """Return the replies of a redis-server, up to the ECHO that marks the end."""
     redis, found = Redis(port), []
-    redis.send(data)
+    *pipelines, last = MAY_LOG_IN.split(data) if redis.version >= AUTH_BUG else [data]
+    for pipeline in pipelines:
+        redis.send(pipeline)
+        found += [redis.reply() for _ in split(pipeline)]
+    redis.send(last)
     while (reply := redis.reply()) and END not in reply:
         found.append(reply)
     redis.close()
@@ -329,7 +384,8 @@ class Comparison:
         self.target = target
         self.random = Random(seed)
         self.ports = ports
-        self.rules = rules()
+        self.version = version_at(ports.plain)
+        self.rules = [rule for rule in rules() if rule.holds_for(self.version)]
         self.used: Counter[Rule] = Counter()
         self.asked = 0
         self.undocumented: list[Difference] = []
@@ -352,7 +408,7 @@ class Comparison:
         while self.asked < requests:
             cluster = self.random.random() < 0.1
             follower = self.random.random() < 0.5
-            source = AnyCommand(self.random, int(time.time() * 1000), cluster)
+            source = AnyCommand(self.random, int(time.time() * 1000), cluster, self.version)
             resp = self.random.choice([2, 3])
             talk = [[b"HELLO", b"%d" % resp]] + [source.args() for _ in range(REQUESTS_EACH)]
             if self.random.random() < 0.1:
@@ -364,7 +420,7 @@ class Comparison:
         here, there = self.ask(talk, follower, cluster)
         at = {"any", "follower" if follower else "master"} | ({"cluster"} if cluster else set())
         for args, ours, theirs in zip(talk, here, there, strict=False):
-            if (difference := differ(args, ours, theirs)) is not None:
+            if (difference := differ(args, ours, theirs, self.version)) is not None:
                 self._judge(at, difference)
         if len(here) != len(there):
             self._judge(at, Difference(f"{len(talk)} requests", f"{len(here)} replies", f"{len(there)} replies"))
@@ -378,7 +434,7 @@ class Comparison:
 
     def _judge(self, at: set[str], difference: Difference) -> None:
         for rule in self.rules:
-            if rule.fits(at, difference):
+            if rule.fits(at, self.version, difference):
                 self.used[rule] += 1
                 return
         self.undocumented.append(difference)
@@ -390,8 +446,9 @@ def main() -> int:
     parser.add_argument("--seed", type=int, default=int(time.time()))
     parser.add_argument("--core", choices=["cython", "python"], default="cython")
     parser.add_argument("--shown", type=int, default=40, help="differences that are printed, each kind once")
+    parser.add_argument("--redis", metavar="PROGRAM", default=newest(), help="the redis-server to compare with")
     options = parser.parse_args()
-    with witnesses() as ports:
+    with witnesses(options.redis) as ports:
         comparison = Comparison(InProcess(options.core), options.seed, ports)
         comparison.run_samples()
         comparison.run(options.requests)
@@ -401,8 +458,8 @@ def main() -> int:
     for difference in list(kinds.values())[: options.shown]:
         print(difference)
     print(
-        f"seed {options.seed}: {comparison.asked} requests, {sum(comparison.used.values())} documented differences, "
-        f"{len(comparison.undocumented)} others"
+        f"Redis {'.'.join(map(str, comparison.version))}, seed {options.seed}: {comparison.asked} requests, "
+        f"{sum(comparison.used.values())} documented differences, {len(comparison.undocumented)} others"
     )
     return 1 if comparison.undocumented else 0
 

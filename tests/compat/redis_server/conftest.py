@@ -4,13 +4,13 @@ from collections.abc import Iterator
 
 import pytest
 from tests.compat.redis_server.served import Served
-from tests.compat.redis_server.witness import Redis, redis_server
+from tests.compat.redis_server.witness import MODEL, Redis, installed, redis_server
 
 
 @pytest.fixture(scope="module")
 def port(tmp_path_factory: pytest.TempPathFactory) -> Iterator[int]:
-    """Run a redis-server, and yield its port."""
-    with redis_server(tmp_path_factory.mktemp("redis")) as free:
+    """Run a redis-server, of the model's version if that is installed, and yield its port."""
+    with redis_server(tmp_path_factory.mktemp("redis"), program=installed().get(MODEL)) as free:
         yield free
 
 

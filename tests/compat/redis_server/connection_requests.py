@@ -15,6 +15,7 @@ from tests.compat.redis_server.resp_requests import (
     VALUES,
     Sensible,
 )
+from tests.compat.redis_server.witness import Version
 
 from fastpaxos_live.spec.commands import COMMANDS
 
@@ -45,6 +46,8 @@ WORDS = {
     ],
     "client|no-evict": [b"ON", b"OFF", b"MAYBE", b"on\0"],
     "client|reply": [b"ON", b"on", b"x", b"on\0"],
+    "client|no-touch": [b"ON", b"off", b"MAYBE"],
+    "client|setinfo": [b"LIB-NAME", b"lib-ver", b"x", b"a b", b""],
     "client|unblock": [b"99999999", b"x", b"", b"TIMEOUT", b"error", b"error\0"],
     "client|setname": [b"", b"me", b"a b", b"tab\t", b"\xff", b"new\nline", b"n" * 64],
     "cluster|info": [],
@@ -79,6 +82,7 @@ WORDS = {
     "latency|history": [b"command", b""],
     "latency|reset": [b"command", b""],
     "select": [*INTEGERS, b"4294967296", b"-2147483648", b"2147483647", b"-2147483649", b"15"],
+    "waitaof": [b"0", b"0", b"0", b"x", b"-1"],
     "wait": [b"0", b"0", b"x", b"-1", b"", b"9223372036854775808", b"1.5"],
 }  # fmt: skip
 CLUSTER = ["cluster|info", "cluster|keyslot", "cluster|myid", "cluster|nodes", "cluster|shards", "cluster|slots"]
@@ -88,19 +92,28 @@ TOOLS = {"client|pause", "latency|doctor", "latency|histogram", "monitor", "shut
 TOOLS |= {"replconf", "sync"}  # the witness would take its client for a replica
 # These have a reply for each channel, and change what later requests do: test_pushes.py has them.
 SUBSCRIBING = {name for name in COMMANDS if name.endswith("subscribe")}
-NO_PLAIN = TOOLS | SUBSCRIBING | {"readonly", "readwrite", "cluster", "quit"}  # other than on a standalone server
-# A witness of 7.0 has no such command, or has it with another arity or other flags.
-LATER_OTHERWISE = {"command|getkeys", "command|getkeysandflags"}
+NO_PLAIN = TOOLS | SUBSCRIBING | {"asking", "readonly", "readwrite", "cluster", "quit"}  # differ if standalone
 OWN = NOT_REDIS | {sub.name for name in NOT_REDIS for sub in COMMANDS[name].subcommands}
-OF_7_2 = {"client|setinfo", "client|no-touch", "cluster|myshardid", "waitaof"} | LATER_OTHERWISE | OWN
-ONLY_7_2 = OF_7_2 - LATER_OTHERWISE
 OTHERS = [  # commands that don't exist; all leave a witness unchanged
-    b"PFSELFTEST x", b"MEMORY DOCTOR", b"BGSAVE nosuch", b"LOLWUT",
+    b"PFSELFTEST x", b"BGSAVE nosuch", b"JSON.GET a",
 ]  # fmt: skip
 SAMPLES = [  # (of a cluster, at a follower, request): together they show each row of the table
     (cluster, follower, line.split(b" "))
     for cluster, follower, line in [
+        (False, False, b"PFSELFTEST"),
         (False, False, b"LOLWUT"),
+        (False, False, b"MODULE LIST"),
+        (False, False, b"MODULE UNLOAD x"),
+        (False, False, b"CONFIG SET maxmemory-samples 0"),
+        (False, False, b"CONFIG SET loglevel x"),
+        (False, False, b"CLIENT PAUSE 9223372036854775807 WRITE"),
+        (False, False, b"CLIENT UNPAUSE"),
+        (False, False, b"BITCOUNT missing x"),
+        (False, False, b"BITPOS missing 1 x"),
+        (False, False, b"SCAN -1 TYPE none"),
+        (False, False, b"SCAN \t0 TYPE none"),
+        (False, False, b"XREAD STREAMS missing +"),
+        (False, False, b"XREAD STREAMS a b c"),
         (False, True, b"ROLE"),
         (False, False, b"CLIENT GETREDIR"),
         (False, False, b"CLIENT SETINFO LIB-NAME x"),
@@ -136,13 +149,20 @@ def names() -> list[str]:
     return [name for name in found if name not in ("bgrewriteaof", "bgsave", "save") and name not in TRANSACTIONS]
 
 
+def shared_with(version: Version) -> set[str]:
+    """Return the commands, containers and subcommands that both a cell and that Redis have."""
+    every = [one for command in COMMANDS.values() for one in (command, *command.subcommands)]
+    return {one.name for one in every if tuple(map(int, one.since.split(".")[:2])) <= version} - OWN
+
+
 class AnyCommand:
     """Requests of one connection; with `cluster` they go to a member of a cluster, and none is about data."""
 
-    def __init__(self, random: Random, now_ms: int, cluster: bool) -> None:
+    def __init__(self, random: Random, now_ms: int, cluster: bool, version: Version) -> None:
         self._random = random
         self._data = Sensible(random, now_ms)
-        plain = [name for name in names() if name not in NO_PLAIN | ONLY_7_2 and not name.startswith("cluster|")]
+        shared = shared_with(version) - NO_PLAIN
+        plain = [name for name in names() if name in shared and not name.startswith("cluster|")]
         plain = [name for name in plain if not name.startswith("acl|")]  # tests/access/ compares these
         plain = [name for name in plain if name.partition("|")[0] not in OF_TYPES]  # and types/ these
         self._names = CLUSTER if cluster else [*plain, "client", "command", "config"]

@@ -7,6 +7,7 @@ from functools import cache
 import pytest
 from tests.compat.redis_server.cases import MODES, Case, Mode, Requests, Talk, cases, failures, talks
 from tests.compat.redis_server.comparison import InProcess, ask_cell, ask_redis
+from tests.compat.redis_server.witness import version_at
 
 LEAST = 3000  # cases
 # The reference core takes ten times as long, and more at a follower. There it gets each fourth connection, unless this
@@ -22,18 +23,19 @@ Expected = Callable[[int, Mode], list[tuple[Talk, list[bytes]]]]
 @pytest.fixture(scope="module")
 def expected(port: int) -> Expected:
     """Return a function that gives all cases with the replies of a redis-server, for a version of RESP and a mode."""
-    return cache(lambda resp, mode: [(talk, ask_redis(port, talk.data())) for talk in talks(resp, mode)])
+    version = version_at(port)
+    return cache(lambda resp, mode: [(talk, ask_redis(port, talk.data())) for talk in talks(resp, mode, version)])
 
 
 @pytest.mark.sample(1)
 @pytest.mark.parametrize("mode", MODES)
 @pytest.mark.parametrize(("core", "resp", "follower", "each"), PLACES)
-def test_each_case(core: str, resp: int, follower: bool, each: int, mode: Mode, expected: Expected) -> None:
-    target = InProcess(core)
+def test_each_case(core: str, resp: int, follower: bool, each: int, mode: Mode, expected: Expected, port: int) -> None:
+    target, version = InProcess(core), version_at(port)
     found = [
         failure
         for talk, there in expected(resp, mode)[::each]
-        for failure in failures(talk, ask_cell(target, follower, [talk.data()]), there, follower)
+        for failure in failures(talk, ask_cell(target, follower, [talk.data()]), there, follower, version)
     ]
     assert not found, f"{len(found)} differences\n" + "\n".join(map(str, found[:20]))
 

@@ -4,14 +4,15 @@ from collections.abc import Iterator
 
 import pytest
 from tests.compat.redis_server.comparison import Comparison, InProcess, Witnesses, witnesses
+from tests.compat.redis_server.witness import each_version
 
 SEED = 7  # `make compat` uses new ones each time
 CORES = pytest.mark.parametrize("core", ["cython", "python"])
 
 
-@pytest.fixture(scope="module")
-def ports() -> Iterator[Witnesses]:
-    with witnesses() as found:
+@pytest.fixture(scope="module", params=each_version())
+def ports(request: pytest.FixtureRequest) -> Iterator[Witnesses]:
+    with witnesses(request.param) as found:
         yield found
 
 

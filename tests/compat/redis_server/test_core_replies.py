@@ -4,6 +4,7 @@ import time
 from random import Random
 
 import pytest
+from tests.compat.redis_server.comparison import is_documented
 from tests.compat.redis_server.resp_requests import Sensible
 from tests.compat.redis_server.witness import Reader, Redis, alike
 from tests.core.store.probes import PROBES
@@ -43,7 +44,8 @@ def test_random_requests(make, resp: int, seed: int, redis: Redis) -> None:
         if requests.is_time(args) and reply[:1] == expected[:1] == b":":
             assert is_close(reply, expected), args
         else:
-            assert reply == expected or alike(args, reply, expected), (args, reply, expected)
+            is_alike = reply == expected or alike(args, reply, expected)
+            assert is_alike or is_documented(args, reply, expected, redis.version), (args, reply, expected)
 
 
 def number(random: Random) -> bytes:

@@ -33,8 +33,6 @@ def differs_as_documented(args: list[bytes], ours: Events, theirs: Events) -> bo
 @pytest.mark.sample(1)
 @pytest.mark.parametrize(("letters", "count"), [("An", 2500), ("g", 300), ("$", 300), ("n", 300)])
 def test_the_events_and_their_classes_are_those_of_redis(redis: Redis, port: int, letters: str, count: int) -> None:
-    if b"redis_version:7.0." not in redis.ask(b"INFO", b"server"):
-        pytest.skip("later versions have other events")
     redis.ask(b"CONFIG", b"SET", b"notify-keyspace-events", b"E" + letters.encode())
     listener, cell = Redis(port), Watched("cython", 1)
     listener.ask(b"PSUBSCRIBE", b"__keyevent@*")

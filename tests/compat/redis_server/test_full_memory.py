@@ -2,7 +2,7 @@
 
 
 import pytest
-from tests.compat.redis_server.witness import Redis, split
+from tests.compat.redis_server.witness import MODEL, Redis, split, version_at
 from tests.kit import CORES
 from tests.kit.hand import Cell
 
@@ -55,6 +55,8 @@ class Both:
 @pytest.mark.parametrize("core", CORES)
 @pytest.mark.parametrize("requests", REQUESTS.splitlines())
 def test_requests_to_a_full_server(core: str, requests: str, port: int) -> None:
+    if requests.startswith("MULTI|") and requests != "MULTI|EXEC" and version_at(port) < MODEL:
+        pytest.skip("Redis 7.0 queues nothing while its memory is full")
     both = Both(core, port)
     both.fill()
     both.same(requests)

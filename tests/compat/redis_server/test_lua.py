@@ -4,9 +4,14 @@ import pytest
 from tests.access.guarded import Guarded
 from tests.compat.redis_server.comparison import END, ask_redis
 from tests.compat.redis_server.script_requests import LIBRARIES, Request, cases, generated
-from tests.compat.redis_server.witness import Reader, Redis, split
+from tests.compat.redis_server.witness import MODEL, Reader, Redis, alike, split, version_at
 
 from fastpaxos_live.testing import request
+
+BROKEN_LINE = rb"a\nb\0c'"  # Redis 7.4 leaves the line end in its error, which breaks the protocol
+# Parts of scripts to which Redis 7.0 gives other replies.
+OF_THE_MODEL = (
+    b"'echo',0.1", b"{double=0.1}", b"redis.log(9", b"set_repl()", b"REDIS_VERSION:", b"return os", b"pairs(_G)")
 
 
 @pytest.fixture(scope="module")
@@ -31,14 +36,16 @@ def compare(cell: Guarded, port: int, requests: list[Request], resp: int = 2, fo
     found = [
         f"{[word for word in words if len(word) < 400]}\n  here  {here[:400]!r}\n  Redis {there[:400]!r}"
         for words, here, there in replies
-        if here != there
+        if here != there and not alike(words, here, there)
     ]
     assert len(found) == 0, "\n".join(found[:25])
 
 
 @pytest.mark.parametrize(("resp", "follower"), [(2, False), (3, True)])
 def test_each_case(cell: Guarded, port: int, resp: int, follower: bool) -> None:
-    compare(cell, port, list(cases()), resp, follower)
+    left_out = (BROKEN_LINE,) if version_at(port) >= MODEL else OF_THE_MODEL
+    requests = [words for words in cases() if not any(part in word for part in left_out for word in words[:2])]
+    compare(cell, port, requests, resp, follower)
 
 
 @pytest.mark.parametrize("count", [200, pytest.param(10_000, marks=pytest.mark.long)])

@@ -12,6 +12,7 @@ from tests.pushes.talking import Talking, pipeline
 TEXT = (Path(__file__).parents[2] / "data" / "pushes.txt").read_text()
 CONVERSATIONS = {lines[0]: lines[1:] for lines in (part.strip().splitlines() for part in TEXT.split("\n= ")[1:])}
 HELLO = re.compile(rb"[*%]\d+\r\n\$6\r\nserver\r\n.*?modules\r\n\*0\r\n", re.DOTALL)
+DENIED = re.compile(rb"(?:\$\d+\r\n|-NOPERM ).*permissions to access .*(channel|key).*\r\n")  # 7.0 has other words
 IDS_FROM = 50
 CLOSED = b"(closed)"
 
@@ -45,7 +46,7 @@ class Witnesses:
 
 
 def without_ids(data: bytes, ids: dict[str, int]) -> bytes:
-    data = HELLO.sub(b"(hello)", data)
+    data = DENIED.sub(rb"(no \1)", HELLO.sub(b"(hello)", data))
     for name, id in ids.items():
         data = data.replace(b":%d\r\n" % id, b":{%b}\r\n" % name.encode())
     return data

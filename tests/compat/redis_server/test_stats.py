@@ -10,6 +10,7 @@ from collections.abc import Callable
 import pytest
 from tests.compat.redis_server.served import Served
 from tests.compat.redis_server.test_transactions import Clients, Peers
+from tests.compat.redis_server.witness import AUTH_BUG, version_at
 
 TALKS = """
 a SET k v ; a GET k ; a GET none ; a INCR k ; a INCR n ; a GET ; a GET k l ; a NOSUCH ; a SET k v x ; a INCRBY n x
@@ -50,6 +51,9 @@ def stats(talk: str, clients: Clients | Peers, everywhere: list[Ask]) -> Counter
 @pytest.mark.parametrize("places", ["abc", "bac"])
 @pytest.mark.parametrize("talk", TALKS)
 def test_each_talk(served: Served, port: int, talk: str, places: str) -> None:
+    if "MULTI ; a HELLO 9 ; a AUTH" in talk and version_at(port) >= AUTH_BUG:
+        pytest.skip("this Redis leaves out the reply to AUTH")
+
     def there(line: bytes) -> bytes:
         return peers.ask("b", *line.split())
 

@@ -46,7 +46,7 @@ a MULTI ; a SELECT 3 ; a SET k 3 ; a NOSUCH ; a EXEC ; a SET k 0 ; a SELECT 3 ; 
 a SET k 1 ; a WATCH k ; b SET k 2 ; a MULTI ; a SELECT 3 ; a EXEC ; a GET k
 a SET k 1 ; a WATCH k ; a MULTI ; a SELECT 3 ; a EXEC ; a EXISTS k ; a MULTI ; a SELECT 0 ; a EXEC ; a GET k
 a MULTI ; a MOVE k 1 ; a SWAPDB 0 1 ; a FLUSHALL ; a DBSIZE ; a EXEC
-a MULTI ; a HELLO 9 ; a AUTH x y ; a DEBUG NOSUCH ; a OBJECT ENCODING k ; a EXEC
+a MULTI ; a HELLO 9 ; a AUTH x y z ; a DEBUG NOSUCH ; a OBJECT ENCODING k ; a EXEC
 a SET k 1 ; a WATCH k ; a MULTI ; a PING ; a EXEC
 a SET k 1 ; a WATCH k ; b SET k 1 ; a MULTI ; a PING ; a EXEC ; a MULTI ; a PING ; a EXEC
 a SET k 1 ; a WATCH k ; a SET k 2 ; a MULTI ; a PING ; a EXEC

@@ -7,8 +7,8 @@ import socket
 import subprocess
 import time
 from collections.abc import Iterator
-from contextlib import contextmanager
-from functools import cache
+from contextlib import closing, contextmanager
+from functools import cache, cached_property
 from pathlib import Path
 from typing import NamedTuple
 
@@ -21,6 +21,8 @@ HOST = "127.0.0.1"
 START_S = 20.0
 
 Version = tuple[int, ...]
+AUTH_BUG = (7, 2)  # from then on, a wrong password gets no reply behind other replies of a pipeline or of EXEC
+MODEL = (7, 4)  # the Redis whose replies a cell gives
 
 
 class Redis:
@@ -51,6 +53,12 @@ class Redis:
         self.send(request(*args))
         return self.reply()
 
+    @cached_property
+    def version(self) -> Version:
+        """The first two numbers of `redis_version`. Ask while no reply is outstanding."""
+        found = re.search(rb"redis_version:(\d+)\.(\d+)", self.ask(b"INFO", b"server"))
+        return int(found[1]), int(found[2])
+
     def close(self) -> None:
         self._stream.close()
         self._socket.close()
@@ -80,6 +88,22 @@ def installed(product: str = "Redis") -> dict[Version, str]:
         if version := re.match(rf"{product} server v=(\d+)\.(\d+)", said):
             found[int(version[1]), int(version[2])] = program
     return found
+
+
+def version_at(port: int) -> Version:
+    with closing(Redis(port)) as redis:
+        return redis.version
+
+
+def newest() -> str | None:
+    """Return the program of the newest Redis that is installed."""
+    return installed()[max(installed())] if installed() else None
+
+
+def each_version() -> list:
+    """Return the program of each installed Redis, as parameters of a test; without any, one that skips it."""
+    found = sorted(installed().items())
+    return [pytest.param(program, id=".".join(map(str, version))) for version, program in found] or [None]
 
 
 @contextmanager
@@ -184,6 +208,8 @@ def split(data: bytes) -> list[bytes]:
 def alike(args: list[bytes], ours: bytes, theirs: bytes) -> bool:
     """Return whether both replies mean the same, although Redis has another order of keys, or another encoding."""
     name = args[0].upper()
+    if [name, *map(bytes.upper, args[1:])] == [b"FUNCTION", b"DUMP"]:
+        return ours[:-12] == theirs[:-12]  # without the version of the format, and the checksum
     if name not in (b"SCAN", b"KEYS", b"OBJECT", b"MEMORY", b"RANDOMKEY", b"DUMP") or b"-" in (ours[:1], theirs[:1]):
         return False
     here, there = Reader(ours).next(), Reader(theirs).next()
@@ -192,7 +218,7 @@ def alike(args: list[bytes], ours: bytes, theirs: bytes) -> bool:
             if (here[0], there[0]) != (b"0", b"0"):  # with a low COUNT there may be more
                 return len(here) == len(there) == 2
             here, there = here[1], there[1]
-        return sorted(here) == sorted(there)
+        return name != b"MEMORY" and sorted(here) == sorted(there)
     if name == b"DUMP" and isinstance(here, bytes) and isinstance(there, bytes):
         return unpack(here, 1 << 20) == unpack(there, 1 << 20)
     if name in (b"OBJECT", b"MEMORY") and isinstance(here, Line) and isinstance(there, Line):

@@ -136,6 +136,9 @@ def test_a_woken_group_read_that_finds_nothing_changes_nothing():
     assert ask.tried(line, TRY_WOKEN) == b"?\r\n"
     assert (ask("FPL.VERSION s"), ask("XINFO STREAM s FULL")) == before
     ask("XGROUP DESTROY s g")
+    assert ask.tried(line, TRY_WOKEN) == spec.ERR_XREADGROUP_MISSING % (b"s", b"g")
+    for probe in ask.probes:
+        probe.set_level(2)
     assert ask.tried(line, TRY_WOKEN) == spec.ERR_XREADGROUP_GONE
     ask("SET s 1")
     assert ask.tried(line, TRY_WOKEN) == spec.ERR_XREADGROUP_KEY_GONE

@@ -39,7 +39,7 @@ def ask(probe, line: str, time_ms: int = T) -> str:
         ("SETBIT k 100 0|STRLEN k", ":13"),
         ("SET k foobar|BITCOUNT k 1 1", ":6"),
         ("SET k foobar|BITCOUNT k 5 30 BIT", ":17"),
-        ("BITCOUNT k a b c d", ":0"),
+        ("BITCOUNT k a b c d", "-ERR syntax error"),
         ("SET k \xff\xf0\x00|BITPOS k 0", ":12"),
         ("SET k \xff\xff|BITPOS k 0", ":16"),
         ("SET k \xff\xff|BITPOS k 0 0 -1", ":-1"),

@@ -430,7 +430,7 @@ def test_an_entry_serves_every_reader_and_one_consumer_of_each_group(cell: Queue
     cell.do("XGROUP DESTROY s g")
     assert cell.reply(groups[1]).startswith(b"-NOGROUP")
     cell.do("SET s v")
-    assert cell.reply(groups[3]).startswith(b"-UNBLOCKED")
+    assert cell.reply(groups[3]).startswith(b"-WRONGTYPE")
     cell.do("DEL s", "XADD s 6-0 f v")
     assert cell.reply(readers[2]) == entries("s", "6-0")
 

@@ -366,7 +366,7 @@ def test_the_master_checks_each_call(cell: Guarded, where: str) -> None:
     client = cell.connect(cell.place(where), "AUTH bob pw")
     assert say(client, script(ADD, "1 b"), "FUNCTION LIST", "FUNCTION FLUSH") == ["1", "[]", "-NOPERM"]
     assert client.ask(script(ANY, "0 GET a")) == errors.ERR_SCRIPT_KEY
-    assert client.ask(script(ANY, "0 DEL b")) == errors.ERR_SCRIPT_COMMAND
+    assert client.ask(script(ANY, "0 DEL b")) == errors.ERR_SCRIPT_COMMAND % (b"User bob", b"del")
     assert b"$3\r\nlua\r\n" in cell.connect(cell.serving).ask("ACL LOG 1")
     assert say(client, "MULTI", script(ANY, "0 DEL b"), "FUNCTION LIST", "EXEC")[3] == "[-ERR []]"
     assert client.ask(script(ANY, "0 SET b 1").replace("EVAL", "EVAL_RO")) == errors.ERR_SCRIPT_WRITE

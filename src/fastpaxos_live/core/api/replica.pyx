@@ -4,6 +4,7 @@ cdef class Replica(LogInterface):
     """One replica of a cell; the compiled implementation of `_api.Replica`."""
     cdef ReplicaState state
     cdef object count_receivers  # of set_audience
+    cdef object script_driver    # of _answer_scripts
 
     def __cinit__(self, config: dict):
         cdef Settings *s = &self.state.settings
@@ -216,6 +217,16 @@ cdef class Replica(LogInterface):
         self.count_receivers = count
         self.state.pushes.count_receivers = NULL if count is None else <void *>count
         self.state.pushes.has_subscribers = is_here
+
+    def _answer_scripts(self, answer not None):
+        self.script_driver = answer
+        self.state.scripts.driver = <void *>answer
+
+    def _is_muted(self, uint32_t conn) -> bool:
+        return self.client(conn).hearing != HEARING_ALL
+
+    def _watched_keys(self, uint32_t conn) -> int:
+        return self.client(conn).queue.watching
 
     def announce_commits(self, bint is_on):
         self.state.pushes.announces = is_on

@@ -4,7 +4,7 @@ cdef struct Rule:
     uint32_t kind     # RULE_SELECTOR and so on
     uint32_t bits     # categories, or uses of keys
     uint64_t name[3]  # of a command, as a RespName; zeros: none
-    const char *word  # its subcommand or first argument, in upper case, ...
+    const char *word  # its subcommand or first argument, in upper case, or the text of RULE_NAME, ...
     size_t word_size  # ... 0: any
     Glob glob         # of RULE_KEYS
 
@@ -89,6 +89,8 @@ cdef void users_add_rule(Users *users, const RuleRecord *record, const char *tex
     rule.kind, rule.bits = record.kind, record.bits
     if rule.kind == RULE_KEYS:
         glob_read(&rule.glob, text, record.size)
+    elif rule.kind == RULE_NAME:
+        rule.word, rule.word_size = text, record.size
     elif name_size <= sizeof(rule.name):
         memcpy(rule.name, text, name_size)
         if bar != NULL:

@@ -27,7 +27,7 @@ cdef extern from *:
     uint64_t bytes_swapped "__builtin_bswap64"(uint64_t word) noexcept nogil
 
 
-# BITCOUNT and BITPOS. Redis reports most errors in their arguments only if the key exists.
+# BITCOUNT and BITPOS. An `arg` comes from a release before 0.3.0, which deferred errors as Redis 7.0 does.
 cdef bint resp_unit(const RespRequest *q, uint32_t i, uint8_t *flags) noexcept nogil:
     # Read the unit of a range. Return False if there is no such unit.
     cdef RespName word
@@ -41,26 +41,22 @@ cdef bint resp_unit(const RespRequest *q, uint32_t i, uint8_t *flags) noexcept n
 cdef int resp_bitcount(const RespRequest *q, const RespCommand *row) noexcept nogil:
     cdef RangeRecord part
     cdef uint8_t flags = 0
-    cdef int64_t mistake = 0
     part.first, part.last = 0, -1
     if q.argc == 3 or q.argc > 5:
-        mistake = MISTAKE_SYNTAX
-    elif q.argc > 2:
-        if not resp_integer(q, 2, &part.first) or not resp_integer(q, 3, &part.last):
-            mistake = MISTAKE_INTEGER
-        elif range_is_empty(&part):
-            part.first, part.last = 1, 0
-        elif q.argc == 5 and not resp_unit(q, 4, &flags):
-            mistake = MISTAKE_SYNTAX
-    if mistake:
-        part.first, part.last = 0, -1
-    return resp_range(q, row, flags, mistake, &part)
+        return resp_error(q, REPLY_ERR_SYNTAX)
+    if q.argc > 2 and not (resp_integer(q, 2, &part.first) and resp_integer(q, 3, &part.last)):
+        return resp_error(q, REPLY_ERR_INTEGER)
+    if q.argc == 5 and not resp_unit(q, 4, &flags):
+        return resp_error(q, REPLY_ERR_SYNTAX)
+    if range_is_empty(&part):
+        part.first, part.last = 1, 0
+    return resp_range(q, row, flags, 0, &part)
 
 
 cdef int resp_bitpos(const RespRequest *q, const RespCommand *row) noexcept nogil:
     cdef RangeRecord part
     cdef uint8_t flags = BITS_OPEN if q.argc <= 4 else 0
-    cdef int64_t wanted, mistake = 0
+    cdef int64_t wanted
     if not resp_integer(q, 2, &wanted):
         return resp_error(q, REPLY_ERR_INTEGER)
     if wanted & ~<int64_t>1:
@@ -69,17 +65,14 @@ cdef int resp_bitpos(const RespRequest *q, const RespCommand *row) noexcept nogi
         flags |= BITS_ONES
     part.first, part.last = 0, -1
     if q.argc > 6:
-        mistake = MISTAKE_SYNTAX
-    elif q.argc > 3 and not resp_integer(q, 3, &part.first):
-        mistake = MISTAKE_INTEGER
-    elif q.argc == 6 and not resp_unit(q, 5, &flags):
-        mistake = MISTAKE_SYNTAX
-    elif q.argc > 4 and not resp_integer(q, 4, &part.last):
-        mistake = MISTAKE_INTEGER
-    if mistake:
-        part.first, part.last = 0, -1
-        flags &= ~<uint8_t>BITS_UNIT
-    return resp_range(q, row, flags, mistake, &part)
+        return resp_error(q, REPLY_ERR_SYNTAX)
+    if q.argc > 3 and not resp_integer(q, 3, &part.first):
+        return resp_error(q, REPLY_ERR_INTEGER)
+    if q.argc == 6 and not resp_unit(q, 5, &flags):
+        return resp_error(q, REPLY_ERR_SYNTAX)
+    if q.argc > 4 and not resp_integer(q, 4, &part.last):
+        return resp_error(q, REPLY_ERR_INTEGER)
+    return resp_range(q, row, flags, 0, &part)
 
 
 cdef inline bint bits_at(const char *value, uint64_t at) noexcept nogil:

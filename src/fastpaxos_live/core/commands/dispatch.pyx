@@ -104,8 +104,11 @@ cdef bint resp_is_absent(const RespRequest *q) noexcept nogil:
     cdef const char *at = RESP_ABSENT
     cdef const char *end
     cdef uint32_t size = resp_size(q, 0)
+    cdef const char *point = <const char *>memchr(resp_text(q, 0), c'.', size)
     cdef RespName name, absent
-    if not resp_word(q, 0, &name):
+    if point != NULL:   # the commands of a module are listed by their beginning
+        size = <uint32_t>(point + 1 - resp_text(q, 0))
+    if not resp_name(resp_text(q, 0), size, &name):
         return False
     while at[0]:
         end = at

@@ -73,17 +73,26 @@ cdef int64_t stream_unread(const Collection *c, Text name) noexcept nogil:
 
 
 # What there is to read.
+cdef inline bint stream_wants_newest(const DbCall *call, uint32_t i) noexcept nogil:
+    return db_word_is(call, call.words - call.count + i, b"+") and call.all.level >= LEVEL_REDIS_7_4
+
+
+cdef inline bint stream_has_lost(DbCall *call, const StreamReading *how) noexcept nogil:
+    # Whether a missing stream or group is one that a waiter has lost. In Redis 7.4, XREADGROUP fails as a new one does.
+    return db_is_woken(call) and (not how.is_group or call.all.level < LEVEL_REDIS_7_4)
+
+
 cdef bint stream_open_part(DbCall *call, uint32_t i, const StreamReading *how, StreamPart *part) noexcept nogil:
     # Find the stream, and the group.
     part.c = NULL
-    if db_is_woken(call) and db_type_at(call, i) != TYPE_STREAM:
+    if stream_has_lost(call, how) and db_type_at(call, i) != TYPE_STREAM:
         return not how.is_group or stream_refuse(call, REPLY_ERR_XREADGROUP_KEY_GONE)
     part.c = db_collection(call, i, TYPE_STREAM)
     if part.c == NULL:
         return False
     return not how.is_group or stream_group(part.c, how.group, &part.group) or stream_refuse_naming(
-        call, REPLY_ERR_XREADGROUP_GONE if db_is_woken(call) else REPLY_ERR_XREADGROUP_MISSING, db_key_at(call, i),
-        how.group)
+        call, REPLY_ERR_XREADGROUP_GONE if stream_has_lost(call, how) else REPLY_ERR_XREADGROUP_MISSING,
+        db_key_at(call, i), how.group)
 
 
 cdef bint stream_part(DbCall *call, uint32_t i, const StreamReading *how, StreamPart *part) noexcept nogil:
@@ -99,6 +108,10 @@ cdef bint stream_part(DbCall *call, uint32_t i, const StreamReading *how, Stream
         if not how.is_group:
             return stream_refuse(call, REPLY_ERR_XREAD_NEW)
         part.after = stream_id_max()
+    elif stream_wants_newest(call, i):
+        if how.is_group:
+            return stream_refuse(call, REPLY_ERR_XREADGROUP_NEWEST)
+        part.after = stream_id_at(part.c, TREE_MAIN, coll_count(part.c) - 2) if part.c != NULL else stream_id(0, 0)
     elif not stream_strict_id(call, word, &part.after):
         return False
     part.span, part.is_history = stream_span(0, 0), how.is_group and not stream_is_max(part.after)
@@ -237,7 +250,7 @@ cdef void stream_reply_nothing(DbCall *call, const StreamReading *how) noexcept 
     if not how.is_group and call.arg == -1 - <int64_t>TRY_FIRST and call.out != NULL:
         for i in range(call.count):   # its next tries must not take `$` anew
             stream_part(call, i, how, &part)
-            text = stream_id_text(room, part.after)
+            text = text_of(b"+", 1) if stream_wants_newest(call, i) else stream_id_text(room, part.after)
             reply_text(call.out, b" " if i else b"?")
             buf_add(call.out, text.at, text.size)
         reply_text(call.out, b"\r\n")

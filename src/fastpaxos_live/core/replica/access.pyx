@@ -16,6 +16,9 @@ cdef struct Denial:              # for ACL LOG: see _api.Denial
     uint32_t key_size            # of ...
     char key[DENIAL_BYTES_MAX]   # ... the beginning of the key
 
+cdef enum:
+    DENIAL_TEXT_BYTES = DENIAL_BYTES_MAX + 160   # of an error that names a user and a command
+
 cdef struct Access:
     Users users            # in force
     Demand demand          # of the command that is being checked, ...
@@ -23,6 +26,7 @@ cdef struct Access:
     Buf operation          # ... and which has these keys, if they are movable
     Buf denials            # of Denial
     uint64_t strangers_at  # when to look for strangers whose time is up
+    char error[DENIAL_TEXT_BYTES]  # the last one that access_word_denial has made
 
 
 # Logins.
@@ -165,13 +169,13 @@ cdef const char *access_check_call(ReplicaState *replica, Client *c, const RespR
     access_charge(replica)
     if not reason or reason == DENIED_COST:
         return ERR_COST if reason else NULL
+    access_describe(replica, c, reason, False, &denial)
+    denial.in_script = True
     if notes:
-        access_note(replica, c, reason, False, &denial)
-        denial.in_script = True
-        memcpy(replica.access.denials.data + replica.access.denials.end - sizeof(Denial), &denial, sizeof(Denial))
-    if reason == DENIED_CHANNEL:
-        return REPLY_ERR_SCRIPT_CHANNEL
-    return REPLY_ERR_SCRIPT_KEY if reason == DENIED_KEY else REPLY_ERR_SCRIPT_COMMAND
+        access_keep(&replica.access, &denial)
+    if reason == DENIED_COMMAND:
+        return access_word_denial(&replica.access, c.grant, REPLY_ERR_SCRIPT_COMMAND, denial.command)
+    return REPLY_ERR_SCRIPT_KEY if reason == DENIED_KEY else REPLY_ERR_SCRIPT_CHANNEL
 
 
 cdef inline void access_charge(ReplicaState *replica) noexcept nogil:
@@ -386,9 +390,8 @@ cdef bint access_demand_part(Access *access, const char *part, uint16_t command)
 # Refusals.
 cdef void access_refuse(ReplicaState *replica, Client *c, int reason, bint is_exec) noexcept nogil:
     # Replace the request by its error. That of EXEC ends the transaction.
-    cdef char named[160]
-    cdef char aborted[256]
-    cdef const char *error = named
+    cdef char aborted[DENIAL_TEXT_BYTES + 64]
+    cdef const char *error
     cdef bint in_multi = (is_exec and c.request.kind != RESP_EXEC) or c.transaction != TRANSACTION_OUTSIDE
     cdef Denial denial
     if c.peer and not replica_serving(replica):
@@ -398,9 +401,9 @@ cdef void access_refuse(ReplicaState *replica, Client *c, int reason, bint is_ex
     elif reason == DENIED_COST:
         error = ERR_COST
     else:
-        access_note(replica, c, reason, in_multi, &denial)
-        snprintf(
-            named, sizeof(named), b"-NOPERM this user has no permissions to run the '%s' command\r\n", denial.command)
+        access_describe(replica, c, reason, in_multi, &denial)
+        access_keep(&replica.access, &denial)
+        error = access_word_denial(&replica.access, c.grant, REPLY_ERR_COMMAND_DENIED, denial.command)
         if reason == DENIED_KEY and replica.access.demand.denied.uses & KEYS_ALL:
             error = REPLY_ERR_SORT_GET_DENIED if denial.key[0] == c'G' else REPLY_ERR_SORT_BY_DENIED
         elif reason != DENIED_COMMAND:
@@ -415,8 +418,24 @@ cdef void access_refuse(ReplicaState *replica, Client *c, int reason, bint is_ex
     client_answer(c, RESP_UNWATCH, error)
 
 
-cdef void access_note(ReplicaState *replica, const Client *c, int reason, bint in_multi, Denial *denial) noexcept nogil:
-    # Fill in the denial of the last demand, and keep it for the driver.
+cdef const char *access_word_denial(
+    Access *access, const LoginRecord *grant, const char *error, const char *command
+) noexcept nogil:
+    # Return the error with the user and the command. A table from before LEVEL_USER_NAMES has no names.
+    cdef const Rule *first = <const Rule *>access.users.rules.data + grant.first
+    cdef char user[DENIAL_BYTES_MAX + 8]
+    if grant.count and first.kind == RULE_NAME:
+        snprintf(user, sizeof(user), b"User %.*s", <int>u64_min(first.word_size, DENIAL_BYTES_MAX), first.word)
+    else:
+        snprintf(user, sizeof(user), b"this user")
+    snprintf(access.error, sizeof(access.error), error, user, command)
+    return access.error
+
+
+cdef void access_describe(
+    const ReplicaState *replica, const Client *c, int reason, bint in_multi, Denial *denial
+) noexcept nogil:
+    # Fill in the denial of the last demand.
     cdef const Demand *demand = &replica.access.demand
     cdef size_t size, i
     memset(denial, 0, sizeof(Denial))
@@ -434,6 +453,10 @@ cdef void access_note(ReplicaState *replica, const Client *c, int reason, bint i
     if reason != DENIED_COMMAND:
         denial.key_size = <uint32_t>u64_min(demand.denied.size, DENIAL_BYTES_MAX)
         memcpy(denial.key, demand.denied.key, denial.key_size)
-    if buf_size(&replica.access.denials) == DENIALS_MAX * sizeof(Denial):
-        buf_take(&replica.access.denials, sizeof(Denial))
-    buf_add(&replica.access.denials, denial, sizeof(Denial))
+
+
+cdef void access_keep(Access *access, const Denial *denial) noexcept nogil:
+    # Keep a denial for the driver.
+    if buf_size(&access.denials) == DENIALS_MAX * sizeof(Denial):
+        buf_take(&access.denials, sizeof(Denial))
+    buf_add(&access.denials, denial, sizeof(Denial))

@@ -59,13 +59,11 @@ cdef inline bint admit_request(Client *c, bint oversized) noexcept nogil:
 
 # 2. After MULTI.
 cdef bint admit_queued(ReplicaState *replica, Client *c) noexcept nogil:
-    # Return False if the request is rejected: queueing takes memory. A follower learns that only at EXEC.
+    # Return False if the request is rejected: it needs memory. A follower learns that only at EXEC.
     debug_expect(c.transaction != TRANSACTION_OUTSIDE, b"only a transaction queues requests")
     if not replica_is_memory_full(replica) or not replica_serving(replica):
         return True
-    if c.request.kind in (RESP_EXEC, RESP_DISCARD):
-        return True
-    if client_is_reset(c) if c.request.kind == RESP_CALL else client_is_malformed(c):
+    if c.request.kind != RESP_WRITE or not db_op_has(request_op(c), NEEDS_MEMORY):
         return True
     replica.refused_memory += 1
     return client_reject(c, ERR_MEMORY)

@@ -2,14 +2,15 @@
 # made.
 
 cdef enum:
-    ERROR_CODES = 18
+    ERROR_CODES = 21
     RATE_US = 1_000_000
 
 cdef extern from *:
     """
     static const char *const COUNTED_ERRORS[] = {
         "ERR", "MOVED", "TRYAGAIN", "CLUSTERDOWN", "UNKNOWN", "NOPROTO", "WRONGPASS", "EXECABORT", "BUSYKEY",
-        "NOSESSION", "OOM", "NOAUTH", "NOPERM", "WRONGTYPE", "NOGROUP", "BUSYGROUP", "UNBLOCKED", "OTHER"};
+        "NOSESSION", "OOM", "NOAUTH", "NOPERM", "WRONGTYPE", "NOGROUP", "BUSYGROUP", "UNBLOCKED", "NOSCRIPT",
+        "NOTBUSY", "INVALIDOBJ", "OTHER"};
     """
     const char **COUNTED_ERRORS
 

@@ -155,6 +155,13 @@ cdef void pushes_note_operation(ReplicaState *replica, Client *c, const char *op
         c.caching = CACHING_NONE
 
 
+cdef void pushes_note_writes(ReplicaState *replica, const Client *c) noexcept nogil:
+    # Note that the changes since pushes_take_changes are those of a tracked connection's script.
+    cdef Notice notice = Notice(NOTICE_OPERATION, c.id, 0, 0, 0, 0)
+    pushes_take_changes(replica, c.id)
+    pushes_add(&replica.pushes, &notice, b"", b"")
+
+
 cdef void pushes_run_marked(
     ReplicaState *replica, Client *c, const char *op, uint64_t time_ms, Buf *output
 ) noexcept nogil:

@@ -16,6 +16,7 @@ cdef struct Scripts:
     uint32_t ran     # requests in the open batch
     bint yields      # the last ones left no room for the writes, so these get the next batch
     void *workspace  # a reference to the Workspace
+    void *driver     # the Python function that answers other commands, which the Replica keeps alive; NULL: none
 
 
 cdef void scripts_free(Scripts *scripts) noexcept nogil:
@@ -177,9 +178,14 @@ cdef size_t scripts_apply(
     # Apply the writes of a script from `at` on, and write its reply. Return where they end.
     cdef size_t end = at + xx_u32(data), size = hook.size - 4
     cdef Buf *output = client_begin_reply(hook.client)
+    cdef bint is_tracked = hook.client.marks & MARK_TRACKED != 0 and at < end
+    if is_tracked:
+        pushes_take_changes(replica, NOBODY_ID)
     while at < end:
         db_run_next(&replica.dbs, ahead, value + at, replica.time_ms, 2, NULL)
         at += db_op_size(value + at)
+    if is_tracked:
+        pushes_note_writes(replica, hook.client)
     if output != NULL:
         buf_add(output, data + 4, size)
         client_note_exec_reply(hook.client, data + 4, size)

@@ -358,6 +358,8 @@ cdef class Workspace:
         cdef const char *error
         if not self.charge(COST_CALL + COST_BYTE * buf_size(&self.words)):
             return None
+        if kind == RESP_CALL and self.is_for_driver():
+            return self.ask_driver(args, resp)
         error = self.refusal(True)
         if error == NULL:
             error = self.bar(kind)
@@ -378,6 +380,22 @@ cdef class Workspace:
             reply = self.execute_at(self.op.data, resp)
         count_request(&self.replica.counts, self.command, reply is not None and reply.startswith(b"-"), False)
         return reply
+
+    cdef bint is_for_driver(self) noexcept:
+        if self.replica.scripts.driver == NULL or not self.command:
+            return False
+        return not self.is_time() and not self.is_barred[self.command]
+
+    cdef bytes ask_driver(self, list args, int resp):
+        # The meter knows little of the time that this takes, so the clock is asked each time.
+        cdef bytes reply
+        if self.replica.tap.shows_all:
+            self.show()
+        reply = (<object>self.replica.scripts.driver)(list(args), resp, self.client.login)
+        count_request(&self.replica.counts, self.command, reply.startswith(b"-"), False)
+        if self._is_late():
+            self.exceed(EXCESS_OF_TIME)
+        return reply if self.charge(COST_ANSWER + COST_ANSWER_BYTE * len(reply)) else None
 
     cdef void show(self) noexcept:
         # Give the present command to the tap, as if it were the request of a connection.

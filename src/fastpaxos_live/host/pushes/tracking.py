@@ -61,7 +61,7 @@ def _is_too_long(operation: bytes) -> bool:
 
 
 def _declared(words: list[bytes]) -> list[bytes]:
-    # Returns the keys that a request for a script names. As in Redis 7.0, these count as read.
+    # Returns the keys that a request for a script names. These count as read.
     is_run = len(words) > 3 and words[0].upper().startswith((b"EVAL", b"FCALL"))
     return words[3 : 3 + max(parse_integer(words[2]) or 0, 0)] if is_run else []
 
@@ -101,6 +101,7 @@ class Tracking:
         self._prefix_bytes = 0
         self._broadcast: dict[bytes, dict[bytes, int]] = {}  # by prefix: changed keys, and who changed each last
         self._own: list[bytes] = []  # keys that the operation of the next notice has changed
+        self._untold: list[bytes] = []  # those of them that its connection had read, and has not heard of: NOLOOP
         self._is_swapping = False  # the last change was the first half of SWAPDB
 
     # --- connections
@@ -135,10 +136,16 @@ class Tracking:
 
     # --- notices
     def on_operation(self, conn: int, caching: int, operation: bytes) -> None:
-        """Remember the keys that a connection has read, or is about to read at the master."""
-        changed, self._own = self._own, []
+        """Remember the keys that a connection has read, or is about to read at the master.
+
+        An empty operation follows the writes of a script, whose reads were noted before them.
+        """
+        changed, untold, self._own, self._untold = self._own, self._untold, [], []
         listener = self._outlets.listeners.get(conn)
         if listener is None or (mode := self.modes.get(listener)) is None or mode.is_broadcast:
+            return
+        if not operation:
+            self._remember(listener, untold)  # it may have read them after it wrote them
             return
         if mode.is_optin and caching == CACHING_NONE or mode.is_optout and caching == CACHING_THIS:
             return
@@ -187,8 +194,12 @@ class Tracking:
             del readers[listener]
             self.readers -= 1
             mode = self.modes.get(listener)
-            if mode is not None and not mode.is_broadcast and not (mode.is_noloop and listener.conn == conn):
+            if mode is None or mode.is_broadcast:
+                continue
+            if not mode.is_noloop or listener.conn != conn:
                 self._send(listener, _encoded([key]))
+            elif only is None:
+                self._untold.append(key)
         if not readers:
             del self.table[key]
             self._key_bytes -= len(key)
@@ -202,6 +213,7 @@ class Tracking:
     def _clear(self) -> None:
         self.table.clear()
         self._own.clear()
+        self._untold.clear()
         self.readers = self._key_bytes = 0
 
     def is_too_large(self) -> bool:

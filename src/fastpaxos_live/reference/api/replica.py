@@ -174,6 +174,15 @@ class Replica(LogInterface, ReplicaTools):
     def set_audience(self, count: Callable[[bytes, int], tuple[int, int]] | None, is_here: bool) -> None:
         self.pushes.count_receivers, self.pushes.has_subscribers = count, is_here
 
+    def _answer_scripts(self, answer: Callable[[list[bytes], int, int], bytes]) -> None:
+        self.scripts._driver = answer
+
+    def _is_muted(self, conn: int) -> bool:
+        return self.clients.local[conn].hearing != machine.HEARING_ALL
+
+    def _watched_keys(self, conn: int) -> int:
+        return self.clients.local[conn].queue.watching
+
     def announce_commits(self, is_on: bool) -> None:
         self.pushes.announces = is_on
 

@@ -22,37 +22,32 @@ _UNITS = {b"BIT": spec.BITS_UNIT, b"BYTE": 0}
 _KINDS = {b"AND": spec.BITOP_AND, b"OR": spec.BITOP_OR, b"XOR": spec.BITOP_XOR, b"NOT": spec.BITOP_NOT}
 
 
-# --- BITCOUNT and BITPOS. Redis reports most errors in their arguments only if the key exists.
+# --- BITCOUNT and BITPOS. An `arg` comes from a release before 0.3.0, which deferred errors as Redis 7.0 does.
 def encode_bitcount(request: Request) -> Encoded:
-    args = request.args
-    if len(args) not in (2, 4, 5):
-        return _deferred(request, 0, spec.MISTAKE_SYNTAX)
-    first, last = map(parse_integer, args[2:4] or [b"0", b"-1"])
-    if first is None or last is None:
-        return _deferred(request, 0, spec.MISTAKE_INTEGER)
-    unit = _UNITS.get(option_of(args[4])) if len(args) == 5 and not last < first < 0 else 0
-    if unit is None:
-        return _deferred(request, 0, spec.MISTAKE_SYNTAX)
-    return request.single(spec.OP_BITCOUNT, unit, 0, pack_range(first, last))
+    if len(request.args) not in (2, 4, 5):
+        raise Refused(ERR_SYNTAX)
+    first, last = (request.integer(2), request.integer(3)) if len(request.args) > 2 else (0, -1)
+    return request.single(spec.OP_BITCOUNT, _unit(request, 4), 0, pack_range(first, last))
 
 
 def encode_bitpos(request: Request) -> Encoded:
     args, wanted = request.args, request.integer(2)
     if wanted not in (0, 1):
         raise Refused(b"The bit argument must be 1 or 0.")
+    if len(args) > 6:
+        raise Refused(ERR_SYNTAX)
     flags = (spec.BITS_ONES if wanted else 0) | (spec.BITS_OPEN if len(args) <= 4 else 0)
-    first = parse_integer(args[3]) if len(args) > 3 else 0
-    last = parse_integer(args[4]) if len(args) > 4 else -1
-    unit = _UNITS.get(option_of(args[5])) if len(args) > 5 else 0
-    if len(args) > 6 or unit is None and first is not None:
-        return _deferred(request, flags, spec.MISTAKE_SYNTAX)
-    if first is None or last is None or unit is None:
-        return _deferred(request, flags, spec.MISTAKE_INTEGER)
-    return request.single(spec.OP_BITPOS, flags | unit, 0, RANGE.pack(first, last))
+    first = request.integer(3) if len(args) > 3 else 0
+    flags |= _unit(request, 5)
+    last = request.integer(4) if len(args) > 4 else -1
+    return request.single(spec.OP_BITPOS, flags, 0, RANGE.pack(first, last))
 
 
-def _deferred(request: Request, flags: int, mistake: int) -> Encoded:
-    return request.single(request.row.opcode, flags, mistake, RANGE.pack(0, -1))
+def _unit(request: Request, at: int) -> int:
+    unit = _UNITS.get(option_of(request.args[at])) if at < len(request.args) else 0
+    if unit is None:
+        raise Refused(ERR_SYNTAX)
+    return unit
 
 
 def _bits(call: Call, value: bytes) -> tuple[str, int]:

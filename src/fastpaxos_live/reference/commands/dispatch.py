@@ -5,6 +5,7 @@ from collections.abc import Sequence
 from ...codec.ops import op_place
 from ...codec.reply import unknown
 from ...spec import commands
+from ...spec._absent import lacked_by
 from ...spec.limits import VALUE_BYTES_MAX
 from .groups import function
 from .request import ALIEN, CALL, READ, REPLY, WATCH, WRITE, Command, Encoded, Refused, Request, encode_call, may_call
@@ -48,6 +49,6 @@ def operation_of(args: Sequence[bytes]) -> bytes:
 def _missing(name: bytes, args: list[bytes]) -> Encoded:
     if name in (b"POST", b"HOST:"):
         return Encoded(ALIEN)
-    if name in ABSENT and may_call(args):
+    if (name in ABSENT or lacked_by(name.decode("ascii", "replace"))) and may_call(args):
         return Encoded(CALL)
     raise Refused(unknown(args).removeprefix(b"ERR "))

@@ -7,7 +7,7 @@ from ...codec.reply import array, bulk, null_array, pairs
 from ...spec.collections import TYPE_STREAM
 from ...spec.errors import ERR_SYNTAX
 from ...spec.events import EVENT_XGROUP_CREATECONSUMER, EVENT_XREADGROUP
-from ...spec.levels import LEVEL_BACKLOGS
+from ...spec.levels import LEVEL_BACKLOGS, LEVEL_REDIS_7_4
 from ...spec.operations import CHANGED_MAX, FLAG_BLOCKS, REPLY_BYTES_MAX
 from ...spec.types import streams as spec
 from ...spec.types.blocking import TRY_FIRST
@@ -95,6 +95,15 @@ def _id_word(call: Call, at: int) -> int:
     return len(call.words) - len(call.keys) + at
 
 
+def _wants_newest(call: Call, at: int) -> bool:
+    return call.all.level >= LEVEL_REDIS_7_4 and call.word_is(_id_word(call, at), b"+")
+
+
+def _has_lost(call: Call) -> bool:
+    # Whether a missing stream or group is one that a waiter has lost. In Redis 7.4, XREADGROUP fails as a new one does.
+    return is_woken(call) and (call.opcode == spec.OP_XREAD or call.all.level < LEVEL_REDIS_7_4)
+
+
 def _after(call: Call, at: int, c: Collection) -> int:
     # The ID after which it reads a stream; ID_MAX for the new entries of a group.
     word, is_group = _id_word(call, at), call.opcode == spec.OP_XREADGROUP
@@ -102,6 +111,10 @@ def _after(call: Call, at: int, c: Collection) -> int:
         if is_group:
             raise Refused(spec.ERR_XREADGROUP_LAST)
         return records.head_of(c).last
+    if _wants_newest(call, at):
+        if is_group:
+            raise Refused(spec.ERR_XREADGROUP_NEWEST)
+        return records.id_at(c, c.count - 2)
     if call.word_is(word, b">"):
         if not is_group:
             raise Refused(spec.ERR_XREAD_NEW)
@@ -110,7 +123,7 @@ def _after(call: Call, at: int, c: Collection) -> int:
 
 
 def _stream(call: Call, at: int) -> Collection:
-    if is_woken(call) and type_at(call, at) != TYPE_STREAM:
+    if _has_lost(call) and type_at(call, at) != TYPE_STREAM:
         if call.opcode == spec.OP_XREADGROUP:
             raise Refused(spec.ERR_XREADGROUP_KEY_GONE)
         return Collection(TYPE_STREAM)
@@ -120,7 +133,7 @@ def _stream(call: Call, at: int) -> Collection:
 def _group(call: Call, at: int, c: Collection, options: _Options) -> Group:
     group = records.group_of(c, options.group)
     if group is None:
-        raise Refused(spec.ERR_XREADGROUP_GONE) if is_woken(call) else naming(
+        raise Refused(spec.ERR_XREADGROUP_GONE) if _has_lost(call) else naming(
             spec.ERR_XREADGROUP_MISSING, call.keys[at], options.group)
     return group
 
@@ -213,7 +226,9 @@ def _serve_group(call: Call, at: int, part: _Part, options: _Options) -> list[by
 
 def _nothing(call: Call) -> bytes:
     if call.opcode == spec.OP_XREAD and call.arg == -1 - TRY_FIRST:  # its next tries must not take `$` anew
-        return b"?%b\r\n" % b" ".join(id_text(_after(call, at, _stream(call, at))) for at in range(len(call.keys)))
+        return b"?%b\r\n" % b" ".join(
+            b"+" if _wants_newest(call, at) else id_text(_after(call, at, _stream(call, at)))
+            for at in range(len(call.keys)))
     return nothing(call, null_array(call.resp))
 
 

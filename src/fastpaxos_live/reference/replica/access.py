@@ -10,16 +10,16 @@ from collections.abc import Iterable, Iterator
 
 from ..._api import FORWARDED, Denial
 from ...codec.ops import is_read, op_code, op_counts, op_decode, op_parts, op_size
-from ...codec.users import Check, Demand, Users, command_of, demand_of, demands_in, keys_in
+from ...codec.users import Check, Demand, Grant, Users, command_of, demand_of, demands_in, keys_in
 from ...spec import rights as spec
 from ...spec.commands import COMMANDS, Command
 from ...spec.errors import (
     ERR_CHANNEL_DENIED,
+    ERR_COMMAND_DENIED,
     ERR_KEY_DENIED,
     ERR_NO_AUTH,
     ERR_NO_SESSION,
-    ERR_SCRIPT_CHANNEL,
-    ERR_SCRIPT_COMMAND,
+    ERR_SCRIPT_DENIED,
     ERR_SCRIPT_KEY,
     ERR_USERS_UNKNOWN,
 )
@@ -40,8 +40,7 @@ from .counts import NAMES
 from .replies import ERR_NOT_DONE, MASTER_CHANGED
 
 ABOUT_DATA = (READ, WRITE, WATCH)
-_IN_SCRIPTS = {ERR_KEY_DENIED: ERR_SCRIPT_KEY, ERR_CHANNEL_DENIED: ERR_SCRIPT_CHANNEL, ERR_COST: ERR_COST}
-_IN_SCRIPTS |= {ERR_SORT_BY_DENIED: ERR_SCRIPT_KEY, ERR_SORT_GET_DENIED: ERR_SCRIPT_KEY}
+_IN_SCRIPTS = {ERR_SORT_BY_DENIED: ERR_SCRIPT_KEY, ERR_SORT_GET_DENIED: ERR_SCRIPT_KEY}
 
 
 class Access:
@@ -137,7 +136,7 @@ class Access:
         error = self._error(client, demands_in(args, operation_of, nested=False), in_multi=False)
         denials += (denial._replace(in_script=True) for denial in self.denials if notes)
         self.denials = denials
-        return _IN_SCRIPTS.get(error, error and ERR_SCRIPT_COMMAND)
+        return _IN_SCRIPTS.get(error, error.replace(b"-NOPERM ", ERR_SCRIPT_DENIED, 1))
 
     def _check_request(self, client: Client) -> bool:
         # A request with an error executes none of the commands in it.
@@ -180,7 +179,13 @@ class Access:
             return ERR_SORT_GET_DENIED if key.startswith(b"G") else ERR_SORT_BY_DENIED
         if reason != spec.DENIED_COMMAND:
             return ERR_KEY_DENIED if reason == spec.DENIED_KEY else ERR_CHANNEL_DENIED
-        return b"-NOPERM this user has no permissions to run the '%b' command\r\n" % name.encode()
+        return ERR_COMMAND_DENIED % (_user_of(client.grant), name.encode())
+
+
+def _user_of(grant: Grant) -> bytes:
+    # A table from before LEVEL_USER_NAMES has no names.
+    is_named = grant.rules and grant.rules[0].kind == spec.RULE_NAME
+    return b"User " + grant.rules[0].text[: spec.DENIAL_BYTES_MAX].partition(b"\0")[0] if is_named else b"this user"
 
 
 def _abort(client: Client, error: bytes) -> None:

@@ -51,7 +51,7 @@ from ...spec.operations import (
 from ...spec.pushes import MARK_LISTENS
 from ..commands.bounds import Growth, change_bound, handled_bytes, made_bytes, reply_bound, takes_long
 from ..commands.cost import cost, is_cheap
-from ..commands.request import CALL, DISCARD, EXEC, READ, WRITE
+from ..commands.request import READ, WRITE
 from ..commands.sessions import is_settled
 from ..log.paxos import PaxosLog
 from ..store.databases import Databases
@@ -69,8 +69,6 @@ from .client import (
     Clients,
     Scheduler,
     is_exec,
-    is_malformed,
-    is_reset,
 )
 from .clock import Clock
 from .forward import Forwarding
@@ -125,10 +123,10 @@ class Admission:
 
     # --- 2. after MULTI
     def admit_queued(self, client: Client) -> bool:
-        """Return False if the request is rejected: queueing takes memory. A follower learns that only at EXEC."""
-        if not self.is_memory_full() or not self.log.serving() or client.kind in (EXEC, DISCARD):
+        """Return False if the request is rejected: it needs memory. A follower learns that only at EXEC."""
+        if not self.is_memory_full() or not self.log.serving():
             return True
-        if is_reset(client) if client.kind == CALL else is_malformed(client):
+        if client.kind != WRITE or not op_has(client.data, NEEDS_MEMORY):
             return True
         self.refused_memory += 1
         client.reject(ERR_MEMORY)

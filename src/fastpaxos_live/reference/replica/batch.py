@@ -7,6 +7,7 @@ from ...codec.ops import op_size
 from ...spec.formats import EPOCH, FEATURE_VERSIONS, FEATURES, MEMBERS, NOOP, OPERATIONS, VALUE_BYTES
 from ...spec.levels import LEVEL_WATCHES
 from ...spec.limits import FLIGHT_BYTES_MAX, SHOWN_AHEAD_MS
+from ...spec.pushes import MARK_TRACKED
 from ..commands.apply import EPOCH_BYTES, reads_expired, run
 from ..commands.bounds import Growth
 from ..log.paxos import PaxosLog
@@ -163,9 +164,14 @@ class Batches:
     def _apply_script(self, client: Client, command: str, data: bytes, value: bytes, at: int) -> int:
         # Returns where the script's writes end.
         end, reply = at + int.from_bytes(data[:4], "little"), data[4:]
+        is_tracked = client.marks & MARK_TRACKED and at < end
+        if is_tracked:
+            self.replies.pushes.take_changes()
         while at < end:
             run(self.dbs, value, at, self.clock.time_ms, 2, None)
             at += op_size(value, at)
+        if is_tracked:
+            self.replies.pushes._note_writes(client)
         self.replies.write_result(client, command, reply)
         return end
 

@@ -125,6 +125,11 @@ class Pushes:
                 spec.NOTICE_OPERATION, client.id, client.caching, 0, b"", operation[: op_size(operation, 0)]))
             client.caching = spec.CACHING_NONE
 
+    def _note_writes(self, client: Client) -> None:
+        """Note that the changes since `take_changes` are those of a tracked connection's script."""
+        self.take_changes(client.id)
+        self._add(Notice(spec.NOTICE_OPERATION, client.id, 0, 0, b"", b""))
+
     # --- messages
     def count(self, channel: bytes, flags: int) -> int:
         """Return how many subscriptions in the cell a message to this channel has."""

@@ -33,7 +33,7 @@ from .clock import Clock
 from .connection import DO_RUN, connection_hears, connection_read
 from .reads import _awaits_heartbeat
 from .watch import renew
-from .workspace import Workspace
+from .workspace import Workspace, _Driver
 
 GATHERING, RUNNING, ENDED, JOINING = range(4)  # the phases. Only the first one lasts beyond a turn
 
@@ -53,6 +53,7 @@ class Scripts:
         self.ran = 0  # requests in the open batch
         self.yields = False  # the last ones left no room for the writes, so these get the next batch
         self.workspace: Workspace | None = None
+        self._driver: _Driver | None = None  # answers the commands of `drain_calls`
         self._long_steps = LongSteps(config, clock, log)
         admission.with_scripts = self.take
 
@@ -185,6 +186,7 @@ class Scripts:
             least = 0 if workspace.may_be_long or client.needs & _NEEDS_SCRIPT else COST_MAX
             workspace.cost_max = max(long_steps.cost_max, least)
             workspace.time_us_max = (workspace.cost_max + long_steps.cost_max) // 1000
+        workspace._driver = self._driver
         workspace._memory_max = self.admission._memory_allowed(memory)
 
     # --- the turn

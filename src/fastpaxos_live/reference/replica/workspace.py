@@ -3,6 +3,8 @@
 `scripts/interface.py` documents the methods that the runner uses. The runner is imported with the first script.
 """
 
+from collections.abc import Callable
+
 from ..._api import Tapped
 from ...codec.ops import (
     is_read,
@@ -36,6 +38,8 @@ from .client import Batch, Client
 from .pushes import Pushes
 from .tap import Tap
 
+_Driver = Callable[[list[bytes], int, int], bytes]  # see `_api.ReplicaDriver._answer_scripts`
+
 
 def former_reply(operation: bytes) -> bytes:
     """Return the reply of a cell of level 1, or nothing if that lacks this command."""
@@ -65,6 +69,7 @@ class Workspace:
         self.is_long = self.may_be_long = False
         self.excess, self._look_at = _NO_EXCESS, spec.COST_LOOK
         self._selected, self._is_read_only, self._may_grow = 0, False, False  # of the script
+        self._driver: _Driver | None = None
 
     def open(self, batch: Batch, time_ms: int) -> None:
         """Begin with a batch without operations. All earlier entries must be applied."""
@@ -241,6 +246,8 @@ class Workspace:
             return None
         kind, data = encoded = self._encode(args, resp)
         name, counts = args[0].lower().decode("latin-1"), self._client.counts
+        if kind == CALL and name in ROWS and name != "time" and "noscript" not in ROWS[name].flags and self._driver:
+            return self._ask_driver(self._driver, args, resp)
         if error := self._refusal(args, notes=True) or self._bar(name, encoded):
             counts.request(name if name in ROWS else "", True, True)
             return error
@@ -258,6 +265,16 @@ class Workspace:
             reply = self.execute(op_place(data, self._selected), resp)
         counts.request(name, reply is not None and reply.startswith(b"-"), False)
         return reply
+
+    def _ask_driver(self, driver: _Driver, args: list[bytes], resp: int) -> bytes | None:
+        # The meter knows little of the time that this takes, so the clock is asked each time.
+        if self._tap.shows_all:
+            self._tap.shown.append(Tapped(SCRIPTED, 0, self._selected, False, b"", list(args)))
+        reply = driver(list(args), resp, self._client.login)
+        self._client.counts.request(args[0].lower().decode(), reply.startswith(b"-"), False)
+        if self._is_late():
+            self._exceed(_EXCESS_OF_TIME)
+        return reply if self.charge(spec.COST_ANSWER + spec.COST_ANSWER_BYTE * len(reply)) else None
 
     def _encode(self, args: list[bytes], resp: int) -> Encoded:
         most = self._client.parser.value_bytes_max

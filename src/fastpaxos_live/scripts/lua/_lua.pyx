@@ -11,6 +11,7 @@ from libc.stdlib cimport free, realloc, strtod, strtoll
 from libc.string cimport (
     memchr, memcmp, memcpy, strcasecmp, strchr, strcmp, strcspn, strlen, strncasecmp, strncmp, strpbrk,
 )
+from libc.time cimport CLOCKS_PER_SEC, clock
 from posix.dlfcn cimport RTLD_NOW, dlerror, dlopen, dlsym
 from posix.time cimport CLOCK_MONOTONIC_COARSE, clock_gettime, timespec
 
@@ -27,6 +28,7 @@ cdef extern from "Python.h" nogil:  # for lists that the caller holds
     const char *data_of "PyBytes_AS_STRING"(PyObject *)
     Py_ssize_t size_of "PyBytes_GET_SIZE"(PyObject *)
 
+include "../../core/codec/shortest.pyx"
 include "api.pxi"
 include "budget.pxi"
 include "readonly.pxi"
@@ -223,7 +225,7 @@ cdef list words_on_stack(State *lua, Sandbox *box):
         if lua_type(lua, index) == STRING:
             text = lua_tolstring(lua, index, &size)
         elif lua_type(lua, index) == NUMBER:
-            text, size = digits, print_number(box, digits, lua_tonumber(lua, index), 17)
+            text, size = digits, print_shortest(box, digits, lua_tonumber(lua, index) + 0.0)  # no -0
         else:
             continue
         total += size
@@ -346,4 +348,4 @@ cdef bytes permission(bytes denial):
     # The answer of redis.acl_check_cmd as a reply. As in Redis, it does not mind the number of arguments.
     if denial.startswith(b"-ERR Unknown Redis command"):
         return denial
-    return b"#f\r\n" if denial.startswith((b"-ERR The user executing", b"-NOPERM")) else b"#t\r\n"
+    return b"#f\r\n" if denial.startswith((b"-ERR ACL failure", b"-NOPERM")) else b"#t\r\n"

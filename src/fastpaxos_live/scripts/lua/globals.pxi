@@ -11,7 +11,7 @@ cdef enum:  # keys of the registry
 cdef const char *LISTED = (
     b"_VERSION assert collectgarbage error gcinfo getmetatable ipairs load loadstring next pairs pcall rawequal rawget "
     b"rawset select setmetatable tonumber tostring type unpack xpcall "
-    b"coroutine string table math cjson cmsgpack struct bit "
+    b"coroutine string table math os cjson cmsgpack struct bit "
 )
 
 
@@ -31,6 +31,8 @@ cdef void open_libraries(State *lua, Sandbox *box) noexcept nogil:
     add_library(lua, "table")
     open_math(lua)
     add_library(lua, "math")
+    open_os(lua)
+    add_library(lua, "os")
     lua_pushlightuserdata(lua, &box.json)
     open_cjson(lua)
     add_library(lua, "cjson")

@@ -95,7 +95,7 @@ cdef int redis_log(State *lua) noexcept nogil:
         return fail(lua, "First argument must be a number (log level).")
     cdef int64_t level = truncated(lua_tonumber(lua, 1))
     if not 0 <= level <= LOG_WARNING:
-        return fail(lua, "Invalid debug level.")
+        return fail(lua, "Invalid log level.")
     lua_pushnumber(lua, level)
     lua_replace(lua, 1)
     for index in range(2, lua_gettop(lua) + 1):
@@ -134,7 +134,7 @@ cdef int redis_status_reply(State *lua) noexcept nogil:
 cdef int redis_set_repl(State *lua) noexcept nogil:
     # It has no effect: a write exists only in the log.
     if lua_gettop(lua) != 1:
-        return fail(lua, "redis.set_repl() requires two arguments.")
+        return fail(lua, "redis.set_repl() requires one argument.")
     if not 0 <= truncated(lua_tonumber(lua, 1)) <= REPL_ALL:
         return fail(lua, "Invalid replication flags. Use REPL_AOF, REPL_REPLICA, REPL_ALL or REPL_NONE.")
     return 0
@@ -240,8 +240,8 @@ cdef void open_redis(State *lua, int mode) noexcept nogil:
     set_number(lua, "LOG_VERBOSE", 1)
     set_number(lua, "LOG_NOTICE", 2)
     set_number(lua, "LOG_WARNING", LOG_WARNING)
-    set_text(lua, "REDIS_VERSION", "7.0.15")
-    set_number(lua, "REDIS_VERSION_NUM", 0x07000F)
+    set_text(lua, "REDIS_VERSION", "7.4.0")
+    set_number(lua, "REDIS_VERSION_NUM", 0x070400)
     if mode == LIBRARY:
         set_function(lua, "register_function", redis_register_function)
         make_strict(lua)

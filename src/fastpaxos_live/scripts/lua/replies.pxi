@@ -112,6 +112,13 @@ cdef size_t print_number(Sandbox *box, char *to, double number, int digits) noex
     return snprintf(to, NUMBER_BYTES, "%.*g", digits, number)
 
 
+cdef size_t print_shortest(Sandbox *box, char *to, double number) noexcept nogil:
+    # As Redis writes a score.
+    if number != floor(number):
+        box.steps -= PRINT_STEPS
+    return shortest_format(number, to)
+
+
 cdef void put_head(Sandbox *box, char kind, int64_t number) noexcept nogil:
     cdef char line[NUMBER_BYTES]
     cdef size_t size = 1 + print_integer(line + 1, number)
@@ -193,7 +200,7 @@ cdef bint put_tagged(State *lua, Sandbox *box, int table) noexcept nogil:
     elif has_field(lua, table, "ok", STRING):
         put_scalar(box, c'+', text_at(lua, -1), strlen(text_at(lua, -1)))
     elif has_field(lua, table, "double", NUMBER):
-        put_scalar(box, c',', digits, print_number(box, digits, lua_tonumber(lua, -1), 17))
+        put_scalar(box, c',', digits, print_shortest(box, digits, lua_tonumber(lua, -1)))
     elif has_field(lua, table, "big_number", STRING):
         put_scalar(box, c'(', text_at(lua, -1), lua_objlen(lua, -1))
     elif (

@@ -335,3 +335,15 @@ cdef void open_math(State *lua) noexcept nogil:
     lua_call(lua, 0, 1)
     set_function(lua, "random", math_random)
     set_function(lua, "randomseed", math_randomseed)
+
+
+cdef int os_clock(State *lua) noexcept nogil:
+    # A script runs only at the master, so replicas need not agree on this.
+    charge(sandbox_of(lua), PRINT_STEPS)
+    lua_pushnumber(lua, <double>clock() / CLOCKS_PER_SEC)
+    return 1
+
+
+cdef void open_os(State *lua) noexcept nogil:
+    lua_createtable(lua, 0, 1)
+    set_function(lua, "clock", os_clock)

@@ -75,7 +75,7 @@ class UserChanges:
         except BadRule as error:
             self._end(f"ERR {error}")
             return
-        table = book.table(users.revision + 1)
+        table = book.table(users.revision + 1, self._gate._level())
         if len(table) > max(USERS_BYTES_MAX, len(users.table)):
             self._end(f"ERR nothing was done: all users together may take {USERS_BYTES_MAX} bytes")
             return

@@ -1,6 +1,7 @@
 """The users of one replica, for all that its core does not check: AUTH, the other commands, and the admin port."""
 
 import time
+from collections import Counter
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 from hmac import compare_digest
@@ -36,6 +37,8 @@ class Refusal:
     client: str = field(compare=False)  # its line of CLIENT LIST
     at: float = field(default_factory=time.monotonic, compare=False)
     count: int = field(default=1, compare=False)
+    _id: int = field(default=0, compare=False)
+    _first_at: float = field(default=0.0, compare=False)  # of the refusals that it stands for
 
 
 class Gate:
@@ -50,6 +53,8 @@ class Gate:
         self._names = {spec.DEFAULT_USER: DEFAULT}  # by id
         self._has_warned = False
         self.refusals: list[Refusal] = []  # the newest first
+        self._entries = 0  # that there have been
+        self._denied: Counter[str] = Counter()  # refusals by reason, for INFO
 
     def users(self) -> Users:
         """Return the table in force."""
@@ -76,6 +81,9 @@ class Gate:
         self.users()
         return self._book.user(name, self.configured)
 
+    def _level(self) -> int:
+        return self._replica.levels().current
+
     def name_of(self, id: int) -> bytes:
         """Return the name of a user; nothing if it was deleted."""
         self.users()
@@ -97,10 +105,15 @@ class Gate:
 
     def note(self, refusal: Refusal, most: int) -> None:
         """Add a refusal to ACL LOG, which has at most that many entries."""
+        self._denied[refusal.reason] += 1
         for at, old in enumerate(islice(self.refusals, GROUPED_MAX)):
             if old == refusal and refusal.at - old.at < GROUPED_S:
                 refusal.count += self.refusals.pop(at).count
+                refusal._id, refusal._first_at = old._id, old._first_at
                 break
+        else:
+            refusal._id, refusal._first_at = self._entries, refusal.at
+            self._entries += 1
         self.refusals.insert(0, refusal)
         del self.refusals[min(most, ENTRIES_MAX) :]
 

@@ -8,7 +8,9 @@ from msgspec import Struct, field
 
 from ...codec.users import Grant, Rule, table_encode
 from ...spec import rights as spec
+from ...spec._absent import CATEGORIES_ABSENT, is_absent
 from ...spec.commands import COMMANDS
+from ...spec.levels import LEVEL_USER_NAMES
 
 DEFAULT = b"default"
 ALL_CATEGORIES = (1 << 32) - 1  # with those that a later version adds
@@ -50,6 +52,10 @@ class Selector(Struct, array_like=True):
                 self.commands = [b"+@all"]
             case b"nocommands" | b"-@all":
                 self.commands = [b"-@all"]
+            case b"alldbs":
+                pass
+            case lower if lower == b"resetdbs" or lower.startswith(b"db="):
+                raise BadRule("A user of a cell may use all databases")
             case _ if rule.startswith((b"~", b"%")):
                 self._add_keys(rule)
             case _ if rule.startswith(b"&"):
@@ -113,9 +119,12 @@ class Selector(Struct, array_like=True):
 
 def _check_target(target: str, *, allows: bool) -> None:
     # Raises BadRule unless this is a category, a command, a subcommand, or the first argument of an allowed command.
+    # What only Redis or Valkey has counts, too, so that their users can be copied.
     if target.startswith("@"):
-        if target[1:] not in spec.CATEGORIES:
+        if target[1:] not in (*spec.CATEGORIES, *CATEGORIES_ABSENT):
             raise BadRule(UNKNOWN)
+        return
+    if is_absent(target):
         return
     name, *words = target.split("|")
     command = COMMANDS.get(name)
@@ -137,6 +146,8 @@ def _compiled(rule: bytes) -> Rule:
     if not rule.startswith(b"@", 1):
         return Rule(kind, 0, rule[1:].upper())
     name = rule[2:].decode()
+    if name in CATEGORIES_ABSENT:
+        return Rule(kind)
     return Rule(kind, ALL_CATEGORIES if name == "all" else 1 << spec.CATEGORIES.index(name))
 
 
@@ -202,7 +213,8 @@ class User(Struct, array_like=True):
             raise BadRule("The password you are trying to remove from the user does not exist")
 
     def flags(self) -> list[str]:
-        return list(filter(None, ("on" if self.is_on else "off", "nopass" * self.nopass, self.payloads)))
+        payloads = self.payloads or "sanitize-payload"
+        return list(filter(None, ("on" if self.is_on else "off", "nopass" * self.nopass, payloads)))
 
     def text(self) -> bytes:
         """Return the rules that make this user."""
@@ -221,6 +233,12 @@ class User(Struct, array_like=True):
         return Grant(self.id, False, tuple(rules[1:]))
 
 
+def _named(grant: Grant, name: bytes, level: int) -> Grant:
+    if grant.is_free or level < LEVEL_USER_NAMES:
+        return grant
+    return grant._replace(rules=(Rule(spec.RULE_NAME, 0, name[: spec.DENIAL_BYTES_MAX]), *grant.rules))
+
+
 def _only_default() -> dict[bytes, User]:
     return {DEFAULT: User(spec.DEFAULT_USER, True, True, selectors=[Selector([b"+@all"], None, None)])}
 
@@ -237,8 +255,9 @@ class Book(Struct, array_like=True):
         """Return a new copy of the users in a table, from the part that no core reads."""
         return msgspec.msgpack.decode(rest, type=cls) if rest else cls()
 
-    def table(self, revision: int) -> bytes:
-        grants = [(user.grant(), user.logins()) for user in self.users.values()]
+    def table(self, revision: int, level: int = 1) -> bytes:
+        """Return the table for a cell of that level."""
+        grants = [(_named(user.grant(), name, level), user.logins()) for name, user in self.users.items()]
         rest = msgspec.msgpack.encode(self if self._settings else (self.users, self.last_id))  # as below LEVEL_SETTINGS
         return table_encode(revision, [each for each in grants if each[1]], rest)
 

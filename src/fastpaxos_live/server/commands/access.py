@@ -7,7 +7,8 @@ from contextlib import suppress
 from ...codec.users import demand_of
 from ...spec import rights as spec
 from ...spec.commands import Command
-from ...spec.errors import ERR_CHANNEL_DENIED
+from ...spec.errors import ERR_CHANNEL_DENIED, ERR_COMMAND_DENIED, ERR_KEY_DENIED
+from ...spec.limits import SCRIPTED
 from ..access.gate import Refusal, denial_of
 from ..access.users import DEFAULT
 from .arguments import text
@@ -16,7 +17,7 @@ from .reply import CommandError, NotQueued, encode_text
 
 NO_AUTH = "NOAUTH Authentication required."
 WRONG_PASSWORD = "WRONGPASS invalid username-password pair or user is disabled."
-KEY_DENIED = "NOPERM this user has no permissions to access one of the keys used as arguments"
+KEY_DENIED = text(ERR_KEY_DENIED[1:-2])
 REASONS = {  # in ACL LOG
     spec.DENIED_COMMAND: "command", spec.DENIED_KEY: "key", spec.DENIED_COST: "key", spec.DENIED_CHANNEL: "channel"}
 
@@ -37,7 +38,7 @@ def refusal(context: Context, client: Client, command: Command, args: Args) -> s
     reason, name, key = denial
     if reason == spec.DENIED_COMMAND:
         _note(context, client, "command", name.encode(), encode_text(client.user))
-        return f"NOPERM this user has no permissions to run the '{name}' command"
+        return text(ERR_COMMAND_DENIED[1:-2]) % (f"User {client.user}", name)
     _note(context, client, REASONS[reason], key, encode_text(client.user))
     return text(ERR_CHANNEL_DENIED[1:-2]) if reason == spec.DENIED_CHANNEL else KEY_DENIED
 
@@ -83,11 +84,15 @@ def collect_denials(context: Context) -> None:
 
 def _note(context: Context, client: Client, reason: str, subject: bytes, user: bytes) -> None:
     collect_denials(context)
+    subject, user = subject[: spec.DENIAL_BYTES_MAX], user[: spec.DENIAL_BYTES_MAX]
+    if client.conn == SCRIPTED:
+        _add(context, Refusal(reason, "lua", subject, user, ""))
+        return
     with suppress(KeyError):
         seen = context.replica.client_seen(client.conn)
         _add(context, Refusal(
-            reason, "multi" if seen.queued >= 0 else "toplevel", subject[: spec.DENIAL_BYTES_MAX],
-            user[: spec.DENIAL_BYTES_MAX], client.line(time.monotonic(), seen).rstrip()))
+            reason, "multi" if seen.queued >= 0 else "toplevel", subject, user,
+            client.line(time.monotonic(), seen).rstrip()))
 
 
 def _add(context: Context, entry: Refusal) -> None:

@@ -1,8 +1,10 @@
 """Parsers for the arguments of requests. Invalid arguments raise CommandError."""
 
 from collections.abc import Callable
+from time import time_ns
 
 from ...codec.glob import Glob
+from ...codec.integer import INTEGER_MAX
 from ...spec.limits import NAME_PATTERN_BYTES_MAX
 from .reply import CommandError
 
@@ -43,6 +45,8 @@ def parse_timeout_ms(argument: bytes) -> int:
         raise CommandError("ERR timeout is not an integer or out of range")
     if ms < 0:
         raise CommandError("ERR timeout is negative")
+    if ms + time_ns() // 1_000_000 > INTEGER_MAX:
+        raise CommandError("ERR timeout is out of range")
     return ms
 
 

@@ -21,8 +21,8 @@ NO_PASSWORD = (
     "Are you sure your configuration is correct?"
 )
 HELLO_NEEDS_AUTH = (
-    "NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO AUTH <user> <pass> option "
-    "can be used to authenticate the client and select the RESP protocol version at the same time"
+    "NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO <proto> AUTH <user> <pass> "
+    "option can be used to authenticate the client and select the RESP protocol version at the same time"
 )
 REPLIES = (b"ON", b"SKIP", b"OFF")  # in the order of `Replica.mute_client`
 CLIENTS_LISTED_MAX = 2_000  # in one reply
@@ -43,21 +43,20 @@ def _hello(context: Context, client: Client, args: Args) -> object:
         if version not in (2, 3):
             raise CommandError("NOPROTO unsupported protocol version")
         resp = version
-    rest = args[2:]
+    rest, name, user = args[2:], client.name, None
     while rest:
         word = option(rest[0])
         if word == b"AUTH" and len(rest) >= 3:
-            authenticate(context, client, rest[1], rest[2], args[0])
-            rest = rest[3:]
+            user, rest = rest[1:3], rest[3:]
         elif word == b"SETNAME" and len(rest) >= 2:
-            client.name = parse_name(rest[1], "Client names")  # also when an error follows, as in Redis 7.0
-            client.rename()
-            rest = rest[2:]
+            name, rest = parse_name(rest[1], "Client names"), rest[2:]
         else:
             raise CommandError(f"ERR Syntax error in HELLO option '{c_text(rest[0])}'")
+    if user:
+        authenticate(context, client, user[0], user[1], args[0])
     if is_stranger(context, client):
         raise CommandError(HELLO_NEEDS_AUTH)
-    client.resp = resp
+    client.resp, client.name = resp, name
     client.rename()
     context.update_core(client)
     return {
@@ -89,6 +88,9 @@ def auth(context: Context, client: Client, args: Args) -> object:
 
 def quit(context: Context, client: Client, args: Args) -> object:
     client.ends = True
+    if client.conn in context.hub.outlets.listeners:  # whoever redirects to it must learn that it gets nothing more
+        context.hub.poll()
+        context.hub.forget(client.conn)
     return OK
 
 
@@ -218,6 +220,10 @@ def readonly(context: Context, client: Client, args: Args) -> object:
     client.rename()
     context.ask_redirects(client)
     return OK
+
+
+def asking(context: Context, client: Client, args: Args) -> object:
+    return OK  # no slot ever migrates
 
 
 def readwrite(context: Context, client: Client, args: Args) -> object:

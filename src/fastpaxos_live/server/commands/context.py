@@ -19,6 +19,7 @@ from ...host.pushes.hub import Hub
 from ...host.roster import Roster
 from ...host.saving import Saving
 from ...spec.eviction import POLICIES
+from ...spec.limits import SCRIPTED
 from ...spec.rights import LOGIN_ANONYMOUS
 from ..access.changes import UserChanges
 from ..access.gate import Gate
@@ -33,8 +34,8 @@ from .settings import _POLICY, Settings
 log = structlog.get_logger()
 
 MIDDLE = (
-    " sub=0 psub=0 ssub=0 multi=-1 qbuf=0 qbuf-free=0 argv-mem=0 multi-mem=0 rbs=0 rbp=0 obl=0 oll=0 omem=0 tot-mem=0 "
-    "events=r cmd="
+    " sub=0 psub=0 ssub=0 multi=-1 watch=0 qbuf=0 qbuf-free=0 argv-mem=0 multi-mem=0 rbs=0 rbp=0 obl=0 oll=0 omem=0 "
+    "tot-mem=0 events=r cmd="
 )  # of a line: Redis's fields that are constant here
 
 Args = list[bytes]
@@ -285,5 +286,6 @@ class Context:
 
     def ask_redirects(self, client: Client) -> None:
         """Answer this client with MOVED instead of forwarding its requests, since it is cluster-aware."""
-        client.redirect = True
-        self.update_core(client)
+        if client.conn != SCRIPTED:
+            client.redirect = True
+            self.update_core(client)

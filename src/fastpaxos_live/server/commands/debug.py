@@ -120,7 +120,7 @@ def sample(name: bytes, resp: int) -> object:
             said = f"{TEXT}attribute"
             return _after(b"|1\r\n", "key-popularity", ["key:123", 90], said) if new else said
         case b"push" if new:
-            return _after(b">2\r\n", "server-cpu-usage", 42, f"{TEXT}push reply")
+            return _after(encode(f"{TEXT}push reply", 3) + b">2\r\n", "server-cpu-usage", 42)
         case b"push":
             raise CommandError("ERR RESP2 is not supported by this command")
         case b"verbatim":

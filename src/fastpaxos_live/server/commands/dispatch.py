@@ -15,10 +15,15 @@ import structlog
 from ..._api import TAPPED, ReplicaDriver
 from ...codec.reply import unknown
 from ...codec.users import Users
+from ...spec._absent import lacked_by
 from ...spec.commands import COMMANDS, HINTS, Command
+from ...spec.errors import ERR_SCRIPT_ARITY, ERR_SCRIPT_BARRED, ERR_SCRIPT_DENIED, ERR_SCRIPT_UNKNOWN
+from ...spec.limits import SCRIPTED
 from ..access.users import Book
 from ..config import CellConfig
 from . import (
+    _memory,
+    _modules,
     _sentinel,
     _sync,
     cluster,
@@ -54,13 +59,14 @@ HANDLERS: dict[str, Handler] = {
     name: one
     for group in (
         connection, introspection, server, debug, scripting, cluster, upgrade, failover, members, joining, users,
-        feed, pubsub, tracking, tools, shutdown, _sentinel, _sync)
+        feed, pubsub, tracking, tools, shutdown, _memory, _modules, _sentinel, _sync)
     for name, one in vars(group).items()
     if isinstance(one, FunctionType) and one.__module__ == group.__name__
 }
 
 _HINT_OF = {name: text for names, text in reversed(HINTS.items()) for name in names.split()}
 _HINTED = {name.encode() for name in _HINT_OF}
+_ON_CONNECTIONS = ("readonly", "readwrite")  # a script has none
 _handlers: dict[str, Handler] = {}  # by the name of a command, from its first request on
 
 
@@ -105,6 +111,7 @@ class Commands:
         self.context = Context(replica, cell, name, touch, later)
         self.context.hub.on_users, self.context.hub._events_in = self._on_users, _events_in
         self._hints = Hints()
+        replica._answer_scripts(self._answer_script)
         statm()
         self._local = str(self.context.me.client)
         for command in COMMANDS.values():  # fill the caches before a client waits for them
@@ -170,14 +177,43 @@ class Commands:
         except Exception:  # a bug here, or a lack of resources: only this request fails
             return encode_error(str(self.context.failed(client))), False, False
 
+    def _answer_script(self, args: Args, resp: int, login: int) -> bytes:
+        # See `ReplicaDriver._answer_scripts`.
+        context = self.context
+        grant = context.gate.users().grant_of(login)
+        user = text(context.gate.name_of(grant.user)) if grant else ""
+        client = Client(SCRIPTED, 0, "", self._local, resp=resp, login=login, user=user)
+        try:
+            command = find(args)
+        except NoCommand as error:
+            return ERR_SCRIPT_ARITY if error.command else ERR_SCRIPT_UNKNOWN
+        client.last = command.name
+        if "noscript" in command.flags or command.name in _ON_CONNECTIONS:
+            return ERR_SCRIPT_BARRED
+        if denied := refusal(context, client, command, args):
+            context.counters.rejected_calls[command.name] += 1
+            return encode_error(denied).replace(b"-NOPERM ", ERR_SCRIPT_DENIED, 1)
+        try:
+            return encode(self._answer(client, command, args), resp)
+        except CommandError as error:
+            context.counters.failed_calls[command.name] += 1
+            return encode_error(str(error))
+        except Exception:  # only this command fails
+            return encode_error(str(context.failed(client)))
+        finally:
+            context.counters.calls[command.name] += 1
+
+    def _answer(self, client: Client, command: Command, args: Args) -> object:
+        if command.group == "cluster" and self.context.cell.is_standalone:
+            raise CommandError("ERR This instance has cluster support disabled")
+        answer = _handlers.get(command.name) or _handlers.setdefault(command.name, handler(command))
+        return answer(self.context, client, args)
+
     def _execute(self, client: Client, command: Command, args: Args) -> object:
         context, value = self.context, None
         context.tools.begin(client, command.name, args)
         try:
-            if command.group == "cluster" and context.cell.is_standalone:
-                raise CommandError("ERR This instance has cluster support disabled")
-            answer = _handlers.get(command.name) or _handlers.setdefault(command.name, handler(command))
-            value = answer(context, client, args)
+            value = self._answer(client, command, args)
             return value
         finally:
             context.counters.calls[command.name] += 1  # afterwards, as in Redis: CONFIG RESETSTAT counts
@@ -197,6 +233,8 @@ def handler(command: Command) -> Handler:
 def find(args: Args) -> Command:
     """Return the command of a request, and check its arity. Raises NoCommand."""
     command = lookup(args[0]) if b"|" not in args[0] else None
+    if command is None and (lacked := lacked_by(args[0].decode("ascii", "replace"))):
+        raise NoCommand(f"ERR unknown command '{c_text(args[0][:128])}': a cell has no {lacked}")
     if command is None:
         raise NoCommand(text(unknown(args)))
     if command.subcommands and len(args) > 1:

@@ -107,6 +107,7 @@ class View:
     blocked: int = 0  # clients that wait, or that CLIENT PAUSE has postponed
     generation: int = 0
     _policy: str = "noeviction"
+    _denied: Mapping[str, int] | None = None  # refusals, by their reason in ACL LOG
 
     @cached_property
     def assessment(self) -> Assessment:
@@ -145,7 +146,7 @@ def view_of(context: Context) -> View:
         certificate_days=context.certificates.days_left if context.certificates else None, pushes=context.hub.counts(),
         stored=catalog.counts_of(replica.get), secret_step=context.secret_step, tools=context.tools,
         waiting=replica.waiting(), blocked=_blocked_clients(context),
-        generation=context.roster.generation if context.roster else 0,
+        generation=context.roster.generation if context.roster else 0, _denied=context.gate._denied,
         _policy=context.settings.values["maxmemory-policy"],
     )  # fmt: skip
 
@@ -209,6 +210,12 @@ def _of_follower(*fields: Field) -> list[Field]:
 def _size(name: str, value: Callable[[View], int], description: str, metric: str = "") -> tuple[Field, Field]:
     exact = Field(name, value, description, metric=metric)
     return exact, Field(f"{name}_human", lambda v: human(value(v)), description)
+
+
+def _denials(name: str, reason: str) -> Field:
+    return Field(
+        f"acl_access_denied_{name}", lambda v: (v._denied or {}).get(reason, 0),
+        "As in Redis; forwarded requests may count at the master.")
 
 
 def _cpu(name: str, who: int, attribute: str) -> Field:
@@ -500,6 +507,7 @@ stats_section = Section(
     *_constants(latest_fork_usec=0, migrate_cached_sockets=0,
                 slave_expires_tracked_keys=0, active_defrag_hits=0, active_defrag_misses=0, active_defrag_key_hits=0,
                 active_defrag_key_misses=0, unexpected_error_replies=0),
+    _denials("auth", "auth"), _denials("cmd", "command"), _denials("key", "key"), _denials("channel", "channel"),
     Field("total_error_replies", lambda v: sum(v.counts["errors"].values()),
           "As in Redis; forwarded requests count at the master."),
 )  # fmt: skip

@@ -236,8 +236,9 @@ def argument(one: Argument, use: int | None) -> dict[str, object]:
         flags.append(Simple("multiple_token"))
     if flags:
         entry["flags"] = frozenset(flags)
-    if one.parts:
-        entry["arguments"] = [argument(part, use) for part in one.parts]
+    if one.parts:  # STORE and STOREDIST of GEORADIUS have a key specification each
+        step = int(one.name == "store")
+        entry["arguments"] = [argument(part, use and use + step * at) for at, part in enumerate(one.parts)]
     return entry
 
 

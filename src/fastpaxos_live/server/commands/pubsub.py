@@ -70,7 +70,7 @@ def _change(context: Context, client: Client, args: Args, kind: int, *, is_new: 
         raise NotQueued("ERR Command not allowed inside a transaction")
 
     def answer(confirmations: bytes) -> None:
-        if client.muted:  # as in Redis, they are pushes
+        if context.clients.get(client.conn) is client and _is_muted(context, client):  # as in Redis, they are pushes
             context.hub.outlets.push(client.conn, confirmations)
         context.answer(client, Encoded(confirmations))
 
@@ -84,6 +84,13 @@ def _change(context: Context, client: Client, args: Args, kind: int, *, is_new: 
         return LATER
 
     return at_level(context, client, make)
+
+
+def _is_muted(context: Context, client: Client) -> bool:
+    try:
+        return context.replica._is_muted(client.conn)
+    except KeyError:  # it is gone, but `on_close` has not run yet
+        return False
 
 
 def subscribe(context: Context, client: Client, args: Args) -> object:

@@ -7,10 +7,11 @@ from ...spec.levels import LEVEL_SETTINGS
 from ...spec.rights import USERS_SETTINGS
 from ..access.changes import Change
 from ..access.users import Book
+from .access import collect_denials
 from .arguments import BAD_INTEGER, SYNTAX, matcher, parse_integer, parse_timeout_ms, text
 from .cluster import Cluster
 from .context import Args, Client, Context
-from .info import info_text, view_of
+from .info import VERSION_OF_REDIS, info_text, view_of
 from .reply import LATER, OK, CommandError, Simple, Verbatim
 from .settings import OLD_NAMES, _evicts, _for_the_cell
 
@@ -68,6 +69,8 @@ def config_set(context: Context, client: Client, args: Args) -> object:
 def config_resetstat(context: Context, client: Client, args: Args) -> object:
     context.counters.reset(context.replica.counts())
     context.tools.reset()
+    collect_denials(context)
+    context.gate._denied.clear()
     return OK
 
 
@@ -77,7 +80,12 @@ def config_rewrite(context: Context, client: Client, args: Args) -> object:
 
 def info(context: Context, client: Client, args: Args) -> object:
     sections = [text(section.lower()) for section in args[1:]]
+    collect_denials(context)
     return context.current(client, lambda: Verbatim(info_text(view_of(context), sections)))
+
+
+def lolwut(context: Context, client: Client, args: Args) -> object:
+    return Verbatim(f"Redis ver. {VERSION_OF_REDIS}\n")
 
 
 def time(context: Context, client: Client, args: Args) -> object:

@@ -31,10 +31,10 @@ def monitor(context: Context, client: Client, args: Args) -> object:
 
 def with_state(context: Context, client: Client, line: str, blocked: Container[int]) -> str:
     """Return a line of CLIENT LIST with the sizes of the connection's buffers, and the flags of these tools."""
-    size = context.replica.client_buffers(client.conn)
+    size, watched = context.replica.client_buffers(client.conn), context.replica._watched_keys(client.conn)
     line = line.replace(
-        " qbuf=0 qbuf-free=0 argv-mem=0 multi-mem=0 ",
-        f" qbuf={size.input} qbuf-free=0 argv-mem={size.arguments} multi-mem={size.transaction} ",
+        " watch=0 qbuf=0 qbuf-free=0 argv-mem=0 multi-mem=0 ",
+        f" watch={watched} qbuf={size.input} qbuf-free=0 argv-mem={size.arguments} multi-mem={size.transaction} ",
     ).replace(" omem=0 ", f" omem={size.output} ").replace(" tot-mem=0 ", f" tot-mem={size.total} ")
     first = "O" * (client.conn in context.tools.monitors.conns)
     last = "b" * (client.conn in blocked) + client.switches

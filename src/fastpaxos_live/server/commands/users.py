@@ -158,10 +158,13 @@ def acl_log(context: Context, client: Client, args: Args) -> object:
     if count is None:
         raise CommandError(BAD_INTEGER)
     now = time.monotonic()
+    ahead = time.time() - now
     return [
         {
             "count": entry.count, "reason": entry.reason, "context": entry.context, "object": entry.subject,
             "username": entry.user, "age-seconds": _double(now - entry.at, client.resp), "client-info": entry.client,
+            "entry-id": entry._id, "timestamp-created": int(1000 * (entry._first_at + ahead)),
+            "timestamp-last-updated": int(1000 * (entry.at + ahead)),
         }
         for entry in context.gate.refusals[: max(count, 0)]
     ]  # fmt: skip
@@ -188,7 +191,7 @@ def acl_dryrun(context: Context, client: Client, args: Args) -> object:
         reason, name, key = denial
         thing = "channel" if reason == spec.DENIED_CHANNEL else "key"
         what = f"run the '{name}' command" if reason == spec.DENIED_COMMAND else f"access the '{text(key)}' {thing}"
-        return f"This user has no permissions to {what}"
+        return f"User {text(args[2])} has no permissions to {what}"
 
     return context.current(client, made)
 

@@ -42,7 +42,7 @@ _UNIT = "<unit=M|KM|FT|MI>"
 _WITH = "[WITHCOORD] [WITHDIST] [WITHHASH]"
 _COUNT = "[count=COUNT count:integer [ANY]]"
 _AROUND = f"radius:double {_UNIT} {_WITH} {_COUNT} [order=ASC|DESC]"
-_STORE = "[STORE key] [STOREDIST key]"
+_STORE = "[store=STORE key|STOREDIST key]"
 _SEARCH = (
     f"<from=FROMMEMBER member|FROMLONLAT {_POSITION}> "
     f"<by=<circle=BYRADIUS radius:double {_UNIT}>|<box=BYBOX width:double height:double {_UNIT}>> "

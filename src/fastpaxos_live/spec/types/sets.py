@@ -53,7 +53,7 @@ COMMANDS = [
         key_flags="RO access"),
     Command(
         "sinterstore", "destination:key key...", "write denyoom", "1.0.0", "Stores what SINTER returns.",
-        Core("words", OP_SCOMBINESTORE, SETS_INTER), "O(M log M)", key_flags="RW update|RO access"),
+        Core("words", OP_SCOMBINESTORE, SETS_INTER), "O(M log M)", key_flags="OW update|RO access"),
     Command(
         "sismember", "key member", READ, "1.0.0", "Returns whether a set has a member.",
         Core("words", OP_MEMBERS_EXIST, TYPE_SET), "O(log M)", key_flags="RO"),

@@ -91,6 +91,7 @@ ERR_XREADGROUP_LAST = (
     b"-ERR The $ ID is meaningless in the context of XREADGROUP: you want to read the history of this consumer by "
     b"specifying a proper ID, or use the > ID to get new messages. The $ ID would just return an empty result set.\r\n"
 )
+ERR_XREADGROUP_NEWEST = ERR_XREADGROUP_LAST.replace(b"$", b"+")
 ERR_XREADGROUP_KEY_GONE = b"-UNBLOCKED the stream key no longer exists\r\n"
 ERR_XREADGROUP_GONE = b"-NOGROUP the consumer group this client was blocked on no longer exists\r\n"
 ERR_XGROUP_SYNTAX = b"-ERR unknown subcommand or wrong number of arguments for '%s'. Try XGROUP HELP.\r\n"

@@ -6,10 +6,12 @@ A module beside this one has the requests of a type:
 * `alike(args, ours, theirs)`, if it is there, accepts parsed replies that differ in a documented way.
 * `follow(args, ours, theirs)`, if it is there, returns requests for the redis-server alone, with which it catches up
   after a random write.
+* `SINCE`, if it is there, is the first version of Redis that is a witness for the requests, and `UNTIL` the last.
 
 Run one by hand: `python -m tests.compat.redis_server.types.beside hashes [REQUESTS [SEED [reference]]]`.
 """
 
+import re
 import sys
 import tempfile
 import time
@@ -18,7 +20,8 @@ from itertools import islice
 from pathlib import Path
 from random import Random
 
-from tests.compat.redis_server.witness import Reader, Redis, redis_server, shown
+from tests.compat.redis_server.comparison import is_documented
+from tests.compat.redis_server.witness import MODEL, Line, Reader, Redis, Version, newest, redis_server, shown
 from tests.core.store.probes import KINDS
 
 from fastpaxos_live.reference.commands.request import READ, WRITE
@@ -35,12 +38,32 @@ def generator(name):
     return import_module(f"tests.compat.redis_server.types.{name}")
 
 
+def known_to(version: Version) -> list[str]:
+    """Return the modules for whose requests that Redis is a witness."""
+    modules = {name: vars(generator(name)) for name in NAMES}
+    return [name for name, has in modules.items() if has.get("SINCE", ()) <= version <= has.get("UNTIL", version)]
+
+
+def _with_17_digits(reply: object) -> object:
+    # As Redis 7.0 writes scores.
+    if isinstance(reply, list):
+        return [_with_17_digits(part) for part in reply]
+    if isinstance(reply, Line) and reply.text.startswith(b","):
+        return Line(b"," + _with_17_digits(reply.text[1:]))
+    is_score = isinstance(reply, bytes) and re.fullmatch(rb"-?\d+(\.\d+)?(e[-+]\d+)?", reply)
+    return b"%.17g" % float(reply) if is_score else reply
+
+
 def agree(redis: Redis, module, args: list[bytes], reply: bytes, expected: bytes, where: str) -> None:
     """Assert that a reply is that of the redis-server, or differs in a documented way; then let that catch up."""
     if reply == expected:
         return
     reader = Reader(reply)
     ours, theirs = reader.next(), Reader(expected).next()
+    if is_documented(args, reply, expected, redis.version):
+        return
+    if redis.version < MODEL and args[0].upper().startswith((b"Z", b"BZ")):
+        ours, theirs = _with_17_digits(ours), _with_17_digits(theirs)
     is_alike = not reader.more() and hasattr(module, "alike") and module.alike(args, ours, theirs)
     assert is_alike, f"{where}\n  here: {reply[:600]!r}\n Redis: {expected[:600]!r}"
     for more in module.follow(args, ours, theirs) if hasattr(module, "follow") else ():
@@ -48,8 +71,11 @@ def agree(redis: Redis, module, args: list[bytes], reply: bytes, expected: bytes
 
 
 def compare(redis: Redis, name: str, seed: int, count: int, resp: int, large: bool, kinds=tuple(KINDS)) -> set[bytes]:
-    """Assert that all reply the same, and that the cores have the same state. Return the commands that were sent."""
-    module = generator(name)
+    """Assert that all reply the same, and that the cores have the same state. Return the commands that were sent.
+
+    A redis-server that is no witness for the requests does not get them.
+    """
+    module, is_witness = generator(name), name in known_to(redis.version)
     redis.ask(b"FLUSHALL")
     redis.ask(b"HELLO", b"%d" % resp)
     probes = [KINDS[kind](1, VALUE_BYTES_MAX, resp) for kind in kinds]
@@ -63,7 +89,7 @@ def compare(redis: Redis, name: str, seed: int, count: int, resp: int, large: bo
         bounds = {(probe.bound(operation), probe.bound(operation, write)) for probe in probes if kind in (READ, WRITE)}
         write = operation if kind == WRITE else write
         replies = [probe.feed(request(*args), now) for probe in probes]
-        expected = redis.ask(*args)
+        expected = redis.ask(*args) if is_witness else replies[0]
         where = f"request {number}: {shown(args)[:500]}"
         assert len(set(replies)) == 1, f"{where}: the cores reply {[reply[:300] for reply in replies]}"
         assert len({(probe.state(), probe.weighed()[0]) for probe in probes}) == 1, f"{where}: the states differ"
@@ -77,7 +103,7 @@ def compare(redis: Redis, name: str, seed: int, count: int, resp: int, large: bo
 
 if __name__ == "__main__":
     name, count, seed, *kinds = [*sys.argv[1:], *["3000", "0"][len(sys.argv) - 2 :]]
-    with tempfile.TemporaryDirectory() as folder, redis_server(Path(folder)) as port:
+    with tempfile.TemporaryDirectory() as folder, redis_server(Path(folder), program=newest()) as port:
         for resp, large in (2, False), (3, False), (2, True), (3, True):
             compare(Redis(port), name, int(seed) + resp, int(count), resp, large, kinds or tuple(KINDS))
     print("no difference")

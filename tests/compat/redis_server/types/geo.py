@@ -1,6 +1,7 @@
 """Requests on positions."""
 
 import math
+import re
 from collections.abc import Iterator
 from random import Random
 
@@ -98,10 +99,21 @@ def requests(random: Random, large: bool) -> Iterator[list[bytes]]:
                 yield encoded(["ZRANGE", RESULT, 0, -1, "WITHSCORES"])
 
 
+def _is_same_position(ours, theirs) -> bool:
+    if ours == theirs or not re.fullmatch(rb",?-?\d+\.\d{5,}", ours or b""):
+        return ours == theirs
+    return ours.lstrip(b",") == (b"%.17f" % float(theirs.lstrip(b","))).rstrip(b"0")
+
+
 def alike(args: list[bytes], ours, theirs) -> bool:
-    """Accept other last digits of stored distances; near the antipodes the formula magnifies the difference."""
+    """Accept other last digits of stored distances; near the antipodes the formula magnifies the difference.
+
+    Redis 8 writes a position as a score, and not with 17 decimals.
+    """
     ours, theirs = leaves(ours), leaves(theirs)
-    return args[0] == b"ZRANGE" and ours[::2] == theirs[::2] and all(
+    if args[0] != b"ZRANGE":
+        return len(ours) == len(theirs) and all(map(_is_same_position, ours, theirs))
+    return ours[::2] == theirs[::2] and all(
         math.isclose(float(one.lstrip(b",")), float(other.lstrip(b",")), rel_tol=1e-12)
         for one, other in zip(ours[1::2], theirs[1::2], strict=True)
     )  # fmt: skip

@@ -8,6 +8,7 @@ from tests.compat.redis_server.types.hashes import spoiled
 KEYS = [b"sort:list", b"sort:words", b"sort:zset", b"sort:set", b"sort:none", b"sort:string"]
 GETS = [b"#", b"sort:w*", b"sort:h*->f", b"sort:h*->none", b"sort:h*->", b"sort:h*", b"sort:w*->f", b"x", b"sort:t*"]
 WEIGHTS = [b"1", b"-2.5", b"1e3", b"", b" 4", b"inf", b"0x10", b"7", b"7", b"3\0x"]
+UNTIL = (7, 4)  # Redis 8 refuses some of these weights
 
 
 def _fill(random: Random, size: int) -> Iterator[list[bytes]]:

@@ -1,4 +1,4 @@
-"""Requests on streams. The witness is Redis 7.0, so they avoid, or `alike` hides, what later versions changed."""
+"""Requests on streams. The witness may be Redis 7.0, so they avoid, or `alike` hides, what later versions changed."""
 
 import re
 from collections.abc import Iterator
@@ -21,10 +21,11 @@ ODD_IDS = [
 ]  # fmt: skip
 ODD_WORDS = [b"x", b"", b"-1", b"0", b"COUNT", b"LIMIT", b"IDLE", b"FULL", b"NOACK", b"JUSTID", b"9223372036854775808"]
 
-# Of XINFO: the shape of Redis's tree, the clock, the fields of 7.2, and the counters that Redis 8 corrected.
+# Of XINFO: the shape of Redis's tree, the clock, the fields of 7.2 and 8, and the counters that Redis 8 corrected.
 HIDDEN = {
     b"radix-tree-keys", b"radix-tree-nodes", b"idle", b"seen-time", b"inactive", b"active-time", b"lag",
-    b"entries-read",
+    b"entries-read", b"nacked-count", b"idmp-duration", b"idmp-maxsize", b"pids-tracked", b"iids-tracked",
+    b"iids-added", b"iids-duplicates",
 }  # fmt: skip
 
 
@@ -101,7 +102,8 @@ class Requests:
         keys = [self.key() for _ in range(self.one(1, 1, 2, 3))]
         options = self.maybe(0.8, b"COUNT", self.count())
         options += self.maybe(0.03, *self.one([b"GROUP", 1, 2], [b"BLOCK", -1]))
-        return [[b"XREAD", *options, b"STREAMS", *keys, *(self.one(self.id(), self.id(), b"$", TOP) for _ in keys)]]
+        ids = [self.one(self.id(), self.id(), b"$", TOP, b"+") for _ in keys]
+        return [[b"XREAD", *options, b"STREAMS", *keys, *ids]]
 
     def xgroup(self):
         key, group, id = self.key(), self.group(), self.one(b"$", 0, self.id())

@@ -8,7 +8,7 @@ from random import Random
 import pytest
 from tests.compat.redis_server.served import Served
 from tests.compat.redis_server.test_events import notified
-from tests.compat.redis_server.types.beside import ALL_NAMES, NAMES, agree, generator
+from tests.compat.redis_server.types.beside import ALL_NAMES, NAMES, agree, generator, known_to
 from tests.compat.redis_server.types.ways import WAYS, Both, from_scripts, is_write
 from tests.compat.redis_server.witness import Redis, shown
 from tests.kit.feed import Watched
@@ -32,8 +32,6 @@ def some(name: str, seed: str, count: int, large: bool = False) -> Iterator[list
 
 @pytest.fixture(autouse=True)
 def _settings(redis: Redis) -> None:
-    if b"redis_version:7.0." not in redis.ask(b"INFO", b"server"):
-        pytest.skip("later versions have other events and rules for scripts")
     # It notices time-outs that often.
     redis.ask(b"CONFIG", b"SET", b"hz", b"500", b"maxmemory", b"0", b"notify-keyspace-events", b"")
 
@@ -42,7 +40,7 @@ def _settings(redis: Redis) -> None:
 @pytest.mark.parametrize(("core", "count", "resp", "large"), SIZES)
 def test_at_a_follower(redis: Redis, way: Callable[..., None], core: str, count: int, resp: int, large: bool) -> None:
     served = Served(core, level_stored=LEVEL_MAX)
-    for name in NAMES:
+    for name in known_to(redis.version):
         both = Both(served, redis, generator(name), 2 if way is from_scripts else resp)
         way(both, some(name, way.__name__, count, large))
         both.clients.close()
@@ -62,7 +60,7 @@ def test_the_events_are_those_of_redis(redis: Redis, port: int, core: str, count
     cell.ahead_ms[1] = int(time.time() * 1000) - cell.wall_ms(1)
     cell.ready().replicas[1].listen_to_changes(True)
     seen = set()
-    for name in NAMES:
+    for name in known_to(redis.version):
         assert cell.do(1, b"FLUSHALL") == redis.ask(b"FLUSHALL")
         for args in filter(is_write, some(name, "events", count)):
             length = redis.ask(b"LLEN", args[1]) if args[0] == b"LTRIM" else b""

@@ -60,7 +60,7 @@ def is_write(args: Request) -> bool:
 
 
 def is_queued(args: Request) -> bool:
-    """Return whether Redis 7.0 takes this number of arguments."""
+    """Return whether every Redis takes this number of arguments."""
     command = command_of(args)
     assert command is not None
     return command.fits(len(args)) and not (command.name in ("zrank", "zrevrank") and len(args) > 3)
