@@ -88,11 +88,12 @@ CASES = [
     "HSET h a 1 b 2 c 3 d 4; HPEXPIRE h 9 FIELDS 2 a b; HEXPIRE h 99 GT FIELDS 2 b c; HPERSIST h FIELDS 1 b; "
     "HGETEX h PX 9 FIELDS 1 c; HGETDEL h FIELDS 1 d; HSETEX i FNX PX 9 FIELDS 1 a 1; PEXPIRE i 9999; PTTL i; "
     "HPTTL h FIELDS 2 a b; HSCAN h 0 NOVALUES; DUMP h; RESTORE r 0 {timed}",
+    "FPL.FOLLOW a b; FPL.FOLLOW {empty} a; FPL.FOLLOW a b; FLUSHALL; FPL.FOLLOW b {empty}",
 ]  # fmt: skip
 
 
 def requests(case: str, **names: bytes) -> Iterator[bytes]:
-    names |= {"set": seal(b"\x02\x02\x01a\x01b"), "star": b"*"}
+    names |= {"set": seal(b"\x02\x02\x01a\x01b"), "star": b"*", "empty": b""}
     names["timed"] = seal(b"\x18" + (T + 9).to_bytes(8, "little") + b"\x02\x01\x01a\x01v\0\x01b\x01v", 12)
     for line in case.split("; "):
         count, _, command = line.rpartition(" * ")

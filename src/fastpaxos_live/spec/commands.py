@@ -459,6 +459,10 @@ GROUPS["transactions"] = [
         "fpl.stopchanges", "", "admin noscript", "0.2.0", "Makes the replicas keep no changes until the next FPL.CURSOR.",
         Core("keys", OP_STOPCHANGES), "O(1)", acl=""),
     Command(
+        "fpl.follow", "expected position", "write admin", "0.3.0",
+        "Moves the position of `import --follow`, and returns the former one. While there is one, no key expires.",
+        Core("pairs", OP_FOLLOW), "O(1)", acl=""),
+    Command(
         "fpl.epoch", "", READ, "0.1.0", "Returns the epoch of the master.", Core("keys", OP_EPOCH), "O(1)",
         acl="@keyspace"),
     Command(

@@ -166,6 +166,7 @@ STAMPS_LOST = 1 << 36  # more writes than a cell can have lost when it continues
 STATES_COMPARED = 256  # recent instances for which a replica keeps its state checksum, to compare with heartbeats
 FLUSHED_SLOTS = 64  # slots freed from cleared tables with each flush, so that many in a row leave little to free
 TIDIED_SLOTS = 2048  # slots moved, and slots freed, in each turn: a fraction of a millisecond
+POSITION_BYTES_MAX = 64 << 10  # of FPL.FOLLOW
 REMOVED_KEYS = 1024  # expired keys removed with each log entry: about a millisecond
 REMOVED_KEYS_EACH = 2  # the same with each write: it adds at most one deadline, so expired keys never accumulate
 REMOVED_FIELDS = 512  # expired fields removed after each log entry, besides as many as it has given a deadline

@@ -86,6 +86,9 @@ OP_USERS = row(53, WRITES, KEYLESS, level=2)
 # evict: an item has a key, its version and its database. `arg` is the revision of the settings that chose them
 OP_EVICT = row(59, WRITES, KEYLESS, SEVERAL_ITEMS, level=3)
 
+# follow: the item has the expected position, and the new one
+OP_FOLLOW = row(208, WRITES, KEYLESS, GIVES_VALUE, level=3, bound="follow")
+
 # scripts: the keys of OP_SCRIPT are the words of its request. OP_REPLY gives a session the reply that it must keep
 OP_SCRIPT = row(54, WRITES, KEYLESS, SEVERAL_ITEMS, SCRIPTS, level=2)
 OP_CATALOG = row(55, WRITES, KEYLESS, NEEDS_MEMORY, level=2, check="catalog")

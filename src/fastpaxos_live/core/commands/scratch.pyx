@@ -68,6 +68,10 @@ cdef class Scratch:
             db_item(at, &item)
             cost = self.copy(SESSIONS_AT, &item, False)
             return meter == NULL or charge(meter, cost)
+        if db_op_code(op) == OP_FOLLOW:
+            item.key, item.key_size = POSITION_KEY, strlen(POSITION_KEY)
+            cost = self.copy(USERS_AT, &item, False)
+            return meter == NULL or charge(meter, cost)
         for _ in range(db_part_keys(op)):
             at = db_item(at, &item)
             cost = self.copy(db_op_database(op), &item, replaces)

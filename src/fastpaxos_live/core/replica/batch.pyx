@@ -130,7 +130,7 @@ cdef bint replica_seal(ReplicaState *replica) noexcept nogil:
         return False
     if db_unlikely(replica.eviction.policy):
         eviction_add_victims(replica, b)
-    replica.sealed_ms = replica_master_ms(replica)
+    replica.sealed_ms = replica_stamp_ms(replica)
     v.checksum = 0
     v.time_ms = replica.sealed_ms
     v.epoch = replica.dbs.shared.epoch
@@ -184,7 +184,7 @@ cdef void replica_epoch_value(void *self, uint64_t number, Buf *value) noexcept 
     cdef uint64_t features = FEATURES
     cdef ValueHead v
     memset(&v, 0, sizeof(v))
-    v.time_ms = replica_master_ms(replica)
+    v.time_ms = replica_stamp_ms(replica)
     v.kind = EPOCH
     batch_reserve_header(value)
     buf_add(value, &number, sizeof(number))
@@ -209,7 +209,8 @@ cdef void replica_deliver(void *self, uint64_t instance, const char *value, size
         return
     if v.kind == EPOCH:
         replica.dbs.shared.least_ms = replica.time_ms + SHOWN_AHEAD_MS
-    replica.time_ms = u64_max(replica.time_ms, v.time_ms)
+    if not replica.dbs.shared.is_time_held:
+        replica.time_ms = u64_max(replica.time_ms, v.time_ms)
     feed_begin_entry(&replica.dbs.shared.feed, instance)
     replica.counts.expired += db_expire(&replica.dbs, replica.time_ms)
     if b != NULL:

@@ -41,7 +41,12 @@ cdef void replica_clock(ReplicaState *replica, uint64_t boot_us, uint64_t wall_m
     log_clock(&replica.log, replica.now, wall_ms)
 
 
-cdef uint64_t replica_master_ms(ReplicaState *replica) noexcept nogil:
+cdef inline uint64_t replica_master_ms(ReplicaState *replica) noexcept nogil:
+    # Return the log time at which a batch takes effect that is sealed now.
+    return replica.time_ms if replica.dbs.shared.is_time_held else replica_stamp_ms(replica)
+
+
+cdef inline uint64_t replica_stamp_ms(ReplicaState *replica) noexcept nogil:
     # Return the time for a batch that is sealed now. It is never earlier than that of a log entry.
     return u64_max(u64_max(replica.sealed_ms, replica.time_ms), mclock_at(&replica.clock, replica.now))
 

@@ -1,6 +1,9 @@
 # All databases of a replica. Clients know them by number, and SWAPDB changes which store a number means. The stores
 # share the bounds for the work of a log entry, and for the memory of a snapshot.
 
+cdef const char *POSITION_KEY = b"position"  # of FPL.FOLLOW, beside the table of users
+
+
 cdef inline Store *db_next(Databases *all, uint32_t *left) noexcept nogil:
     # Return the first of the databases that are left, and take it from them.
     cdef Store *s = all.of[lowest_bit(left[0])]
@@ -74,10 +77,15 @@ cdef void db_end_history(Databases *all) noexcept nogil:
         db_delete(all.of[USERS_AT], HISTORY_KEY, strlen(HISTORY_KEY))
 
 
+cdef inline void db_note_position(Databases *all) noexcept nogil:
+    all.shared.is_time_held = db_entry(all.of[USERS_AT], POSITION_KEY, strlen(POSITION_KEY)) != NULL
+
+
 cdef void db_resume_history(Databases *all) noexcept nogil:
     # Run this after a snapshot has brought entries of USERS_AT.
     cdef Entry *entry = db_entry(all.of[USERS_AT], HISTORY_KEY, strlen(HISTORY_KEY))
     cdef uint64_t history = 0
+    db_note_position(all)
     if entry != NULL and entry.value_size:
         memcpy(&history, db_value(entry), u64_min(entry.value_size, sizeof(history)))
         feed_resume(&all.shared.feed, history)

@@ -11,9 +11,9 @@ from itertools import accumulate
 from ...codec.ops import op_code, op_database, op_decode, part_keys
 from ...spec import operations as spec
 from ...spec.collections import TYPE_STRING
-from ...spec.limits import CHECKED_BYTES, DATABASES_MAX, SCRIPTS_AT, SESSIONS_AT, STORES_MAX
+from ...spec.limits import CHECKED_BYTES, DATABASES_MAX, SCRIPTS_AT, SESSIONS_AT, STORES_MAX, USERS_AT
 from ...spec.types.sort import OP_SORT
-from ..store.databases import Databases
+from ..store.databases import _POSITION_KEY, Databases
 from ..store.entry import Entry, type_of
 from ..store.store import Store
 from .apply import run
@@ -69,6 +69,8 @@ class Scratch:
         if opcode == spec.OP_SESSION:
             yield self._copy(SESSIONS_AT, items[0][0])
             return
+        if opcode == spec.OP_FOLLOW:
+            yield self._copy(USERS_AT, _POSITION_KEY)
         replaces = opcode in spec.REPLACES and not flags & (spec.FLAG_NX | spec.FLAG_GET)
         for key, _ in items if part_keys(operation) else ():
             cost = self._copy(op_database(operation, 0), key, replaces)

@@ -70,7 +70,7 @@ class Batches:
             self.fail_open(DISK_FULL)
             return False
         self._evict(batch)
-        clock.sealed_ms = clock.master_ms()
+        clock.sealed_ms = clock._stamp_ms()
         value = value_encode(
             self.config["cell_id"], clock.sealed_ms, self.dbs.shared.epoch, batch.count, OPERATIONS,
             bytes(batch.body) + marks_of(batch), self.log.level())
@@ -100,7 +100,7 @@ class Batches:
     def epoch_value(self, number: int) -> bytes:
         """Return the log entry that begins the epoch of a new master."""
         payload = number.to_bytes(EPOCH_BYTES, "little") + FEATURES.to_bytes(8, "little")
-        return value_encode(self.config["cell_id"], self.clock.master_ms(), 0, 0, EPOCH, payload)
+        return value_encode(self.config["cell_id"], self.clock._stamp_ms(), 0, 0, EPOCH, payload)
 
     # --- applying
     def apply(self, instance: int, value: bytes) -> None:
@@ -108,7 +108,8 @@ class Batches:
         header, clock, dbs = value_header(value), self.clock, self.dbs
         if header.kind == EPOCH:
             dbs.shared.least_ms = clock.time_ms + SHOWN_AHEAD_MS
-        clock.time_ms = max(clock.time_ms, header.time_ms)
+        if not dbs.shared._is_time_held:
+            clock.time_ms = max(clock.time_ms, header.time_ms)
         dbs.shared.feed.begin_entry(instance)
         self.counts.expired += dbs.expire(clock.time_ms)
         batch = self.in_flight.pop(instance, None)

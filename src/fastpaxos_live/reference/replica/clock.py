@@ -1,5 +1,7 @@
 """The clocks of a replica: boot time, log time, and the master's clock (docs/internals/protocol.md, "Time")."""
 
+from collections.abc import Callable
+
 from ...spec.limits import SHOWN_AHEAD_MS
 
 CLOCK_BOUND_MS = 1000  # clocks that differ by less agree
@@ -16,6 +18,7 @@ class Clock:
         self.base_ms = 0  # the master's clock showed this ...
         self.base_us = 0  # ... at this boot time, and advances at the rate of boot time
         self.refused_ms = 0  # how far ahead the wall clock of a replica was that the new master did not trust
+        self._is_held: Callable[[], bool] = lambda: False  # whether FPL.FOLLOW holds the log time
 
     def begin(self, walls: list[int], quorum: int) -> None:
         """Start the master's clock; `walls` has the wall clock of each replica that promised, this one included."""
@@ -27,6 +30,10 @@ class Clock:
         self.sealed_ms = 0
 
     def master_ms(self) -> int:
+        """Return the log time at which a batch takes effect that is sealed now."""
+        return self.time_ms if self._is_held() else self._stamp_ms()
+
+    def _stamp_ms(self) -> int:
         """Return the time for a batch that is sealed now; it is never earlier than that of a log entry.
 
         It rounds up, because the wall clock at its start was cut to milliseconds. Otherwise a client that sets a

@@ -53,6 +53,7 @@ class ReplicaState:
         self.counters = counts = Counts()
         self.log = log = PaxosLog(config, self)
         self.dbs = dbs = Databases(config.get("hash_seed", config["cell_id"]))
+        clock._is_held = lambda: dbs.shared._is_time_held
         self.comparing = Comparing(config, clock, log, dbs)
         self.clients = clients = Clients(config, counts)
         self.scheduler = scheduler = Scheduler(config.get("work_max", WORK_MAX))

@@ -33,6 +33,7 @@ from .store import Store
 from .table import Shared
 
 _MASK = (1 << 64) - 1
+_POSITION_KEY = b"position"  # of FPL.FOLLOW, beside the table of users
 
 
 class Databases:
@@ -148,6 +149,9 @@ class Databases:
             self.shared.feed.keep(0)
             self.of(USERS_AT).delete(HISTORY_KEY)
 
+    def _note_position(self) -> None:
+        self.shared._is_time_held = self.of(USERS_AT).peek(_POSITION_KEY) is not None
+
     def having(self, key: bytes) -> set[int]:
         """Return the databases that have this key."""
         return {number for number, store in self._used() if number < DATABASES_MAX and store.peek(key) is not None}
@@ -244,6 +248,7 @@ class Databases:
                 self._load_state(chunk)
             elif section == SECTION_ENTRIES and database < STORES_MAX:
                 self.of(database).load(chunk, count, version)
+                self._note_position()
                 if database == USERS_AT and (history := self.of(USERS_AT).get(HISTORY_KEY)):
                     self.shared.feed.resume(int.from_bytes(history[:8], "little"))
             else:

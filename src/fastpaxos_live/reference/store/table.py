@@ -50,6 +50,7 @@ class Shared:
         self.moved = self.swept = self.removed = self.bytes = 0  # slots, slots, keys and their bytes, by writes so far
         self.hits = self.misses = 0  # keys that clients read so far and that existed, or did not
         self.failures: list[Failure] = []  # of the last MultiOp
+        self._is_time_held = False  # by FPL.FOLLOW
         self._evicted = 0  # keys so far
         self._timed_fields = 0  # that the present log entry has given a deadline
         self.changes = 0  # by writes so far, as Redis counts them: a MSET has several

@@ -30,8 +30,7 @@ from fastpaxos_live.testing import request
 
 VALUE_BYTES_MAX = 1 << 20
 OVERRUN = 4  # of the bound for a reply: those of streams and places have more labels than it counts
-ALL_NAMES = sorted(path.stem for path in Path(__file__).parent.glob("*.py") if "\ndef requests(" in path.read_text())
-NAMES = [name for name in ALL_NAMES if name != "fields"]  # those for Redis 7.0
+NAMES = sorted(path.stem for path in Path(__file__).parent.glob("*.py") if "\ndef requests(" in path.read_text())
 
 
 def generator(name):

@@ -8,7 +8,7 @@ from random import Random
 import pytest
 from tests.compat.redis_server.served import Served
 from tests.compat.redis_server.test_events import notified
-from tests.compat.redis_server.types.beside import ALL_NAMES, NAMES, agree, generator, known_to
+from tests.compat.redis_server.types.beside import NAMES, agree, generator, known_to
 from tests.compat.redis_server.types.ways import WAYS, Both, from_scripts, is_write
 from tests.compat.redis_server.witness import Redis, shown
 from tests.kit.feed import Watched
@@ -79,7 +79,7 @@ def test_the_events_are_those_of_redis(redis: Redis, port: int, core: str, count
 
 
 def test_each_command_has_requests() -> None:
-    sent = {command_of(args) for name in ALL_NAMES for args in some(name, "all", 700)}
+    sent = {command_of(args) for name in NAMES for args in some(name, "all", 700)}
     rows = [COMMANDS[row.name] for group in GROUPS.values() for row in group]
     missing = [one.name for row in rows for one in row.subcommands or [row] if one not in sent]
     assert [name for name in missing if not name.endswith("|help")] == []
