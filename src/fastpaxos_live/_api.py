@@ -103,6 +103,7 @@ class Status(TypedDict):
     followers: dict[int, Follower]  # by id, at a master
     linked: list[int]  # replicas with both channels open, this one included; a stopped process has them, too
     databases: dict[int, DatabaseSize]  # by number; without empty ones
+    timed_hashes: NotRequired[dict[int, int]]  # by these numbers: the hashes with fields that expire
     keys: int
     keys_expiring: int
     sessions: int  # of clients (FPL.SESSION)
@@ -146,6 +147,7 @@ class Counts(TypedDict):
     misses: int
     changes: int  # of the data, by all entries applied since the snapshot from which the replica started
     expired: int
+    expired_fields: NotRequired[int]
     evicted: NotRequired[int]
     bytes_in: int  # from clients
     bytes_out: int

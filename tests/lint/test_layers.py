@@ -77,6 +77,7 @@ C_ONLY = {
     "store/block", "store/edit",  # Python manages its own memory
     "store/tree", "store/tree_change", "store/tree_check", "store/tree_node", "store/tree_pack",  # and has no tree
     "api/collection_probe",
+    "store/field_expiry",  # as store/typed, a part of store.py there
 }  # fmt: skip
 PYTHON_ONLY = {"log/machines", "replica/connection"}  # the compiled core includes the generated files itself
 PYTHON_ONLY |= {"codec/words"}  # the compiled core has this in commands/words

@@ -374,7 +374,7 @@ def test_info_of_the_master() -> None:
     assert fields["slave0"] == "ip=127.0.0.1,port=7003,state=online,offset=4,lag=1"
     assert fields["connected_slaves"] == "1" and "slave1" not in fields, "a silent follower is omitted"
     assert fields["follower_lag"] == "r2=2,r3=0"
-    assert fields["db0"] == "keys=3,expires=1,avg_ttl=0"
+    assert fields["db0"] == "keys=3,expires=1,avg_ttl=0,subexpiry=0"
     assert (fields["keyspace_hits"], fields["instantaneous_ops_per_sec"]) == ("3", "4")
     assert fields["errorstat_ERR"] == "count=2"
     assert info_fields(status, 3, "commandstats") == {

@@ -120,7 +120,8 @@ def test_a_client_keeps_its_database(core: str) -> None:
     assert b" db=5 " in solo.ask("CLIENT INFO")
     assert solo.ask("EXISTS a b c", 2) == b":0\r\n"
     assert solo.ask("INFO keyspace") == (
-        b"$76\r\n# Keyspace\r\ndb4:keys=1,expires=0,avg_ttl=0\r\ndb5:keys=2,expires=1,avg_ttl=0\r\n\r\n")
+        b"$100\r\n# Keyspace\r\ndb4:keys=1,expires=0,avg_ttl=0,subexpiry=0\r\n"
+        b"db5:keys=2,expires=1,avg_ttl=0,subexpiry=0\r\n\r\n")
     assert solo.ask("CONFIG GET databases") == b"*2\r\n$9\r\ndatabases\r\n$2\r\n16\r\n"
     assert solo.ask("RESET") == b"+RESET\r\n"
     assert b" db=0 " in solo.ask("CLIENT INFO")

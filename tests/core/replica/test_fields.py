@@ -24,10 +24,11 @@ def with_deadlines(core):
 
 def test_an_idle_master_removes_fields_and_at_last_the_key(core):
     cell, seen = with_deadlines(core), []
+    assert cell.replicas[1].status()["timed_hashes"] == {0: 1}
     for count in 1, 3:
         cell.until(lambda count=count: seen.extend(cell.changes(1)) or len(seen) == count)
     assert [events.NAMES[one.event] for one in seen] == ["hexpired", "hexpired", "del"]
-    assert do(cell, "DBSIZE") == b":0\r\n"
+    assert (do(cell, "DBSIZE"), cell.replicas[1].counts()["expired_fields"]) == (b":0\r\n", 2)
 
 
 def reach_deadline(cell):

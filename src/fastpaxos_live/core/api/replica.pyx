@@ -386,6 +386,7 @@ cdef class Replica(LogInterface):
             "misses": replica.dbs.shared.misses,
             "changes": replica.dbs.shared.changes,
             "expired": n.expired,
+            "expired_fields": replica.dbs.shared.fields_gone,
             "evicted": replica.dbs.shared.evicted,
             "bytes_in": n.bytes_in,
             "bytes_out": n.bytes_out,
@@ -403,6 +404,9 @@ cdef class Replica(LogInterface):
         log_status(&replica.log, &seen)
         ids = range(1, log_replicas(&replica.log) + 1)
         databases = {number: new_record(_api.DatabaseSize, size) for number, size in db_sizes(&replica.dbs).items()}
+        timed_hashes = {}
+        for number in databases:
+            timed_hashes[number] = replica.dbs.of[<uint32_t>number].by_field.sum.count
         peers = [id for id in ids if serving and id != me and seen.named[id]]
         return {
             "role": "master" if serving else "candidate" if log_candidate(&replica.log) else "replica",
@@ -425,6 +429,7 @@ cdef class Replica(LogInterface):
             "followers": {id: new_record(_api.Follower, (seen.acked[id], seen.silent_us[id])) for id in peers},
             "linked": [id for id in ids if seen.linked[id]],
             "databases": databases,
+            "timed_hashes": timed_hashes,
             "keys": sum([keys for keys, _ in databases.values()]),
             "keys_expiring": sum([expiring for _, expiring in databases.values()]),
             "sessions": db_size(replica.dbs.of[SESSIONS_AT]),

@@ -138,7 +138,7 @@ cdef inline void db_remove_hidden(
         return
     for i in range(count):
         if fields_is_hidden(c, db_word(call, first + i * step), call.all.shared.time_ms):
-            fields_delete(c, db_word(call, first + i * step))
+            call.all.shared.fields_gone += fields_delete(c, db_word(call, first + i * step))
     db_commit(call, c, EVENT_HEXPIRED)
 
 

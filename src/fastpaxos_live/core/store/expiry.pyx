@@ -386,6 +386,8 @@ cdef void db_drop_expired(Store *s, Slot *slot, uint64_t hash, Removal *left) no
     cdef uint64_t size = db_key_size(entry) + entry.value_size
     if s.shared.feed.is_on:
         db_report_replaced(s, entry)
+    if entry_due(entry) and db_key_deadline(s, entry) != db_deadline_of(entry):
+        s.shared.fields_gone += entry_trees(entry).roots[TREE_MAIN].sum.count
     db_remove(s, slot, hash)
     left.keys -= 1
     left.bytes -= <int64_t>size

@@ -134,6 +134,7 @@ cdef void db_remove_fields(Store *s, Text key, Removal *left) noexcept nogil:
     while left.keys and <int64_t>coll_total_bytes(&c) > end and 0 < fields_first_deadline(&c) <= s.shared.time_ms:
         fields_delete_first(&c)
         left.keys -= 1
+        s.shared.fields_gone += 1
     left.bytes = <int64_t>coll_total_bytes(&c) - end - <int64_t>key.size
     s.shared.stamp += 1   # this is a write, for WATCH and for snapshots
     db_report_event(s, key, EVENT_HEXPIRED)

@@ -97,6 +97,7 @@ cdef struct Shared:
     Buf failures         # of the last MultiOp: a Failure for each
     uint64_t changes     # by writes, as Redis counts them: a MSET has several
     uint64_t timed       # fields that the present log entry has given a deadline
+    uint64_t fields_gone  # that have expired and were removed so far, alone or with their key
     uint64_t evicted     # keys so far
     uint64_t choices     # calls of RANDOMKEY so far
     Fault *fault         # memory corruption; NULL: none was found

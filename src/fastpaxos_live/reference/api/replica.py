@@ -360,6 +360,7 @@ def status(replica: ReplicaState) -> dict[str, Any]:
         "followers": {id: _api.Follower(seen.acked[id], seen.silent_us[id]) for id in sorted(peers)},
         "linked": seen.linked,
         "databases": databases,
+        "timed_hashes": {number: len(replica.dbs.of(number)._by_field) for number in databases},
         "keys": sum(size.keys for size in databases.values()),
         "keys_expiring": sum(size.expiring for size in databases.values()),
         "sessions": replica.dbs.of(SESSIONS_AT).size,

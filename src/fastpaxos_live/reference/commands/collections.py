@@ -79,7 +79,7 @@ def _remove_hidden(call: Call, c: Collection, fields: list[bytes]) -> None:
     """Remove those of these fields that are hidden. A write on a hash begins so, and need not look for them again."""
     for field in fields if _fields.hidden(c, call.all.shared.time_ms) else ():
         if _fields.is_hidden(c, field, call.all.shared.time_ms):
-            _fields.delete(c, field)
+            call.all.shared._expired_fields += _fields.delete(c, field)
     commit(call, c, EVENT_HEXPIRED)
 
 

@@ -88,6 +88,7 @@ class Counts:
             "misses": shared.misses,
             "changes": shared.changes,
             "expired": self.expired,
+            "expired_fields": shared._expired_fields,
             "evicted": shared._evicted,
             "bytes_in": self.bytes_in,
             "bytes_out": self.bytes_out,

@@ -498,6 +498,8 @@ class Store(Tables):
         # Returns the bytes of a hidden key and its value.
         if self._shared.feed.is_on:
             self._report_replaced(key)
+        if entry.trees and _key_deadline(entry) != entry.deadline:
+            self._shared._expired_fields += entry.trees.collection.count
         self._drop(key, entry)
         size = len(key) + len(entry.value)
         self._shared.removed += 1
@@ -516,6 +518,7 @@ class Store(Tables):
                 while fields and c.total_bytes > end and 0 < _fields.first_deadline(c) <= shared.time_ms:
                     _fields.delete(c, _fields.at_rank(c, 0)[1])
                     fields -= 1
+                    shared._expired_fields += 1
                 room = c.total_bytes - end - len(key)
                 shared.stamp += shared.stamp > 0  # this is a write, for WATCH and for snapshots
                 self.put_collection(key, c, self.deadline(key), EVENT_HEXPIRED)

@@ -51,6 +51,7 @@ class Shared:
         self.hits = self.misses = 0  # keys that clients read so far and that existed, or did not
         self.failures: list[Failure] = []  # of the last MultiOp
         self._is_time_held = False  # by FPL.FOLLOW
+        self._expired_fields = 0  # that were removed so far, alone or with their key
         self._evicted = 0  # keys so far
         self._timed_fields = 0  # that the present log entry has given a deadline
         self.changes = 0  # by writes so far, as Redis counts them: a MSET has several

@@ -144,6 +144,7 @@ class Counters:
         now["hits"] -= base["hits"]
         now["misses"] -= base["misses"]
         now["expired"] -= base["expired"]
+        now["expired_fields"] = now.get("expired_fields", 0) - base.get("expired_fields", 0)
         now["evicted"] = now.get("evicted", 0) - base.get("evicted", 0)
         now["bytes_in"] -= base["bytes_in"]
         now["bytes_out"] -= base["bytes_out"]

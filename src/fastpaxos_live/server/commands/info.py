@@ -312,8 +312,11 @@ def _commandstat(mean_us: float, calls: int, rejected: int, failed: int) -> str:
 
 
 def _keyspace(view: View) -> Fields:
-    databases = view.status["databases"].items()
-    return {f"db{number}": f"keys={keys},expires={expiring},avg_ttl=0" for number, (keys, expiring) in databases}
+    timed = view.status.get("timed_hashes", {})
+    return {
+        f"db{number}": f"keys={keys},expires={expiring},avg_ttl=0,subexpiry={timed.get(number, 0)}"
+        for number, (keys, expiring) in view.status["databases"].items()
+    }
 
 
 def _members(view: View) -> Fields:
@@ -486,6 +489,7 @@ stats_section = Section(
     Field("rejected_connections", lambda v: v.counters.rejected, AS_IN_REDIS,
           metric="redis_rejected_connections_total"),
     *_constants(sync_full=0, sync_partial_ok=0, sync_partial_err=0),
+    Field("expired_subkeys", lambda v: v.counts.get("expired_fields", 0), AS_IN_REDIS),
     Field("expired_keys", lambda v: v.counts["expired"], AS_IN_REDIS, metric="redis_expired_keys_total"),
     *_constants(expired_stale_perc="0.00", expired_time_cap_reached_count=0),
     Field("evicted_keys", lambda v: v.counts.get("evicted", 0), AS_IN_REDIS, metric="redis_evicted_keys_total"),

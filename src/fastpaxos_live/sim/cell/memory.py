@@ -6,6 +6,7 @@ from typing import NamedTuple
 from ...disk.files import UNFINISHED
 from ...disk.memory_faults import Fault, text_of
 from ...disk.names import snapshot_instance
+from ...spec.eviction import POLICY_VOLATILE
 from ...spec.formats import FAULT_START
 from ...spec.limits import CHECKED_BYTES, DATABASES_MAX
 from ..checks.invariants import Violation
@@ -118,7 +119,9 @@ class Memory:
         counted, actual = self.node.replica.weighed()
         if counted != actual:
             raise Violation(f"replica {self.node.id} counts {counted} bytes of memory for a store that takes {actual}")
-        limit = self.world.plan.memory_bytes_max
+        # A script that has begun to write goes on, and those of the clients begin with a DEL.
+        plan = self.world.plan
+        limit = 0 if plan.scripts and plan.eviction & POLICY_VOLATILE else plan.memory_bytes_max
         if limit and counted > 2 * limit:
             raise Violation(f"the store of replica {self.node.id} takes {counted} bytes of memory, twice the limit")
 

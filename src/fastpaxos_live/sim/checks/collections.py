@@ -42,10 +42,12 @@ class Done(NamedTuple):
     events: list[Change]
 
 
-def execute(operation: bytes, entries: dict[bytes, Entry | None], time_ms: int, stamp: int, resp: int) -> Done:
+def execute(
+    operation: bytes, entries: dict[bytes, Entry | None], time_ms: int, stamp: int, resp: int, level: int = LEVEL_MAX
+) -> Done:
     """Run an operation on these keys; `stamp` is the version that a write gives. Raises Violation."""
     databases, opcode = Databases(0), ops.op_code(operation, 0)
-    databases.level = LEVEL_MAX
+    databases.level = level
     shared, store = databases.shared, databases.of(ops.op_database(operation, 0))
     shared.time_ms = max([time_ms, *map(_hidden_until, entries.values())])
     for key, entry in entries.items():

@@ -137,6 +137,7 @@ class Log:
         self.applied_at = [0, *applied_at]  # from here on indexed by instance
         self.starts = [0]  # first place of each instance
         self.times = [0]  # log time
+        self._levels = [self.model.level]
         self.told = [0]  # the time from which a write counts the time left
         self.states: dict[bytes, Places] = {}  # by key: Entry or None
         self.writes: dict[bytes, Places] = {}  # by operation: its replies
@@ -155,6 +156,7 @@ class Log:
         self.last += 1
         self.starts.append(self.last)
         self.times.append(model.time_ms)
+        self._levels.append(model.level)
         self.told.append(model.told_ms)
         if header.kind == EPOCH:
             self._changed(EPOCH_PLACE, (b"", 0, model.epoch))
@@ -383,7 +385,10 @@ class HistoryCheck:
                 return False
         view = self.log.view(seen)
         view.told_ms, view.resp = request.shown, 2 if request.script else view.resp
-        return view.run(request.encoded())[0] == request.reply
+        for view.level in {self.log._levels[self.log.instance(at)] for at in (place, until)}:  # which shapes replies
+            if view.run(request.encoded())[0] == request.reply:
+                return True
+        return False
 
     def _time_left(self, entry: Entry | None, reply: object, request: Request, place: int, until: int) -> bool:
         # May that time be left at some place from this one to the other?

@@ -119,7 +119,7 @@ class Model:
 
     def _typed(self, operation: bytes, keys: list[bytes]) -> tuple[object, list[bytes]]:
         entries = {key: self.entries.get(place_of(self.database, key)) for key in keys}
-        reply, changed, self.reported = execute(operation, entries, self.time_ms, self.stamp, self.resp)
+        reply, changed, self.reported = execute(operation, entries, self.time_ms, self.stamp, self.resp, self.level)
         for key, entry in changed.items():
             if entry is None:
                 del self.entries[place_of(self.database, key)]

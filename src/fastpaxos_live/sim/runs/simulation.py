@@ -444,7 +444,7 @@ class Simulation:
 
     def _search(self, history: list[Request]) -> str | None:
         history = [request for request in history if request.database != TYPED_DATABASE]  # it knows only strings
-        is_searched = self.seed % SEARCH_EVERY == 0 and not self.world.plan.eviction  # only the log shows evictions
+        is_searched = self.seed % SEARCH_EVERY == 0 and not self.plan.eviction  # only the log shows evictions
         try:
             return check_history(history, self._expiry_error_us()) if is_searched else None
         except GaveUp:
