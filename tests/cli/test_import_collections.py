@@ -114,11 +114,11 @@ def test_an_error_names_its_cause(tmp_path, text, words):
 
 
 def test_a_key_with_an_unknown_value_is_left_out_with_those_that_it_feeds(tmp_path):
-    text = "HSET h f 1\nHEXPIRE h 9 FIELDS 1 f\nHSET h g 1\nSADD s 1\nSADDEX t 9 2\nSUNIONSTORE u s t\n"
+    text = "SADD s 1\nSADDEX t 9 2\nSUNIONSTORE u s t\n"
     keys, left = read(tmp_path, text)
     assert [key.key for key in keys] == [b"s"]
     assert left == {
-        "of type hash with fields that expire": 1, "of type set with members that expire": 1,
+        "of type set with members that expire": 1,
         "of type set after SUNIONSTORE in a file of requests": 1,
     }  # fmt: skip
 
@@ -127,7 +127,7 @@ def test_a_key_with_an_unknown_value_is_left_out_with_those_that_it_feeds(tmp_pa
 def test_dumps_of_other_releases(dump):
     """tests/core/commands/test_restore.py compares their values."""
     keys, left = read(dump)
-    assert sum(isinstance(key, Compound) for key in keys) == 13 - left.pop("of type hash with fields that expire", 0)
+    assert sum(isinstance(key, Compound) for key in keys) == 13
     assert left.keys() <= {"of type array", "of type module"}
 
 

@@ -1,29 +1,19 @@
-"""Releases of Redis and Valkey that may be installed side by side, anywhere in PATH."""
+"""Releases of Redis and Valkey that may be installed side by side: on PATH, or named by FPL_REDIS."""
 
-import os
-import re
-import subprocess
-from functools import cache
 from pathlib import Path
 
 import pytest
+from tests.compat.redis_server.witness import installed
 
-RELEASES = {"Redis 7": ("redis-server", 7), "Redis 8": ("redis-server", 8), "Valkey 9": ("valkey-server", 9)}
-
-
-@cache
-def _major(program: Path) -> int:
-    said = subprocess.run([program, "--version"], capture_output=True, text=True).stdout
-    found = re.search(r"v=([0-9]+)", said)
-    return int(found[1]) if found else 0
+RELEASES = {"Redis 7": ("Redis", 7), "Redis 8": ("Redis", 8), "Valkey 9": ("Valkey", 9)}
 
 
 def server_of(release: str) -> Path:
-    """Return the path of a release's server; skip the test if it is not installed."""
-    name, major = RELEASES[release]
-    for program in (Path(folder) / name for folder in os.get_exec_path()):
-        if os.access(program, os.X_OK) and _major(program) == major:
-            return program
+    """Return the path of a release's oldest server; skip the test if it is not installed."""
+    product, major = RELEASES[release]
+    for version, program in sorted(installed(product).items()):
+        if version[0] == major:
+            return Path(program)
     pytest.skip(f"{release} is not installed")
 
 

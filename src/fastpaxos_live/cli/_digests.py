@@ -2,7 +2,7 @@
 
 import marshal
 import sqlite3
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import closing
 
 from xxhash import xxh3_128, xxh3_128_digest
@@ -21,8 +21,11 @@ def digest_of_string(value: bytes) -> bytes:
     return xxh3_128_digest(value)
 
 
-def digest_of_collection(found: Compound) -> bytes:
-    """Return the digest of a collection, in bounded memory. Raises sqlite3.Error, CommandFailed."""
+def digest_of_collection(found: Compound, on_timed: Callable[[bytes, bytes, int], object]) -> bytes:
+    """Return the digest of a collection, in bounded memory. Raises sqlite3.Error, CommandFailed.
+
+    A field that expires is not part of it: `on_timed` gets its name, the digest of its value, and its deadline.
+    """
     digest = xxh3_128()
 
     def unordered() -> Iterator[tuple[bytes, bytes]]:
@@ -35,7 +38,10 @@ def digest_of_collection(found: Compound) -> bytes:
 
     # A source may name a member again, and then the last one counts.
     for _, data in sorted(dict(unordered()).items()) if found.items.is_short else _sorted_on_disk(unordered()):
-        digest.update(data)
+        if found.items._timed and len(item := marshal.loads(data)) > 2:
+            on_timed(item[0], xxh3_128_digest(item[1]), item[2])
+        else:
+            digest.update(data)
     return digest.digest()
 
 

@@ -172,6 +172,8 @@ def _lines(result: _Result) -> Iterator[str]:
 def _detail(each: Difference) -> str:
     if each.a is None or each.b is None:
         return ""
+    if each.kind == kinds.DEADLINE and each.a.deadline == each.b.deadline:
+        return ": of a field"
     if each.kind == kinds.DEADLINE:
         return f": {each.a.deadline or 'none'} in A, {each.b.deadline or 'none'} in B"
     return escape(f": {each.a.type}" if each.a.type == each.b.type else f": {each.a.type} in A, {each.b.type} in B")

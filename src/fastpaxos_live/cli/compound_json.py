@@ -23,7 +23,7 @@ Bytes = Callable[[Any, str], bytes]  # reads a text; the second argument says wh
 def value_of(type: str, items: Iterable[Item], text: Callable[[bytes], str]) -> Any:
     """Return some items as a list or a dict; `text` converts each text."""
     if type == HASH:
-        return {text(field): text(value) for field, value in items}
+        return {text(field): text(value) for field, value, *_ in items}
     if type == ZSET:
         return {text(member): score if math.isfinite(score) else str(score) for member, score in items}
     if type != STREAM:

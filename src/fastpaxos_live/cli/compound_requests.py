@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from itertools import chain
 
 from ..codec.rdb_items import HASH, LIST, SET, STREAM, ZSET, Consumer, Group, Item, Message, Pending, State, id_text
-from .compound import Items
+from .compound import Items, distinct
 
 ADDS = {HASH: b"HSET", LIST: b"RPUSH", SET: b"SADD", ZSET: b"ZADD"}
 
@@ -17,8 +17,20 @@ def requests_of(key: bytes, type: str, items: Items) -> Iterator[Request]:
         yield from _of_stream(key, items)
         return
     for piece in items.pieces():
+        if items._timed:
+            yield from _of_fields(key, [*distinct(type, piece)])
+            continue
         pairs = ((repr(score).encode(), member) for member, score in piece) if type == ZSET else piece
         yield [ADDS[type], key, *chain.from_iterable(pairs)]
+
+
+def _of_fields(key: bytes, fields: list[Item]) -> Iterator[Request]:
+    yield [ADDS[HASH], key, *chain.from_iterable(item[:2] for item in fields)]
+    by_deadline: dict[int, list[bytes]] = {}
+    for field, _, deadline in (item for item in fields if len(item) > 2):
+        by_deadline.setdefault(deadline, []).append(field)
+    for deadline, names in by_deadline.items():
+        yield [b"HPEXPIREAT", key, b"%d" % deadline, b"FIELDS", b"%d" % len(names), *names]
 
 
 def _id(id: int) -> bytes:

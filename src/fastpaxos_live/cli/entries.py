@@ -5,20 +5,23 @@ import math
 import re
 from base64 import b64decode, b64encode
 from collections.abc import Callable, Iterable, Iterator
+from contextlib import suppress
 from decimal import Decimal
 from enum import StrEnum
 from typing import Any
 
-from ..codec.rdb_items import TYPES, Item
+from ..codec.rdb_items import HASH, TYPES, Item
 from ..disk.snapshots import Entry
+from ..spec.collections import FIELD_DEADLINE_MAX
 from ..spec.limits import DATABASES_MAX
 from ..text import did_you_mean, quoted
 from .compound import Compound, Items
 from .compound_json import Bytes, described, items_of, value_of
 from .compound_requests import requests_of
-from .sources.tally import check_deadline
+from .sources.tally import check_deadline, shown
 
-FIELDS = ("key", "value", "expires_ms", "database", "key_base64", "value_base64", "type", "more")
+_OF_FIELDS = "field_expires_ms"
+FIELDS = ("key", "value", "expires_ms", "database", "key_base64", "value_base64", "type", "more", _OF_FIELDS)
 GAPS = ("", "null", "none", "nan", "na", "n/a", "\\n")  # as tables and databases write a missing number
 
 # A number keeps its text: 1.10 is another value than 1.1.
@@ -32,14 +35,18 @@ class Format(StrEnum):
     RESP = "resp"  # requests such as SET and HSET
 
 
-def found_of(entry: Entry | Compound) -> Entry | Compound:
-    """Return a key of a snapshot: a collection as its items."""
+def found_of(entry: Entry | Compound, time_ms: int = 0) -> Entry | Compound:
+    """Return a key of a snapshot: a collection as its items, without the fields that have expired at that time."""
     if isinstance(entry, Compound) or entry.collection is None:
         return entry
     from ..reference.commands.dump_items import NAMES, items_in  # this takes long, and strings don't need it
+    from ..reference.store._fields import deadlines_in
 
-    items = Items(items_in(*entry.collection))
-    return Compound(entry.key, NAMES[entry.collection.type], items, entry.deadline, entry.database)
+    type, items, deadline = NAMES[entry.collection.type], items_in(*entry.collection), entry.deadline
+    if type == HASH and entry.collection.extra:
+        items = (item for item in items if len(item) == 2 or item[2] > time_ms)
+        deadline = deadlines_in(entry.collection.extra)[1]  # that of the entry may be the last field's
+    return Compound(entry.key, type, Items(items), deadline, entry.database)
 
 
 def fields_of(entry: Entry | Compound) -> dict[str, Any]:
@@ -52,6 +59,10 @@ def _fields(entry: Entry | Compound, items: Iterable[Item]) -> dict[str, Any]:
     if isinstance(entry, Compound):
         type = entry.type
         value = {"type": type, **_text("value", lambda text: value_of(type, items, text))}
+        if entry.items._timed:
+            name = bytes.decode if "value" in value else _base64
+            if deadlines := {name(item[0]): item[2] for item in items if len(item) > 2}:
+                value[_OF_FIELDS] = deadlines
     else:
         data = entry.value
         value = _text("value", lambda text: text(data))
@@ -67,7 +78,11 @@ def _text(name: str, make: Callable[[Callable[[bytes], str]], Any]) -> dict[str,
     try:
         return {name: make(bytes.decode)}
     except UnicodeDecodeError:
-        return {f"{name}_base64": make(lambda data: b64encode(data).decode())}
+        return {f"{name}_base64": make(_base64)}
+
+
+def _base64(data: bytes) -> str:
+    return b64encode(data).decode()
 
 
 def parse_line(line: str) -> Entry | Compound:
@@ -90,6 +105,8 @@ def entry_of(fields: Any) -> Entry | Compound:
     database = _number("database", fields, 0, DATABASES_MAX - 1, f"a number from 0 to {DATABASES_MAX - 1}")
     deadline = check_deadline(deadline, "expires_ms") if deadline > 0 else 0
     type = str(fields.get("type")).strip().lower()
+    if type != HASH and fields.get(_OF_FIELDS):
+        raise ValueError(f"only a hash can have {_OF_FIELDS}")
     if type in TYPES:
         return Compound(_bytes("key", fields), type, _items(type, fields), deadline, database)
     if type not in ("string", *GAPS):
@@ -107,7 +124,7 @@ def _number(name: str, fields: dict[str, Any], least: int, most: int, form: str)
     # A spreadsheet that writes 1.9E+12 has dropped the other digits. Nine places still have the second.
     if re.fullmatch(r"-?[0-9]{1,20}(\.[0-9]{1,20})?(e\+?[0-9]{1,2})?|[0-9]\.[0-9]{9,20}E\+?[0-9]{1,2}", text):
         number = Decimal(text)
-        if least <= number <= most and (number == int(number) or name == "expires_ms"):
+        if least <= number <= most and (number == int(number) or name.endswith("expires_ms")):
             return math.ceil(number)
     raise ValueError(f"{name} is {form}, not {quoted(text)}")
 
@@ -153,7 +170,24 @@ def _items(type: str, fields: dict[str, Any]) -> Items:
             value = DECODER.decode(value)
         except (ValueError, RecursionError):
             raise ValueError(f"the value of a {type} is an array or an object in JSON, not {quoted(value)}") from None
-    return Items(items_of(type, value, read))
+    items = items_of(type, value, read)
+    return Items(_with_deadlines(items, fields[_OF_FIELDS], read) if fields.get(_OF_FIELDS) else items)
+
+
+def _with_deadlines(items: Iterable[Item], written: Any, read: Bytes) -> Iterator[Item]:
+    with suppress(ValueError, RecursionError):
+        written = DECODER.decode(written) if isinstance(written, str) else written
+    if not isinstance(written, dict):
+        raise ValueError(f"{_OF_FIELDS} is an object with a time for some fields, not {described(written)}")
+    bounds = -1, FIELD_DEADLINE_MAX, "milliseconds since 1970"
+    deadlines = {
+        read(field, "a field"): _number(_OF_FIELDS, {_OF_FIELDS: time}, *bounds)
+        for field, time in written.items()}
+    for field, value in items:
+        deadline = deadlines.pop(field, 0)
+        yield (field, value, check_deadline(deadline, _OF_FIELDS)) if deadline > 0 else (field, value)
+    if deadlines:
+        raise ValueError(f"{_OF_FIELDS} names {shown(next(iter(deadlines)))}, which the value lacks")
 
 
 def json_line(fields: dict[str, Any]) -> str:

@@ -20,7 +20,7 @@ from ..disk.snapshots import Entry
 from ..login import Login
 from ..spec.limits import VALUE_BYTES_MAX
 from ..spec.operations import LEVELS
-from ..spec.types.dump import OP_RESTORE_WORDS
+from ..spec.types.dump import OP_RESTORE_FIELDS, OP_RESTORE_WORDS
 from ..text import STANDARD, Address, InputError, Url, escape, is_url, parse_addresses, parse_url, read_text
 from ._copy_extras import copy_libraries, copy_users
 from ._import_report import Report
@@ -70,6 +70,7 @@ class Target:
             raise CommandFailed(asker.no_answer(address))
         self._info = info
         self.takes_collections = int(info.get("level", 1)) >= LEVELS[OP_RESTORE_WORDS]
+        self._takes_timed = int(info.get("level", 1)) >= LEVELS[OP_RESTORE_FIELDS]
         self._connect(address)
 
     def _connect(self, address: Address) -> None:
@@ -130,6 +131,7 @@ def import_(
     extras = Extras(None if no_functions else {}, None if no_users else {})
     tally = Tally(VALUE_BYTES_MAX if target is None else longest_value(target.client), _extras=extras)
     tally.takes_collections = target is None or target.takes_collections
+    tally._takes_timed = target is None or target._takes_timed
     count = copy(entries_of(source, tally, password_file, one_node), tally, None if dry_run else target)
     ask = None if target is None or dry_run else partial(_ask, target)
     try:

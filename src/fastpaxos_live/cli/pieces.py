@@ -8,6 +8,7 @@ if the import dies, and a piece is not added after that.
 import secrets
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
+from itertools import chain
 from typing import Any
 
 import redis
@@ -47,13 +48,16 @@ def write_in_pieces(ask: Ask, once: Ask, found: Compound, longest: int, show: Ca
             if isinstance(reply, redis.RedisError):
                 raise reply
 
+    # A field of its own keeps the temporary key while all others that it has so far expire.
+    is_timed = found.items._timed > 0
+    keep, release = [[b"HSET", draft, suffix, b""]] * is_timed, [[b"HDEL", found.key, suffix]] * is_timed
     try:
-        for requests, more in _groups(requests_of(draft, found.type, found.items)):
+        for requests, more in _groups(chain(keep, requests_of(draft, found.type, found.items))):
             execute([*requests, [b"PEXPIRE", draft, b"%d" % SESSION_MS]])
             size += more
             show(f"writing {shown(found.key)}: {size >> 20} MiB")
         expiry = [b"PEXPIREAT", found.key, b"%d" % found.deadline] if found.deadline else [b"PERSIST", found.key]
-        execute([[b"RENAME", draft, found.key], expiry])
+        execute([[b"RENAME", draft, found.key], expiry, *release])
     except redis.ResponseError as error:
         raise CommandFailed(f"key {shown(found.key)}: {PAUSED if code_of(error) == 'NOSESSION' else error}") from None
     finally:

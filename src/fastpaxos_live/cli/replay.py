@@ -16,7 +16,7 @@ from ..disk.snapshots import Entry, entries_in
 from ..disk.tools.replay import Moment, PointInTime, TooEarly, differences, entries, replay_until, write_snapshot
 from ..spec.limits import DATABASES_MAX, INSTANCE_MAX, SCRIPTS_AT, SESSIONS_AT, USERS_AT
 from ..text import InputError, escape, parse_duration
-from .entries import Format, fields_of, json_line, lines_of
+from .entries import Format, fields_of, found_of, json_line, lines_of
 from .errors import CommandFailed
 from .files import placed, read
 from .recover import opened
@@ -151,11 +151,11 @@ def show(point: PointInTime, key: str, database: int, as_json: bool) -> None:
     found = next((entry for entry in there if (entry.database, entry.key) == wanted), None)
     if found is None:
         raise CommandFailed(f"there was no key {key!r} after instance {point.instance}, at {time_text(point.time_ms)}")
+    fields = fields_of(found_of(found, point.time_ms))
     if as_json:
-        print(json.dumps({"instance": point.instance, "time": time_text(point.time_ms), **fields_of(found)}, indent=2))
+        print(json.dumps({"instance": point.instance, "time": time_text(point.time_ms), **fields}, indent=2))
     elif found.collection is not None:
-        fields = fields_of(found)
-        print(json_line({name: fields[name] for name in fields if name.startswith(("type", "value"))}))
+        print(json_line({name: fields[name] for name in fields if name.startswith(("type", "value", "field"))}))
     else:
         put(found.value + b"\n")
 

@@ -1,25 +1,40 @@
-"""Converts a snapshot to a dump.rdb in the format of Redis 7.0, which all later releases of Redis and Valkey load."""
+"""Converts a snapshot to a dump.rdb in the format of Redis 7.0, which all later releases of Redis and Valkey load.
+
+Only a snapshot with fields that expire needs a later format. Redis 7.4 and Valkey 9 each have their own.
+"""
 
 from collections.abc import Iterable, Iterator
 
-from ..codec.rdb import RDB_STRING, RDB_VERSION, packed_length, packed_string
+from ..codec.rdb import RDB_STRING, RDB_VALKEY, RDB_VERSION, packed_length, packed_string
 from ..codec.rdb_items import ID_HALF, Group, Item, Message, State
 from ..codec.rdb_packed import listpack
-from ..codec.rdb_read import DOUBLE, ID_BYTES, RDB_STREAM_2
-from ..codec.rdb_write import _KINDS, RDB_NODE_BYTES, RDB_NODE_MESSAGES, _elements, _group, _id
+from ..codec.rdb_read import _RDB_TIMED_HASH, DOUBLE, ID_BYTES, RDB_STREAM_2
+from ..codec.rdb_write import (
+    _KINDS,
+    _RDB_VERSION_TIMED,
+    RDB_NODE_BYTES,
+    RDB_NODE_MESSAGES,
+    _elements,
+    _group,
+    _id,
+    _time,
+)
 from ..disk.files import Readable
 from ..disk.snapshots import BadSnapshot
 from ..disk.tools._crc64 import extend
-from ..disk.tools._walk import Record, walk
+from ..disk.tools._walk import Record, Stored, time_of, walk
 from ..reference.commands.dump_items import NAMES, _fields, items_in
 from ..reference.commands.streams_records import id_of
+from ..reference.store._fields import deadlines_in
 from ..scripts.catalog import _unpack, holds_libraries
-from ..spec.collections import TREE_EXTRA, TREE_MAIN, TYPE_STREAM, TYPE_ZSET
+from ..spec.collections import TREE_EXTRA, TREE_MAIN, TYPE_HASH, TYPE_STREAM, TYPE_ZSET
 from ..spec.limits import DATABASES_MAX
 from ..text import quoted
 
 PART_BYTES = 1 << 20
 LIBRARY, DEADLINE_MS, SELECT, END = b"\xf5", b"\xfc", b"\xfe", b"\xff"
+_MAGIC_TIMED, _MAGIC_VALKEY = b"REDIS%04d" % _RDB_VERSION_TIMED, b"VALKEY%03d" % RDB_VALKEY
+_VALKEY_TIMED_HASH = 22
 # Releases disagree on the bytes that follow a text of these lengths in a listpack, and misread those of the others.
 DISPUTED_BYTES = frozenset((1 << bits) - 6 for bits in (14, 21, 28))
 
@@ -30,11 +45,11 @@ class Unportable(Exception):
     """No dump with this key is right for all servers; the text is one line."""
 
 
-def rdb_of(snapshot: Readable, *, with_keys: bool = True) -> Iterator[bytes]:
+def rdb_of(snapshot: Readable, *, with_keys: bool = True, for_valkey: bool = False) -> Iterator[bytes]:
     """Yield the file in parts. Raises BadSnapshot, Unportable, OSError; it has no end then, so no server loads it."""
     crc, part = 0, bytearray()
     try:
-        for data in _content(snapshot, with_keys):
+        for data in _content(snapshot, with_keys, for_valkey):
             part += data
             if len(part) >= PART_BYTES:
                 crc = extend(crc, part)
@@ -45,10 +60,12 @@ def rdb_of(snapshot: Readable, *, with_keys: bool = True) -> Iterator[bytes]:
     yield bytes(part) + extend(crc, part).to_bytes(8, "little")
 
 
-def _content(snapshot: Readable, with_keys: bool) -> Iterator[bytes]:
-    yield b"REDIS%04d" % RDB_VERSION
-    selected = None
-    for database, entry, records in walk(snapshot):
+def _content(snapshot: Readable, with_keys: bool, for_valkey: bool) -> Iterator[bytes]:
+    is_timed = with_keys and any(map(_has_deadlines, walk(snapshot, only_large=True)))  # such a hash is never packed
+    yield (_MAGIC_VALKEY if for_valkey else _MAGIC_TIMED) if is_timed else b"REDIS%04d" % RDB_VERSION
+    selected, time_ms = None, time_of(snapshot)
+    for stored in walk(snapshot):
+        database, entry, records = stored
         if holds_libraries(database, entry.key):
             yield from (LIBRARY + packed_string(code) for code in _unpack(entry.value).values())
         if database >= DATABASES_MAX or not with_keys:
@@ -56,6 +73,9 @@ def _content(snapshot: Readable, with_keys: bool) -> Iterator[bytes]:
         if database != selected:
             selected = database
             yield SELECT + packed_length(database)
+        if is_timed and records is not None and _has_deadlines(stored):
+            yield from _timed_hash(entry.key, records, time_ms, for_valkey)
+            continue
         if entry.deadline:
             yield DEADLINE_MS + entry.deadline.to_bytes(8, "little")
         if records is None:
@@ -75,6 +95,29 @@ def _collection(kind: int, key: bytes, records: Iterable[Record]) -> Iterator[by
     yield bytes([_KINDS[NAMES[kind]]]) + packed_string(key) + packed_length(sum(1 for _ in _tree(records, TREE_MAIN)))
     for item in items_in(kind, _tree(records, TREE_MAIN), []):  # type: ignore[arg-type]  # it reads them once
         yield packed_string(item[0]) + DOUBLE.pack(item[1]) if kind == TYPE_ZSET else b"".join(map(packed_string, item))
+
+
+def _has_deadlines(stored: Stored) -> bool:
+    return stored.records is not None and stored.entry.value[0] == TYPE_HASH and any(_tree(stored.records, TREE_EXTRA))
+
+
+def _timed_hash(key: bytes, records: Iterable[Record], time_ms: int, for_valkey: bool) -> Iterator[bytes]:
+    deadlines, of_key = deadlines_in([*_tree(records, TREE_EXTRA)])
+    first = min((deadline for deadline in deadlines.values() if deadline > time_ms), default=0)
+
+    def fields() -> Iterator[Pair]:
+        return (pair for pair in _tree(records, TREE_MAIN) if not 0 < deadlines.get(pair[0], 0) <= time_ms)
+
+    if of_key:
+        yield DEADLINE_MS + _time(of_key)
+    kind = _KINDS[NAMES[TYPE_HASH]] if not first else _VALKEY_TIMED_HASH if for_valkey else _RDB_TIMED_HASH
+    yield bytes([kind]) + packed_string(key) + _time(first) * (kind == _RDB_TIMED_HASH)
+    yield packed_length(sum(1 for _ in fields()))
+    for field, value in fields():
+        deadline = deadlines.get(field)
+        if kind == _RDB_TIMED_HASH:
+            yield packed_length(deadline - first + 1 if deadline else 0)
+        yield packed_string(field) + packed_string(value) + _time(deadline or -1) * (kind == _VALKEY_TIMED_HASH)
 
 
 def _nodes(records: Iterable[Record]) -> Iterator[list[Pair]]:

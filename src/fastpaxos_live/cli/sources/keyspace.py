@@ -12,6 +12,7 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator
 from functools import reduce
 from io import BytesIO
+from itertools import takewhile
 from typing import NamedTuple
 
 from ...codec.integer import parse_integer
@@ -27,7 +28,7 @@ from ..compound import Compound
 from ._extras import library_name
 from .executor import Executor, Live
 from .rdb import MEMBERS_EXPIRE, Rdb, extend
-from .tally import FIELDS_EXPIRE, Found, Other, check_deadline, now_ms, shown
+from .tally import Found, Other, check_deadline, now_ms, shown
 
 # Commands that may create a collection or a HyperLogLog: the type, and the place of that key among the arguments.
 CREATORS = {
@@ -42,12 +43,11 @@ CREATORS = {
     for name in names.split()
 }  # fmt: skip
 STORES = {b"sort": "list", b"georadius": "zset", b"georadiusbymember": "zset"}  # at the key after STORE
-WITHOUT_EFFECT = set(b"ping echo publish spublish script pfdebug get hpersist spersist xcfgset xidmprecord".split())
+WITHOUT_EFFECT = set(b"ping echo publish spublish script pfdebug get spersist xcfgset xidmprecord".split())
 # Commands of later releases that change the key in their first argument, and why that is left out then.
 LATER = {
-    **dict.fromkeys(b"hexpire hpexpire hexpireat hpexpireat hgetex hsetex".split(), FIELDS_EXPIRE),
     **dict.fromkeys(b"spexpireat saddex".split(), MEMBERS_EXPIRE),
-    **dict.fromkeys(b"hgetdel lmovem zmove xdelex xackdel xnack vrem vsetattr ardel ardelrange arseek".split(), ""),
+    **dict.fromkeys(b"lmovem zmove xdelex xackdel xnack vrem vsetattr ardel ardelrange arseek".split(), ""),
 }
 _XADD_OPTIONS = {  # with their numbers of values
     b"nomkstream": 0, b"keepref": 0, b"delref": 0, b"acked": 0, b"maxlen": 1, b"minid": 1, b"limit": 1}
@@ -308,10 +308,10 @@ class Keyspace:
             self._keys[key] = Held(self._keys[key].value)
 
     def run_hsetex(self, key: bytes, *args: bytes) -> None:
-        if [word.lower() for word in args[:2]] == [b"keepttl", b"fields"]:  # Redis 8 logs HINCRBYFLOAT so
-            self._on_collections(b"hset", [key, *args[3:]])
-        else:
-            self._lose(b"hsetex", [key], [key])
+        # A server logs only what it has set, so the conditions have held. A cell lacks those of Valkey on the key.
+        options = [*takewhile(lambda word: word.lower() != b"fields", args)]
+        kept = [word for word in options if not self._is_logged or word.lower() not in (b"nx", b"xx", b"fnx", b"fxx")]
+        self._on_collections(b"hsetex", [key, *kept, *args[len(options) :]])
 
     def run_xadd(self, key: bytes, *args: bytes) -> None:
         # Redis logs only an entry that it has added, so the option against duplicates has done its job.

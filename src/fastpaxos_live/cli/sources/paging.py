@@ -13,6 +13,7 @@ PAGE_ITEMS_FIRST = 8
 PAGE_ITEMS_MAX = 2000
 PAGE_BYTES = 1 << 20
 ID_END = 1 << 128
+_GONE = -2  # in place of a deadline: the field has just expired
 SCANS = {HASH: "HSCAN", SET: "SSCAN", ZSET: "ZSCAN"}
 
 Ask = Callable[..., Any]  # sends a request, and returns its reply as RESP2 has it
@@ -20,11 +21,11 @@ Page = tuple[list[Item], int | None]  # with the place of the next one
 
 
 class FieldsExpire(Exception):
-    """The hash has fields that expire."""
+    """Nothing raises this; programs that were written against a release may catch it."""
 
 
 def items_of(ask: Ask, key: bytes, type: str) -> Iterator[Item]:
-    """Yield the items of a key that does not change meanwhile. Raises RedisError, FieldsExpire."""
+    """Yield the items of a key that does not change meanwhile. Raises RedisError."""
     if type == STREAM:
         return _of_stream(ask, key)
     if type == LIST:
@@ -36,7 +37,7 @@ def items_of(ask: Ask, key: bytes, type: str) -> Iterator[Item]:
 def _may_expire(ask: Ask, key: bytes) -> bool:
     # Returns whether the server has fields that expire at all.
     try:
-        _left_ms(ask, key, [b""])
+        _deadlines(ask, key, [b""])
     except redis.ResponseError as error:
         if "unknown command" in str(error):
             return False
@@ -44,8 +45,8 @@ def _may_expire(ask: Ask, key: bytes) -> bool:
     return True
 
 
-def _left_ms(ask: Ask, key: bytes, fields: list[bytes]) -> Any:
-    return ask("HPTTL", key, "FIELDS", len(fields), *fields) if fields else []
+def _deadlines(ask: Ask, key: bytes, fields: list[bytes]) -> Any:
+    return ask("HPEXPIRETIME", key, "FIELDS", len(fields), *fields) if fields else []
 
 
 def _paged(page: Callable[[int, int], Page]) -> Iterator[Item]:
@@ -65,8 +66,9 @@ def _of_list(ask: Ask, key: bytes, at: int, count: int) -> Page:
 
 def _scanned(ask: Ask, key: bytes, type: str, expires: bool, cursor: int, count: int) -> Page:
     following, texts = ask(SCANS[type], key, cursor, "COUNT", count)
-    if expires and any(left_ms >= 0 for left_ms in _left_ms(ask, key, texts[::2])):
-        raise FieldsExpire
+    if expires:
+        fields = zip(texts[::2], texts[1::2], _deadlines(ask, key, texts[::2]), strict=True)
+        return [item if item[2] > 0 else item[:2] for item in fields if item[2] != _GONE], int(following) or None
     values = map(float, texts[1::2]) if type == ZSET else texts[1::2]
     return [*(zip(texts) if type == SET else zip(texts[::2], values, strict=True))], int(following) or None
 

@@ -10,7 +10,7 @@ from io import BufferedIOBase
 from string import ascii_lowercase, ascii_uppercase, digits
 from typing import Any
 
-from ...codec.rdb_items import SET, STREAM, TYPES, sound_stream
+from ...codec.rdb_items import HASH, SET, STREAM, TYPES, sound_stream
 from ...codec.rdb_packed import Malformed
 from ...codec.rdb_read import Reader, has_expiring_fields, type_of
 from ...disk.snapshots import Entry
@@ -19,7 +19,7 @@ from ...disk.tools._crc64 import extend
 from ...text import InputError
 from ..compound import Compound, Items
 from ._extras import library_name
-from .tally import _MODULE, FIELDS_EXPIRE, Found, Other
+from .tally import _MODULE, Found, Other
 
 MAGIC = re.compile(rb"REDIS([0-9]{4})|VALKEY([0-9]{3})")
 PART_BYTES = 1 << 20
@@ -48,7 +48,6 @@ COMMON: Types = {
     251: ("", ("n", "n")),  # the sizes of a database
 }  # fmt: skip
 OF_REDIS: Types = COMMON | {
-    22: ("hash", (["n", "s", "s"],)), 23: ("hash", ("s",)), 24: ("hash", (8, ["n", "s", "s"])), 25: ("hash", (8, "s")),
     28: ("array", ("array",)), 30: ("hash", ("s",)),
     32: ("hash", ("templated",)), 33: ("bitmap", ("n", "s")), 34: ("set", (8, "s")), 35: ("set", (8, ["n", "s"])),
     36: ("gcra", ("n",)),
@@ -57,7 +56,7 @@ OF_REDIS: Types = COMMON | {
     243: ("", ([4, "module"],)),  # the notes of modules on the next key
 }  # fmt: skip
 OF_VALKEY: Types = COMMON | {
-    22: ("hash", (["s", "s", 8],)), 23: ("pathhash", (["s", ["s", "s"]],)),
+    23: ("pathhash", (["s", ["s", "s"]],)),
     243: ("", ("s", ["n", "n"])),  # slots that the node is importing
 }  # fmt: skip
 VALKEY_FIRST = 80  # the version in which its numbers diverge from those of Redis
@@ -90,14 +89,14 @@ class Rdb(Reader):
         if magic is None:
             raise Malformed("it is not an RDB file")
         version = int(magic[1] or magic[2])
-        types = _types_of(version)
+        types, is_valkey = _types_of(version), version >= VALKEY_FIRST
         database = deadline = 0
         while (kind := self.take(1)[0]) != END:
             if kind == SELECT:
                 database = self.number()
             elif kind in (DEADLINE_MS, DEADLINE_S):
                 deadline = max(1, self.signed(8) if kind == DEADLINE_MS else 1000 * self.signed(4))
-            elif kind == STRING or type_of(kind, version >= VALKEY_FIRST):
+            elif kind == STRING or type_of(kind, is_valkey) or has_expiring_fields(kind, is_valkey):
                 found = self._value(kind, version, self.string(), deadline, database)
                 if not isinstance(found, Compound) or found.items.count:  # Redis drops an empty one, too
                     yield found
@@ -142,11 +141,12 @@ class Rdb(Reader):
         if type := type_of(kind, version >= VALKEY_FIRST):
             items = self.items(kind)
             return Compound(key, type, Items(sound_stream(items) if type == STREAM else items), deadline, database)
+        if has_expiring_fields(kind, version >= VALKEY_FIRST):
+            return Compound(key, HASH, Items(self._timed_fields(kind, version >= VALKEY_FIRST)), deadline, database)
         name = _types_of(version).get(kind, ("unknown",))[0]
         if name == _MODULE:
             return Other(key, name, deadline, database, _module_name(self.number()))
-        why = FIELDS_EXPIRE if has_expiring_fields(kind, version >= VALKEY_FIRST) else UNREAD * (name in TYPES)
-        return Other(key, name, deadline, database, MEMBERS_EXPIRE if name == SET else why)
+        return Other(key, name, deadline, database, MEMBERS_EXPIRE if name == SET else UNREAD * (name in TYPES))
 
     @contextmanager
     def _naming_damage(self) -> Iterator[None]:

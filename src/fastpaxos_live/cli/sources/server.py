@@ -24,6 +24,7 @@ from ...codec.rdb_items import STREAM, TYPES, Item, sound_stream
 from ...codec.rdb_packed import Malformed
 from ...disk.snapshots import Entry
 from ...login import Login, refusal_of
+from ...spec.collections import FIELD_DEADLINE_MAX
 from ...spec.limits import DATABASES_MAX
 from ...text import Address, InputError, Url, parse_address
 from ..compound import Compound, Items
@@ -31,7 +32,7 @@ from ..errors import CommandFailed
 from . import paging
 from ._pipeline import ask_each
 from .rdb import UNREAD, Rdb
-from .tally import FIELDS_EXPIRE, TOO_LONG, Found, Other, Tally, now_ms, shown
+from .tally import TOO_LONG, Found, Other, Tally, now_ms, shown
 
 STEP_KEYS = 500
 STEP_BYTES = 1 << 20
@@ -261,6 +262,7 @@ class _Reader:
         """`patient` is a client for single long values, which does not convert replies."""
         self._server, self._patient, self._database, self._tally = server, patient, database, tally
         self._expiry = ""  # the command for a key's deadline
+        self._skew_ms = 0  # how far the server's clock is ahead of ours, if that is too far
 
     def read(self, keys: list[bytes]) -> Iterator[Found]:
         """Yield these keys, except for those that are gone, and for long strings, which are counted."""
@@ -296,7 +298,9 @@ class _Reader:
     def _choose_expiry(self, key: bytes) -> str:
         # PEXPIRETIME is exact. But Redis 6 lacks it, and by a clock that is wrong keys would expire early or late.
         info: Any = self._server.info("server")
-        is_in_step = abs(info.get("server_time_usec", 0) // 1000 - now_ms()) <= _SKEW_MS_MAX
+        skew_ms = info.get("server_time_usec", 0) // 1000 - now_ms()
+        is_in_step = abs(skew_ms) <= _SKEW_MS_MAX
+        self._skew_ms = 0 if is_in_step or "server_time_usec" not in info else skew_ms
         is_exact = is_in_step and isinstance(ask_each(self._server, [("PEXPIRETIME", key)])[0], int)
         return "PEXPIRETIME" if is_exact else "PTTL"
 
@@ -324,7 +328,7 @@ class _Reader:
     def _of_payload(self, key: bytes, payload: bytes, deadline: int) -> Found | None:
         # Returns None for an encoding that is not read here.
         reader = Rdb(BytesIO(payload), f"the DUMP of {shown(key)}")
-        found = reader.payload(version_of(payload), key, deadline, self._database)
+        found = self._by_our_clock(reader.payload(version_of(payload), key, deadline, self._database))
         return None if isinstance(found, Other) and (found.type == "unknown" or found.why == UNREAD) else found
 
     def _alone(self, key: bytes, may_dump: bool) -> Iterator[Found]:
@@ -370,10 +374,16 @@ class _Reader:
         if type not in TYPES:
             return Other(key, type, 0, self._database)
         items = self._shown(key, paging.items_of(ask, key, type))
-        try:
-            return Compound(key, type, Items(sound_stream(items) if type == STREAM else items), 0, self._database)
-        except paging.FieldsExpire:
-            return Other(key, type, 0, self._database, FIELDS_EXPIRE)
+        items = sound_stream(items) if type == STREAM else items
+        return self._by_our_clock(Compound(key, type, Items(items), 0, self._database))
+
+    def _by_our_clock(self, found: Found) -> Found:
+        # The deadlines of fields always come as times of the server's clock.
+        if not (self._skew_ms and isinstance(found, Compound) and found.items._timed):
+            return found
+        return found._replace(items=Items(
+            (field, value, *(max(1, min(time - self._skew_ms, FIELD_DEADLINE_MAX)) for time in deadline))
+            for field, value, *deadline in found.items))
 
     def _shown(self, key: bytes, items: Iterator[Item]) -> Iterator[Item]:
         for count, item in enumerate(items, 1):

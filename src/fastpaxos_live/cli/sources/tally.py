@@ -10,7 +10,7 @@ from ...codec.rdb_items import TYPES
 from ...disk.snapshots import Entry
 from ...spec.limits import DATABASES_MAX
 from ...text import escape, quoted
-from ..compound import Compound
+from ..compound import Compound, _end_of
 from ..libraries import LEFT_OUT
 from ._extras import Extras
 
@@ -48,6 +48,7 @@ class Tally:
     show: Callable[[str], None] = lambda text: None  # tells the operator how far the work is
     _extras: Extras = field(default_factory=Extras, kw_only=True)
     _databases: float = field(default=DATABASES_MAX, kw_only=True)  # from this number on, values are of no use
+    _takes_timed: bool = field(default=True, kw_only=True)  # fields that expire
     # By reason: the database, the key, and the name of a module's type.
     _named: dict[str, list[tuple[int, bytes, str]]] = field(default_factory=dict, init=False)
     _unselected: int = field(default=0, init=False)  # of `left`: in other databases than that of the URL
@@ -55,7 +56,7 @@ class Tally:
     def admits(self, found: Found) -> bool:
         """Return whether the key is to be written now; count it otherwise."""
         module = found.why if isinstance(found, Other) and found.type == _MODULE else ""
-        if 0 < found.deadline <= now_ms():
+        if 0 < (_end_of(found) if isinstance(found, Compound) else found.deadline) <= now_ms():
             reason = PASSED  # writing it would delete a key of that name
         elif found.database >= self._databases:
             reason = f"in db{found.database}"
@@ -65,6 +66,8 @@ class Tally:
                 self.notes.append(ONLY_STRINGS)
         elif isinstance(found, Other):
             reason = f"of type {found.type} {'' if module else found.why}".rstrip()
+        elif isinstance(found, Compound) and found.items._timed and not self._takes_timed:
+            reason = f"of type hash {FIELDS_EXPIRE}, before `fastpaxos-live upgrade finish`"
         elif longest_of(found) > self.longest:
             reason = TOO_LONG
         else:

@@ -33,7 +33,12 @@ class _Pieces:
             yield from records_of(next(islice(entries_of(chunk.payload, chunk.records, chunk.version), index, None)))
 
 
-def walk(file: Readable) -> Iterator[Stored]:
+def time_of(file: Readable) -> int:
+    """Return the log time of a snapshot, in ms. Raises BadSnapshot, OSError."""
+    return _handle(file, cell_of(file)).time_ms
+
+
+def walk(file: Readable, *, only_large: bool = False) -> Iterator[Stored]:
     """Yield all that has not expired at the snapshot's log time. Raises BadSnapshot, ValueError, OSError."""
     from ...reference.store.collection import Collection, is_large, is_sound  # late, as in `snapshots`
     from ...reference.store.pieces import raw_records
@@ -46,6 +51,8 @@ def walk(file: Readable) -> Iterator[Stored]:
             records: Iterable[Record] | None = None
             if entry.is_piece:
                 pieces.places.append((chunk.end - len(chunk.payload) - CHUNK_BYTES, number, index))
+                continue
+            if only_large and not pieces.places:
                 continue
             if entry.form == FORM_COLLECTION:
                 if not is_sound(entry.value):
