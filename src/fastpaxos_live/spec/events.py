@@ -96,6 +96,7 @@ WRITTEN = {
     "setrange": EVENT_SETRANGE, "append": EVENT_APPEND, "bitfield": EVENT_SETBIT, "incrby": EVENT_INCRBY,
     "incrbyfloat": EVENT_INCRBYFLOAT, "restore": EVENT_RESTORE, "copy": EVENT_COPY_TO, "rename": EVENT_RENAME_TO,
     "move": EVENT_MOVE_TO, "pfadd": EVENT_PFADD, "pfmerge": EVENT_PFADD, "pfdebug": EVENT_PFADD,
+    "increx": EVENT_INCRBY, "increxfloat": EVENT_INCRBYFLOAT,
 }  # fmt: skip
 """By the name of an operation: the event of a key that gets a value. For all others it is EVENT_SET."""
 
