@@ -161,10 +161,12 @@ def test_a_follower_that_has_missed_a_revocation_admits_nothing(core: str, revoc
     lines = on_keys() + ([] if "~own" in revocation else [*ON_ALL, "DEBUG POPULATE 3"])
     client.send(*lines)
     assert [line for line in lines if not is_refusal(client.reply(), code)] == []
-    parts = [line for line in lines if not line.startswith("WATCH")]
-    client.send(*(each for line in parts for each in ("MULTI", line, "EXEC")))
-    for line in parts:
-        replies = [client.reply() for _ in range(3)]
+    # Each has its own connection: one after the other, they would outlast the follower's trust in its master.
+    parts = [(line, cell.connect(follower, "AUTH u pw")) for line in lines if not line.startswith("WATCH")]
+    for line, own in parts:
+        own.send("MULTI", line, "EXEC")
+    for line, own in parts:
+        replies = [own.reply() for _ in range(3)]
         assert replies[:2] == [OK, b"+QUEUED\r\n"] and is_refusal(replies[2], code), line
     if "~own" not in revocation:
         assert is_refusal(client.ask("ACL SETUSER other on nopass +@all"), code)

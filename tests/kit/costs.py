@@ -36,6 +36,9 @@ ON_KEYS = [
     "FPL.CURSOR", "FPL.STOPCHANGES",
     "PUBLISH {k} m", "SPUBLISH {k} m",
     "DELIFEQ {k} 0123456789abcdef", "SETBIT key:0 {far} 1", "APPEND key:0 x", "BITFIELD key:0 INCRBY i64 32760 1",
+    "DELEX {k} IFDEQ 0123456789abcdef", "DIGEST {k}", "SET {k} v IFDEQ 0123456789abcdef",
+    "MSETEX 2 {k} v {n} v EX 1000", "INCREX {k} EX 1000", "INCREX {n} BYFLOAT 1.5 UBOUND 1e30",
+    "BITOP ONE {n} {k} {k}",
     "SETRANGE key:0 4095 xx; EXPIRE key:0 1000", "SET key:0 v; SETBIT key:0 131071 1; SETBIT key:0 1 1",
 ]  # fmt: skip
 ON_ALL = ["DBSIZE", "FLUSHALL", "FPL.EPOCH", "KEYS *1*2*", "RANDOMKEY", "SCAN 0 COUNT 4096 MATCH *1*2*", "SWAPDB 0 1"]
@@ -86,11 +89,13 @@ ON_MEMBERS = {
     GEO: "GEOADD {k} {at} {n} | GEODIST {k} {m} member:0 | GEOHASH {k} {m} | GEOPOS {k} {m} | "
     "GEORADIUS {k} 0 0 20000 km STOREDIST {n} | GEORADIUS_RO {k} {at} 1 m | GEORADIUSBYMEMBER {k} {m} 500 km ASC | "
     "GEORADIUSBYMEMBER_RO {k} {m} 1 m | GEOSEARCH {k} FROMLONLAT 0 0 BYBOX 40000 40000 km ASC WITHDIST WITHCOORD | "
-    "GEOSEARCHSTORE {n} {k} FROMMEMBER {m} BYRADIUS 5000 km",
+    "GEOSEARCH {k} BYPOLYGON 3 -170 -80 170 -80 0 80 | GEOSEARCHSTORE {n} {k} FROMMEMBER {m} BYRADIUS 5000 km",
     HLL: "PFADD {k} {n} | PFCOUNT {k} | PFCOUNT {k} {k} {k} {k} | PFDEBUG GETREG {k} | PFMERGE {n} {k} key:0",
     STREAM: "DUMP {k} | XACK {k} g 1-{i} | XADD {k} MAXLEN 99 * f v | XAUTOCLAIM {k} g {n} 0 0 | "
     "XCLAIM {k} g {n} 0 1-{i} | XDEL {k} 1-{i} | XGROUP CREATE {k} {n} 0 | XINFO STREAM {k} FULL | XLEN {k} | "
     "XPENDING {k} g - + 1000 | XRANGE {k} - + | XREAD STREAMS {k} 0 | XREADGROUP GROUP g c STREAMS {k} 0 | "
+    "XACKDEL {k} g ACKED IDS 1 1-{i} | XDELEX {k} DELREF IDS 1 1-{i} | XNACK {k} g FAIL IDS 1 1-{i} | "
+    "XTRIM {k} MINID 1-{i} DELREF | XTRIM {k} MAXLEN 0 ACKED | "
     "XREVRANGE {k} + - COUNT 9 | XSETID {k} 2-{i} | XTRIM {k} MINID 1-{i} | "
     "XGROUP SETID {k} g 0; XREADGROUP GROUP g d COUNT 100 STREAMS {k} >",
 }  # fmt: skip

@@ -160,7 +160,7 @@ def test_a_refused_bgsave_has_no_effect(solo: Solo) -> None:
         ("CLUSTER KEYSLOT foo", ":12182"),
         ("CLUSTER DANCE", "-ERR unknown subcommand 'DANCE'. Try CLUSTER HELP."),
         ("FPL.DANCE a b", "-ERR unknown command 'FPL.DANCE', with args beginning with: 'a' 'b' "),
-        ("MEMORY DOCTOR", "-ERR unknown subcommand 'DOCTOR'. Try MEMORY HELP."),
+        ("MEMORY DANCE", "-ERR unknown subcommand 'DANCE'. Try MEMORY HELP."),
         ("MEMORY USAGE", "-ERR wrong number of arguments for 'memory|usage' command"),
         ("MEMORY USAGE nothing SAMPLES 0", "$-1"),
         ("OBJECT ENCODING nothing", "$-1"),
@@ -199,10 +199,10 @@ def test_hello_changes_the_protocol(solo: Solo) -> None:
     assert solo.ask("CLIENT GETNAME") == b"$-1\r\n"
 
 
-def test_a_refused_hello_changes_nothing_but_the_name_before_its_error(solo: Solo) -> None:
+def test_a_refused_hello_changes_not_even_the_name(solo: Solo) -> None:
     assert solo.ask("HELLO 3 SETNAME me DANCE").startswith(b"-ERR Syntax error")
     assert solo.ask("GET nothing") == b"$-1\r\n"
-    assert solo.ask("CLIENT GETNAME") == b"$2\r\nme\r\n"
+    assert solo.ask("CLIENT GETNAME") == b"$-1\r\n"
 
 
 def id_of(solo: Solo, conn: int) -> int:

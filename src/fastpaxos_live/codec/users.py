@@ -15,6 +15,7 @@ from .integer import parse_integer
 from .ops import op_decode, part_keys
 
 _HEAD, _LOGIN, _RULE = packing(spec.UsersHead), packing(spec.LoginRecord), packing(spec.RuleRecord)
+_SHOWING = {b"GET", b"IFEQ", b"IFNE", b"IFDEQ", b"IFDNE"}  # options of SET: a condition tests a guess of the value
 _TEST_WORDS = {b"VALUE": 4, b"VERSION": 4, b"EPOCH": 3}  # of a test in FPL.MULTIOP; the others have 2
 
 
@@ -124,7 +125,9 @@ def demand_of(command: Command, args: Sequence[bytes]) -> Demand:
     """Return the demand of a request itself, without those of the commands in it."""
     first, rest = command.key_uses()
     if first & spec.KEY_VARIES and command.name == "set":
-        first = spec.KEY_WRITE | spec.KEY_READ * (b"GET" in map(_option, args[3:]))
+        first = spec.KEY_WRITE | spec.KEY_READ * (not _SHOWING.isdisjoint(map(_option, args[3:])))
+    elif first & spec.KEY_VARIES and command.name == "delex":
+        first = spec.KEY_WRITE | spec.KEY_READ * (len(args) > 2)
     elif first & spec.KEY_VARIES:
         first = spec.KEY_READ | spec.KEY_WRITE * bool({b"SET", b"INCRBY"} & set(map(_option, args[2:])))
     places = [at for at in command.guarded().key_positions(len(args)) if at < len(args)]

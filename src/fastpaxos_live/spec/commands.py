@@ -11,6 +11,7 @@ from .types import GROUPS as _OF_TYPES
 
 GROUPS: dict[str, list[Command]] = {}
 
+CONDITIONS = "IFEQ value|IFNE value|IFDEQ digest|IFDNE digest"
 GROUPS["string"] = [
     Command(
         "append", "key value", WRITE, "2.0.0", "Appends to a value, or creates it.", Core("append", OP_APPEND), "O(V)",
@@ -22,8 +23,15 @@ GROUPS["string"] = [
         "decrby", "key decrement", WRITE, "1.0.0", "Subtracts a number from an integer.",
         Core("number", OP_INCRBY, 0, -1), "O(1)", key_flags="RW access update"),
     Command(
+        "delex", f"key [condition={CONDITIONS}]", DELETE, "8.4.0",
+        "Deletes a key if its value or digest is, or is not, this one.", Core("delex", OP_DELEX), "O(V)",
+        key_flags="RW delete variable_flags"),
+    Command(
         "delifeq", "key value", DELETE, "9.0.0", "Deletes a key if it has this value, as in Valkey.",
         Core("pairs", OP_DELIFEQ), "O(V)", key_flags="RW access delete"),
+    Command(
+        "digest", "key", READ, "8.4.0", "Returns the XXH3 hash of a value, for IFDEQ and IFDNE.", Core("keys", OP_XXH3),
+        "O(V)", key_flags="RO access"),
     Command(
         "get", "key", READ, "1.0.0", "Returns the value of a key.", Core("keys", OP_GET), "O(V)",
         key_flags="RO access"),
@@ -49,6 +57,12 @@ GROUPS["string"] = [
         "incrbyfloat", "key increment:double", WRITE, "2.6.0", "Adds a floating-point number.",
         Core("incrbyfloat", OP_INCRBYFLOAT), "O(1)", key_flags="RW access update"),
     Command(
+        "increx",
+        "key [increment=BYFLOAT float:double|BYINT integer:integer] [SATURATE] [LBOUND lowerbound] [UBOUND upperbound] "
+        f"[expiration={TIMES}|PERSIST] [ENX]", WRITE, "8.8.0",
+        "Adds to a number within bounds, and sets when its key expires.", Core("increx", OP_INCREX), "O(1)",
+        key_flags="RW access update"),
+    Command(
         "lcs", "key1:key key2:key [LEN] [IDX] [MINMATCHLEN len:integer] [WITHMATCHLEN]", "readonly", "7.0.0",
         "Returns the longest common subsequence of two values.", Core("lcs", OP_LCS), "O(V * V)",
         key_flags="RO access"),
@@ -59,14 +73,20 @@ GROUPS["string"] = [
         "mset", "<key value>...", "write denyoom", "1.0.1", "Sets several keys at once.", Core("pairs", OP_MSET),
         "O(A + V)", key_flags="OW update", tips="request_policy:multi_shard response_policy:all_succeeded"),
     Command(
+        "msetex", f"numkeys:integer <key value>... [condition=NX|XX] [expiration={TIMES}|KEEPTTL]",
+        "write denyoom movablekeys", "8.4.0", "Sets several keys, and when they expire, if none or all of them exist.",
+        Core("msetex", OP_MSETEX), "O(A + V)", key_flags="OW update",
+        tips="request_policy:multi_shard response_policy:all_succeeded"),
+    Command(
         "msetnx", "<key value>...", "write denyoom", "1.0.1", "Sets several keys if none of them exists.",
         Core("pairs", OP_MSETNX), "O(A + V)", key_flags="OW insert"),
     Command(
         "psetex", "key milliseconds value", "write denyoom", "2.6.0", "Sets a value and its TTL in milliseconds.",
         Core("setex", OP_SET, 0, 1), "O(V)", key_flags="OW update"),
     Command(
-        "set", f"key value [condition=NX|XX] [GET] [expiration={TIMES}|KEEPTTL]", "write denyoom", "1.0.0",
-        "Sets the value of a key.", Core("set", OP_SET), "O(V)", key_flags="RW access update variable_flags"),
+        "set", f"key value [condition=NX|XX|{CONDITIONS}] [GET] [expiration={TIMES}|KEEPTTL]", "write denyoom",
+        "1.0.0", "Sets the value of a key.", Core("set", OP_SET), "O(V)",
+        key_flags="RW access update variable_flags"),
     Command(
         "setex", "key seconds value", "write denyoom", "2.0.0", "Sets a value and its TTL in seconds.",
         Core("setex", OP_SET, 0, 1000), "O(V)", key_flags="OW update"),
@@ -99,8 +119,8 @@ GROUPS["bitmap"] = [
         "bitfield_ro", "key [GET encoding offset]...", READ, "6.0.0", "Reads integers of any length within a value.",
         Core("bitfield", OP_BITFIELD_RO), "O(A)", key_flags="RO access"),
     Command(
-        "bitop", "<operation=AND|OR|XOR|NOT> destkey:key key...", "write denyoom", "2.6.0",
-        "Sets a key to the AND, OR, XOR or NOT of other values.", Core("bitop", OP_BITOP), "O(A + V)",
+        "bitop", "<operation=AND|OR|XOR|NOT|DIFF|DIFF1|ANDOR|ONE> destkey:key key...", "write denyoom", "2.6.0",
+        "Sets a key to a combination of the bits of other values.", Core("bitop", OP_BITOP), "O(A + V)",
         key_flags="OW update|RO access"),
     Command(
         "bitpos", f"key bit [index=start [end_index=end [{UNIT}]]]", "readonly", "2.8.7",

@@ -70,3 +70,9 @@ LEVEL_REDIS_7_4 = 3
 """operations reply as Redis 7.4 does, not as 7.0: short scores, XREAD with +, cursors, and a stream that is gone"""
 LEVEL_USER_NAMES = 3
 """the rules of a user begin with its name"""
+LEVEL_AGGREGATE_COUNT = 3
+"""unions and intersections of sorted sets take AGGREGATE COUNT"""
+LEVEL_XNACK = 3
+"""XPENDING shows an entry that XNACK has released with the idle time -1"""
+LEVEL_POLYGONS = 3
+"""GEOSEARCH takes BYPOLYGON"""

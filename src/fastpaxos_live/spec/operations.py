@@ -26,12 +26,23 @@ OP_GETEX = row(26, WRITES, GIVES_VALUE)
 OP_SETRANGE = row(28, WRITES, TAKES_LONG, NEEDS_MEMORY, FILLS, length="setrange")
 OP_INCRBYFLOAT = row(29, WRITES, GIVES_VALUE, NEEDS_MEMORY, handled="incrbyfloat", cost="incrbyfloat")
 OP_DELIFEQ = row(36, WRITES, level=2)
+OP_MSETEX = row(39, WRITES, SEVERAL_ITEMS, NEEDS_MEMORY, level=3)
+
+# conditions: the value of OP_SET_IF is the size of the operand in 4 bytes, the operand, and the new value
+OP_SET_IF = row(37, WRITES, GIVES_VALUE, NEEDS_MEMORY, level=3)
+OP_DELEX = row(38, WRITES, TAKES_LONG, level=3)
+OP_XXH3 = row(43, READS, TAKES_LONG, level=3)
+
+# increx: the value is the increment, the lower bound and the upper one, as texts with a space after the first two
+OP_INCREX = row(40, WRITES, NEEDS_MEMORY, level=3)
+OP_INCREXFLOAT = row(41, WRITES, GIVES_VALUE, NEEDS_MEMORY, level=3, handled="increxfloat", cost="increxfloat")
 
 # bits
 OP_BITCOUNT = row(10, READS, ON_RANGE, TAKES_LONG)
 OP_BITPOS = row(11, READS, ON_RANGE, TAKES_LONG)
 OP_BITFIELD_RO = row(12, READS, check="bitfield", cost="bitfield")
 OP_BITOP = row(30, WRITES, SEVERAL_ITEMS, TAKES_LONG, NEEDS_MEMORY, COPIES)
+OP_BITOP_MORE = row(42, WRITES, SEVERAL_ITEMS, TAKES_LONG, NEEDS_MEMORY, COPIES, level=3, run="bitop")
 OP_BITFIELD = row(31, WRITES, TAKES_LONG, NEEDS_MEMORY, FILLS, check="bitfield", length="bitfield", cost="bitfield")
 
 # keys
@@ -126,16 +137,19 @@ _LOOKING_UP = {hashes.OP_RANDOM_MEMBERS, sets.OP_SCOMBINE, sets.OP_SINTERCARD}
 SLOW_VISITS = VISITS & (WRITES - opcodes_of("list") | _ON_SCORES | _LOOKING_UP)
 _ON_DEADLINES = {hashes.OP_HEXPIRE, hashes.OP_HPERSIST, hashes.OP_HGETDEL, hashes.OP_HGETEX, hashes.OP_HSETEX}
 # Each word is a member that is searched.
-SEARCHES_EACH = BY_WORDS | _ON_DEADLINES | {hashes.OP_HTTL} | {
-    hashes.OP_MEMBERS_DELETE, sets.OP_SADD, sets.OP_SMISMEMBER, sorted_sets.OP_ZREM, streams.OP_XDEL, streams.OP_XACK}
+SEARCHES_EACH = BY_WORDS | _ON_DEADLINES | {
+    hashes.OP_MEMBERS_DELETE, sets.OP_SADD, sets.OP_SMISMEMBER, sorted_sets.OP_ZREM, streams.OP_XDEL, streams.OP_XACK,
+    streams.OP_XDELEX, streams.OP_XACKDEL, hashes.OP_HTTL}
 PUTS_MEMBER = {_OF_TYPES[name] for name in ("OP_HSET", "OP_SADD", "OP_ZADD")}  # worth a prefetch
-IN_TWO_ORDERS = _ON_SCORES | _ON_DEADLINES | {streams.OP_XACK}  # a member is in two trees, or has numbers to convert
+# A member is in two trees, or has numbers to convert.
+IN_TWO_ORDERS = _ON_SCORES | _ON_DEADLINES | {streams.OP_XACK, streams.OP_XACKDEL, streams.OP_XNACK}
 STORES_FIRST = COPIES & storing_first()  # the others of COPIES and MOVES give their last key the members
 # After these a collection may have more members.
 GAINS = (ON_MEMBERS & (NEEDS_MEMORY | MOVES)) | REGROUPS | {OP_COPY, OP_RENAME, OP_MOVE}
 GIVES_VALUE |= VISITS
 TAKES_LONG |= {opcode for opcode in ON_MEMBERS & VISITS & READS if FUNCTIONS["visits"][opcode] not in ("one", "words")}
 GROWS = LENGTHENS | GAINS
+MAKES_REAL = {OP_INCRBYFLOAT, OP_INCREXFLOAT}  # its value may be longer than the operation, up to REAL_BYTES_MAX
 REPLACES = {OP_DEL, OP_SET, OP_MSET}  # without FLAG_NX and FLAG_GET, nothing is left of the values of its keys
 MAY_OUTGROW = CONTAINERS | {sorted_sets.OP_ZREMRANGE}  # its own limits don't keep it within HANDLED_BYTES_MAX
 # As in Redis, these are no use of a key, for eviction. The parts of a container count by themselves.
@@ -174,6 +188,15 @@ BITOP_OR = 1
 BITOP_XOR = 2
 BITOP_NOT = 3
 EXISTS_USES = 1  # EXISTS: it is TOUCH
+BITOP_DIFF = 4  # these four are of OP_BITOP_MORE
+BITOP_DIFF1 = 5
+BITOP_ANDOR = 6
+BITOP_ONE = 7
+IF_NOT = 4  # SET_IF, DELEX: the value must differ from the operand
+IF_DIGEST = 8  # ... the operand is a digest
+IF_UNKNOWN = 16  # DELEX: there is no such condition, which is an error only if the key exists
+INCREX_ENX = 1  # a key that has a deadline keeps it. With neither FLAG_KEEP nor a time, it loses it
+INCREX_SATURATE = 2
 PUBLISH_SHARD = 1  # PUBLISH: to a shard channel
 FLUSH_ALL = 1  # FLUSH: all databases
 FIELD_ALONE = 1  # BITFIELD: reply with the only result, not with an array

@@ -18,7 +18,7 @@ CACHING_PERHAPS = 3  # the oldest outstanding one follows it; that is this one, 
 # Kinds of notices.
 NOTICE_MESSAGE = 0  # was published anywhere in the cell
 NOTICE_CHANGE = 1  # of the data at this replica
-NOTICE_OPERATION = 2  # of a tracked connection, which was forwarded, or executed here after its changes
+NOTICE_OPERATION = 2  # of a tracked connection: forwarded, or executed here after its changes. Empty for a script
 NOTICE_USERS = 3  # their table has changed; `data` is the new one
 NOTICE_LOST = 4  # stands for notices that the driver does not get. Its detail is one of these:
 LOST_IN_QUEUE = 0  # the driver took them too late

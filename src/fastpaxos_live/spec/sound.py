@@ -124,7 +124,7 @@ def _core(command: Command) -> Iterator[str]:
         yield "must be denyoom if and only if its opcode is in NEEDS_MEMORY"
     if opcode in WITH_UNIT and not arg:
         yield "has no unit of time as its arg"
-    several = command.keys[1] != command.keys[0]
+    several = command.keys[1] != command.keys[0] or command.has_movable_keys() and opcode not in operations.WORDS
     may_have_several = opcode in operations.SEVERAL_ITEMS
     if several > may_have_several or (several < may_have_several and opcode not in operations.WORDS):
         yield f"takes {'several keys' if several else 'one key'}, which contradicts SEVERAL_ITEMS"

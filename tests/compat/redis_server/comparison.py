@@ -71,7 +71,9 @@ OTHERWISE_AFTER = set("""
     cluster|info cluster|keyslot cluster|myid cluster|myshardid cluster|nodes psubscribe ssubscribe subscribe
 """.split())
 # ... and most options of later versions.
-MORE_OPTIONS = set("bitop hscan set xadd xreadgroup xtrim zinter zinterstore zunion zunionstore".split())
+MORE_OPTIONS = set("""
+    bitop delex geosearch geosearchstore hscan set xadd xreadgroup xtrim zinter zinterstore zunion zunionstore
+""".split())
 OURS = (b"# Cell", b"# Replica")  # sections of INFO, ...
 LATER = (b"# Threads", b"# Hotkeys", b"# Keysizes")  # ... and those that the model lacks, too
 

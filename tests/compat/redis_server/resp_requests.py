@@ -26,6 +26,7 @@ STATEFUL = {"reset", *TRANSACTIONS, *(name for name in COMMANDS if name.endswith
 NAMES = [name.upper().encode() for name, row in COMMANDS.items() if row.core and name not in STATEFUL]
 FLUSHES = [b"FLUSHALL", b"FLUSHDB"]
 OF_TYPES = {command.name for rows in GROUPS.values() for command in rows}  # types/ has their requests
+OF_TYPES |= {name for name, command in COMMANDS.items() if command.since >= "8"}  # and types/later_strings.py these
 COMMON = [name for name in NAMES if name not in FLUSHES and name.decode().lower() not in NOT_REDIS | OF_TYPES]
 
 

@@ -21,7 +21,7 @@ def cell(core: str) -> Cell:
 
 
 def test_the_released_numbers_stay_and_no_other_command_has_one_of_them() -> None:
-    assert [name for name, number in NUMBERS.items() if number < len(RELEASED)] == RELEASED
+    assert {name for name, number in NUMBERS.items() if number < len(RELEASED)} == set(RELEASED)
     assert [NUMBERS[name] for name in RELEASED] == list(range(len(RELEASED)))
 
 

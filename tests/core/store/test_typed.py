@@ -70,10 +70,12 @@ REFUSED = (
     "BITOP OR s k", "BITPOS k 1", "DECR k", "DECRBY k 1", "DELIFEQ k v", "GET k", "GETBIT k 0", "GETDEL k",
     "GETEX k EX 1", "GETEX k EX x", "GETRANGE k 0 1", "GETSET k v", "INCR k", "INCRBY k 1", "INCRBYFLOAT k 1",
     "SET k v GET", "SETBIT k 0 1", "SETRANGE k 0 v", "STRLEN k", "SUBSTR k 0 1",
+    "BITOP ONE s k", "DIGEST k", "INCREX k", "INCREX k BYFLOAT 1", "SET k v IFNE v",
 )  # fmt: skip
 UNCHANGED = {
     "LCS k s": b"-ERR The specified keys must contain string values\r\n", "MGET k": b"*1\r\n$-1\r\n",
-    "MSETNX k v": b":0\r\n", "SETNX k v": b":0\r\n", "SET k v NX": b"$-1\r\n",
+    "DELEX k IFNE v": b"-ERR Key should be of string type if conditions are specified\r\n",
+    "MSETEX 1 k v NX": b":0\r\n", "MSETNX k v": b":0\r\n", "SETNX k v": b":0\r\n", "SET k v NX": b"$-1\r\n",
     "FPL.MULTIOP IF VALUE k != v IF PRESENT k": b"*2\r\n*2\r\n:0\r\n:1\r\n*0\r\n",
 }  # fmt: skip
 REPLACING = "MSET k v", "PSETEX k 9 v", "SET k v", "SET k v XX KEEPTTL", "SETEX k 9 v", "BITOP OR k s"

@@ -185,6 +185,17 @@ cdef bint real_add(Real *x, const Real *y) noexcept nogil:
     return real_precise(x, False)
 
 
+cdef bint real_is_below(const Real *x, const Real *y) noexcept nogil:
+    cdef int order = x.infinite - y.infinite, at = REAL_LIMBS   # of the absolute values
+    cdef bint is_negative = x.negative and (x.size != 0 or x.infinite)
+    while at and not order and not x.infinite:
+        at -= 1
+        order = (x.limbs[at] > y.limbs[at]) - (x.limbs[at] < y.limbs[at])
+    if is_negative != (y.negative and (y.size != 0 or y.infinite)):
+        return is_negative
+    return order > 0 if is_negative else order < 0
+
+
 cdef size_t real_format(Real *x, char *text) noexcept nogil:
     # Write the number without zeros at its end, and return the size of the text. This destroys the number.
     cdef char digits[REAL_BYTES_MAX]

@@ -86,15 +86,16 @@ cdef size_t score_format(double score, char *text, uint32_t level) noexcept nogi
     return <size_t>snprintf(text, SCORE_BYTES_MAX, b"%.17g", score)
 
 
-cdef void reply_score(Buf *out, double score, int resp, uint32_t level) noexcept nogil:
-    cdef char text[SCORE_BYTES_MAX]
-    cdef size_t size
-    if out == NULL:
-        return
-    size = score_format(score, text, level)
+cdef inline void reply_double(Buf *out, const char *text, size_t size, int resp) noexcept nogil:
     if resp != 3:
         reply_bulk(out, text, size)
         return
     reply_text(out, b",")
     buf_add(out, text, size)
     reply_text(out, b"\r\n")
+
+
+cdef void reply_score(Buf *out, double score, int resp, uint32_t level) noexcept nogil:
+    cdef char text[SCORE_BYTES_MAX]
+    if out != NULL:
+        reply_double(out, text, score_format(score, text, level), resp)

@@ -37,7 +37,7 @@ cdef inline uint64_t db_offered(const char *write, Text *key) noexcept nogil:
     cdef uint8_t opcode = db_op_code(write)
     cdef const char *second
     cdef Item item
-    if not (opcode == OP_LIST_PUSH or opcode == OP_ZADD or opcode == OP_XADD or MOVES[opcode]):
+    if not (opcode in (OP_LIST_PUSH, OP_ZADD, OP_XADD, OP_XADD_REFS) or MOVES[opcode]):
         return 0
     second = db_item(write + OP_BYTES, &item)
     if MOVES[opcode]:

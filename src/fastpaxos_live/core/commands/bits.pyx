@@ -160,23 +160,27 @@ cdef void db_run_bitpos(DbCall *call) noexcept nogil:
 
 
 # BITOP.
+cdef extern from *:
+    """
+    static const char *const BITOP_NAMES[] = {"AND", "OR", "XOR", "NOT", "DIFF", "DIFF1", "ANDOR", "ONE"};
+    """
+    const char **BITOP_NAMES   # by BITOP_AND and so on
+
+
 cdef int resp_bitop(const RespRequest *q, const RespCommand *row) noexcept nogil:
-    cdef RespName word
-    cdef uint8_t kind
-    resp_option(q, 1, &word)
-    if resp_is(&word, b"AND"):
-        kind = BITOP_AND
-    elif resp_is(&word, b"OR"):
-        kind = BITOP_OR
-    elif resp_is(&word, b"XOR"):
-        kind = BITOP_XOR
-    elif resp_is(&word, b"NOT"):
-        kind = BITOP_NOT
-    else:
-        return resp_error(q, REPLY_ERR_SYNTAX)
+    cdef uint8_t kind = 0
+    while not text_is_option(text_of(resp_text(q, 1), resp_size(q, 1)), BITOP_NAMES[kind]):
+        kind += 1
+        if kind > BITOP_ONE:
+            return resp_error(q, REPLY_ERR_SYNTAX)
     if kind == BITOP_NOT and q.argc != 4:
         return resp_error(q, b"BITOP NOT must be called with a single source key.")
-    return resp_operation(q, row.opcode, kind, 0, 2, 1)
+    if BITOP_DIFF <= kind <= BITOP_ANDOR and q.argc == 4:
+        reply_text(q.reply, b"-ERR BITOP ")
+        reply_text(q.reply, BITOP_NAMES[kind])
+        reply_text(q.reply, b" must be called with at least two source keys.\r\n")
+        return RESP_REPLY
+    return resp_operation(q, OP_BITOP_MORE if kind > BITOP_NOT else OP_BITOP, kind, 0, 2, 1)
 
 
 cdef void bits_combine(char *to, size_t size, const Entry *entry, int kind) noexcept nogil:
@@ -184,10 +188,17 @@ cdef void bits_combine(char *to, size_t size, const Entry *entry, int kind) noex
     # into vector instructions.
     cdef size_t length = entry.value_size if entry != NULL else 0, i
     cdef const char *value = db_value(entry) if entry != NULL else NULL
-    if kind == BITOP_AND:
+    if kind == BITOP_AND or kind == BITOP_ANDOR:
         for i in range(length):
             to[i] &= value[i]
         memset(to + length, 0, size - length)
+    elif kind == BITOP_DIFF:
+        for i in range(length):
+            to[i] = ~to[i] & value[i]
+        memset(to + length, 0, size - length)
+    elif kind == BITOP_DIFF1:
+        for i in range(length):
+            to[i] &= ~value[i]
     elif kind == BITOP_OR:
         for i in range(length):
             to[i] |= value[i]
@@ -196,8 +207,21 @@ cdef void bits_combine(char *to, size_t size, const Entry *entry, int kind) noex
             to[i] ^= value[i]
 
 
+cdef void bits_note_one(char *once, char *some, const Entry *entry) noexcept nogil:
+    # Keep the bits that exactly one value has so far, and those that any has.
+    cdef const char *value = db_value(entry)
+    cdef size_t i
+    for i in range(entry.value_size):
+        once[i] = once[i] & ~value[i] | value[i] & ~some[i]
+        some[i] |= value[i]
+
+
 cdef void bits_combine_all(DbCall *call, const char *at, char *result, size_t size) noexcept nogil:
     # Combine the values of the operation's sources; `at` is the first one.
+    cdef bint has_subject = BITOP_DIFF <= call.flags <= BITOP_ANDOR   # the first value meets the OR of the others
+    cdef Blocks *blocks = &call.store.shared.blocks
+    cdef char *some = <char *>blocks_allocate_zeroed(blocks, size) if call.flags == BITOP_ONE else NULL
+    cdef Entry *first = NULL
     cdef Item item
     cdef Entry *entry
     cdef uint32_t i
@@ -207,8 +231,17 @@ cdef void bits_combine_all(DbCall *call, const char *at, char *result, size_t si
         entry = db_entry(call.store, item.key, item.key_size)
         if entry != NULL:
             db_verify_long(call.store, entry)
-        if call.flags != BITOP_NOT or i == 1:
-            bits_combine(result, size, entry, call.flags)
+        if has_subject and i == 1:
+            first = entry
+        elif some != NULL:
+            if entry != NULL:
+                bits_note_one(result, some, entry)
+        elif call.flags != BITOP_NOT or i == 1:
+            bits_combine(result, size, entry, BITOP_OR if has_subject else call.flags)
+    if has_subject:
+        bits_combine(result, size, first, call.flags)
+    if some != NULL:
+        blocks_free(blocks, some, size)
 
 
 cdef void bits_store(DbCall *call, const Item *to, const char *sources, size_t size, bint is_source) noexcept nogil:

@@ -133,7 +133,7 @@ cdef void db_growth_note(Databases *all, const char *op, Growth *growth, const G
     while part != NULL:
         if not READS[db_op_code(part)]:
             growth.largest = u64_max(
-                growth.largest, REAL_BYTES_MAX if db_op_code(part) == OP_INCRBYFLOAT else db_op_size(part))
+                growth.largest, REAL_BYTES_MAX if MAKES_REAL[db_op_code(part)] else db_op_size(part))
             if NEEDS_MEMORY[db_op_code(part)]:
                 growth.memory += db_op_size(part) + <uint64_t>GROWN_ENTRY * db_op_count(part)
             if db_op_size(part) > GROWN_BYTES or GROWS[db_op_code(part)]:

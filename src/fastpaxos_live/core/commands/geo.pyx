@@ -1,6 +1,7 @@
 # Positions on the earth: adding and reading them. geo_search.pyx finds them.
 include "geo_sphere.pyx"
 include "geo_grid.pyx"
+include "geo_polygon.pyx"
 
 cdef enum:
     GEO_SHOWN_BYTES_MAX = 32  # of a coordinate in an error, which must be short

@@ -101,12 +101,8 @@ cdef int geo_covering(
 ) noexcept nogil:
     # Find the cells around a shape, and return their number. It extends `across_m` to the east and west, `along_m` to
     # the north and south, and at most `reach_m` in any direction.
-    cdef int bits = geo_bits_for(reach_m, center.latitude), count = 0, i, known
+    cdef int bits = geo_bits_for(reach_m, center.latitude)
     cdef double across = 0, along = 0
-    cdef int64_t columns[3]
-    cdef int64_t rows[3]
-    cdef int64_t column, row
-    cdef uint64_t cell
     if bits > 1:
         along = along_m / GEO_EARTH_RADIUS_M / GEO_RADIANS
         across = across_m / GEO_EARTH_RADIUS_M / geo_cosine((fabs(center.latitude) + along) * GEO_RADIANS) / GEO_RADIANS
@@ -115,6 +111,16 @@ cdef int geo_covering(
             and geo_covers(center.latitude, along, GEO_LATITUDE_MAX, bits)
         ):
             bits -= 1
+    return geo_cells_around(center, across, along, bits, cells)
+
+
+cdef int geo_cells_around(GeoPosition center, double across, double along, int bits, GeoCell *cells) noexcept nogil:
+    # The same for a grid of so many bits: the cell of the center, and its neighbors within these degrees.
+    cdef int count = 0, i, known
+    cdef int64_t columns[3]
+    cdef int64_t rows[3]
+    cdef int64_t column, row
+    cdef uint64_t cell
     geo_moves(center.longitude, across, GEO_LONGITUDE_MAX, bits, columns)
     geo_moves(center.latitude, along, GEO_LATITUDE_MAX, bits, rows)
     for i in range(GEO_CELLS_MAX):

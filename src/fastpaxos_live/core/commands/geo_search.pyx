@@ -1,4 +1,4 @@
-# Positions on the earth: the members in a circle or a box.
+# Positions on the earth: the members in a circle, a box or a polygon.
 
 cdef enum:
     GEO_CIRCLE = 1
@@ -9,6 +9,7 @@ cdef struct GeoSearch:
     GeoPosition center    # of the shape
     int origin            # the option that named it: GEO_AT_POSITION, GEO_AT_MEMBER or 0
     int shape             # likewise: GEO_CIRCLE, GEO_BOX or 0
+    GeoPolygon polygon    # in place of these two
     double across         # from the center to the east and west, in the unit
     double along          # to the north and south
     double unit_m         # of these, and of the distances in the result
@@ -60,8 +61,25 @@ cdef bint geo_read_box(DbCall *call, GeoSearch *s, uint32_t at) noexcept nogil:
     return geo_word_unit(call, at + 2, &s.unit_m)
 
 
+cdef bint geo_read_polygon(DbCall *call, GeoSearch *s, Options *o) noexcept nogil:
+    cdef int64_t count = options_integer(o, REPLY_ERR_GEO_VERTICES), i
+    if not options_require(o, 3 <= count <= options_left(o) // 2, REPLY_ERR_GEO_POLYGON):
+        return False
+    s.polygon.vertices = <GeoPosition *>memory_resize(s.polygon.vertices, <size_t>count * sizeof(GeoPosition))
+    s.polygon.count = <uint32_t>count
+    for i in range(count):
+        if not geo_word_position(call, options_skip(o, 2), &s.polygon.vertices[i]):
+            return False
+    s.center = geo_centroid(&s.polygon)
+    return True
+
+
 cdef bint geo_read_area(DbCall *call, GeoSearch *s, Options *o) noexcept nogil:
     if call.flags:
+        return db_refuse(call, REPLY_ERR_SYNTAX)
+    if call.all.level >= LEVEL_POLYGONS and not s.origin and not s.shape and options_take(o, b"BYPOLYGON", 2):
+        return geo_read_polygon(call, s, o)
+    if s.polygon.count:
         return db_refuse(call, REPLY_ERR_SYNTAX)
     if s.origin != GEO_AT_POSITION and options_take(o, b"FROMMEMBER", 1):
         s.origin = GEO_AT_MEMBER
@@ -108,6 +126,7 @@ cdef void geo_read_option(DbCall *call, GeoSearch *s, Options *o) noexcept nogil
 
 
 cdef bint geo_read_search(DbCall *call, GeoSearch *s) noexcept nogil:
+    # The caller frees the vertices in any case.
     cdef uint8_t opcode = db_call_opcode(call)
     cdef Options o = options_of_call(call, 0)
     memset(s, 0, sizeof(GeoSearch))
@@ -131,7 +150,7 @@ cdef bint geo_read_search(DbCall *call, GeoSearch *s) noexcept nogil:
         return False
     if opcode != OP_GEOSEARCH and (s.with_distance or s.with_hash or s.with_position):
         return db_refuse(call, REPLY_ERR_GEO_SEARCH_WITH if opcode == OP_GEOSEARCHSTORE else REPLY_ERR_GEO_RADIUS_WITH)
-    if not call.flags and not (s.origin and s.shape):
+    if not call.flags and not s.polygon.count and not (s.origin and s.shape):
         reply_text(call.out, REPLY_ERR_GEO_SHAPE if s.origin else REPLY_ERR_GEO_CENTER)
         return db_refuse(call, b"GEOSEARCH\r\n" if opcode == OP_GEOSEARCH else b"GEOSEARCHSTORE\r\n")
     return not s.any or s.count or db_refuse(call, REPLY_ERR_GEO_ANY)
@@ -142,7 +161,10 @@ cdef void geo_candidates(const GeoSearch *s, GeoCandidates *found) noexcept nogi
     cdef double reach = sqrt(s.across * s.across + s.along * s.along) if s.shape == GEO_BOX else s.across
     cdef GeoCell cells[GEO_CELLS_MAX]
     cdef int i
-    found.cells = geo_covering(s.center, s.across * s.unit_m, s.along * s.unit_m, reach * s.unit_m, cells)
+    if s.polygon.count:
+        found.cells = geo_polygon_cells(&s.polygon, cells)
+    else:
+        found.cells = geo_covering(s.center, s.across * s.unit_m, s.along * s.unit_m, reach * s.unit_m, cells)
     found.total = 0
     for i in range(found.cells):
         found.first[i] = zset_rank_of_score(s.c, cells[i].low, False)
@@ -159,8 +181,14 @@ cdef bint geo_is_inside(const GeoSearch *s, GeoPosition position, double *distan
         or geo_distance_m(position, abreast) > across_m
     ):
         return False
+    if s.polygon.count and not geo_encloses(&s.polygon, position):
+        return False
     distance_m[0] = geo_distance_m(s.center, position)
-    return s.shape == GEO_BOX or distance_m[0] <= across_m
+    return s.polygon.count or s.shape == GEO_BOX or distance_m[0] <= across_m
+
+
+cdef inline uint64_t geo_visits(const GeoSearch *s, uint64_t members) noexcept nogil:
+    return members * (LOOKUP_VISITS + s.polygon.count // GEO_EDGES_EACH)
 
 
 cdef bint geo_collect(DbCall *call, GeoSearch *s, Buf *found) noexcept nogil:
@@ -172,13 +200,13 @@ cdef bint geo_collect(DbCall *call, GeoSearch *s, Buf *found) noexcept nogil:
     cdef uint64_t _
     cdef int i
     geo_candidates(s, &candidates)
-    if not s.any and LOOKUP_VISITS * candidates.total > VISITED_MAX:
+    if not s.any and geo_visits(s, candidates.total) > VISITED_MAX:
         return db_refuse(call, REPLY_ERR_VISITED)
     for i in range(candidates.cells):
         coll_at(s.c, candidates.first[i], &cur)
         for _ in range(candidates.size[i]):
             s.visited += 1
-            if LOOKUP_VISITS * s.visited > VISITED_MAX:
+            if geo_visits(s, s.visited) > VISITED_MAX:
                 return db_refuse(call, REPLY_ERR_VISITED)
             if geo_is_inside(s, geo_position_of(cur.score), &one.distance_m):
                 one.member, one.score, one.visited = cur.member, cur.score, s.visited
@@ -233,7 +261,7 @@ cdef void geo_store_found(DbCall *call, const GeoSearch *s, const GeoFound *foun
 
 cdef void geo_finish(DbCall *call, const GeoSearch *s, GeoFound *found, uint64_t count) noexcept nogil:
     cdef bint stores = db_call_opcode(call) != OP_GEOSEARCH
-    cdef uint64_t size = 0, visits = LOOKUP_VISITS * s.visited, i
+    cdef uint64_t size = 0, visits = geo_visits(s, s.visited), i
     if count and s.order < 0:
         qsort(found, count, sizeof(GeoFound), geo_descending)
     elif count and (s.order or (s.count and not s.any)):
@@ -269,12 +297,12 @@ cdef int resp_georadius(const RespRequest *q, const RespCommand *row) noexcept n
 cdef uint64_t db_visits_geosearch(DbCall *call) noexcept nogil:
     cdef GeoCandidates candidates
     cdef GeoSearch s
-    if not geo_read_search(call, &s):
-        return VISITS_UNSURE   # the member at its center may be added by then, ...
-    geo_candidates(&s, &candidates)
-    if (call.flags | s.origin) & GEO_AT_MEMBER:   # ... or moved
-        return candidates.total + VISITS_UNSURE
-    return candidates.total
+    cdef uint64_t visits = VISITS_UNSURE   # the member at its center may be added by then, or moved
+    if geo_read_search(call, &s):
+        geo_candidates(&s, &candidates)
+        visits = candidates.total + (VISITS_UNSURE if (call.flags | s.origin) & GEO_AT_MEMBER else 0)
+    free(s.polygon.vertices)
+    return visits
 
 
 cdef uint64_t db_cost_geosearch(Store *s, const Lengths *lengths, uint64_t usual) noexcept nogil:
@@ -287,4 +315,5 @@ cdef void db_run_geosearch(DbCall *call) noexcept nogil:
     memset(&found, 0, sizeof(Buf))
     if geo_read_search(call, &s) and geo_collect(call, &s, &found):
         geo_finish(call, &s, <GeoFound *>found.data, buf_size(&found) // sizeof(GeoFound))
+    free(s.polygon.vertices)
     buf_free(&found)

@@ -4,10 +4,12 @@ cdef enum:
     ZSET_SUM = 0
     ZSET_MIN = 1
     ZSET_MAX = 2
+    ZSET_COUNT = 3  # a sum in which each score is 1
 
 cdef struct Zsource:
     Collection *c    # a sorted set, ...
     bint is_set      # ... or a plain one
+    bint counts      # each of its scores is 1
     uint32_t index   # among the sources of the request
     uint64_t count   # of its members
     double weight    # of its scores
@@ -33,7 +35,7 @@ cdef inline double zsource_number(double score) noexcept nogil:
 
 
 cdef inline double zsource_score(const Zsource *source, const Cursor *cur) noexcept nogil:
-    return source.weight if source.is_set else zsource_number(source.weight * cur.score)
+    return source.weight if source.counts else zsource_number(source.weight * cur.score)
 
 
 cdef inline bint zsource_get(const Zsource *source, Text member, double *score) noexcept nogil:
@@ -41,7 +43,7 @@ cdef inline bint zsource_get(const Zsource *source, Text member, double *score) 
     score[0] = 1
     if not (map_get(source.c, member, NULL) if source.is_set else zset_get(source.c, member, score)):
         return False
-    score[0] *= source.weight
+    score[0] = source.weight if source.counts else score[0] * source.weight
     return True
 
 
@@ -71,6 +73,8 @@ cdef bint zcombine_open(DbCall *call, Zcombination *z) noexcept nogil:
         source.index, source.count, source.weight = i, coll_count(source.c), 1
     if not zcombine_read_options(call, z):
         return False
+    for i in range(z.count):
+        z.sources[i].counts = z.sources[i].is_set or z.aggregate == ZSET_COUNT
     if not call.flags & ZSET_DIFF:
         qsort(z.sources, z.count, sizeof(Zsource), zsource_order)   # Redis adds in this order, which rounding shows
     return True
@@ -89,6 +93,8 @@ cdef bint zcombine_read_options(DbCall *call, Zcombination *z) noexcept nogil:
         elif weighs and options_take(&o, b"AGGREGATE", 1):
             if options_take(&o, b"SUM", 0):
                 z.aggregate = ZSET_SUM
+            elif call.all.level >= LEVEL_AGGREGATE_COUNT and options_take(&o, b"COUNT", 0):
+                z.aggregate = ZSET_COUNT
             elif options_take(&o, b"MIN", 0):
                 z.aggregate = ZSET_MIN
             elif options_require(&o, options_take(&o, b"MAX", 0), REPLY_ERR_SYNTAX):
@@ -105,7 +111,7 @@ cdef bint zcombine_read_options(DbCall *call, Zcombination *z) noexcept nogil:
 # The work. It ends at a limit, and then db_affords replies with the error. A source is walked in the order of hashes,
 # so that look-ups in the others stay in the cache.
 cdef inline double zcombine_scores(const Zcombination *z, double old, double score) noexcept nogil:
-    if z.aggregate == ZSET_SUM:
+    if z.aggregate == ZSET_SUM or z.aggregate == ZSET_COUNT:
         return zsource_number(old + score)
     return score if (score < old if z.aggregate == ZSET_MIN else score > old) else old
 

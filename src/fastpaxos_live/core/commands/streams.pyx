@@ -3,6 +3,7 @@ include "streams_records.pyx"
 include "streams_words.pyx"
 include "streams_lag.pyx"
 include "streams_groups.pyx"
+include "streams_refs.pyx"
 include "streams_read.pyx"
 include "streams_info.pyx"
 
@@ -14,6 +15,8 @@ cdef struct StreamTrim:  # the options of XADD and XTRIM
     bint is_rough   # ~
     bint creates    # no NOMKSTREAM
     uint32_t end    # the word after them
+    int refs        # REFS_KEEP and so on
+    uint64_t looks  # with REFS_DELETE and REFS_ACKED: at so many entries, at most
 
 cdef struct StreamRange:  # the options of XRANGE
     StreamId low   # the first ID
@@ -22,7 +25,26 @@ cdef struct StreamRange:  # the options of XRANGE
 
 
 cdef int resp_trimming(const RespRequest *q, const RespCommand *row) noexcept nogil:
-    return resp_keyed(q, row.opcode, 0, encoding_limits.stream_entries, 1, 1, 0)
+    cdef Options o = options_of_request(q, 2)
+    cdef uint8_t opcode = row.opcode
+    cdef Text word
+    while options_left(&o):   # only far enough to choose the operation, which checks them
+        word = options_peek(&o)
+        if word.size and word.at[0] <= c'9':   # the usual case: an ID
+            break
+        if options_take(&o, b"MAXLEN", 1) or options_take(&o, b"MINID", 1):
+            word = options_peek(&o)
+            options_skip(&o, 2 if text_is_option(word, b"~") or text_is_option(word, b"=") else 1)
+        elif options_take(&o, b"LIMIT", 1):
+            options_skip(&o, 1)
+        elif stream_refs_of(word) != REFS_UNSAID:
+            opcode = OP_XADD_REFS if row.opcode == OP_XADD else OP_XTRIM_REFS
+            options_skip(&o, 1)
+        elif row.opcode == OP_XADD and (options_take(&o, b"IDMP", 2) or options_take(&o, b"IDMPAUTO", 1)):
+            return resp_error(q, REPLY_ERR_XADD_IDEMPOTENT)
+        elif not options_take(&o, b"NOMKSTREAM", 0):
+            break
+    return resp_keyed(q, opcode, 0, encoding_limits.stream_entries, 1, 1, 0)
 
 
 # Trimming.
@@ -44,6 +66,7 @@ cdef bint stream_threshold(DbCall *call, StreamTrim *trim) noexcept nogil:
 cdef inline bint stream_trim_options(DbCall *call, bint adds, StreamTrim *trim) noexcept nogil:
     cdef Text word
     trim.length, trim.limit, trim.has_low, trim.is_rough, trim.creates, trim.end = -1, -1, False, False, True, 0
+    trim.refs = REFS_UNSAID
     while trim.end < call.words:
         word = db_word(call, trim.end)
         if adds and word.size and word.at[0] <= c'9':   # the usual case: an ID
@@ -59,6 +82,8 @@ cdef inline bint stream_trim_options(DbCall *call, bint adds, StreamTrim *trim) 
                 return stream_refuse(call, REPLY_ERR_XTRIM_LIMIT)
         elif adds and db_word_is(call, trim.end, b"NOMKSTREAM"):
             trim.creates = False
+        elif not trim.refs and db_call_opcode(call) in (OP_XADD_REFS, OP_XTRIM_REFS) and stream_refs_of(word):
+            trim.refs = stream_refs_of(word)
         elif adds:
             break
         else:
@@ -73,17 +98,18 @@ cdef inline bint stream_check_trim(DbCall *call, bint adds, const StreamTrim *tr
     return trim.limit < 0 or trim.is_rough or stream_refuse(call, REPLY_ERR_XTRIM_LIMIT_EXACT)
 
 
-cdef uint64_t stream_whole_nodes(
-    const Collection *c, uint64_t surplus, int64_t limit, int64_t setting, int64_t added
-) noexcept nogil:
-    # Return how many of the surplus entries `~` removes. Nodes are counted from the first entry ever added, so they
-    # need no record, and the oldest one may be partly gone.
-    cdef uint64_t length = coll_count(c), node, rest
+cdef uint64_t stream_within_limit(uint64_t surplus, int64_t limit, int64_t setting) noexcept nogil:
+    cdef uint64_t node
     if limit < 0:
         node = u64_min(<uint64_t>setting, STREAM_TRIM_MAX) if setting > 0 else <uint64_t>STREAM_NODE_ENTRIES
         limit = <int64_t>u64_min(node * STREAM_TRIM_NODES, STREAM_TRIM_MAX)
-    if limit:
-        surplus = u64_min(surplus, <uint64_t>limit)
+    return u64_min(surplus, <uint64_t>limit) if limit else surplus
+
+
+cdef uint64_t stream_whole_nodes(const Collection *c, uint64_t surplus, int64_t setting, int64_t added) noexcept nogil:
+    # Return how many of the surplus entries `~` removes. Nodes are counted from the first entry ever added, so they
+    # need no record, and the oldest one may be partly gone.
+    cdef uint64_t length = coll_count(c), node, rest
     if surplus == length:
         return surplus
     node = u64_max(length * STREAM_NODE_BYTES // u64_max(coll_bytes(c, 0, length), 1), 1)
@@ -93,21 +119,74 @@ cdef uint64_t stream_whole_nodes(
     return surplus - u64_min(surplus, rest)
 
 
+cdef inline uint64_t stream_surplus(
+    const DbCall *call, const Collection *c, const StreamTrim *trim, bint coming
+) noexcept nogil:
+    # `coming`: at most, after one more entry.
+    cdef uint64_t surplus = 0
+    if trim.length >= 0:
+        surplus = coll_count(c) + coming - u64_min(coll_count(c) + coming, <uint64_t>trim.length)
+    elif trim.has_low:
+        surplus = stream_entries(c, trim.low, stream_id_max()).first + coming
+    return stream_within_limit(surplus, trim.limit, call.arg) if trim.is_rough else surplus
+
+
+cdef uint64_t stream_plan_looks(const DbCall *call, const Collection *c, StreamTrim *trim, bint adds) noexcept nogil:
+    # Set `looks`, and return the look-ups for them. A backlog goes in several requests, since a refusal would last.
+    cdef uint64_t each = 1 + stream_count(stream_groups(c)), delivered
+    trim.looks = stream_surplus(call, c, trim, adds)
+    if trim.looks and trim.refs == REFS_ACKED and each <= CHANGED_MAX:   # it passes over pending entries
+        delivered = stream_count(stream_entries(c, stream_id(0, 0), stream_delivered(c)))
+        trim.looks = u64_min(trim.looks + stream_count(stream_all_pendings(c)), delivered + adds)
+    trim.looks = u64_min(trim.looks, CHANGED_MAX // each)
+    return u64_min(u64_max(trim.looks, 1) * each, CHANGED_MAX)
+
+
+cdef inline bint stream_affords_trim(DbCall *call, const Collection *c, StreamTrim *trim, bint adds) noexcept nogil:
+    return trim.refs <= REFS_KEEP or db_affords(call, 0, stream_plan_looks(call, c, trim, adds), 0)
+
+
+cdef uint64_t db_visits_trim_refs(DbCall *call) noexcept nogil:
+    cdef bint adds = db_call_opcode(call) == OP_XADD_REFS
+    cdef Collection *c = NULL
+    cdef StreamTrim trim
+    if stream_trim_options(call, adds, &trim) and trim.refs > REFS_KEEP:
+        c = db_collection(call, 0, TYPE_STREAM)
+    return 0 if c == NULL else stream_plan_looks(call, c, &trim, adds)
+
+
+cdef uint64_t stream_trim_each(Collection *c, const StreamTrim *trim, uint64_t surplus) noexcept nogil:
+    cdef char key[STREAM_KEY_BYTES]
+    cdef uint64_t kept = 0, removed = 0
+    cdef StreamId id
+    while kept + removed < trim.looks and removed < surplus and kept < coll_count(c):
+        id = stream_id_at(c, TREE_MAIN, kept)
+        if trim.has_low and not stream_is_below(id, trim.low):
+            break
+        if stream_release(c, id, trim.refs):
+            removed += ordered_delete(c, TREE_MAIN, stream_id_key(key, 0, id))
+        else:
+            kept += 1
+    return removed
+
+
 cdef inline uint64_t stream_trim(
     DbCall *call, Collection *c, const StreamTrim *trim, const StreamHead *head
 ) noexcept nogil:
     # Return how many entries it has removed.
-    cdef uint64_t surplus = 0
-    if trim.length >= 0:
-        surplus = coll_count(c) - u64_min(coll_count(c), <uint64_t>trim.length)
-    elif trim.has_low:
-        surplus = stream_entries(c, trim.low, stream_id_max()).first
-    if surplus and trim.is_rough:
-        surplus = stream_whole_nodes(c, surplus, trim.limit, call.arg, head.added)
-    if surplus:
-        coll_remove(c, 0, surplus)
+    cdef uint64_t removed = stream_surplus(call, c, trim, False)
+    if not removed:
+        return 0
+    if trim.refs > REFS_KEEP:
+        removed = stream_trim_each(c, trim, removed)
+    else:
+        if trim.is_rough:
+            removed = stream_whole_nodes(c, removed, call.arg, head.added)
+        if removed:
+            coll_remove(c, 0, removed)
+    if removed:
         stream_put_head(c, head)
-    return surplus
+    return removed
 
 
 cdef void db_run_xtrim(DbCall *call) noexcept nogil:
@@ -118,7 +197,7 @@ cdef void db_run_xtrim(DbCall *call) noexcept nogil:
     if not stream_trim_options(call, False, &trim) or not stream_check_trim(call, False, &trim):
         return
     c = db_collection(call, 0, TYPE_STREAM)
-    if c != NULL:
+    if c != NULL and stream_affords_trim(call, c, &trim, False):
         head = stream_head(c)
         trimmed = <int64_t>stream_trim(call, c, &trim, &head)
         db_commit(call, c, EVENT_XTRIM)
@@ -195,6 +274,8 @@ cdef void db_run_xadd(DbCall *call) noexcept nogil:
     head = stream_head(c)
     if not stream_is_below(head.last, high):
         reply_text(call.out, REPLY_ERR_XADD_EXHAUSTED if stream_is_max(head.last) else REPLY_ERR_XADD_SMALL)
+        return
+    if not stream_affords_trim(call, c, &trim, True):
         return
     head.last = low if stream_is_below(head.last, low) else stream_next_id(head.last)
     head.added = stream_one_more(head.added)

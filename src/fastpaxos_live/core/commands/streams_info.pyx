@@ -142,6 +142,13 @@ cdef uint64_t db_visits_xpending_range(DbCall *call) noexcept nogil:
     return 0 if c == NULL else stream_row_visits(stream_candidates(call, c, group.number, &wanted))
 
 
+cdef void stream_reply_owner(DbCall *call, Text name, const StreamPending *pending) noexcept nogil:
+    # With the idle time.
+    cdef bint is_released = not name.size and not pending.delivered_ms and call.all.level >= LEVEL_XNACK
+    stream_reply_name(call.out, name)
+    reply_integer(call.out, -1 if is_released else stream_since(call, pending.delivered_ms))
+
+
 cdef void db_run_xpending_range(DbCall *call) noexcept nogil:
     cdef StreamFilter wanted
     cdef StreamGroup group
@@ -168,8 +175,7 @@ cdef void db_run_xpending_range(DbCall *call) noexcept nogil:
         if stream_is_idle(call, &pending, wanted.idle_ms):
             reply_array(call.out, 4)
             stream_reply_id(call.out, id)
-            stream_reply_name(call.out, stream_consumer_name(c, group.number, pending.consumer))
-            reply_integer(call.out, stream_since(call, pending.delivered_ms))
+            stream_reply_owner(call, stream_consumer_name(c, group.number, pending.consumer), &pending)
             reply_integer(call.out, pending.deliveries)
 
 

@@ -359,6 +359,12 @@ cdef inline StreamSpan stream_pendings(const Collection *c, uint64_t group, uint
     return stream_pendings_within(c, group, consumer, stream_id(0, 0), stream_id_max())
 
 
+cdef StreamSpan stream_all_pendings(const Collection *c) noexcept nogil:
+    # Return the ranks of the pending entries of all groups.
+    cdef char low = STREAM_PENDING, high = STREAM_PENDING + 1
+    return stream_between(c, TREE_EXTRA, text_of(&low, 1), text_of(&high, 1))
+
+
 cdef StreamId stream_pending_at(
     const Collection *c, uint64_t rank, uint64_t group, StreamPending *pending
 ) noexcept nogil:

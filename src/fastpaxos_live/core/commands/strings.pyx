@@ -1,5 +1,8 @@
 # String commands: GET, SET and their variants, counters, ranges, and LCS.
 
+include "conditions.pyx"
+include "increx.pyx"
+
 # A byte that both values of an LCS have.
 cdef struct Match:
     uint32_t a  # its offset in the first value
@@ -125,14 +128,15 @@ cdef uint8_t resp_time_option(const RespName *name, int64_t *unit) noexcept nogi
 
 
 cdef int resp_options(const RespRequest *q, uint8_t opcode, uint32_t at) noexcept nogil:
-    # Encode SET or GETEX with options. An option that gives a time may be repeated, and the last one counts. Any other
-    # combination of options about the deadline is an error.
+    # Encode SET, MSETEX or GETEX with the options from `at` on. An option may be repeated, and the last one counts. Any
+    # other combination of options about the deadline, or of conditions, is an error.
     cdef RespName option
-    cdef uint64_t said = 0       # head of the option about the deadline
-    cdef uint32_t time_at = 0    # index of its time
+    cdef RespRequest pairs
+    cdef uint64_t said = 0, asked = 0   # heads of the option about the deadline, and of the condition
+    cdef uint32_t first = at, time_at = 0, condition_at = 0
     cdef uint8_t flags = 0, time_flag = 0, flag
     cdef int64_t ms = 0, unit, time_unit = 0
-    cdef bint is_set = opcode == OP_SET
+    cdef bint is_set = opcode == OP_SET, sets = opcode != OP_GETEX
     cdef int64_t bad = 0
     while at < q.argc:
         resp_option(q, at, &option)
@@ -144,28 +148,39 @@ cdef int resp_options(const RespRequest *q, uint8_t opcode, uint32_t at) noexcep
             time_unit = unit
             time_at = at
             at += 1
-        elif not is_set and resp_is(&option, b"PERSIST") and (not said or said == option.head):
+        elif not sets and resp_is(&option, b"PERSIST") and (not said or said == option.head):
             said = option.head
-        elif is_set and resp_is(&option, b"KEEPTTL") and (not said or said == option.head):
+        elif sets and resp_is(&option, b"KEEPTTL") and (not said or said == option.head):
             said = option.head
             flags |= FLAG_KEEP
-        elif is_set and resp_is(&option, b"NX") and not flags & FLAG_XX:
+        elif sets and resp_is(&option, b"NX") and not flags & FLAG_XX:
             flags |= FLAG_NX
-        elif is_set and resp_is(&option, b"XX") and not flags & FLAG_NX:
+        elif sets and resp_is(&option, b"XX") and not flags & FLAG_NX:
             flags |= FLAG_XX
         elif is_set and resp_is(&option, b"GET"):
             flags |= FLAG_GET
+        elif is_set and resp_condition(&option) != IF_UNKNOWN and (not asked or asked == option.head) and at < q.argc:
+            if flags & (FLAG_NX | FLAG_XX):   # Redis takes these only after a condition
+                return resp_error(q, REPLY_ERR_SYNTAX)
+            asked, condition_at = option.head, at - 1
+            at += 1
         else:
             return resp_error(q, REPLY_ERR_SYNTAX)
-    if time_flag and not is_set:
+    if time_flag and not sets:
         bad = resp_time_mistake(q, time_at, time_unit, time_flag, 1, &ms)
         if bad:   # reported only if the key exists
             return resp_single(q, OP_GET, 0, bad, b"", 0)
     elif time_flag and not resp_lifetime(q, time_at, time_unit, time_flag, 1, &ms):
         return RESP_REPLY
     flags |= time_flag
+    if condition_at:
+        return resp_set_if(q, flags, ms, condition_at)
     if is_set:
         return resp_single(q, opcode, flags, ms, resp_text(q, 2), resp_size(q, 2))
+    if sets:
+        pairs = q[0]
+        pairs.argc = first
+        return resp_operation(&pairs, opcode, flags, ms, 2, 2)
     return resp_single(q, opcode, flags, ms, b"", 0)
 
 
@@ -224,6 +239,29 @@ cdef void db_run_msetnx(DbCall *call) noexcept nogil:
         reply_integer(call.out, 0)
         return
     db_put_all(call)
+    reply_integer(call.out, 1)
+
+
+cdef int resp_msetex(const RespRequest *q, const RespCommand *row) noexcept nogil:
+    cdef int64_t count
+    if not resp_integer(q, 1, &count) or not 0 < count < <int64_t>1 << 31:
+        return resp_error(q, REPLY_ERR_MSETEX_COUNT)
+    if 2 + 2 * count > q.argc:
+        return resp_error(q, REPLY_ERR_MSETEX_PAIRS)
+    return resp_options(q, OP_MSETEX, <uint32_t>(2 + 2 * count))
+
+
+cdef void db_run_msetex(DbCall *call) noexcept nogil:
+    cdef Item item
+    cdef Items items
+    cdef uint32_t _
+    if call.flags & (FLAG_NX | FLAG_XX) and db_count_present(call) != (0 if call.flags & FLAG_NX else call.count):
+        reply_integer(call.out, 0)
+        return
+    db_items(&items, call.store, call.items, call.count)
+    for _ in range(call.count):
+        db_next_item(&items, &item)
+        db_assign(call, &item)
     reply_integer(call.out, 1)
 
 

@@ -17,7 +17,7 @@ cdef struct Denial:              # for ACL LOG: see _api.Denial
     char key[DENIAL_BYTES_MAX]   # ... the beginning of the key
 
 cdef enum:
-    DENIAL_TEXT_BYTES = DENIAL_BYTES_MAX + 160   # of an error that names a user and a command
+    DENIAL_TEXT_BYTES = 320   # of an error that names a user, up to DENIAL_BYTES_MAX, and a command
 
 cdef struct Access:
     Users users            # in force
@@ -280,13 +280,17 @@ cdef inline uint32_t access_declared(int64_t count, uint32_t words) noexcept nog
 
 
 cdef uint32_t access_varying(const RespCommand *row, const RespRequest *q, uint32_t first, uint32_t end) noexcept nogil:
-    # Return how SET or BITFIELD uses its key.
+    # Return how SET, DELEX or BITFIELD uses its key. A condition tests a guess of the value.
     cdef bint is_set = row.opcode == OP_SET
     cdef RespName name
     cdef uint32_t at
+    if row.opcode == OP_DELEX:
+        return KEY_READ | KEY_WRITE if end - first > 2 else KEY_WRITE
     for at in range(first + 2 + is_set, end):
         resp_option(q, at, &name)
-        if resp_is(&name, b"GET") if is_set else resp_is(&name, b"SET") or resp_is(&name, b"INCRBY"):
+        if is_set and (resp_is(&name, b"GET") or resp_condition(&name) != IF_UNKNOWN):
+            return KEY_READ | KEY_WRITE
+        if not is_set and (resp_is(&name, b"SET") or resp_is(&name, b"INCRBY")):
             return KEY_READ | KEY_WRITE
     return KEY_WRITE if is_set else KEY_READ
 
@@ -380,7 +384,7 @@ cdef bint access_demand_part(Access *access, const char *part, uint16_t command)
     rights = access_demand(access, &resp_commands[command - 1], NULL, 0)
     uses = rights.uses[0]
     if uses & KEY_VARIES:
-        uses = 0 if opcode == OP_SET and not db_op_flags(part) & FLAG_GET else KEY_READ
+        uses = 0 if opcode == OP_DEL or (opcode == OP_SET and not db_op_flags(part) & FLAG_GET) else KEY_READ
         uses |= 0 if READS[opcode] else KEY_WRITE
     if rights.first:
         access_demand_keys(access, part, uses, rights.uses[1])

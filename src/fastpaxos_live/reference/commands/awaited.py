@@ -10,7 +10,7 @@ from ...spec.operations import MOVES
 from ...spec.types.blocking import AWAITS_ENTRIES, AWAITS_GROUP, AWAITS_LIST, AWAITS_ZSET, WANTED_MAX
 from ...spec.types.lists import OP_BLMPOP, OP_LIST_PUSH
 from ...spec.types.sorted_sets import OP_BZMPOP, OP_BZPOP, OP_ZADD
-from ...spec.types.streams import OP_XADD, OP_XREAD, OP_XREADGROUP
+from ...spec.types.streams import OP_XADD, OP_XADD_REFS, OP_XREAD, OP_XREADGROUP
 from ..store.databases import Databases
 from ..store.store import Store
 from .call import Call, Engine
@@ -42,7 +42,7 @@ def _wanted(all: Databases, pop: bytes) -> int:
 def offered(write: bytes) -> tuple[bytes, int]:
     """Return the key to which a write probably adds elements, and their number. This is a guess: 0 is always right."""
     opcode = op_code(write, 0)
-    if opcode not in (OP_LIST_PUSH, OP_ZADD, OP_XADD) and opcode not in MOVES:
+    if opcode not in (OP_LIST_PUSH, OP_ZADD, OP_XADD, OP_XADD_REFS) and opcode not in MOVES:
         return b"", 0
     items = op_decode(write, 0).items
     if opcode in MOVES:

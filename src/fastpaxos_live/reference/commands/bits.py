@@ -19,7 +19,10 @@ _FIELD = packing(FieldRecord)
 _ACTIONS = {b"GET": spec.FIELD_GET, b"SET": spec.FIELD_SET, b"INCRBY": spec.FIELD_INCRBY}
 _OVERFLOWS = {b"WRAP": spec.OVERFLOW_WRAP, b"SAT": spec.OVERFLOW_SAT, b"FAIL": spec.OVERFLOW_FAIL}
 _UNITS = {b"BIT": spec.BITS_UNIT, b"BYTE": 0}
-_KINDS = {b"AND": spec.BITOP_AND, b"OR": spec.BITOP_OR, b"XOR": spec.BITOP_XOR, b"NOT": spec.BITOP_NOT}
+_KINDS = {
+    b"AND": spec.BITOP_AND, b"OR": spec.BITOP_OR, b"XOR": spec.BITOP_XOR, b"NOT": spec.BITOP_NOT,
+    b"DIFF": spec.BITOP_DIFF, b"DIFF1": spec.BITOP_DIFF1, b"ANDOR": spec.BITOP_ANDOR, b"ONE": spec.BITOP_ONE,
+}  # fmt: skip
 
 
 # --- BITCOUNT and BITPOS. An `arg` comes from a release before 0.3.0, which deferred errors as Redis 7.0 does.
@@ -86,7 +89,9 @@ def encode_bitop(request: Request) -> Encoded:
         raise Refused(ERR_SYNTAX)
     if kind == spec.BITOP_NOT and len(request.args) != 4:
         raise Refused(b"BITOP NOT must be called with a single source key.")
-    return on_keys(spec.OP_BITOP, kind, 0, request.args[2:])
+    if spec.BITOP_DIFF <= kind <= spec.BITOP_ANDOR and len(request.args) == 4:
+        raise Refused(b"BITOP %b must be called with at least two source keys." % option_of(request.args[1]))
+    return on_keys(spec.OP_BITOP_MORE if kind > spec.BITOP_NOT else spec.OP_BITOP, kind, 0, request.args[2:])
 
 
 def run_bitop(call: Call) -> bytes:
@@ -108,6 +113,14 @@ def run_bitop(call: Call) -> bytes:
 def _combined(kind: int, numbers: list[int], size: int) -> int:
     if kind == spec.BITOP_NOT:
         return numbers[0] ^ ((1 << 8 * size) - 1)
+    if spec.BITOP_DIFF <= kind <= spec.BITOP_ANDOR:
+        first, others = numbers[0], reduce(int.__or__, numbers[1:], 0)
+        return first & ~others if kind == spec.BITOP_DIFF else (~first if kind == spec.BITOP_DIFF1 else first) & others
+    if kind == spec.BITOP_ONE:
+        some = several = 0
+        for number in numbers:
+            some, several = some | number, several | some & number
+        return some & ~several
     if kind == spec.BITOP_AND:
         return reduce(int.__and__, numbers)
     return reduce(int.__or__ if kind == spec.BITOP_OR else int.__xor__, numbers)

@@ -84,7 +84,7 @@ class Growth:
 
     def _note(self, all: Databases, part: bytes, growths: Sequence["Growth"]) -> None:
         opcode = op_code(part, 0)
-        self.largest = max(self.largest, REAL_BYTES_MAX if opcode == spec.OP_INCRBYFLOAT else len(part))
+        self.largest = max(self.largest, REAL_BYTES_MAX if opcode in spec.MAKES_REAL else len(part))
         needs_memory = opcode in spec.NEEDS_MEMORY
         if needs_memory:
             self.memory += len(part) + GROWN_ENTRY * op_count(part)

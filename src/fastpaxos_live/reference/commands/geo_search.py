@@ -1,4 +1,4 @@
-"""Positions on the earth: the members in a circle or a box."""
+"""Positions on the earth: the members in a circle, a box or a polygon."""
 
 from math import sqrt
 from typing import NamedTuple
@@ -8,6 +8,7 @@ from ...codec.reply import array, bulk, integer
 from ...spec.collections import TYPE_ZSET
 from ...spec.errors import ERR_SYNTAX, ERR_VISITED
 from ...spec.events import EVENT_GEORADIUSSTORE, EVENT_GEOSEARCHSTORE
+from ...spec.levels import LEVEL_POLYGONS
 from ...spec.operations import COST_GEO_SEARCH, LOOKUP_VISITS, SCORE_VISITS, VISITED_MAX, VISITS_UNSURE
 from ...spec.types.geo import (
     ERR_GEO_ANY,
@@ -17,18 +18,22 @@ from ...spec.types.geo import (
     ERR_GEO_MEMBER,
     ERR_GEO_NEGATIVE_BOX,
     ERR_GEO_NEGATIVE_RADIUS,
+    ERR_GEO_POLYGON,
     ERR_GEO_RADIUS,
     ERR_GEO_RADIUS_WITH,
     ERR_GEO_SEARCH_WITH,
     ERR_GEO_SHAPE,
+    ERR_GEO_VERTICES,
     ERR_GEO_WIDTH,
     GEO_AT_MEMBER,
     GEO_AT_POSITION,
+    GEO_EDGES_EACH,
     OP_GEORADIUSSTORE,
     OP_GEOSEARCH,
     OP_GEOSEARCHSTORE,
 )
 from ..store.store import Store
+from ._geo_polygon import centroid, encloses, polygon_cells
 from ._options import Options
 from .call import Call
 from .collections import collection, new_collection
@@ -55,6 +60,7 @@ class _Search:
         self.members = collection(call, int(call.opcode == OP_GEOSEARCHSTORE), TYPE_ZSET)
         self.center: Position = 0.0, 0.0
         self.origin = self.shape = b""  # the options that named them
+        self.vertices: list[Position] = []  # of a polygon
         self.visits = 0
         self.across = self.along = 0.0  # from the center to the edges, in the unit
         self.unit_m = 1.0
@@ -100,6 +106,14 @@ class _Search:
             raise Refused(ERR_GEO_NEGATIVE_BOX)
         self.across, self.along, self.unit_m = width / 2, height / 2, word_unit_m(self.call, at + 2)
 
+    def _read_polygon(self, options: Options) -> None:
+        count = options.integer(ERR_GEO_VERTICES)
+        if not 3 <= count <= options.left // 2:
+            raise Refused(ERR_GEO_POLYGON)
+        self.vertices = [word_position(self.call, options.skip(2)) for _ in range(count)]
+        self.origin = self.shape = b"BYPOLYGON"
+        self.center = centroid(self.vertices)
+
     def _read_option(self, options: Options) -> None:
         opcode = self.call.opcode
         # Only GEORADIUS names a destination after STORE or STOREDIST. The last one is a key, and no word.
@@ -128,6 +142,12 @@ class _Search:
     def _read_area(self, options: Options) -> None:
         if self.call.flags:
             raise Refused(ERR_SYNTAX)
+        if self.call.all.level >= LEVEL_POLYGONS and (self.vertices or not (self.origin or self.shape)):
+            if options.take(b"BYPOLYGON", 2):
+                self._read_polygon(options)
+                return
+        if self.vertices:
+            raise Refused(ERR_SYNTAX)
         if self.origin != b"FROMLONLAT" and options.take(b"FROMMEMBER", 1):
             self.origin = b"FROMMEMBER"
             self._read_member(options.skip())
@@ -155,10 +175,15 @@ class _Search:
     def candidates(self) -> list[range]:
         """Return the ranks of the members in the cells around the shape."""
         reach = sqrt(self.across * self.across + self.along * self.along) if self.shape == b"BYBOX" else self.across
-        cells = covering(self.center, self.across * self.unit_m, self.along * self.unit_m, reach * self.unit_m)
+        if self.vertices:
+            cells = polygon_cells(self.vertices)
+        else:
+            cells = covering(self.center, self.across * self.unit_m, self.along * self.unit_m, reach * self.unit_m)
         return [range(self.members.rank_of_score(low), self.members.rank_of_score(high)) for low, high in cells]
 
     def _distance_inside_m(self, position: Position) -> float | None:
+        if self.vertices:
+            return distance_m(self.center, position) if encloses(self.vertices, position) else None
         across_m = self.across * self.unit_m
         if self.shape != b"BYBOX":
             distance = distance_m(self.center, position)
@@ -171,12 +196,12 @@ class _Search:
 
     def find(self) -> list[_Found]:
         """Return the result, in its order."""
-        candidates = self.candidates()
-        if not self.any and LOOKUP_VISITS * sum(map(len, candidates)) > VISITED_MAX:
+        candidates, each = self.candidates(), LOOKUP_VISITS + len(self.vertices) // GEO_EDGES_EACH
+        if not self.any and each * sum(map(len, candidates)) > VISITED_MAX:
             raise Refused(ERR_VISITED)
         found: list[_Found] = []
         for rank in (rank for ranks in candidates for rank in ranks):
-            self.visits += LOOKUP_VISITS
+            self.visits += each
             if self.visits > VISITED_MAX:
                 raise Refused(ERR_VISITED)
             record = self.members.at(rank)

@@ -10,6 +10,7 @@ from ...codec.reply import integer
 from ...spec.collections import TYPE_SET, TYPE_ZSET
 from ...spec.errors import ERR_SYNTAX
 from ...spec.events import EVENT_ZDIFFSTORE, EVENT_ZINTERSTORE, EVENT_ZUNIONSTORE
+from ...spec.levels import LEVEL_AGGREGATE_COUNT
 from ...spec.operations import CHANGED_MAX, LOOKUP_VISITS, REPLY_BYTES_MAX, SCORE_VISITS, VISITED_MAX
 from ...spec.types.sorted_sets import (
     ERR_ZSET_LIMIT,
@@ -38,18 +39,20 @@ def _number(score: float) -> float:
 class _Source:
     members: Collection
     weight: float = 1.0
+    _counts: bool = False  # each of its scores is 1, as in a plain set
 
     def __iter__(self) -> Iterator[tuple[bytes, float]]:
         """Yield the members with their weighted scores, in the order of their hashes."""
+        is_plain = self._counts or self.members.type == TYPE_SET
         for _, record in self.members.scan(0):
-            yield record.member, _number(self.weight * (1.0 if self.members.type == TYPE_SET else record.score))
+            yield record.member, _number(self.weight * (1.0 if is_plain else record.score))
 
     def score_of(self, member: bytes) -> float | None:
         """Return the weighted score, which may be NaN, or None."""
         if self.members.type == TYPE_SET:
             return None if self.members.get(member) is None else self.weight
         found = self.members.score_of(member)
-        return None if found is None else self.weight * found
+        return None if found is None else self.weight * (1.0 if self._counts else found)
 
 
 class _Combination:
@@ -63,11 +66,13 @@ class _Combination:
             for at in range(self.stores, len(call.keys))
         ]
         self.aggregate = _AGGREGATES[b"SUM"]
-        self.with_scores = False
+        self.with_scores = self._counts = False
         self.limit = self.visited = self.changed = self.size = 0
         options = Options(call.words, 1)  # after numkeys
         while options.left:
             self._read_option(options)
+        for source in self.sources:
+            source._counts = self._counts
         if not call.flags & ZSET_DIFF:
             self.sources.sort(key=lambda source: source.members.count)  # Redis adds in this order, which rounding shows
 
@@ -78,7 +83,8 @@ class _Combination:
             for source in self.sources:
                 source.weight = word_score(call, options.skip(), ERR_ZSET_WEIGHT)
         elif weighs and options.take(b"AGGREGATE", 1):
-            if (name := option_of(options.text())) not in _AGGREGATES:
+            self._counts = call.all.level >= LEVEL_AGGREGATE_COUNT and options.take(b"COUNT")
+            if (name := b"SUM" if self._counts else option_of(options.text())) not in _AGGREGATES:
                 raise Refused(ERR_SYNTAX)
             self.aggregate = _AGGREGATES[name]
         elif call.opcode == OP_ZCOMBINE and options.take(b"WITHSCORES"):

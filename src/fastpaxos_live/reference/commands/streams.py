@@ -6,14 +6,28 @@ from ...codec.reply import OK, array, bulk, integer, null_array
 from ...spec.collections import TREE_MAIN, TYPE_STREAM
 from ...spec.errors import ERR_SYNTAX
 from ...spec.events import EVENT_XADD, EVENT_XDEL, EVENT_XSETID, EVENT_XTRIM
+from ...spec.operations import CHANGED_MAX
 from ...spec.types import streams as spec
 from ..store.collection import Collection
 from ._options import Options
+from ._streams_refs import REFS, all_groups, release
 from .call import Call
 from .collections import collection, commit, report
 from .encodings import LIMITS
-from .request import Encoded, Refused, Request
-from .streams_records import ID_MAX, SEQUENCES, Head, entries, head_of, id_at, id_key, put_entry, put_head
+from .request import Encoded, Refused, Request, option_of
+from .streams_records import (
+    ID_MAX,
+    SEQUENCES,
+    Head,
+    _all_pendings,
+    entries,
+    groups,
+    head_of,
+    id_at,
+    id_key,
+    put_entry,
+    put_head,
+)
 from .streams_words import edge_id, entry_bytes, entry_replies, id_reply, limited, one_more, parse_id, strict_id
 
 
@@ -27,10 +41,24 @@ class _Trim:
     limit: int | None = None
     creates: bool = True  # no NOMKSTREAM
     end: int = 0  # the word after them
+    refs: int = spec.REFS_UNSAID
+    looks: int = 0  # with REFS_DELETE and REFS_ACKED: at so many entries, at most
 
 
 def encode_trimming(request: Request) -> Encoded:
-    return request.by_syntax(0, LIMITS.stream_entries)
+    opcode, options = request.row.opcode, Options(request.args, 2)
+    while options.left:  # only far enough to choose the operation, which checks them
+        if options.take(b"MAXLEN", 1) or options.take(b"MINID", 1):
+            options.skip(2 if option_of(request.args[options.at]) in (b"~", b"=") else 1)
+        elif options.take(b"LIMIT", 1):
+            options.skip()
+        elif any(map(options.take, REFS)):
+            opcode = spec.OP_XADD_REFS if request.row.opcode == spec.OP_XADD else spec.OP_XTRIM_REFS
+        elif request.row.opcode == spec.OP_XADD and (options.take(b"IDMP", 2) or options.take(b"IDMPAUTO", 1)):
+            raise Refused(spec.ERR_XADD_IDEMPOTENT)
+        elif not options.take(b"NOMKSTREAM"):
+            break
+    return request.keyed(opcode, 0, LIMITS.stream_entries, 1, 1)
 
 
 def _threshold(call: Call, trim: _Trim) -> None:
@@ -50,7 +78,7 @@ def _threshold(call: Call, trim: _Trim) -> None:
 
 
 def _trim_options(call: Call, adds: bool) -> _Trim:
-    trim = _Trim()
+    trim, minds_refs = _Trim(), call.opcode in (spec.OP_XADD_REFS, spec.OP_XTRIM_REFS)
     while trim.end < len(call.words):
         has_value = trim.end + 1 < len(call.words)
         if has_value and (call.word_is(trim.end, b"MAXLEN") or call.word_is(trim.end, b"MINID")):
@@ -62,6 +90,8 @@ def _trim_options(call: Call, adds: bool) -> _Trim:
                 raise Refused(spec.ERR_XTRIM_LIMIT)
         elif adds and call.word_is(trim.end, b"NOMKSTREAM"):
             trim.creates = False
+        elif minds_refs and not trim.refs and option_of(call.words[trim.end]) in REFS:
+            trim.refs = REFS[option_of(call.words[trim.end])]
         elif adds:
             break
         else:
@@ -77,13 +107,16 @@ def _check_trim(trim: _Trim, adds: bool) -> None:
         raise Refused(spec.ERR_XTRIM_LIMIT_EXACT)
 
 
-def _whole_nodes(c: Collection, surplus: int, limit: int | None, setting: int, added: int) -> int:
-    # How many of the surplus entries `~` removes. Nodes are counted from the first entry ever added, so they need no
-    # record, and the oldest one may be partly gone.
+def _within_limit(surplus: int, limit: int | None, setting: int) -> int:
     if limit is None:
         limit = (setting if setting > 0 else spec.STREAM_NODE_ENTRIES) * spec.STREAM_TRIM_NODES
         limit = min(limit, spec.STREAM_TRIM_MAX)
-    surplus = min(surplus, limit or surplus)
+    return min(surplus, limit or surplus)
+
+
+def _whole_nodes(c: Collection, surplus: int, setting: int, added: int) -> int:
+    # How many of the surplus entries `~` removes. Nodes are counted from the first entry ever added, so they need no
+    # record, and the oldest one may be partly gone.
     if surplus == c.count:
         return surplus
     node = max(spec.STREAM_NODE_BYTES * c.count // max(c.bytes_of(0, c.count), 1), 1)
@@ -92,18 +125,55 @@ def _whole_nodes(c: Collection, surplus: int, limit: int | None, setting: int, a
     return max(surplus - (added - c.count + surplus) % node, 0)
 
 
-def _trim(call: Call, c: Collection, trim: _Trim, head: Head) -> int:
+def _surplus(call: Call, c: Collection, trim: _Trim, coming: bool) -> int:
+    # `coming`: at most, after one more entry.
     surplus = 0
     if trim.length is not None:
-        surplus = max(c.count - trim.length, 0)
+        surplus = max(c.count + coming - trim.length, 0)
     elif trim.low is not None:
-        surplus = entries(c, trim.low).start
-    if surplus and trim.is_rough:
-        surplus = _whole_nodes(c, surplus, trim.limit, call.arg, head.added)
-    if surplus:
-        c.remove(0, surplus)
+        surplus = entries(c, trim.low).start + coming
+    return _within_limit(surplus, trim.limit, call.arg) if trim.is_rough else surplus
+
+
+def _plan_looks(call: Call, c: Collection, trim: _Trim, adds: bool) -> int:
+    # Sets `looks`, and returns the look-ups for them. A backlog goes in several requests, since a refusal would last.
+    each = 1 + len(groups(c))
+    trim.looks = _surplus(call, c, trim, adds)
+    if trim.looks and trim.refs == spec.REFS_ACKED and each <= CHANGED_MAX:  # it passes over pending entries
+        delivered = entries(c, 0, min((group.last for group in all_groups(c)), default=ID_MAX))
+        trim.looks = min(trim.looks + len(_all_pendings(c)), len(delivered) + adds)
+    trim.looks = min(trim.looks, CHANGED_MAX // each)
+    return min(max(trim.looks, 1) * each, CHANGED_MAX)
+
+
+def visits_trim_refs(call: Call) -> int:
+    adds = call.opcode == spec.OP_XADD_REFS
+    trim = _trim_options(call, adds)
+    return _plan_looks(call, collection(call, 0, TYPE_STREAM), trim, adds) if trim.refs > spec.REFS_KEEP else 0
+
+
+def _trim_each(c: Collection, trim: _Trim, surplus: int) -> int:
+    kept = removed = 0
+    while kept + removed < trim.looks and removed < surplus and kept < c.count:
+        id = id_at(c, kept)
+        if trim.low is not None and id >= trim.low:
+            break
+        if release(c, id, trim.refs):
+            removed += c.ordered_delete(TREE_MAIN, id_key(id))
+        else:
+            kept += 1
+    return removed
+
+
+def _trim(call: Call, c: Collection, trim: _Trim, head: Head) -> int:
+    removed = _surplus(call, c, trim, False)
+    if trim.refs > spec.REFS_KEEP:
+        removed = _trim_each(c, trim, removed)
+    elif removed and (removed := _whole_nodes(c, removed, call.arg, head.added) if trim.is_rough else removed):
+        c.remove(0, removed)
+    if removed:
         put_head(c, head)
-    return surplus
+    return removed
 
 
 def _wanted_id(call: Call, at: int) -> tuple[int, int]:
@@ -131,6 +201,8 @@ def run_xadd(call: Call) -> bytes:
     head = head_of(c)
     if head.last >= high:
         return spec.ERR_XADD_EXHAUSTED if head.last == ID_MAX else spec.ERR_XADD_SMALL
+    if trim.refs > spec.REFS_KEEP:
+        call.afford(0, _plan_looks(call, c, trim, True), 0)
     head.last, head.added = max(low, head.last + 1), one_more(head.added)
     put_entry(c, head.last, array([bulk(field) for field in fields]))
     if not c.exists:
@@ -147,6 +219,8 @@ def run_xtrim(call: Call) -> bytes:
     trim = _trim_options(call, False)
     _check_trim(trim, False)
     c = collection(call, 0, TYPE_STREAM)
+    if trim.refs > spec.REFS_KEEP:
+        call.afford(0, _plan_looks(call, c, trim, False), 0)
     trimmed = _trim(call, c, trim, head_of(c))
     commit(call, c, EVENT_XTRIM)
     call.changed(trimmed)

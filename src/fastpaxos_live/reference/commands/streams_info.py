@@ -5,6 +5,7 @@ from typing import NamedTuple
 from ...codec.reply import array, bulk, integer, null_array, pairs
 from ...spec.collections import TREE_EXTRA, TYPE_STREAM
 from ...spec.errors import ERR_SYNTAX
+from ...spec.levels import LEVEL_XNACK
 from ...spec.operations import VISITED_MAX
 from ...spec.types import streams as spec
 from ..store.collection import Collection
@@ -94,6 +95,11 @@ def _candidates(c: Collection, group: Group, wanted: _Filter) -> range:
     return ranks if wanted.idle_ms > 0 else ranks[: wanted.rows]
 
 
+def _idle_of(call: Call, name: bytes, pending: records.Pending) -> bytes:
+    is_released = not name and not pending.delivered_ms and call.all.level >= LEVEL_XNACK
+    return integer(-1) if is_released else _since(call, pending.delivered_ms)
+
+
 def visits_xpending_range(call: Call) -> int:
     wanted = _filter(call)
     if wanted.idle_ms <= 0 and wanted.rows <= spec.STREAM_FEW:
@@ -116,7 +122,7 @@ def run_xpending_range(call: Call) -> bytes:
             break
     call.afford(visited, 0, size)
     return array([
-        array([id_reply(id), bulk(name), _since(call, pending.delivered_ms), integer(pending.deliveries)])
+        array([id_reply(id), bulk(name), _idle_of(call, name, pending), integer(pending.deliveries)])
         for id, name, pending in found
     ])  # fmt: skip
 

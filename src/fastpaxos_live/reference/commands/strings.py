@@ -12,6 +12,8 @@ from ...spec.errors import (
     ERR_INFINITE,
     ERR_INTEGER,
     ERR_LCS,
+    ERR_MSETEX_COUNT,
+    ERR_MSETEX_PAIRS,
     ERR_OVERFLOW,
     ERR_REAL,
     ERR_REPLY,
@@ -44,6 +46,7 @@ from ...spec.operations import (
     OP_GETRANGE,
     OP_INCRBYFLOAT,
     OP_LCS,
+    OP_MSETEX,
     OP_SET,
     OP_SETRANGE,
     OP_STRLEN,
@@ -51,9 +54,10 @@ from ...spec.operations import (
 )
 from ..store.entry import Entry
 from ..store.store import Store
+from ._conditions import CONDITIONS, assign, set_if
 from ._options import Options
 from .call import Call, Handled, span, span_bound
-from .request import Encoded, Refused, Request, on_keys, option_of, pack_range
+from .request import Encoded, Refused, Request, on_keys, operation, option_of, pack_range
 
 _TIMES = {
     b"EX": (FLAG_RELATIVE, 1000),
@@ -105,7 +109,8 @@ def handled_getrange(op: Operation, lengths: list[int]) -> Handled:
 
 # --- SET and its variants
 def encode_set(request: Request) -> Encoded:
-    return request.single(OP_SET, *_options(request, 3), request.args[2])
+    flags, ms, condition = _options(request, 3)
+    return set_if(request, flags, ms, condition) if condition else request.single(OP_SET, flags, ms, request.args[2])
 
 
 def encode_setex(request: Request) -> Encoded:
@@ -117,7 +122,7 @@ def encode_getex(request: Request) -> Encoded:
     if len(request.args) == 2:
         return request.single(OP_GET)
     try:
-        return request.single(OP_GETEX, *_options(request, 2))
+        return request.single(OP_GETEX, *_options(request, 2)[:2])
     except Refused as error:
         if error.reply == ERR_SYNTAX:
             raise
@@ -125,36 +130,41 @@ def encode_getex(request: Request) -> Encoded:
         return request.single(OP_GET, arg=MISTAKE_INTEGER if error.reply == ERR_INTEGER else MISTAKE_TIME)
 
 
-def _options(request: Request, at: int) -> tuple[int, int]:
-    """Return the flags and the time (ms) that the options of SET or GETEX ask for.
+def _options(request: Request, at: int) -> tuple[int, int, int]:
+    """Return the flags and the time (ms) that the options of SET, MSETEX or GETEX ask for, and where the condition is.
 
-    An option with a time may be repeated, and the last one counts. Any other combination of options about the deadline
-    is an error.
+    An option may be repeated, and the last one counts. Any other combination of options about the deadline, or of
+    conditions, is an error.
     """
-    args, is_set = request.args, request.row.opcode == OP_SET
-    flags = time_at = 0
-    said = b""  # the option about the deadline
+    args, is_set, sets = request.args, request.row.opcode == OP_SET, request.row.opcode != OP_GETEX
+    flags = time_at = condition_at = 0
+    said = asked = b""  # the option about the deadline, and the condition
     while at < len(args):
         option = option_of(args[at])
         at += 1
         if option in _TIMES and said in (b"", option) and at < len(args):
             said, time_at = option, at
             at += 1
-        elif option == (b"KEEPTTL" if is_set else b"PERSIST") and said in (b"", option):
+        elif option == (b"KEEPTTL" if sets else b"PERSIST") and said in (b"", option):
             said = option
-            flags |= FLAG_KEEP if is_set else 0
-        elif is_set and option == b"NX" and not flags & FLAG_XX:
+            flags |= FLAG_KEEP if sets else 0
+        elif sets and option == b"NX" and not flags & FLAG_XX:
             flags |= FLAG_NX
-        elif is_set and option == b"XX" and not flags & FLAG_NX:
+        elif sets and option == b"XX" and not flags & FLAG_NX:
             flags |= FLAG_XX
         elif is_set and option == b"GET":
             flags |= FLAG_GET
+        elif is_set and option in CONDITIONS and asked in (b"", option) and at < len(args):
+            if flags & (FLAG_NX | FLAG_XX):  # Redis takes these only after a condition
+                raise Refused(ERR_SYNTAX)
+            asked, condition_at = option, at - 1
+            at += 1
         else:
             raise Refused(ERR_SYNTAX)
     if said not in _TIMES:
-        return flags, 0
+        return flags, 0, condition_at
     flag, unit = _TIMES[said]
-    return flags | flag, request.time_ms(time_at, unit, flag, 1)
+    return flags | flag, request.time_ms(time_at, unit, flag, 1), condition_at
 
 
 def run_set(call: Call) -> bytes:
@@ -189,6 +199,24 @@ def run_msetnx(call: Call) -> bytes:
     if any(call.store.find(key) is not None for key, _ in call.items):
         return integer(0)
     run_mset(call)
+    return integer(1)
+
+
+def encode_msetex(request: Request) -> Encoded:
+    args = request.args
+    end = 2 + 2 * Options(args, 1).integer(ERR_MSETEX_COUNT, 1, (1 << 31) - 1)
+    if end > len(args):
+        raise Refused(ERR_MSETEX_PAIRS)
+    return operation(OP_MSETEX, *_options(request, end)[:2], list(zip(args[2:end:2], args[3:end:2], strict=True)))
+
+
+def run_msetex(call: Call) -> bytes:
+    if call.flags & (FLAG_NX | FLAG_XX):
+        present = sum(call.store.find(key) is not None for key in call.keys)
+        if present != (0 if call.flags & FLAG_NX else len(call.keys)):
+            return integer(0)
+    for key, value in call.items:
+        assign(call, key, value)
     return integer(1)
 
 

@@ -24,7 +24,7 @@ from ...spec.errors import (
     ERR_USERS_UNKNOWN,
 )
 from ...spec.limits import INSTANCE_MAX, NUMBER_BYTES, PATTERN_WORK_MAX
-from ...spec.operations import FLAG_GET, OP_LITERAL, OP_SCRIPT, OP_SESSION_OPEN, OP_SET, OP_USERS
+from ...spec.operations import FLAG_GET, OP_DEL, OP_LITERAL, OP_SCRIPT, OP_SESSION_OPEN, OP_SET, OP_USERS
 from ...spec.types.sort import ERR_SORT_BY_DENIED, ERR_SORT_GET_DENIED
 from ..commands.dispatch import operation_of
 from ..commands.parse import BROKEN, REQUEST, TOO_LARGE
@@ -236,7 +236,7 @@ def _demands_of_parts(data: bytes) -> Iterator[Demand]:
 def _demand_of_part(command: Command, part: bytes) -> Demand:
     op, (first, rest) = op_decode(part, 0), command.key_uses()
     if first & spec.KEY_VARIES:
-        is_blind = op.opcode == OP_SET and not op.flags & FLAG_GET
+        is_blind = op.opcode == OP_DEL or op.opcode == OP_SET and not op.flags & FLAG_GET
         first = spec.KEY_READ * (not is_blind) | spec.KEY_WRITE * (not is_read(op.opcode))
     has_keys = command.guarded().keys[0] or command.has_movable_keys()
     return Demand(command, None, keys_in(part, first, rest) if has_keys else [])

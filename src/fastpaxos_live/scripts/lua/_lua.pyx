@@ -11,7 +11,7 @@ from libc.stdlib cimport free, realloc, strtod, strtoll
 from libc.string cimport (
     memchr, memcmp, memcpy, strcasecmp, strchr, strcmp, strcspn, strlen, strncasecmp, strncmp, strpbrk,
 )
-from libc.time cimport CLOCKS_PER_SEC, clock
+from libc.time cimport CLOCKS_PER_SEC, clock as cpu_clock
 from posix.dlfcn cimport RTLD_NOW, dlerror, dlopen, dlsym
 from posix.time cimport CLOCK_MONOTONIC_COARSE, clock_gettime, timespec
 

@@ -340,7 +340,7 @@ cdef void open_math(State *lua) noexcept nogil:
 cdef int os_clock(State *lua) noexcept nogil:
     # A script runs only at the master, so replicas need not agree on this.
     charge(sandbox_of(lua), PRINT_STEPS)
-    lua_pushnumber(lua, <double>clock() / CLOCKS_PER_SEC)
+    lua_pushnumber(lua, <double>cpu_clock() / CLOCKS_PER_SEC)
     return 1
 
 

@@ -6,7 +6,9 @@ from functools import cache
 
 from ...codec.integer import parse_integer
 from ...codec.ops import op_decode
+from ...codec.users import demand_of
 from ...spec.commands import COMMANDS, GROUP_CATEGORIES, Command
+from ...spec.rights import KEY_READ, KEY_WRITE
 from ...spec.syntax import Argument, parse
 from .arguments import SYNTAX, matcher, option, text
 from .context import Args, Client, Context
@@ -15,6 +17,11 @@ from .reply import CommandError, Encoded, Members, Simple, encode
 CATEGORIES = GROUP_CATEGORIES
 
 WITHOUT_ARGUMENTS = ("debug", "quit")  # for Redis, although they take some
+_VARIED = {  # the flags of a key, by the rights that the options ask for
+    "set": {KEY_WRITE: "OW update", KEY_READ | KEY_WRITE: "RW access update"},
+    "delex": {KEY_WRITE: "RM delete", KEY_READ | KEY_WRITE: "RW access delete"},
+    "bitfield": {KEY_READ: "RO access", KEY_READ | KEY_WRITE: "RW access update"},
+}
 
 
 def command(context: Context, client: Client, args: Args) -> object:
@@ -87,10 +94,8 @@ def keys_and_uses(request: Args) -> list[tuple[bytes, str]]:
     if not command.keys[0]:  # a script
         count = parse_integer(request[2])
         return [(key, uses[0]) for key in request[3 : 3 + count]] if count and 0 < count <= len(request) - 3 else []
-    if command.name == "set":
-        uses = ["RW access update" if b"GET" in map(option, request[3:]) else "OW update"]
-    elif command.name == "bitfield":
-        uses = ["RW access update" if {b"SET", b"INCRBY"} & set(map(option, request[2:])) else "RO access"]
+    if "variable_flags" in command.key_flags:
+        uses = [_VARIED[command.name][demand_of(command, request).keys[0][1]]]
     return [(request[at], uses[min(i, len(uses) - 1)]) for i, at in enumerate(command.key_positions(len(request)))]
 
 
@@ -174,7 +179,8 @@ def _movable(command: Command, use: str) -> list[dict[str, object]]:
     names = [argument.name for argument in parse(command.syntax)]
     if "numkeys" in names:
         at = names.index("numkeys") + 1
-        counted = {"type": "keynum", "spec": {"keynumidx": 0, "firstkey": 1, "keystep": 1}}
+        step = 2 if "<key value>" in command.syntax else 1
+        counted = {"type": "keynum", "spec": {"keynumidx": 0, "firstkey": 1, "keystep": step}}
         return [key_specification(use, at, at, 1) | {"find_keys": counted}]
     found = []
     for keyword in re.findall(r"\b(?:STREAMS|STORE|STOREDIST)\b", command.syntax):

@@ -19,6 +19,7 @@ GEO_AT_POSITION = 1
 GEO_AT_MEMBER = 2
 
 GEO_BITS = 26  # of each coordinate in a score
+GEO_EDGES_EACH = 16  # so many edges of a polygon count as one more visit of each member
 
 ERR_GEO_UNIT = b"-ERR unsupported unit provided. please use M, KM, FT, MI\r\n"
 ERR_GEO_RADIUS = b"-ERR need numeric radius\r\n"
@@ -27,6 +28,8 @@ ERR_GEO_HEIGHT = b"-ERR need numeric height\r\n"
 ERR_GEO_NEGATIVE_RADIUS = b"-ERR radius cannot be negative\r\n"
 ERR_GEO_NEGATIVE_BOX = b"-ERR height or width cannot be negative\r\n"
 ERR_GEO_MEMBER = b"-ERR could not decode requested zset member\r\n"
+ERR_GEO_VERTICES = b"-ERR invalid number of vertices\r\n"
+ERR_GEO_POLYGON = b"-ERR GEOSEARCH BYPOLYGON must have at least 3 vertices\r\n"
 ERR_GEO_COUNT = b"-ERR COUNT must be > 0\r\n"
 ERR_GEO_ANY = b"-ERR the ANY argument requires COUNT argument\r\n"
 ERR_GEO_SEARCH_WITH = b"-ERR GEOSEARCHSTORE is not compatible with WITHDIST, WITHHASH and WITHCOORD options\r\n"
@@ -44,8 +47,9 @@ _COUNT = "[count=COUNT count:integer [ANY]]"
 _AROUND = f"radius:double {_UNIT} {_WITH} {_COUNT} [order=ASC|DESC]"
 _STORE = "[store=STORE key|STOREDIST key]"
 _SEARCH = (
-    f"<from=FROMMEMBER member|FROMLONLAT {_POSITION}> "
-    f"<by=<circle=BYRADIUS radius:double {_UNIT}>|<box=BYBOX width:double height:double {_UNIT}>> "
+    f"<area=<from=FROMMEMBER member|FROMLONLAT {_POSITION}> "
+    f"<by=<circle=BYRADIUS radius:double {_UNIT}>|<box=BYBOX width:double height:double {_UNIT}>>|"
+    f"<polygon=BYPOLYGON num-vertices:integer {_POSITION} {_POSITION} <{_POSITION}>...>> "
     f"[order=ASC|DESC] {_COUNT}"
 )
 _AREA = "O(log N + R log R)"
@@ -79,8 +83,8 @@ COMMANDS: list[Command] = [
         "georadiusbymember_ro", f"key member {_AROUND}", "readonly", "3.2.10", "Returns the members near a member.",
         Core("words", OP_GEOSEARCH, GEO_AT_MEMBER), _AREA, key_flags="RO access"),
     Command(
-        "geosearch", f"key {_SEARCH} {_WITH}", "readonly", "6.2.0", "Returns the members in a circle or a box.",
-        Core("words", OP_GEOSEARCH), _AREA, key_flags="RO access"),
+        "geosearch", f"key {_SEARCH} {_WITH}", "readonly", "6.2.0",
+        "Returns the members in a circle, box or polygon.", Core("words", OP_GEOSEARCH), _AREA, key_flags="RO access"),
     Command(
         "geosearchstore", f"destination:key source:key {_SEARCH} [STOREDIST]", "write denyoom", "6.2.0",
         "Stores the result of GEOSEARCH.", Core("words", OP_GEOSEARCHSTORE), _AREA, key_flags="OW update|RO access"),

@@ -57,7 +57,7 @@ ERR_ZSET_LIMIT = b"-ERR LIMIT can't be negative\r\n"
 
 _LIMIT = "[LIMIT offset count:integer]"
 _KEYS = "numkeys:integer key..."
-_WEIGHED = f"{_KEYS} [WEIGHTS weight:integer...] [AGGREGATE <aggregate=SUM|MIN|MAX>]"
+_WEIGHED = f"{_KEYS} [WEIGHTS weight:integer...] [AGGREGATE <aggregate=SUM|MIN|MAX|COUNT>]"
 _POPPED = f"{_KEYS} <where=MIN|MAX> [COUNT count:integer]"
 _RANGE = "O(log N + R)"
 _EACH = "O(R log N)"

@@ -25,6 +25,18 @@ OP_XPENDING_RANGE = row(180, READS, WORDS, SHOWS_IDLE, level=2, words=2, visits=
 OP_XINFO_STREAM = row(181, READS, WORDS, level=2, words=1, visits="xinfo_stream")
 OP_XINFO_GROUPS = row(182, READS, WORDS, level=2, words=1, visits="xinfo_groups")
 OP_XINFO_CONSUMERS = row(183, READS, WORDS, SHOWS_IDLE, level=2, words=2, visits="xinfo_consumers")
+OP_XDELEX = row(184, WRITES, WORDS, level=3, words=3, visits="xdelex")
+OP_XACKDEL = row(185, WRITES, WORDS, level=3, words=4, visits="xdelex")
+# XADD and XTRIM with KEEPREF, DELREF or ACKED.
+OP_XADD_REFS = row(186, WRITES, WORDS, NEEDS_MEMORY, level=3, words=3, run="xadd", visits="trim_refs")
+OP_XTRIM_REFS = row(187, WRITES, WORDS, level=3, words=2, run="xtrim", visits="trim_refs")
+OP_XNACK = row(195, WRITES, REGROUPS, WORDS, level=3, words=5, visits="words")
+
+# What a deletion does about the groups that have yet to deliver an entry, or have it pending: their references.
+REFS_UNSAID = 0  # as REFS_KEEP
+REFS_KEEP = 1
+REFS_DELETE = 2
+REFS_ACKED = 3  # an entry that has any stays
 
 XRANGE_REVERSE = 1  # a flag
 
@@ -108,9 +120,20 @@ ERR_XCLAIM_RETRYCOUNT = b"-ERR Invalid RETRYCOUNT option argument for XCLAIM\r\n
 ERR_XCLAIM_OPTION = b"-ERR Unrecognized XCLAIM option '%s'\r\n"
 ERR_XAUTOCLAIM_MIN_IDLE = b"-ERR Invalid min-idle-time argument for XAUTOCLAIM\r\n"
 ERR_XAUTOCLAIM_COUNT = b"-ERR COUNT must be > 0\r\n"
+ERR_XADD_IDEMPOTENT = b"-ERR a cell has no idempotent producers\r\n"
+ERR_XDELEX_COUNT = b"-ERR Number of IDs must be a positive integer\r\n"
+ERR_XDELEX_IDS = b"-ERR The `numids` parameter must match the number of arguments\r\n"
+ERR_XNACK_MODE = b"-ERR mode must be SILENT, FAIL, or FATAL\r\n"
+ERR_XNACK_COUNT = b"-ERR numids must be a positive integer\r\n"
+ERR_XNACK_IDS = b"-ERR number of IDs doesn't match numids\r\n"
+ERR_XNACK_NO_IDS = b"-ERR syntax error, expected IDS keyword\r\n"
+ERR_XNACK_RETRYCOUNT = b"-ERR Invalid RETRYCOUNT value, must be >= 0\r\n"
+ERR_XNACK_OPTION = b"-ERR Unrecognized XNACK option '%s'\r\n"
 ERR_XINFO_SYNTAX = b"-ERR unknown subcommand or wrong number of arguments for '%s'. Try XINFO HELP.\r\n"
 
 _TRIM = "<strategy=MAXLEN|MINID> [operator==|~] threshold [LIMIT count:integer]"
+_REFS = "[condition=KEEPREF|DELREF|ACKED]"
+_IDS = "<ids=IDS numids:integer id...>"
 _READ = "[COUNT count:integer] [BLOCK milliseconds]"
 _STREAMS = "<streams=STREAMS key... id...>"
 _GROUP_ID = "key groupname <id=id|$>"
@@ -121,7 +144,10 @@ COMMANDS: list[Command] = [
         "xack", "key group id...", DELETE, "5.0.0", "Removes entries from the pending ones of a group.",
         Core("words", OP_XACK), "O(M log N)", key_flags="RW update"),
     Command(
-        "xadd", f"key [NOMKSTREAM] [trim={_TRIM}] <id_or_auto=*|id> <field value>...", WRITE, "5.0.0",
+        "xackdel", f"key group {_REFS} {_IDS}", DELETE, "8.2.0", "Acknowledges entries, and deletes them.",
+        Core("words", OP_XACKDEL), "O(M log N)", key_flags="RW update delete"),
+    Command(
+        "xadd", f"key [NOMKSTREAM] {_REFS} [trim={_TRIM}] <id_or_auto=*|id> <field value>...", WRITE, "5.0.0",
         "Appends an entry to a stream, which it may create and trim.", Core("trimming", OP_XADD), "O(log N)",
         key_flags="RW update", tips="nondeterministic_output"),
     Command(
@@ -137,6 +163,10 @@ COMMANDS: list[Command] = [
     Command(
         "xdel", "key id...", DELETE, "5.0.0", "Deletes entries of a stream.", Core("words", OP_XDEL), "O(M log N)",
         key_flags="RW delete"),
+    Command(
+        "xdelex", f"key {_REFS} {_IDS}", DELETE, "8.2.0",
+        "Deletes entries, perhaps with their pending ones, or only if all groups have acknowledged them.",
+        Core("words", OP_XDELEX), "O(M log N)", key_flags="RW delete"),
     container(
         "xgroup", "5.0.0", "Manages the consumer groups of a stream.",
         Command(
@@ -171,6 +201,10 @@ COMMANDS: list[Command] = [
         "xlen", "key", READ, "5.0.0", "Returns the number of entries in a stream.", Core("words", OP_XLEN), "O(1)",
         key_flags="RO"),
     Command(
+        "xnack", f"key group <mode=SILENT|FAIL|FATAL> {_IDS} [RETRYCOUNT count:integer] [FORCE]", DELETE, "8.8.0",
+        "Releases pending entries, so that any consumer can claim them at once.", Core("words", OP_XNACK),
+        "O(M log N)", key_flags="RW update"),
+    Command(
         "xpending", "key group [filters=[IDLE min-idle-time:integer] start:string end:string count:integer [consumer]]",
         "readonly", "5.0.0", "Returns the entries that a group has delivered and nobody has acknowledged.",
         Core("xpending", OP_XPENDING), "O(M log N)", key_flags="RO access", tips="nondeterministic_output"),
@@ -194,6 +228,6 @@ COMMANDS: list[Command] = [
         "5.0.0", "Sets the last ID and the counters of a stream.", Core("words", OP_XSETID), "O(log N)",
         key_flags="RW update"),
     Command(
-        "xtrim", f"key <trim={_TRIM}>", "write", "5.0.0", "Deletes the oldest entries of a stream.",
+        "xtrim", f"key <trim={_TRIM}> {_REFS}", "write", "5.0.0", "Deletes the oldest entries of a stream.",
         Core("trimming", OP_XTRIM), "O(log N)", key_flags="RW delete", tips="nondeterministic_output"),
 ]  # fmt: skip

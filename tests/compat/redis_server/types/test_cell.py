@@ -68,7 +68,9 @@ def test_the_events_are_those_of_redis(redis: Redis, port: int, core: str, count
             changes = [one for one in cell.changes(1) if events.CLASSES[one.event]]
             ours = [(f"__keyevent@{one.database}__:{events.NAMES[one.event]}".encode(), one.key) for one in changes]
             is_idle = length and length == redis.ask(b"LLEN", args[1])  # such an LTRIM has no event here
-            assert ours == notified(redis, listener) or is_idle and not ours, args
+            theirs = notified(redis, listener)
+            is_reordered = args[0] == b"MSETEX" and sorted(ours) == sorted(theirs)  # Redis has `expire` before `set`
+            assert ours == theirs or is_idle and not ours or is_reordered, args
             agree(redis, generator(name), args, *replies, shown(args)[:500])
             notified(redis, listener)  # of the requests with which it has caught up
             seen |= {one.event for one in changes}

@@ -22,7 +22,7 @@ LAST_PARTS = (b"SPOP", b"SORT", b"SORT_RO")  # the redis-server must catch up; o
 CALL = [b"EVAL", b"return redis.pcall(unpack(ARGV))", b"0"]
 EXECUTED = b"*0\r\n"
 # Changes that the WATCH of Redis misses. PFDEBUG may make a value dense.
-UNNOTICED = (b"PFDEBUG", b"XACK", b"XAUTOCLAIM", b"XCLAIM", b"XGROUP", b"XREADGROUP", b"XSETID")
+UNNOTICED = b"PFDEBUG XACK XACKDEL XAUTOCLAIM XCLAIM XDELEX XGROUP XNACK XREADGROUP XSETID".split()
 NOT_KEPT = b"-ERR this was done, but"
 
 

@@ -1,0 +1,80 @@
+"""What Redis 8 has added to streams: deletions that mind the groups, and XNACK."""
+
+from collections.abc import Iterator
+from random import Random
+
+from tests.compat.redis_server.types import streams
+
+SINCE = (8, 8)
+ODD_WORDS = [b"x", b"ACKED", b"IDS", b"FORCE", b"RETRYCOUNT", b"1"]
+
+alike = streams.alike
+
+
+class Requests(streams.Requests):
+    """No consumer has the empty name, which stands for none after XNACK."""
+
+    def key(self):
+        return b"s1" if self.random.random() < 0.95 else self.one(b"text", b"missing", b"s2")
+
+    def refs(self, chance=0.8):
+        return self.maybe(chance, self.one(b"KEEPREF", b"delref", b"DELREF", b"ACKED", b"acked"))
+
+    def counted(self):
+        ids = self.ids()
+        return [b"IDS", self.one(*[len(ids)] * 20, 0, len(ids) + 1, b"x"), *ids]
+
+    def trim(self):
+        strategy = self.one([b"MAXLEN", self.one(0, 5, 20, 40, 200)], [b"MINID", self.id()])
+        refs = self.refs(1)
+        if refs != [b"KEEPREF"]:  # these trim exactly, also with ~
+            strategy[1:1] = self.maybe(0.3, b"~")
+        return self.one(strategy + refs, refs + strategy)
+
+    def xadd(self, key=None):
+        self.clock += 1
+        return [b"XADD", self.one(b"s1", b"s1", b"s2"), *self.maybe(0.15, *self.trim()), self.clock, *self.fields()]
+
+    def xtrim(self):
+        return [b"XTRIM", self.key(), *self.trim()]
+
+    def xdelex(self):
+        return [b"XDELEX", self.key(), *self.one(self.refs() + self.counted(), self.counted() + self.refs())]
+
+    def xackdel(self):
+        return [b"XACKDEL", self.key(), self.group(), *self.refs(), *self.counted()]
+
+    def xnack(self):
+        options = self.maybe(0.2, b"RETRYCOUNT", self.one(0, 7, 7, -1)) + self.maybe(0.3, b"FORCE")
+        mode = self.one(b"SILENT", b"silent", b"FAIL", b"FAIL", b"FATAL", b"x")
+        return [b"XNACK", self.key(), self.group(), mode, *self.counted(), *options]
+
+    def xreadgroup(self):
+        group, count = self.one(*streams.GROUPS[:2]), self.one(1, 3, 9)
+        return [b"XREADGROUP", b"GROUP", group, self.one(b"ann", b"bob"), b"COUNT", count, b"STREAMS", b"s1", b">"]
+
+    def xack(self):
+        return [b"XACK", b"s1", self.group(), *self.ids()]
+
+    def xclaim(self):
+        group, ids = self.one(*streams.GROUPS[:2]), self.ids()
+        return [b"XCLAIM", b"s1", group, b"ann", streams.LONG_MS, *ids, b"RETRYCOUNT", 3, b"JUSTID"]
+
+    def look(self):
+        rows = [b"XPENDING", b"s1", self.group(), b"-", b"+", 200]
+        return self.one(rows, rows, [b"XRANGE", self.key(), b"-", b"+"], [b"XINFO", b"STREAM", self.key()])
+
+
+_WEIGHTS = {"xadd": 12, "xtrim": 1, "xdelex": 2, "xackdel": 4, "xnack": 3, "xreadgroup": 6, "xack": 2, "xclaim": 1}
+
+
+def requests(random: Random, large: bool) -> Iterator[list[bytes]]:
+    made, weights = Requests(random, large), _WEIGHTS | {"look": 6}
+    yield [b"SET", b"text", b"1"]
+    for group in streams.GROUPS[:2]:
+        yield [b"XGROUP", b"CREATE", b"s1", group, b"0", b"MKSTREAM"]
+        yield from ([b"XGROUP", b"CREATECONSUMER", b"s1", group, name] for name in (b"ann", b"bob"))
+    while True:
+        [name] = random.choices(list(weights), list(weights.values()))
+        args = streams._encoded(getattr(made, name)())
+        yield [*args, random.choice(ODD_WORDS)] if name != "look" and random.random() < 0.04 else args
