@@ -56,7 +56,7 @@ cdef int db_holds(DbCall *call, Entry *entry, const char *operand, size_t size) 
 cdef void db_assign(DbCall *call, const Item *item) noexcept nogil:
     # Give a key the value of the item as SET does, with the deadline that the flags ask for.
     cdef Entry *entry = db_entry(call.store, item.key, item.key_size) if call.flags & FLAG_KEEP else NULL
-    cdef uint64_t deadline = db_deadline_of(entry) if entry != NULL else 0
+    cdef uint64_t deadline = db_key_deadline(call.store, entry) if entry != NULL else 0
     cdef bint expires = call.flags & (FLAG_RELATIVE | FLAG_ABSOLUTE) != 0
     db_changed(call, 1)
     if expires and db_deadline(call) <= call.time_ms:
