@@ -145,7 +145,7 @@ def contents(cell, i):
     with cell.client(i, protocol=2) as client:
         ask = asker(client)
         found["functions"] = sorted(ask("FUNCTION", "LIST", "WITHCODE"))
-        found["users"] = sorted(ask("ACL", "LIST"))
+        found["users"] = sorted(user.replace(b" sanitize-payload", b"") for user in ask("ACL", "LIST"))  # as 0.2.0
     return _plain(found)
 
 
