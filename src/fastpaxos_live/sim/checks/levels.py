@@ -44,6 +44,7 @@ SNAPSHOT_LEVELS = {2: 1, 3: 2, 4: 3}
 FIELD_LEVELS = {"end": 2}  # of meta.json
 OPCODE_LEVELS = {36: 2, 53: 2, 54: 2, 55: 2, 56: 2, 58: 2, 57: 3, 60: 2, 61: 2}
 OPCODE_LEVELS |= dict.fromkeys(range(80, 211), 2)  # on collections
+OPCODE_LEVELS |= dict.fromkeys((*range(37, 44), *range(184, 188), 195), 3)  # of Redis 8
 COMMAND_LEVELS = dict.fromkeys(
     b"DELIFEQ EVAL EVAL_RO EVALSHA EVALSHA_RO HSET HGET RPUSH BLPOP SADD ZADD BZPOPMIN XADD XGROUP XREAD".split(), 2)
 RELEASE_LEVEL = 2
