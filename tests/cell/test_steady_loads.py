@@ -63,6 +63,7 @@ LOADS: dict[str, Callable[[Turn], list[Request]]] = {
     "decr": counting("DECR"),
     "decrby": counting("DECRBY", 2),
     "del": lambda t: [("DEL", t.key), t.made],
+    "delex": lambda t: [("DELEX", t.key, "IFDNE", "0" * 16), t.made],
     "delifeq": lambda t: [("SET", t.key, t.value), ("DELIFEQ", t.key, t.value), t.made],
     "exec": lambda t: [("MULTI",), ("DEL", t.key), t.made, ("EXPIRE", t.key, 3600), ("EXEC",)],
     "expire": lambda t: [("EXPIRE", t.key, 3600)],
@@ -77,8 +78,10 @@ LOADS: dict[str, Callable[[Turn], list[Request]]] = {
     "incr": counting("INCR"),
     "incrby": counting("INCRBY", 2),
     "incrbyfloat": counting("INCRBYFLOAT", 2),
+    "increx": counting("INCREX", "EX", 3600),
     "move": lambda t: [("MOVE", t.key, 1), ("SELECT", 1), ("MOVE", t.key, 0), ("SELECT", 0)],
     "mset": lambda t: [("MSET", t.key, t.value, "small", t.number)],
+    "msetex": lambda t: [("MSETEX", 2, t.key, t.value, "small", t.number, "EX", 3600)],
     "msetnx": lambda t: [("DEL", t.key), ("MSETNX", t.key, t.value)],
     "persist": lambda t: [("EXPIRE", t.key, 3600), ("PERSIST", t.key)],
     "pexpire": lambda t: [t.made, ("PEXPIRE", t.key, 20)],  # it does expire
@@ -115,7 +118,7 @@ ON_COLLECTIONS = {
     "PFADD {k} {v}": "PFADD {k} x | PFDEBUG TODENSE {k} | PFMERGE {o} {k}",
     "XADD {k} 1 f {v}; XGROUP CREATE {k} g 0; XREADGROUP GROUP g c STREAMS {k} >": "XACK {k} g 1 | XADD {k} * f v | "
     "XAUTOCLAIM {k} g d 0 0 | XCLAIM {k} g d 0 1 | XDEL {k} 1 | XREADGROUP GROUP g c STREAMS {k} 0 | XSETID {k} 2 | "
-    "XTRIM {k} MAXLEN 0",
+    "XTRIM {k} MAXLEN 0 | XACKDEL {k} g IDS 1 1 | XDELEX {k} DELREF IDS 1 1 | XNACK {k} g FAIL IDS 1 1",
 }  # fmt: skip
 
 

@@ -55,6 +55,7 @@ class Rules(Target):
             return
         if not _is_ambiguous(user := book.users[b"u"]):
             copy.change(b"u", user.text().split(b" "), b"")
+            user.payloads = user.flags()[-1]  # the default has a name there
             assert copy.users[b"u"] == user
         reference, compiled = (self._replies(core, rules) for core in CORES)
         assert reference == compiled
