@@ -25,6 +25,7 @@ from ...host.tolerance import Assessment
 from ...scripts import catalog
 from ...spec.commands import COMMANDS
 from ...spec.formats import LEARNER, RETURNING, VOTER
+from ...spec.limits import USERS_AT
 from ..config import CellConfig, ReplicaConfig
 from ..logging import lines_dropped
 from ..tools.tools import Tools
@@ -108,6 +109,7 @@ class View:
     generation: int = 0
     _policy: str = "noeviction"
     _denied: Mapping[str, int] | None = None  # refusals, by their reason in ACL LOG
+    _is_copying: bool = False  # FPL.FOLLOW has set a position
 
     @cached_property
     def assessment(self) -> Assessment:
@@ -147,7 +149,7 @@ def view_of(context: Context) -> View:
         stored=catalog.counts_of(replica.get), secret_step=context.secret_step, tools=context.tools,
         waiting=replica.waiting(), blocked=_blocked_clients(context),
         generation=context.roster.generation if context.roster else 0, _denied=context.gate._denied,
-        _policy=context.settings.values["maxmemory-policy"],
+        _policy=context.settings.values["maxmemory-policy"], _is_copying=bool(replica.get(b"position", USERS_AT)),
     )  # fmt: skip
 
 
@@ -537,6 +539,9 @@ replication_section = Section(
           "One of these. `offset`: its disk has all instances up to this one. `lag`: seconds since it answered."),
     Field("master_failover_state", lambda v: v.failover[0],
           "After FAILOVER: `waiting-for-sync`, then `failover-in-progress`. Else `no-failover`."),
+    Field("import_following", lambda v: int(v._is_copying),
+          "1 from the start of [`import --follow`](migrating.md) to its cutover. No key expires meanwhile.",
+          metric="fastpaxos_import_following"),
     Field("failover_error", lambda v: v.failover[1].replace(",", ""), "Why the last FAILOVER failed, or nothing."),
     Field("master_replid", lambda v: shard_id(v.cell), "The id of the cell's only shard."),
     *_constants(master_replid2="0" * 40),
