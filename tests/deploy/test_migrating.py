@@ -35,14 +35,18 @@ class Operator:
         for step in (step for block in steps("migrating.md", heading) for step in block):
             line = re.sub("|".join(self._ports), lambda port: str(self._ports[port[0]]), step.line)
             if step.where:
-                self._start(line)
+                self._start(line, step.output)
                 continue
             done = subprocess.run(line, capture_output=True, text=True, timeout=WAIT_S, **self._shell)
             assert (done.returncode, done.stdout) == (0, step.output), done
 
-    def _start(self, line: str) -> None:
-        server = self._stack.enter_context(subprocess.Popen(f"exec {line}", stdout=subprocess.DEVNULL, **self._shell))
-        self._stack.callback(server.kill)
+    def _start(self, line: str, output: str) -> None:
+        stdout = subprocess.PIPE if output else subprocess.DEVNULL
+        process = self._stack.enter_context(subprocess.Popen(f"exec {line}", stdout=stdout, text=True, **self._shell))
+        self._stack.callback(process.kill)
+        if output:
+            assert process.stdout.read(len(output)) == output
+            return
         port = self._ports["6380"]
         wait_until(lambda: listens(port) and not connect(port).info()["loading"], "the server is ready")
 
@@ -51,8 +55,9 @@ def order(port: int) -> int:
     return connect(port, username="app", password="secret").fcall("order", 1, "shop:orders")
 
 
+@pytest.mark.parametrize("way", ["Follow", "Copy at rest"])
 @pytest.mark.parametrize("release", RELEASES)
-def test_in_and_back(tmp_path: Path, release: str) -> None:
+def test_in_and_back(tmp_path: Path, release: str, way: str) -> None:
     with ExitStack() as stack:
         old = stack.enter_context(redis_server(tmp_path, program=server_of(release)))
         cell = stack.enter_context(Cell(tmp_path / "cell", 1, lease=LONG_LEASE))
@@ -67,7 +72,7 @@ def test_in_and_back(tmp_path: Path, release: str) -> None:
         assert order(old) == 1
         operator.follow("Rehearse")
         assert order(old) == 2
-        operator.follow("Move in")
+        operator.follow(way)
         with pytest.raises(redis.ResponseError, match="NOREPLICAS"):
             order(old)
         assert order(here) == 3

@@ -42,8 +42,9 @@ class Difference(NamedTuple):
 class Comparison:
     """The keys of both sides. Each method raises sqlite3.Error."""
 
-    def __init__(self) -> None:
-        self._tables = temporary_database()
+    def __init__(self, as_replica: bool = False) -> None:
+        """See `digest_of_collection`."""
+        self._tables, self._as_replica = temporary_database(), as_replica
         for side in SIDES:
             columns = "db INT, key BLOB, type TEXT, deadline INT, digest BLOB, end INT, timed INT"
             self._tables.execute(f"CREATE TABLE {side} ({columns}, PRIMARY KEY (db, key)) WITHOUT ROWID")
@@ -66,7 +67,8 @@ class Comparison:
         if isinstance(found, Compound):
             timed = next(self._numbers) if found.items._timed else 0
             digest = digest_of_collection(
-                found, lambda *field: self._tables.execute("INSERT INTO fields VALUES (?, ?, ?, ?)", (timed, *field)))
+                found, lambda *field: self._tables.execute("INSERT INTO fields VALUES (?, ?, ?, ?)", (timed, *field)),
+                self._as_replica)
             return Summary(found.type, found.deadline, digest, _end_of(found), timed)
         type = {_MODULE: found.why or _MODULE, "hyperloglog": "string"}.get(found.type, found.type)  # as TYPE names it
         return Summary(type, found.deadline, None, found.deadline)

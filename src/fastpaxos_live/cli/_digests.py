@@ -21,15 +21,16 @@ def digest_of_string(value: bytes) -> bytes:
     return xxh3_128_digest(value)
 
 
-def digest_of_collection(found: Compound, on_timed: Callable[[bytes, bytes, int], object]) -> bytes:
+def digest_of_collection(found: Compound, on_timed: Callable[[bytes, bytes, int], object], as_replica: bool) -> bytes:
     """Return the digest of a collection, in bounded memory. Raises sqlite3.Error, CommandFailed.
 
     A field that expires is not part of it: `on_timed` gets its name, the digest of its value, and its deadline.
+    `as_replica` also leaves out what Redis does not always tell its replicas.
     """
     digest = xxh3_128()
 
     def unordered() -> Iterator[tuple[bytes, bytes]]:
-        for item in found.items:
+        for item in _replicated(found.items) if as_replica and found.type == STREAM else found.items:
             name, content = _named(found.type, item)
             if name is None:
                 digest.update(marshal.dumps(content, PLAIN))
@@ -43,6 +44,17 @@ def digest_of_collection(found: Compound, on_timed: Callable[[bytes, bytes, int]
         else:
             digest.update(data)
     return digest.digest()
+
+
+def _replicated(items: Iterable[Item]) -> Iterator[Item]:
+    # A read that finds nothing creates its consumer, and one of pending entries counts them as delivered again.
+    for item in items:
+        if isinstance(item, Pending):
+            yield item._replace(deliveries=0)
+        elif isinstance(item, Group):
+            yield item._replace(entries_read=0)  # Redis 7.0 keeps that to itself, too
+        elif not isinstance(item, Consumer):
+            yield item
 
 
 def _named(type: str, item: Item) -> tuple[bytes | None, Item]:

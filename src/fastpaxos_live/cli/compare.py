@@ -58,6 +58,11 @@ def compare(
         bool, typer.Option("--one-node", help="Read only this node of a Redis Cluster, not all masters.")
     ] = False,
     no_functions: Annotated[bool, typer.Option("--no-functions", help="Do not compare function libraries.")] = False,
+    as_replica: Annotated[
+        bool, typer.Option(
+            "--as-replica", help="Ignore what Redis does not send to a replica or to `import --follow`: in a stream, "
+            "consumers without pending entries, and the counts of deliveries and of entries read.")
+    ] = False,
 ) -> None:
     """Name the keys and function libraries that differ between two servers or files.
 
@@ -76,7 +81,7 @@ def compare(
         for _ in SIDES]
     sources = [_keys(place, tally, database, one_node) for place, tally in zip(places, tallies, strict=True)]
     try:
-        result = _compared(sources, tallies, round(1000 * tolerance), limit)
+        result = _compared(sources, tallies, round(1000 * tolerance), limit, as_replica)
     except sqlite3.Error as error:
         raise CommandFailed(f"a temporary file (TMPDIR can name another place): {error}") from None
     print(json.dumps(_fields(result), indent=2) if as_json else "\n".join(_lines(result)))
@@ -96,8 +101,10 @@ def _keys(place: Url | str, tally: Tally, database: int | None, one_node: bool) 
     return (found for found in files._keys(place, tally) if database in (None, found.database))
 
 
-def _compared(sources: list[Iterator[Found]], tallies: list[Tally], tolerance_ms: int, limit: int) -> _Result:
-    with closing(Comparison()) as comparison, progress() as bar:
+def _compared(
+    sources: list[Iterator[Found]], tallies: list[Tally], tolerance_ms: int, limit: int, as_replica: bool
+) -> _Result:
+    with closing(Comparison(as_replica)) as comparison, progress() as bar:
         task = bar.add_task("reading", total=None)
 
         def show(text: str) -> None:

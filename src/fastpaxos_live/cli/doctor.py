@@ -14,7 +14,7 @@ from ..spec.levels import LEVEL_FACTS
 from . import health
 from .errors import CommandFailed
 from .query import Asker, Survey
-from .status import _SHOWN_DOWN, ADDRESS, DEFAULT, NO_MASTER, TOLERATES, TWO_SECRETS, look, text, title
+from .status import _COPYING, _SHOWN_DOWN, ADDRESS, DEFAULT, NO_MASTER, TOLERATES, TWO_SECRETS, look, text, title
 from .terminal import output
 
 OK, FAILED, UNKNOWN = "ok", "failed", "unknown"
@@ -34,6 +34,7 @@ CHECKS = {
     "clocks": ("the clocks agree in time and rate", "clock_offset clock_drift"),
     "versions": ("all run one version, and no upgrade is unfinished", "version"),
     "secret": ("no change of the secret is unfinished", "secret"),
+    "import": ("no copy from Redis is unfinished", "import"),
     "state": ("the replicas have the same data", "diverged"),
 }  # fmt: skip
 """By name: what the check asks for, and the kinds of causes that belong to it."""
@@ -108,7 +109,7 @@ def findings(report: health.Report) -> list[Finding]:
         if hint.startswith(_SHOWN_DOWN):  # it only explains the table of `status`
             continue
         kind = "secret" if hint.startswith(TWO_SECRETS) else "version" if "upgrade" in hint else "no_majority"
-        found.append(finding(kind, WARNING, hint))
+        found.append(finding("import" if hint == _COPYING else kind, WARNING, hint))
     if {row["level_supported"] for row in report["replicas"]} - {None} == {1}:
         found.append(finding("version", WARNING, "the replicas are too old to report causes", "upgrade them"))
     return found

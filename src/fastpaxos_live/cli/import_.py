@@ -24,6 +24,7 @@ from ..spec.types.dump import OP_RESTORE_FIELDS, OP_RESTORE_WORDS
 from ..text import STANDARD, Address, InputError, Url, escape, is_url, parse_addresses, parse_url, read_text
 from ._copy_extras import copy_libraries, copy_users
 from ._import_report import Report
+from .choices import seconds_option
 from .compound import Compound, distinct
 from .entries import request_of
 from .errors import CommandFailed
@@ -41,6 +42,21 @@ PASSWORD_BYTES_MAX = 1 << 16  # of its file
 RETRY_S = 30.0  # while the cell elects a master
 PAUSE_S = 0.1  # between two attempts
 TRANSIENT = {"TRYAGAIN", "CLUSTERDOWN", "UNKNOWN", "MOVED"}  # errors after which a write may be repeated
+
+_SOURCE = typer.Argument(
+    metavar="FILE|redis://HOST:PORT",
+    help="JSON, CSV, RESP, a dump.rdb, an appendonlydir or a backup (- for standard input), compressed or not; or a "
+    "running redis-server.")
+_FOLLOW = typer.Option(
+    "--follow", help="Keep the cell an exact copy of a running Redis, as its replica, until --cutover. It resumes a "
+    "copy that was interrupted.")
+_REPLACE = typer.Option("--replace", help="With --follow: delete the keys and libraries that the cell has of its own.")
+_CUTOVER = typer.Option(
+    "--cutover", help="Follow, compare both sides, make the source refuse writes for good, and end the copy.")
+_ABANDON = typer.Option("--abandon", help="End an unfinished copy, so that keys expire again. Name only the cell.")
+_ONLY_WHOLE = (
+    "--follow and --cutover copy everything, and don't go with --json, --dry-run, --strict, --one-node, "
+    "--allow-partial or --abandon")
 
 
 class TryAgain(CommandFailed):
@@ -74,6 +90,7 @@ class Target:
         self._connect(address)
 
     def _connect(self, address: Address) -> None:
+        self._address = address
         self.client = Login.of_environment().connect(address, socket_timeout=TIMEOUT_S)
 
     def follow_master(self) -> None:
@@ -86,12 +103,7 @@ class Target:
 
 
 def import_(
-    source: Annotated[
-        str, typer.Argument(
-            metavar="FILE|redis://HOST:PORT",
-            help="JSON, CSV, RESP, a dump.rdb, an appendonlydir or a backup (- for standard input), compressed or not; "
-            "or a running redis-server.")
-    ],
+    source: Annotated[str, _SOURCE],
     address: Annotated[str | None, typer.Argument(metavar="HOST:PORT", help=ADDRESS_HELP)] = None,
     as_json: Annotated[bool, typer.Option("--json", help="Print JSON.")] = False,
     dry_run: Annotated[
@@ -112,6 +124,12 @@ def import_(
     ] = False,
     no_functions: Annotated[bool, typer.Option("--no-functions", help="Copy no function libraries.")] = False,
     no_users: Annotated[bool, typer.Option("--no-users", help="Copy no users.")] = False,
+    follow: Annotated[bool, _FOLLOW] = False,
+    replace: Annotated[bool, _REPLACE] = False,
+    cutover: Annotated[bool, _CUTOVER] = False,
+    no_compare: Annotated[bool, typer.Option("--no-compare", help="Cut over without comparing both sides.")] = False,
+    pause: Annotated[float, seconds_option("The longest pause of the source's writes at a cutover.", 0.001, 3600)] = 30,
+    abandon: Annotated[bool, _ABANDON] = False,
 ) -> None:
     """Write keys from a file or a redis-server to a running cell.
 
@@ -119,8 +137,22 @@ def import_(
     and makes the command fail after it has written the rest. A file with an error writes nothing.
 
     From Redis it copies strings, hashes, lists, sets, sorted sets and streams with their expiry times, from all
-    databases or the one in the URL (redis://HOST:PORT/3). Keys that change during the import may have either value.
+    databases or the one in the URL (redis://HOST:PORT/3). Keys that change during the import may have either value,
+    unless it follows the source.
     """
+    if follow or cutover or abandon:
+        from ._follow import command  # late: it needs this module
+
+        if as_json or dry_run or strict or one_node or allow_partial or abandon and (follow or cutover or replace):
+            raise typer.BadParameter(_ONLY_WHOLE)
+        if abandon:
+            return command.abandon(Target(answering(address or source)))
+        if address is None or not (is_url(source) or is_address(source)):
+            raise typer.BadParameter("name a running server and the cell: `import --follow redis://HOST:PORT CELL`")
+        options = command.Options(replace, cutover, not no_compare, pause, not no_functions, not no_users)
+        return command.follow(_url_of(source, password_file), Target(answering(address)), options)
+    if replace or no_compare:
+        raise typer.BadParameter("--replace and --no-compare belong to --follow and --cutover")
     if address is None and not dry_run:
         raise typer.BadParameter("name the cell's address after the source, or use --dry-run")
     if strict and allow_partial:
@@ -133,6 +165,15 @@ def import_(
     tally.takes_collections = target is None or target.takes_collections
     tally._takes_timed = target is None or target._takes_timed
     count = copy(entries_of(source, tally, password_file, one_node), tally, None if dry_run else target)
+    report = _finish(count, tally, target, dry_run)
+    print(json.dumps(report.fields(), indent=2) if as_json else "\n".join(report.lines()))
+    if not allow_partial and (failure := report.failure(strict)):
+        raise CommandFailed(failure)
+
+
+def _finish(count: int, tally: Tally, target: Target | None, dry_run: bool) -> Report:
+    # Copies libraries and users after that many keys. Raises CommandFailed.
+    extras = tally._extras
     ask = None if target is None or dry_run else partial(_ask, target)
     try:
         report = Report(count, copy_libraries(extras, tally, ask), copy_users(extras, tally, ask), tally, dry_run)
@@ -140,9 +181,7 @@ def import_(
         raise CommandFailed(f"{error}; {count} keys had been written, but not all libraries and users") from None
     for note in tally.notes:
         print(escape(note), file=sys.stderr)
-    print(json.dumps(report.fields(), indent=2) if as_json else "\n".join(report.lines()))
-    if not allow_partial and (failure := report.failure(strict)):
-        raise CommandFailed(failure)
+    return report
 
 
 def entries_of(source: str, tally: Tally, password_file: str | None, one_node: bool) -> Iterator[Entry | Compound]:

@@ -38,6 +38,9 @@ ADDRESS = typer.Argument(
     help="A replica's client address, a comma-separated list, or an admin address as http://HOST:PORT.",
 )
 
+_COPYING = (
+    "a copy from Redis is unfinished, so no key expires: `fastpaxos-live import` ends it with --cutover or --abandon")
+
 ROLE_STYLES = {"master": "bold green", "candidate": "yellow", "down": "bold red"}
 AT_LEFT = ("name", "client", "role", "voting", "version")
 OPTIONAL = ("seqno", "lease", "epoch", "committed", "voting", "applied")  # a narrow terminal drops them in order
@@ -143,7 +146,8 @@ def report(cell: str, members: Sequence[Member], infos: Sequence[Info | None]) -
         "causes": causes,
         "hints": [
             *hints(rows, has_master=master is not None), *loss_hints([info for _, info in voters], master),
-            *secret_hints([info for info in answers if info])],
+            *secret_hints([info for info in answers if info]),
+            *[_COPYING] * bool(master and master.get("import_following"))],
         "replicas": rows,
     }
 

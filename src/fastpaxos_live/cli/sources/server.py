@@ -299,7 +299,7 @@ class _Reader:
         # PEXPIRETIME is exact. But Redis 6 lacks it, and by a clock that is wrong keys would expire early or late.
         info: Any = self._server.info("server")
         skew_ms = info.get("server_time_usec", 0) // 1000 - now_ms()
-        is_in_step = abs(skew_ms) <= _SKEW_MS_MAX
+        is_in_step = abs(skew_ms) <= _SKEW_MS_MAX or self._tally._is_verbatim
         self._skew_ms = 0 if is_in_step or "server_time_usec" not in info else skew_ms
         is_exact = is_in_step and isinstance(ask_each(self._server, [("PEXPIRETIME", key)])[0], int)
         return "PEXPIRETIME" if is_exact else "PTTL"

@@ -49,6 +49,7 @@ class Tally:
     _extras: Extras = field(default_factory=Extras, kw_only=True)
     _databases: float = field(default=DATABASES_MAX, kw_only=True)  # from this number on, values are of no use
     _takes_timed: bool = field(default=True, kw_only=True)  # fields that expire
+    _is_verbatim: bool = field(default=False, kw_only=True)  # no clock changes a deadline, or makes it pass
     # By reason: the database, the key, and the name of a module's type.
     _named: dict[str, list[tuple[int, bytes, str]]] = field(default_factory=dict, init=False)
     _unselected: int = field(default=0, init=False)  # of `left`: in other databases than that of the URL
@@ -56,7 +57,8 @@ class Tally:
     def admits(self, found: Found) -> bool:
         """Return whether the key is to be written now; count it otherwise."""
         module = found.why if isinstance(found, Other) and found.type == _MODULE else ""
-        if 0 < (_end_of(found) if isinstance(found, Compound) else found.deadline) <= now_ms():
+        end = _end_of(found) if isinstance(found, Compound) else found.deadline
+        if 0 < end <= now_ms() and not self._is_verbatim:
             reason = PASSED  # writing it would delete a key of that name
         elif found.database >= self._databases:
             reason = f"in db{found.database}"

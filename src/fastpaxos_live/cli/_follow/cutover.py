@@ -1,0 +1,117 @@
+"""Ends a copy: the source takes no more writes, the cell has all that it took, and the cell's time runs again."""
+
+import sqlite3
+import time
+from collections.abc import Callable
+from contextlib import ExitStack, suppress
+from typing import Any
+
+import redis
+
+from ...text import escape
+from ..errors import CommandFailed
+from .copy import Copy
+from .extras import bring_users, check_whole, mirror_libraries
+from .source import Shard
+from .steps import Step, described
+from .verify import Verifier, differing
+
+CLOSE_S = 0.25  # the pause begins when catching up takes no longer than this, ...
+CLOSE_ATTEMPTS = 100  # ... which it must do within so many tries
+FENCE = {"min-replicas-to-write": "99", "min-replicas-max-lag": "10"}  # the first has no effect if the second is 0
+AFTER_S = 2.0  # for the writes that have waited to show up, once a pause has run out
+OF_EXPIRY = (b"select", b"del", b"unlink", b"hdel")  # what a master sends of its own accord
+
+
+def cut_over(copy: Copy, pause_s: float, *, compares: bool, with_users: bool) -> None:
+    """Do it, or leave the source as it was. Raises CommandFailed, RedisError."""
+    say, source = copy.progress.say, copy.source
+    copy.catch_up()
+    copy.may_begin_anew = False  # that would take too long for a pause, and what was compared would be gone
+    with ExitStack() as stack, ExitStack() as undo:
+        try:
+            verifier = Verifier(copy, stack)
+            suspects = verifier.suspects() if compares else []
+            if with_users and (users := bring_users(source, copy.cell, is_dry=False)):
+                say(f"{len(users)} users were written: {escape(b', '.join(users))}")
+            _come_close(copy)
+            until = time.monotonic() + pause_s
+            for shard in source.shards:
+                undo.callback(_try, shard.client.execute_command, "CLIENT", "UNPAUSE")
+                shard.client.execute_command("CLIENT", "PAUSE", round(1000 * pause_s), "WRITE")
+            copy.catch_up(until)
+            if suspects := verifier.still(suspects, until):
+                raise differing(suspects) if time.monotonic() < until else TimeoutError
+            if copy.with_libraries:
+                check_whole(mirror_libraries(source, copy.cell))
+            refusals = [_fence(shard, undo) for shard in source.shards]
+            source.check_layout()
+            copy.catch_up(until)
+            if time.monotonic() > until:
+                raise TimeoutError
+        except TimeoutError:
+            raise CommandFailed(f"the pause of {pause_s:g} s was too short for a cutover; see --pause") from None
+        except sqlite3.Error as error:
+            raise CommandFailed(f"a temporary file (TMPDIR can name another place): {error}") from None
+        copy.cell.apply(Step(), None)
+        undo.pop_all()
+    if compares:
+        say("no difference")
+    if refusal := next(filter(None, refusals), ""):
+        try:
+            _watch(copy, refusal, until)
+        except redis.RedisError as error:
+            raise CommandFailed(f"the cutover is done, but later writes of the source are unknown: {error}") from None
+        return
+    copy.progress.warn(f"writes were paused for {time.monotonic() - until + pause_s:.3f} s")
+    for shard in source.shards:  # those that wait get their error
+        _try(shard.client.execute_command, "CLIENT", "UNPAUSE")
+    say("the cell has all writes, and the source now refuses more: point the clients at the cell")
+
+
+def _try(request: Callable[..., Any], *words: str) -> None:
+    with suppress(redis.RedisError):
+        request(*words)
+
+
+def _come_close(copy: Copy) -> None:
+    for _ in range(CLOSE_ATTEMPTS):
+        began = time.monotonic()
+        copy.catch_up()
+        if time.monotonic() - began <= CLOSE_S:
+            return
+    raise CommandFailed("the copy does not keep up with the source, so there was no cutover")
+
+
+def _fence(shard: Shard, undo: ExitStack) -> str:
+    # Makes a master refuse writes for good: a pause ends by itself. Returns the error if it does not let us.
+    try:
+        former: Any = shard.client.config_get("min-replicas-*")
+        for name, value in FENCE.items():
+            undo.callback(_try, shard.client.config_set, name, former.get(name, "0"))
+            shard.client.config_set(name, value)
+    except redis.ResponseError as error:
+        return str(error)
+    return ""
+
+
+def _watch(copy: Copy, refusal: str, until: float) -> None:
+    # The writes that wait go to the source alone when the pause ends, unless their clients have gone by then.
+    copy.progress.warn(f"the source can't be made to refuse writes: {refusal}")
+    copy.progress.say(
+        f"the cell has all writes: point the clients at the cell within {until - time.monotonic():.0f} s, "
+        "when the source's pause ends")
+    deletions = 0
+    while time.monotonic() < until + AFTER_S:
+        copy.wait()
+        for stream in copy.streams:
+            while step := stream.peek():
+                for words in step.words():
+                    if words[0].lower() not in OF_EXPIRY:
+                        raise CommandFailed(
+                            f"the source has taken {described(words)} after the cutover, and the cell lacks it: "
+                            "some client still writes there")
+                    deletions += words[0].lower() != b"select"
+                stream.drop(step)
+    but = f" but {deletions} deletions, which look like those of expiry" * bool(deletions)
+    copy.progress.say(f"the pause has ended, and the source has taken no write{but}")

@@ -1,0 +1,284 @@
+"""`import --follow` keeps a cell an exact copy of a running Redis, up to the cutover.
+
+FPL_FOLLOW_KEYS sets the number of keys in the largest test.
+"""
+
+import os
+import re
+import signal
+from contextlib import ExitStack, contextmanager
+
+import pytest
+import redis
+from tests.cell.test_moving_back import port, running  # noqa: F401
+from tests.cell.test_moving_in import LIBRARY, asker
+from tests.compat.redis_server.witness import redis_server
+from tests.kit.following import CAUGHT_UP, Follower, fill, writing
+from tests.kit.payloads import filling
+from tests.kit.servers import server_of
+
+from fastpaxos_live.cli._follow import cutover
+from fastpaxos_live.cli._follow.cell import Destination
+from fastpaxos_live.cli._follow.copy import Copy
+from fastpaxos_live.cli.application import run
+from fastpaxos_live.testing import HOST, LONG_LEASE, WAIT_S, Cell, connect, free_ports, wait_until
+
+AT_ONCE = "--repl-diskless-sync-delay", "0"
+
+
+class Move:
+    """A source, a cell, and the tool between them."""
+
+    def __init__(self, source, cell, capsys, folder):
+        self.there, self.here, self._capsys, self._folder = asker(source), asker(cell), capsys, folder
+        self.port, self.url, self.cell = source, f"redis://{HOST}:{source}", f"{HOST}:{cell}"
+
+    def run(self, *words, code=0):
+        found = run([*words]), "".join(self._capsys.readouterr())
+        assert found[0] == code, found[1]
+        return found[1]
+
+    def cut_over(self, *options, code=0):
+        return self.run("import", "--cutover", self.url, self.cell, *options, code=code)
+
+    def follower(self, *options):
+        return Follower(self._folder / "follower.log", self.url, self.cell, *options)
+
+    def is_held(self):
+        return b"import_following:1" in self.here("INFO")
+
+
+@pytest.fixture
+def moving(port, capsys, tmp_path):  # noqa: F811
+    @contextmanager
+    def begin(*settings, release="Redis 7"):
+        with redis_server(tmp_path, *AT_ONCE, *settings, program=server_of(release)) as source:
+            yield Move(source, port, capsys, tmp_path)
+
+    yield begin
+    run(["import", "--abandon", f"{HOST}:{port}"])
+
+
+@pytest.fixture
+def move(moving):
+    with moving() as found:
+        yield found
+
+
+def after_the_load(monkeypatch, action):
+    """Have the tool call this when it has loaded or resumed."""
+    start = Copy.start
+    monkeypatch.setattr(Copy, "start", lambda *args: (start(*args), action()))
+
+
+@pytest.mark.parametrize("diskless", ["yes", pytest.param("no", marks=pytest.mark.long)])
+def test_keys_writes_libraries_and_users_arrive(moving, monkeypatch, diskless):
+    def write():
+        ask("PERSIST", "renewed")
+        ask("EVAL", "redis.call('INCR', 'n') redis.call('SELECT', 5) redis.call('SET', 'far', '\\r\\n')", 0)
+        ask("XADD", "x", "MAXLEN", "~", 1, "LIMIT", 500, "*", "a", 1)
+        ask("SADD", "wide", *range(9000))
+        ask("FUNCTION", "DELETE", "gone")
+        ask("FUNCTION", "LOAD", LIBRARY.format("new", 7))
+
+    with moving("--repl-diskless-sync", diskless) as move:
+        ask = move.there
+        ask("SET", "n", 1)
+        ask("SET", "renewed", 1, "EX", 9000)
+        ask("RPUSH", "long", *range(9000))
+        ask("FUNCTION", "LOAD", LIBRARY.format("gone", 1))
+        ask("ACL", "SETUSER", "app", "on", ">secret", "~*", "+get")
+        after_the_load(monkeypatch, write)
+        said = move.cut_over()
+        assert "3 keys were loaded\n1 users were written: app\nno difference\n" in said and not move.is_held()
+        move.run("compare", move.url, move.cell)
+        assert (move.here("GET", "n"), move.here("FCALL", "new", 0), move.here("ACL", "DELUSER", "app")) == (b"2", 7, 1)
+        with pytest.raises(redis.ResponseError, match="NOREPLICAS"):
+            ask("INCR", "n")
+
+
+def test_own_keys_are_deleted_only_on_request(move):
+    move.here("SET", "own", 1)
+    assert "the cell has 1 keys and 0 libraries; --replace" in move.cut_over(code=1)
+    move.there("ACL", "SETUSER", "default", "-psync")
+    assert "psync" in move.cut_over("--replace", code=1)
+    assert move.here("EXISTS", "own") and not move.is_held()
+    move.there("ACL", "SETUSER", "default", "+psync")
+    move.cut_over("--replace")
+    assert not move.here("EXISTS", "own")
+
+
+def test_an_error_stops_the_copy_before_its_step_and_shows(move, monkeypatch):
+    def write():
+        move.here("SET", "list", "a stray write")
+        move.there("EVAL", "redis.call('INCR', 'n') redis.call('RPUSH', 'list', 1)", 0)
+
+    after_the_load(monkeypatch, write)
+    said = move.cut_over(code=1)
+    assert "the copy stops at 'RPUSH' 'list': WRONGTYPE" in said and "--abandon" in said and not move.here("GET", "n")
+    assert move.is_held() and "no key expires" in move.run("status", move.cell)
+    assert "keys stay" in move.run("import", "--abandon", move.cell) and not move.is_held()
+
+
+@pytest.mark.long
+def test_a_step_whose_reply_is_lost_counts_once(move, monkeypatch):
+    exchange, sent = Destination._exchange, []
+
+    def losing(self, requests):
+        replies = exchange(self, requests)
+        if requests not in sent:
+            sent.append(requests)
+            raise redis.ConnectionError
+        return replies
+
+    monkeypatch.setattr(Destination, "_exchange", losing)
+    after_the_load(monkeypatch, lambda: move.there("INCR", "n"))
+    move.cut_over()
+    assert move.here("GET", "n") == b"1"
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("stray", ["SET k other", "SET extra 1", "DEL k", "EXPIRE k 9000"])
+def test_a_difference_prevents_the_cutover(move, monkeypatch, stray):
+    move.there("SET", "k", 1)
+    after_the_load(monkeypatch, lambda: move.here(*stray.split()))
+    assert f'db0 "{stray.split()[1]}"' in move.cut_over(code=1)
+    assert move.there("SET", "open", 1) and "failed   no copy from Redis" in move.run("doctor", move.cell, code=1)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("is_late", [False, True])
+def test_a_source_without_config_is_watched(moving, monkeypatch, is_late):
+    with moving("--rename-command", "config", "") as move:
+        watch = cutover._watch
+        monkeypatch.setattr(cutover, "_watch", lambda *args: (is_late and move.there("SET", "late", 1), watch(*args)))
+        said = move.cut_over("--pause", "3", code=is_late)
+        assert ("has taken 'SET' 'late' after the cutover" if is_late else "has taken no write") in said
+
+
+@pytest.mark.long
+def test_a_key_that_is_renewed_in_time_survives_a_slow_copy(move):
+    with move.follower() as follower:
+        follower.wait_for(CAUGHT_UP)
+        move.there("SET", "k", 1, "PX", 2000)
+        assert move.there("WAIT", 1, 0) == 1 and move.here("EXISTS", "k")
+        follower.process.send_signal(signal.SIGSTOP)
+        renewed = move.there("PERSIST", "k")
+        move.there("SET", "clock", 1, "PX", 2000)
+        wait_until(lambda: not move.there("EXISTS", "clock"), "the first deadline has passed")
+        follower.process.send_signal(signal.SIGCONT)
+        assert "resumed" in move.cut_over() and move.here("EXISTS", "k") == renewed
+        follower.wait_for("taken over")
+
+
+@pytest.mark.long
+def test_breaks_of_the_link(moving, tmp_path):
+    with moving("--repl-backlog-size", "16384") as move:
+        with move.follower() as follower:
+            follower.wait_for(CAUGHT_UP)
+            move.there("SET", "deleted", 1)
+            move.there("CLIENT", "KILL", "TYPE", "replica")
+            follower.wait_for("resumed")
+            wait_until(lambda: move.here("EXISTS", "deleted"), "the write has arrived")
+        move.there("DEL", "deleted")
+        for number in range(100):
+            move.there("SET", number, bytes(20_000))
+        with move.follower() as follower:
+            follower.wait_for(CAUGHT_UP)
+            assert "beginning anew" in follower.said and "100 keys were loaded" in follower.said
+    with moving() as empty:
+        assert "not from the data" in empty.cut_over(code=1) and empty.here("DBSIZE") == 100
+        assert "0 keys were loaded" in empty.cut_over("--replace")
+
+
+@pytest.mark.long
+def test_what_a_cell_lacks_is_named(moving, monkeypatch):
+    with moving(release="Redis 8") as move:
+        after_the_load(monkeypatch, lambda: move.there("ARSET", "a", 0, "x"))
+        assert "stops at 'ARSET' 'a': the cell lacks this command" in move.cut_over(code=1)
+        move.run("import", "--abandon", move.cell)
+        assert 'left out, of type array: 1\n  db0 "a"' in move.cut_over(code=1)
+        assert "is a cell" in move.run("import", "--follow", move.cell, move.cell, code=1)
+
+
+@pytest.mark.long
+def test_tls_and_passwords(tmp_path, capsys, monkeypatch):
+    with Cell(tmp_path / "cell", 1, lease=LONG_LEASE, password="of the cell", tls=True) as cell:
+        ca, [secure] = str(cell.tls_dir / "ca.crt"), free_ports(1)
+        files = "--tls-cert-file", cell.tls_dir / "replica-r1.crt", "--tls-key-file", cell.tls_dir / "replica-r1.key"
+        settings = *AT_ONCE, "--tls-port", str(secure), "--tls-auth-clients", "no", "--requirepass", "of redis", *files
+        with redis_server(tmp_path, *settings) as plain:
+            monkeypatch.setenv("FASTPAXOS_PASSWORD", "of the cell")
+            monkeypatch.setenv("FASTPAXOS_CA_FILE", ca)
+            url, address = f"rediss://{HOST}:{secure}?ssl_ca_certs={ca}", f"{HOST}:{cell.ports[cell.wait_ready()]}"
+            assert run(["import", "--cutover", url, address]) == 1 and "--password-file" in capsys.readouterr().err
+            monkeypatch.setenv("REDISCLI_AUTH", "of redis")
+            there = asker(plain, password="of redis")
+            there("SET", "loaded", os.urandom(1 << 20))
+            after_the_load(monkeypatch, lambda: there("SET", "followed", os.urandom(1 << 20)))
+            assert run(["import", "--cutover", url, address]) == 0 and cell.client(1).dbsize() == 2
+
+
+@pytest.mark.long
+def test_a_cluster(port, capsys, tmp_path):  # noqa: F811
+    with ExitStack() as stack:
+        ports, buses = [], free_ports(2)
+        for bus, slots in zip(buses, [(0, 8000), (8001, 16383)], strict=True):
+            settings = "--cluster-enabled", "yes", "--cluster-config-file", f"{bus}.conf", "--cluster-port", str(bus)
+            ports.append(stack.enter_context(redis_server(tmp_path, *AT_ONCE, *settings)))
+            asker(ports[-1])("CLUSTER", "ADDSLOTSRANGE", *slots)
+        first, second = map(asker, ports)
+        first("CLUSTER", "MEET", HOST, ports[1], buses[1])
+        wait_until(lambda: all(b"state:ok" in ask("CLUSTER", "INFO") for ask in (first, second)), "the cluster is up")
+        move = Move(ports[0], port, capsys, tmp_path)
+        first("SET", "b", 1)
+        second("SET", "a", 1)
+        with move.follower() as follower:
+            follower.wait_for(CAUGHT_UP)
+            first("FLUSHALL")
+            follower.wait_for("1 keys were loaded")
+        for ask, key in (first, "b"), (second, "a"):
+            ask("INCR", key)
+            ask("FUNCTION", "LOAD", LIBRARY.format("f", 7))
+        assert "resumed" in move.cut_over()
+        assert (move.here("MGET", "a", "b"), move.here("FCALL", "f", 0)) == ([b"2", b"1"], 7)
+        with pytest.raises(redis.ResponseError, match="NOREPLICAS"):
+            second("INCR", "a")
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("release", ["Redis 8", "Valkey 9"])
+def test_under_writes_while_the_tool_and_the_master_are_killed(tmp_path, capsys, release):
+    keys = int(os.environ.get("FPL_FOLLOW_KEYS", 3000))
+    patience = WAIT_S + keys / 200
+    with ExitStack() as stack:
+        settings = *AT_ONCE, "--repl-backlog-size", "64mb", "--logfile", "source.log"
+        source = stack.enter_context(redis_server(tmp_path, *settings, program=server_of(release)))
+        cell = stack.enter_context(Cell(tmp_path / "cell"))
+        move = Move(source, cell.ports[cell.wait_ready()], capsys, tmp_path)
+        move.cell = cell.addresses()
+        fill(source, keys)
+        for args in filling(300):
+            move.there(*args)
+        writer = stack.enter_context(writing(source, keys))
+        with move.follower() as follower:
+            wait_until(lambda: follower.process.poll() or move.here("DBSIZE"), "the load has begun", patience)
+        for _ in range(2):
+            with move.follower() as follower:
+                follower.wait_for(CAUGHT_UP, patience)
+                writer.wait_rounds(30)
+                cell.kill(master := cell.master())
+                writer.wait_rounds(30)
+                cell.start(master)
+                cell.wait_ready()
+                cell.wait_counting()
+                assert connect(source).wait(1, round(1000 * WAIT_S)) and follower.process.poll() is None, follower.said
+                writer.wait_rounds(30)
+        with move.follower() as follower:
+            follower.wait_for("resumed")
+            said = move.cut_over()
+        writer.is_ended = True
+        assert "resumed" in said and "no difference" in move.run("compare", move.url, move.cell, "--as-replica")
+        assert int(cell.client(cell.master()).get("counted")) == writer.counted
+    with capsys.disabled():
+        print(f"\n{release}, {keys} keys:", re.findall("writes were paused.*", said)[0])
