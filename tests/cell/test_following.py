@@ -138,6 +138,38 @@ def test_a_step_whose_reply_is_lost_counts_once(move, monkeypatch):
 
 
 @pytest.mark.long
+def test_a_step_that_takes_too_long_is_divided(move, monkeypatch):
+    exchange, late = Destination._exchange, redis.ResponseError("nothing was done: the request exceeded its budget")
+    monkeypatch.setattr(
+        Destination, "_exchange", lambda self, sent: [late] if sent[0].count(b"INCR") > 3 else exchange(self, sent))
+    after_the_load(monkeypatch, lambda: move.there("EVAL", "for i = 1, 20 do redis.call('INCR', 'n') end", 0))
+    move.cut_over()
+    assert move.here("GET", "n") == b"20"
+
+
+@pytest.mark.long
+def test_a_wide_command_that_fails_is_not_skipped(move, monkeypatch):
+    with monkeypatch.context() as patch:
+        after_the_load(patch, lambda: (move.here("SET", "wide", 1), move.there("SADD", "wide", *range(9000))))
+        assert "stops at 'SADD' 'wide': WRONGTYPE" in move.cut_over(code=1)
+    assert "1 keys were loaded" in move.cut_over() and move.here("SCARD", "wide") == 9000
+
+
+@pytest.mark.long
+def test_it_resumes_at_a_replica_that_was_promoted(moving):
+    with moving() as old, moving("--replicaof", HOST, str(old.port)) as new:
+        wait_until(lambda: b"master_link_status:up" in new.there("INFO"), "the replica has synchronized")
+        assert "is a replica: name its master" in new.cut_over(code=1)
+        with old.follower() as follower:
+            follower.wait_for(CAUGHT_UP)
+        old.there("INCR", "n")
+        wait_until(lambda: new.there("GET", "n"), "the replica has the write")
+        new.there("REPLICAOF", "NO", "ONE")
+        new.there("INCR", "n")
+        assert "resumed" in new.cut_over() and new.here("GET", "n") == b"2"
+
+
+@pytest.mark.long
 @pytest.mark.parametrize("stray", ["SET k other", "SET extra 1", "DEL k", "EXPIRE k 9000"])
 def test_a_difference_prevents_the_cutover(move, monkeypatch, stray):
     move.there("SET", "k", 1)

@@ -305,7 +305,7 @@ def test_a_learner_is_listed_and_neither_counts_nor_degrades() -> None:
 def test_each_documented_cause_belongs_to_a_check_of_the_doctor() -> None:
     table = (ROOT / "docs/health.md").read_text().partition("| severity | kind |")[2].partition("\n\n")[0]
     kinds = {kind for row in table.splitlines()[2:] for kind in re.findall("`(.*?)`", row.split("|")[2])}
-    assert kinds == CHECK_OF.keys() - {"no_master", "replica", "secret"}  # which only show from outside
+    assert kinds == CHECK_OF.keys() - {"no_master", "replica", "secret", "import"}  # which only show from outside
 
 
 class Answers(Asker):

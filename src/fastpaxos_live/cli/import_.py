@@ -3,33 +3,32 @@
 import json
 import os
 import sys
-import time
-from collections.abc import Callable, Iterable, Iterator
-from contextlib import closing
+from collections.abc import Iterable, Iterator
 from functools import partial
 from itertools import groupby
-from typing import Annotated, Any, NamedTuple
+from typing import Annotated, Any
 
 import redis
 import typer
 from rich import markup
 
 from ..client import code_of
-from ..codec.rdb_write import pack_collection
 from ..disk.snapshots import Entry
-from ..login import Login
 from ..spec.limits import VALUE_BYTES_MAX
-from ..spec.operations import LEVELS
-from ..spec.types.dump import OP_RESTORE_FIELDS, OP_RESTORE_WORDS
-from ..text import STANDARD, Address, InputError, Url, escape, is_url, parse_addresses, parse_url, read_text
+from ..text import STANDARD, InputError, Url, escape, is_url, parse_addresses, parse_url, read_text
 from ._copy_extras import copy_libraries, copy_users
+from ._follow import command
 from ._import_report import Report
+from ._target import PAUSE_S as PAUSE_S
+from ._target import RETRY_S as RETRY_S
+from ._target import TIMEOUT_S as TIMEOUT_S
+from ._target import TRANSIENT, Packed, Single, Target, TryAgain, _ask, _once, longest_value, packed, repeated
 from .choices import seconds_option
-from .compound import Compound, distinct
+from .compound import Compound
 from .entries import request_of
 from .errors import CommandFailed
 from .pieces import write_in_pieces
-from .query import ADDRESS_HELP, Asker, answering, members_of
+from .query import ADDRESS_HELP, answering
 from .sources import files, server
 from .sources._extras import Extras
 from .sources.tally import Tally, shown
@@ -37,11 +36,7 @@ from .terminal import progress
 
 BATCH_KEYS = 500
 BATCH_BYTES = 1 << 20
-TIMEOUT_S = 30.0
 PASSWORD_BYTES_MAX = 1 << 16  # of its file
-RETRY_S = 30.0  # while the cell elects a master
-PAUSE_S = 0.1  # between two attempts
-TRANSIENT = {"TRYAGAIN", "CLUSTERDOWN", "UNKNOWN", "MOVED"}  # errors after which a write may be repeated
 
 _SOURCE = typer.Argument(
     metavar="FILE|redis://HOST:PORT",
@@ -57,49 +52,6 @@ _ABANDON = typer.Option("--abandon", help="End an unfinished copy, so that keys 
 _ONLY_WHOLE = (
     "--follow and --cutover copy everything, and don't go with --json, --dry-run, --strict, --one-node, "
     "--allow-partial or --abandon")
-
-
-class TryAgain(CommandFailed):
-    """The cell is electing a master."""
-
-
-class Packed(NamedTuple):
-    """A key with a collection that one RESTORE can carry."""
-
-    key: bytes
-    value: bytes  # the payload
-    deadline: int
-    database: int
-
-
-Single = Entry | Packed
-
-
-class Target:
-    """The cell that gets the keys. `client` is connected to one of its replicas."""
-
-    def __init__(self, address: Address) -> None:
-        """Begin with the replica at that address. Raises CommandFailed."""
-        with closing(Asker()) as asker:
-            info = asker.ask(address)
-        if info is None:
-            raise CommandFailed(asker.no_answer(address))
-        self._info = info
-        self.takes_collections = int(info.get("level", 1)) >= LEVELS[OP_RESTORE_WORDS]
-        self._takes_timed = int(info.get("level", 1)) >= LEVELS[OP_RESTORE_FIELDS]
-        self._connect(address)
-
-    def _connect(self, address: Address) -> None:
-        self._address = address
-        self.client = Login.of_environment().connect(address, socket_timeout=TIMEOUT_S)
-
-    def follow_master(self) -> None:
-        """Connect to the master, if one answers."""
-        with closing(Asker()) as asker:
-            master = asker.ask_master(self._info)
-        if master is not None:
-            self.client.close()
-            self._connect(next(member.client for member in members_of(master) if member.name == master["replica"]))
 
 
 def import_(
@@ -141,8 +93,6 @@ def import_(
     unless it follows the source.
     """
     if follow or cutover or abandon:
-        from ._follow import command  # late: it needs this module
-
         if as_json or dry_run or strict or one_node or allow_partial or abandon and (follow or cutover or replace):
             raise typer.BadParameter(_ONLY_WHOLE)
         if abandon:
@@ -237,15 +187,6 @@ def copy(entries: Iterable[Entry | Compound], tally: Tally, target: Target | Non
     return count
 
 
-def packed(entry: Entry | Compound, longest: int) -> Single | Compound:
-    """Return a key in the form in which it is written: a short collection as a payload of at most that length."""
-    if isinstance(entry, Compound) and entry.items.is_short:
-        payload = pack_collection(entry.type, distinct(entry.type, entry.items), for_7_2=True)
-        if len(payload) <= longest:
-            return Packed(entry.key, payload, entry.deadline, entry.database)
-    return entry
-
-
 def batches(entries: Iterable[Single | Compound]) -> Iterator[list[Single] | Compound]:
     """Yield entries in lists with a limited size, and each large collection alone, in their order."""
     batch: list[Single] = []
@@ -266,15 +207,6 @@ def batches(entries: Iterable[Single | Compound]) -> Iterator[list[Single] | Com
         yield batch
 
 
-def longest_value(target: redis.Redis) -> int:
-    """Return how long the values of a cell may be. Raises CommandFailed."""
-    try:
-        setting: Any = target.config_get("proto-max-bulk-len")
-        return int(setting["proto-max-bulk-len"])
-    except (redis.RedisError, KeyError) as error:
-        raise CommandFailed(f"can't read the cell's limit for values: {error}") from None
-
-
 def write(target: Target, batch: list[Single]) -> None:
     """Write some keys, if need be again with the next master.
 
@@ -290,33 +222,6 @@ def write_large(target: Target, found: Compound, tally: Tally) -> None:
         return _once(target, *request)
 
     write_in_pieces(lambda *request: repeated(target, partial(once, *request)), once, found, tally.longest, tally.show)
-
-
-def _ask(target: Target, *request: Any) -> Any:
-    return repeated(target, partial(_once, target, *request))
-
-
-def _once(target: Target, *request: Any) -> Any:
-    try:
-        return target.client.execute_command(*request)
-    except redis.ResponseError as error:
-        if code_of(error) in TRANSIENT:
-            raise redis.ConnectionError(str(error)) from None
-        raise
-
-
-def repeated(target: Target, attempt: Callable[[], Any]) -> Any:
-    """Return the result of an attempt, which is repeated while the cell elects a master. Raises as `write`."""
-    retry_until = 0.0
-    while True:
-        try:
-            return attempt()
-        except (redis.ConnectionError, redis.TimeoutError, TryAgain):
-            retry_until = retry_until or time.monotonic() + RETRY_S  # a time-out alone takes that long
-            if time.monotonic() > retry_until:
-                raise
-            time.sleep(PAUSE_S)
-            target.follow_master()
 
 
 def write_once(target: redis.Redis, batch: list[Single]) -> None:

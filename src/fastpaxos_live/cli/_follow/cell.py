@@ -10,8 +10,8 @@ import redis
 
 from ...client import code_of
 from ...spec.limits import DATABASES_MAX
+from .._target import TRANSIENT, Target, _ask, longest_value, repeated
 from ..errors import CommandFailed
-from ..import_ import TRANSIENT, Target, _ask, longest_value, repeated
 from .source import Mark
 from .steps import SCRIPT_WORDS_MAX, Step, described, encoded
 

@@ -7,8 +7,8 @@ from typing import NamedTuple
 import redis
 
 from ...text import InputError, Url
+from .._target import Target
 from ..errors import CommandFailed
-from ..import_ import Target
 from ..sources.server import _reason
 from .cell import TAKEN, Destination
 from .copy import ABANDON, Copy

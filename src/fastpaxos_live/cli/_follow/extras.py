@@ -6,8 +6,8 @@ from functools import partial
 from ...text import escape
 from .._copy_extras import copy_libraries, copy_users
 from .._import_report import Report
+from .._target import _ask
 from ..errors import CommandFailed
-from ..import_ import _ask
 from ..sources._extras import Extras
 from ..sources.tally import Tally
 from .cell import Destination

@@ -5,10 +5,10 @@ from io import BufferedReader, RawIOBase
 from typing import Any
 
 from ...disk.snapshots import Entry
+from .._target import Packed, packed
 from ..compound import Compound
 from ..compound_requests import ADDS, requests_of
 from ..entries import request_of
-from ..import_ import Packed, packed
 from ..sources.rdb import Rdb
 from ..sources.tally import Other, Tally
 from .link import PART_BYTES, Spool
