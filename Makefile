@@ -131,6 +131,7 @@ asan: build $(VENV)/fuzzer
 	$(SANITIZED) $(BIN)/python -m fastpaxos_live sim --plan backpressure --seeds 0:1
 	$(SANITIZED) $(BIN)/python -m fastpaxos_live sim --plan busy --seeds 0:2
 	$(SANITIZED) $(BIN)/python -m fastpaxos_live sim --plan bulk --seeds 0:2
+	$(SANITIZED) $(BIN)/python -m fastpaxos_live sim --plan eviction --seeds 0:2
 
 lint: build
 	@$(MAKE) $(TOGETHER) --output-sync lint/cython lint/python

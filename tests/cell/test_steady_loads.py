@@ -102,7 +102,9 @@ LOADS: dict[str, Callable[[Turn], list[Request]]] = {
 # The loads on collections, by the request that makes one. {v} is a long member, {k} the key, and {o} another one.
 ON_COLLECTIONS = {
     "HSET {k} f {v}": "HDEL {k} f | HINCRBY {k} n 1 | HINCRBYFLOAT {k} r 0.5 | HMSET {k} f {v} | HSET {k} g 1 | "
-    "HSETNX {k} g 1",
+    "HSETNX {k} g 1 | HEXPIRE {k} 9 FIELDS 1 f | HEXPIREAT {k} 1 FIELDS 1 f | HGETDEL {k} FIELDS 1 f | "
+    "HGETEX {k} EX 9 FIELDS 1 f | HPERSIST {k} FIELDS 1 f | HPEXPIRE {k} 1 FIELDS 1 f | HPEXPIREAT {k} 1 FIELDS 1 f | "
+    "HSETEX {k} EX 9 FIELDS 1 g {v}",
     "RPUSH {k} {v} x": "BLMOVE {k} {o} LEFT LEFT 1 | BLMPOP 1 1 {k} LEFT | BLPOP {k} 1 | BRPOP {k} 1 | "
     "BRPOPLPUSH {k} {o} 1 | LINSERT {k} AFTER x y | LMOVE {k} {o} LEFT LEFT | LMPOP 1 {k} LEFT | LPOP {k} | "
     "LPUSH {k} y | LPUSHX {k} y | LREM {k} 0 {v} | LSET {k} 1 {v} | LTRIM {k} 1 1 | RPOP {k} 2 | "
@@ -238,7 +240,7 @@ def observe(directory: Path, names: list[str], sizes: list[int], rounds: int) ->
 
 def test_each_write_command_has_a_load() -> None:
     writes = {name for name, command in COMMANDS.items() if "write" in command.flags.split()}
-    assert set(LOADS) == writes | {"exec"}
+    assert set(LOADS) == writes - {"fpl.follow"} | {"exec"}  # which has no value
     for name, load in LOADS.items():
         assert name.upper() in [request[0] for request in load(Turn("key 0", 0, bytes(100), b"", b""))]
 

@@ -139,9 +139,8 @@ def test_a_refused_bgsave_has_no_effect(solo: Solo) -> None:
         ("CONFIG SET appendfsync always", "+OK"),
         ("CONFIG SET maxmemory-policy noeviction", "+OK"),
         (
-            "CONFIG SET maxmemory-policy allkeys-lru",
-            "-ERR CONFIG SET failed (possibly related to argument 'maxmemory-policy') - "
-            "can't set immutable config",
+            "CONFIG SET databases 3",
+            "-ERR CONFIG SET failed (possibly related to argument 'databases') - can't set immutable config",
         ),
         (
             "CONFIG SET dance on",

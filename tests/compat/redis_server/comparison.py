@@ -72,8 +72,9 @@ OTHERWISE_AFTER = set("""
 """.split())
 # ... and most options of later versions.
 MORE_OPTIONS = set("""
-    bitop delex geosearch geosearchstore hscan set xadd xreadgroup xtrim zinter zinterstore zunion zunionstore
+    bitop delex geosearch geosearchstore set xadd xreadgroup xtrim zinter zinterstore zunion zunionstore
 """.split())
+UNDESCRIBED = {"replconf"}  # Redis lists no arguments for it
 OURS = (b"# Cell", b"# Replica")  # sections of INFO, ...
 LATER = (b"# Threads", b"# Hotkeys", b"# Keysizes")  # ... and those that the model lacks, too
 
@@ -233,7 +234,7 @@ def documented(reply: Any, version: Version) -> list[Any]:
         if name in comparable(version):
             parts = dict(entries(entry))
             subcommands = documented(parts.get(b"subcommands", Map([])), version)
-            taken = [] if name.decode() in MORE_OPTIONS else arguments(parts.get(b"arguments", []))
+            taken = [] if name.decode() in MORE_OPTIONS | UNDESCRIBED else arguments(parts.get(b"arguments", []))
             if name in LAST_OPTIONAL:
                 taken[-1].flags[:] = [flag for flag in taken[-1].flags if flag != b"+optional"]
             found.append((name, parts[b"since"], parts[b"group"], taken, subcommands))

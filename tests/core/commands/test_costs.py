@@ -68,6 +68,7 @@ def test_each_command_on_data_is_timed() -> None:
     on_data = {name for name, command in COMMANDS.items() if {"write", "readonly"} & set(command.flags.split())}
     wrappers = {"fpl.multiop", "fpl.session", "eval_ro", "evalsha_ro", "fcall_ro"}  # they only contain other commands
     stepwise = {"fpl.changes"}  # its search is spread over turns
+    on_data.remove("fpl.follow")  # it moves a position, and touches no key
     on_data.remove("lolwut")  # Redis calls it a read
     assert on_data - timed <= wrappers | stepwise, "add a request for each new command to tests/kit/costs.py"
 

@@ -6,6 +6,7 @@ from tests.core.store.probes import PROBES
 from fastpaxos_live.codec.ops import op_decode
 from fastpaxos_live.reference.commands.request import CALL, READ, REPLY, WRITE
 from fastpaxos_live.spec.operations import (
+    EXISTS_USES,
     FLAG_ABSOLUTE,
     FLAG_GET,
     FLAG_GT,
@@ -27,7 +28,7 @@ from fastpaxos_live.spec.operations import (
     "line, kind, operation",
     [
         (b"get k", READ, (OP_GET, 0, 0, [(b"k", b"")])),
-        (b"TOUCH a b", READ, (OP_EXISTS, 0, 0, [(b"a", b""), (b"b", b"")])),
+        (b"TOUCH a b", READ, (OP_EXISTS, EXISTS_USES, 0, [(b"a", b""), (b"b", b"")])),
         (b"GETEX k", READ, (OP_GET, 0, 0, [(b"k", b"")])),
         (b"GETEX k PERSIST", WRITE, (OP_GETEX, 0, 0, [(b"k", b"")])),
         (b"SET k v", WRITE, (OP_SET, 0, 0, [(b"k", b"v")])),
