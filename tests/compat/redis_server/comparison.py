@@ -68,12 +68,14 @@ OTHERWISE_BEFORE = set("""
 """.split())
 # ... and after that: a cell has the flags of the model, ...
 OTHERWISE_AFTER = set("""
-    cluster|info cluster|keyslot cluster|myid cluster|myshardid cluster|nodes psubscribe ssubscribe subscribe
+    cluster|info cluster|keyslot cluster|myid cluster|myshardid cluster|nodes hexpire hexpireat hpexpire hpexpireat
+    psubscribe ssubscribe subscribe
 """.split())
 # ... and most options of later versions.
 MORE_OPTIONS = set("""
     bitop delex geosearch geosearchstore set xadd xreadgroup xtrim zinter zinterstore zunion zunionstore
 """.split())
+CORRECTED_LATER = {"hpttl", "httl"}  # the model lacks the tip that their replies vary
 UNDESCRIBED = {"replconf"}  # Redis lists no arguments for it
 OURS = (b"# Cell", b"# Replica")  # sections of INFO, ...
 LATER = (b"# Threads", b"# Hotkeys", b"# Keysizes")  # ... and those that the model lacks, too
@@ -207,7 +209,7 @@ def entries(reply: Any) -> list[tuple[Any, Any]]:
 @cache
 def comparable(version: Version) -> set[bytes]:
     """Return the commands that a cell describes as that Redis does."""
-    others = OTHERWISE_BEFORE if version < MODEL else OTHERWISE_AFTER if version > MODEL else set()
+    others = OTHERWISE_BEFORE if version < MODEL else OTHERWISE_AFTER if version > MODEL else CORRECTED_LATER
     return {name.encode() for name in shared_with(version) - others}
 
 
