@@ -83,4 +83,4 @@ def test_the_clients_send_each_write_on_collections() -> None:
     sent = {opcode(form[0]) for forms in ALL_FORMS.values() for form in forms}
     names = [row.name for module in MODULES.values() for row in module.COMMANDS]
     unsent = [name for name in names if opcode(name) in operations.WRITES - sent]
-    assert unsent == ["xackdel", "xdelex", "xnack", "pfdebug"]  # the first three need level 3
+    assert unsent == ["pfdebug"]

@@ -11,13 +11,13 @@ POLICY_RANDOM = 4
 POLICY_TTL = 5  # ... or closest to its deadline
 POLICY_VOLATILE = 8  # a bit: only keys with a deadline
 
-_ORDERS = {"lru": POLICY_LRU, "lfu": POLICY_LFU, "lrm": POLICY_LRM, "random": POLICY_RANDOM}
+_ORDERS = {"lru": POLICY_LRU, "lfu": POLICY_LFU, "random": POLICY_RANDOM, "ttl": POLICY_TTL, "lrm": POLICY_LRM}
 POLICIES = {
-    **{f"volatile-{name}": order | POLICY_VOLATILE for name, order in (_ORDERS | {"ttl": POLICY_TTL}).items()},
-    **{f"allkeys-{name}": order for name, order in _ORDERS.items()},
+    **{f"volatile-{name}": order | POLICY_VOLATILE for name, order in _ORDERS.items()},
+    **{f"allkeys-{name}": order for name, order in _ORDERS.items() if order != POLICY_TTL},
     "noeviction": POLICY_NONE,
 }
-"""By the value of `maxmemory-policy`."""
+"""By the value of `maxmemory-policy`, in the order of Redis's error message."""
 
 EVICT_SAMPLES = 64  # keys that are compared at once, ...
 EVICT_SHARE = 16  # ... of which one in so many goes

@@ -21,7 +21,8 @@ from .transactions import SCRIPT_BYTES_MAX
 if TYPE_CHECKING:
     from ..cell.world import World
 
-# `$h`, `$l`, `$s`, `$z`, `$x`, `$g` and `$p` are keys, each mostly of one type. `CollectionClient` has the other words.
+# `$h`, `$l`, `$s`, `$z`, `$x`, `$g`, `$p` and `$a` (strings) are keys, each mostly of one type. `CollectionClient` has
+# the other words.
 # No reply depends on a clock or on the replica, as those of SRANDMEMBER and of XINFO CONSUMERS do.
 COMMANDS = {
     "h": """
@@ -51,11 +52,15 @@ COMMANDS = {
         XGROUP DELCONSUMER $x $r $c; XREADGROUP GROUP $r $c COUNT $n STREAMS $x >; XACK $x $r $e $e;
         XREADGROUP GROUP $r $c COUNT $n STREAMS $x $x > 0; XCLAIM $x $r $c $w $e; XAUTOCLAIM $x $r $c $w 0 COUNT $n;
         XLEN $x; XRANGE $x $e + COUNT $n; XREVRANGE $x + - COUNT $n; XREAD COUNT $n STREAMS $x $e; XPENDING $x $r;
-        XINFO GROUPS $x; XSETID $x $e""",
+        XINFO GROUPS $x; XSETID $x $e; XDELEX $x ACKED IDS 2 $e $e; XACKDEL $x $r DELREF IDS 2 $e $e;
+        XNACK $x $r FAIL IDS 1 $e; XADD $x ACKED MAXLEN 150 * $m $v; XTRIM $x MINID $e DELREF""",
     "g": """
         GEOADD $g $f $f $m; GEOADD $g $f $f $m $f $f $v; GEOPOS $g $m; GEORADIUS $g $f $f 300 km STORE $g;
         GEORADIUSBYMEMBER $g $m 300 km ASC; GEOSEARCHSTORE $z $g FROMLONLAT 0 0 BYRADIUS 500 km STOREDIST""",
     "p": "PFADD $p $m $v; PFMERGE $p $p; PFCOUNT $p $p",
+    "a": """
+        MSETEX 2 $a $n $a $n PX $w; MSETEX 1 $a $n KEEPTTL; SET $a $n IFEQ $n; SET $a $n IFNE $n PX $w;
+        DELEX $a IFEQ $n; DIGEST $a; INCREX $a BYINT $i PX $w; INCREX $a BYFLOAT $f; BITOP DIFF $a $a $a""",
 }
 ON_ANY = "COPY $k $o REPLACE; COPY $k $o; RENAME $k $o; TYPE $k"  # a key of the type that was drawn, and another one
 ALONE = {  # these would not wait in a transaction
@@ -64,10 +69,10 @@ PLAIN = (Kind.DEL, Kind.PEXPIRE, Kind.PEXPIRE, Kind.PERSIST, Kind.PTTL, Kind.VER
 FILLS = {"h": "HSET $h $m $v", "l": "RPUSH $l $v", "s": "SADD $s $v", "z": "ZADD $z $f $v", "x": "XADD $x * $m $v"}
 WHOLE = {
     "h": "HGETALL", "l": "LRANGE 0 -1", "s": "SMEMBERS", "z": "ZRANGE 0 -1 WITHSCORES", "x": "XRANGE - +",
-    "g": "ZRANGE 0 -1 WITHSCORES", "p": "PFCOUNT",
+    "g": "ZRANGE 0 -1 WITHSCORES", "p": "PFCOUNT", "a": "GETRANGE 0 -1",
 }  # fmt: skip
 
-TYPES = "hhlllsszzzxxxgp"  # as often as each one here
+TYPES = "hhlllsszzzxxxgpa"  # as often as each one here
 KEYS = 2  # of each type
 MEMBERS = 12  # that commands name
 FILLED = 140  # members that one request adds: more than a packed collection has
