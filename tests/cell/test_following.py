@@ -120,6 +120,18 @@ def test_an_error_stops_the_copy_before_its_step_and_shows(move, monkeypatch):
     assert "keys stay" in move.run("import", "--abandon", move.cell) and not move.is_held()
 
 
+def test_a_repeated_cutover_spares_the_cell_that_serves(move: Move) -> None:
+    move.cut_over("--replace")
+    move.here("SET", "live", 1)
+    for options in [], ["--replace"]:
+        said = move.cut_over(*options, code=1)
+        assert "as after a cutover" in said and "--replace deletes" not in said
+    assert move.here("EXISTS", "live") and not move.is_held()
+    move.there("CONFIG", "SET", "min-replicas-to-write", 0)
+    move.cut_over("--replace")
+    assert not move.here("EXISTS", "live")
+
+
 @pytest.mark.long
 def test_a_step_whose_reply_is_lost_counts_once(move, monkeypatch):
     exchange, sent = Destination._exchange, []

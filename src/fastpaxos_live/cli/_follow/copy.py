@@ -88,17 +88,24 @@ class Copy:
     def start(self, may_replace: bool) -> None:
         """Resume the cell's copy, or load a new one. The source must have been surveyed. Raises RedisError, too."""
         position = self.cell.position()
-        if position is None and not may_replace:
-            keys, libraries = self.cell.count_keys(), len(libraries_at(self.cell)) * self.with_libraries
-            if keys or libraries:
-                raise CommandFailed(f"the cell has {keys} keys and {libraries} libraries; --replace deletes them")
         if position is not None and not may_replace:
             self._check_kinship(position)  # before the claim, which ends a process that follows the right source
-        self._position = self.cell.claim() or self._position
+        if (position := self.cell.claim()) is None:  # only the claim tells: a cutover may just have ended the copy
+            self._check_own_keys(may_replace)
+        self._position = position or self._position
         try:
             self._open()
         except redis.RedisError as error:
             self._recover(error)
+
+    def _check_own_keys(self, may_replace: bool) -> None:
+        keys, libraries = self.cell.count_keys(), len(libraries_at(self.cell)) * self.with_libraries
+        if keys and any(shard.is_fenced() for shard in self.source.shards):
+            raise CommandFailed(
+                f"{self.source.url} refuses writes, as after a cutover, so the cell's {keys} keys may be newer. To "
+                "replace them all the same, set min-replicas-to-write back there, and give --replace")
+        if (keys or libraries) and not may_replace:
+            raise CommandFailed(f"the cell has {keys} keys and {libraries} libraries; --replace deletes them")
 
     def close(self) -> None:
         """Close the links."""

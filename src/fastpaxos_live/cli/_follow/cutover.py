@@ -12,13 +12,12 @@ from ...text import escape
 from ..errors import CommandFailed
 from .copy import Copy
 from .extras import bring_users, check_whole, mirror_libraries
-from .source import Shard
+from .source import FENCE, Shard
 from .steps import Step, described
 from .verify import Verifier, differing
 
 CLOSE_S = 0.25  # the pause begins when catching up takes no longer than this, ...
 CLOSE_ATTEMPTS = 100  # ... which it must do within so many tries
-FENCE = {"min-replicas-to-write": "99", "min-replicas-max-lag": "10"}  # the first has no effect if the second is 0
 AFTER_S = 2.0  # for the writes that have waited to show up, once a pause has run out
 OF_EXPIRY = (b"select", b"del", b"unlink", b"hdel")  # what a master sends of its own accord
 
