@@ -132,6 +132,19 @@ def test_a_repeated_cutover_spares_the_cell_that_serves(move: Move) -> None:
     assert not move.here("EXISTS", "live")
 
 
+def test_a_full_cell_stops_the_copy(move: Move) -> None:
+    _, limit = move.here("CONFIG", "GET", "maxmemory")
+    move.there("EVAL", "for k = 1, 3000 do redis.call('SET', k, string.rep('x', 1000)) end", 0)
+    try:
+        move.here("CONFIG", "SET", "maxmemory", "1mb")
+        assert "the cell is full" in move.cut_over(code=1) and move.here("DBSIZE") < 1500
+        move.there("FLUSHALL")
+        move.there("SET", "fits", 1)
+        assert "1 keys were loaded" in move.cut_over()
+    finally:
+        move.here("CONFIG", "SET", "maxmemory", limit)
+
+
 @pytest.mark.long
 def test_a_step_whose_reply_is_lost_counts_once(move, monkeypatch):
     exchange, sent = Destination._exchange, []

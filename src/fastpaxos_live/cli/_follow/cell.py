@@ -13,7 +13,7 @@ from ...spec.limits import DATABASES_MAX
 from .._target import TRANSIENT, Target, _ask, longest_value, repeated
 from ..errors import CommandFailed
 from .source import Mark
-from .steps import SCRIPT_WORDS_MAX, Step, described, encoded
+from .steps import FLUSHES, SCRIPT_WORDS_MAX, Step, described, encoded
 
 OWNER_CHARACTERS = 16
 TAKEN = "another `import` has taken over or ended this copy"
@@ -34,6 +34,8 @@ while at <= count do
     at, number = last + 1, number + 1
 end
 return 0"""
+# Without this line a script that has written, as this one has the position, may exceed the memory limit by any amount.
+APPLY_IF_ROOM = b"#!lua" + APPLY
 # The one argument replaces the beginning of a position. If it is empty, the position is removed.
 CLAIM = """
 local found = redis.call('FPL.FOLLOW', '', '')
@@ -168,7 +170,9 @@ def _parsed(text: bytes) -> Position | None:
 def _requests(step: Step, expected: bytes, new: bytes) -> list[bytes]:
     database = b"%d" % (step.database if step.commands else 0)
     head = Step()
-    head.add([b"EVAL", APPLY, b"0", expected, new, database])
+    # A wide command has a check of its own, and would run although its script was refused.
+    needs_room = step.commands and not step.is_wide and not step.notes & FLUSHES
+    head.add([b"EVAL", APPLY_IF_ROOM if needs_room else APPLY, b"0", expected, new, database])
     [(words, bulks)] = head.commands
     if step.is_wide:
         script, command = b"*%d\r\n%b" % (words, bulks), b"*%d\r\n%b" % step.commands[0]
@@ -181,6 +185,8 @@ def _requests(step: Step, expected: bytes, new: bytes) -> list[bytes]:
 
 
 def _failure(step: Step, error: str) -> CommandFailed:
+    if "used memory > 'maxmemory'" in error:
+        return CommandFailed("the cell is full: raise its memory limit")
     found = re.search("nothing was done: command ([0-9]+): (.*)", error)
     if found is None and len(step.commands) != 1:
         return Refused(f"the cell: {error}")

@@ -213,7 +213,7 @@ class Copy:
             self.has_only_held = True
         self._wait_for_clocks()
         self._link([None] * len(self.source.shards))
-        flush = Step()
+        flush = Step(notes={b"flushall"})
         flush.add([b"FLUSHALL"])  # only now, when the source has shown that it can replace the keys
         self.has_only_held = False
         self._apply(flush, void)
