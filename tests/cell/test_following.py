@@ -6,7 +6,9 @@ FPL_FOLLOW_KEYS sets the number of keys in the largest test.
 import os
 import re
 import signal
+from collections.abc import Callable
 from contextlib import ExitStack, contextmanager
+from typing import Any
 
 import pytest
 import redis
@@ -143,6 +145,20 @@ def test_a_full_cell_stops_the_copy(move: Move) -> None:
         assert "1 keys were loaded" in move.cut_over()
     finally:
         move.here("CONFIG", "SET", "maxmemory", limit)
+
+
+@pytest.mark.long
+def test_a_source_that_has_lost_writes_does_not_replace_the_copy(moving: Callable[..., Any]) -> None:
+    with moving() as move, move.follower() as follower:
+        follower.wait_for(CAUGHT_UP)
+        move.there("SET", "saved", 1)
+        wait_until(lambda: move.there("SAVE"), "the dump for the tool has ended")
+        move.there("SET", "lost", 1)
+        wait_until(lambda: move.here("EXISTS", "lost"), "the write has arrived")
+    with moving() as restarted:
+        assert restarted.there("KEYS", "*") == [b"saved"]
+        assert "lacks writes that the cell has" in restarted.cut_over(code=1) and move.here("EXISTS", "lost")
+        assert "1 keys were loaded" in restarted.cut_over("--replace")
 
 
 @pytest.mark.long

@@ -47,6 +47,11 @@ class Shard:
         """Return whether its data descends from that stream."""
         return mark.id in (_id_of(self._info[name]) for name in ("master_replid", "master_replid2"))
 
+    def has_lost(self, mark: Mark) -> bool:
+        """Return whether its data left that stream before the mark, as when it has restarted from an older dump."""
+        left_at: int = self._info["second_repl_offset"]
+        return mark.id == _id_of(self._info["master_replid2"]) and left_at <= mark.offset
+
     def may_resume(self, mark: Mark) -> bool:
         """Return whether its backlog had all after that mark. To ask it for more would start a snapshot."""
         first: int = self._info["repl_backlog_first_byte_offset"]
