@@ -162,6 +162,18 @@ def test_a_source_that_has_lost_writes_does_not_replace_the_copy(moving: Callabl
 
 
 @pytest.mark.long
+def test_a_signal_leaves_the_source_open(move: Move, monkeypatch: pytest.MonkeyPatch) -> None:
+    fence, unhandled = cutover._fence, []
+    monkeypatch.setattr(cutover, "_fence", lambda *args: (fence(*args), signal.raise_signal(signal.SIGTERM))[0])
+    former = signal.signal(signal.SIGTERM, lambda *_: unhandled.append(True))
+    try:
+        assert "interrupted" in move.cut_over(code=1) and not unhandled
+    finally:
+        signal.signal(signal.SIGTERM, former)
+    assert move.there("SET", "open", 1) and move.is_held()
+
+
+@pytest.mark.long
 def test_a_step_whose_reply_is_lost_counts_once(move, monkeypatch):
     exchange, sent = Destination._exchange, []
 

@@ -1,5 +1,6 @@
 """What `import` does with --follow and --abandon."""
 
+import signal
 import sys
 from contextlib import ExitStack, closing, suppress
 from typing import NamedTuple
@@ -41,6 +42,9 @@ def follow(url: Url, target: Target, options: Options) -> None:
     with ExitStack() as stack:
         stack.callback(sys.setswitchinterval, sys.getswitchinterval())
         sys.setswitchinterval(SWITCH_S)
+        for number in (signal.SIGTERM, signal.SIGHUP) if options.cuts_over else ():  # it has changes to undo
+            if signal.getsignal(number) != signal.SIG_IGN:  # as under nohup
+                stack.callback(signal.signal, number, signal.signal(number, signal.default_int_handler))
         source, progress = stack.enter_context(closing(Source(url))), stack.enter_context(closing(Progress()))
         copy = stack.enter_context(closing(Copy(source, cell, progress, with_libraries=options.with_libraries)))
         try:
