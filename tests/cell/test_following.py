@@ -173,6 +173,22 @@ def test_a_signal_leaves_the_source_open(move: Move, monkeypatch: pytest.MonkeyP
     assert move.there("SET", "open", 1) and move.is_held()
 
 
+def test_evictions_are_not_silent(move: Move) -> None:
+    _, limit = move.here("CONFIG", "GET", "maxmemory")
+    move.there("EVAL", "for k = 1, 3000 do redis.call('SET', k, string.rep('x', 1000)) end", 0)
+    try:
+        move.here("CONFIG", "SET", "maxmemory", "1mb", "maxmemory-policy", "allkeys-lru")
+        assert "the cell has evicted" in move.run("import", move.url, move.cell, code=1)
+        assert "the cell has evicted" in move.run("import", move.url, move.cell, "--allow-partial")
+        move.here("FLUSHALL")
+        move.there("FLUSHALL")
+        move.there("SET", "fits", 1)
+        assert "evicted" not in move.run("import", move.url, move.cell)
+        assert "evicts by allkeys-lru" in move.cut_over("--replace", "--no-compare")
+    finally:
+        move.here("CONFIG", "SET", "maxmemory", limit, "maxmemory-policy", "noeviction")
+
+
 @pytest.mark.long
 def test_a_step_whose_reply_is_lost_counts_once(move, monkeypatch):
     exchange, sent = Destination._exchange, []

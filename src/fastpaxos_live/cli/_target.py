@@ -67,6 +67,25 @@ class Target:
             self.client.close()
             self._connect(next(member.client for member in members_of(master) if member.name == master["replica"]))
 
+    @property
+    def _policy(self) -> str:
+        """The policy by which the cell evicted at the beginning, or "" for none."""
+        return str(self._info.get("maxmemory_policy", "")).replace("noeviction", "")
+
+    def _evictions(self) -> dict[str, int]:
+        """Return how many keys each process of the cell has seen evicted; any one may be gone at the next call."""
+        if not self._policy:
+            return {}
+        with closing(Asker()) as asker:
+            infos = [asker.ask(self._address), *asker.ask_all(members_of(self._info))]
+        return {
+            info["run_id"]: int(info["evicted_keys"]) for info in infos
+            if info and "evicted_keys" in info and info["cell_id"] == self._info["cell_id"]}
+
+    def _evicted_since(self, before: dict[str, int]) -> int:
+        """Return how many keys the cell has evicted since `_evictions` returned that."""
+        return max([0, *(count - before[id] for id, count in self._evictions().items() if id in before)])
+
 
 def packed(entry: Entry | Compound, longest: int) -> Single | Compound:
     """Return a key in the form in which it is written: a short collection as a payload of at most that length."""

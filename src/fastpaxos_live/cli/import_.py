@@ -114,10 +114,15 @@ def import_(
     tally = Tally(VALUE_BYTES_MAX if target is None else longest_value(target.client), _extras=extras)
     tally.takes_collections = target is None or target.takes_collections
     tally._takes_timed = target is None or target._takes_timed
+    evictions = {} if target is None or dry_run else target._evictions()
     count = copy(entries_of(source, tally, password_file, one_node), tally, None if dry_run else target)
     report = _finish(count, tally, target, dry_run)
     print(json.dumps(report.fields(), indent=2) if as_json else "\n".join(report.lines()))
-    if not allow_partial and (failure := report.failure(strict)):
+    failure = report.failure(strict)
+    if target is not None and evictions and (evicted := target._evicted_since(evictions)):
+        print(f"the cell has evicted {evicted} keys meanwhile, to stay within its memory limit", file=sys.stderr)
+        failure = failure or "the cell may lack keys that were written; see --allow-partial"
+    if failure and not allow_partial:
         raise CommandFailed(failure)
 
 

@@ -64,6 +64,10 @@ def _run(copy: Copy, options: Options) -> None:
         raise CommandFailed(f"{copy.source.url}: {_reason(copy.source.url, error)}") from None
     if options.with_users:  # a loss should not first show at the cutover
         bring_users(copy.source, copy.cell, is_dry=True)
+    if policy := copy.cell.target._policy:
+        copy.progress.warn(
+            f"the cell evicts by {policy}: a key that it evicts is missing, or wrong after its next write, and only "
+            "the comparison shows that")
     copy.start(options.replaces)
     if options.cuts_over:
         cut_over(copy, options.pause_s, compares=options.compares, with_users=options.with_users)
