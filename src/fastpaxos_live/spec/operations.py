@@ -143,6 +143,7 @@ SEARCHES_EACH = BY_WORDS | _ON_DEADLINES | {
 PUTS_MEMBER = {_OF_TYPES[name] for name in ("OP_HSET", "OP_SADD", "OP_ZADD")}  # worth a prefetch
 # A member is in two trees, or has numbers to convert.
 IN_TWO_ORDERS = _ON_SCORES | _ON_DEADLINES | {streams.OP_XACK, streams.OP_XACKDEL, streams.OP_XNACK}
+DROPS_DEADLINES = {hashes.OP_MEMBERS_DELETE, hashes.OP_HSET}  # of fields, each of which is in two more places
 STORES_FIRST = COPIES & storing_first()  # the others of COPIES and MOVES give their last key the members
 # After these a collection may have more members.
 GAINS = (ON_MEMBERS & (NEEDS_MEMORY | MOVES)) | REGROUPS | {OP_COPY, OP_RENAME, OP_MOVE}
@@ -287,6 +288,7 @@ COST_READ_KEY = 200  # ... each key that it reads, in a store that fits no cache
 COST_WRITTEN_KEY = 400  # ... each key that it writes, ...
 COST_SWAPPED_KEY = 300  # ... and after SWAPDB for each key in each database that has keys
 # A word costs as much as a key. SEARCHES_EACH doubles that, and so does IN_TWO_ORDERS.
+COST_TIMED_FACTOR = 4  # for the words of DROPS_DEADLINES, in a database where some field has a deadline
 COST_READ_KIB = 140  # for each KiB of a value that is read or changed in place, ...
 COST_COPIED_KIB = 2000  # ... that is returned or copied, ...
 COST_KEPT_KIB = 1000  # ... that a snapshot copies before its first change: any replica may be taking one, ...

@@ -2,11 +2,14 @@
 
 import pytest
 from tests.core.replica.test_events import listening, told
+from tests.core.store.test_typed import ask, new
 from tests.kit.feed import Watched
 
+from fastpaxos_live.reference.commands.cost import cost
 from fastpaxos_live.spec import events
 from fastpaxos_live.spec.errors import ERR_LEVEL
 from fastpaxos_live.spec.levels import LEVEL_FIELDS
+from fastpaxos_live.testing import request
 
 pytestmark = pytest.mark.parametrize("core", ["cython", "python"])
 
@@ -68,3 +71,14 @@ def test_a_lower_level_refuses_the_commands_also_in_a_script(core):
     script = b"redis.call('HSET', 'h', 'a', 1) redis.call('HEXPIRE', 'h', 1, 'FIELDS', 1, 'a')"
     assert cell.do(1, b"EVAL", script, b"0").startswith(ERR_LEVEL[:-2])
     assert do(cell, "EXISTS h") == b":0\r\n"
+
+
+def test_estimates_count_the_fields_with_deadlines(core):
+    probe, names = new({"cython": "compiled", "python": "reference"}[core]), [f"f{number}" for number in range(500)]
+    ask(probe, f"HSET h {' v '.join(names)} v")
+    delete, draw = (probe.encode(request(*line.encode().split()))[1] for line in (
+        f"HDEL h {' '.join(names)}", "HRANDFIELD h"))
+    bound, price = probe.bound(draw), core == "python" and cost(probe._dbs, delete)
+    ask(probe, f"HEXPIRE h 100 FIELDS 500 {' '.join(names)}")
+    assert probe.bound(draw) > 10 * bound
+    assert core != "python" or cost(probe._dbs, delete) > 3 * price  # the compiled probe shows no cost

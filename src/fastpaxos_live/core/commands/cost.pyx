@@ -112,10 +112,13 @@ cdef uint64_t cost_of_keys(Databases *all, const char *part, const Costing *cost
     # Return the cost of the look-ups, without making any.
     cdef uint8_t opcode = db_op_code(part)
     cdef uint64_t each = COST_READ_KEY if READS[opcode] else COST_WRITTEN_KEY
+    cdef uint64_t words = db_part_words(part) << SEARCHES_EACH[opcode] << IN_TWO_ORDERS[opcode]
     cdef uint32_t i
+    if DROPS_DEADLINES[opcode] and db_of(all, part).next_field:
+        words *= COST_TIMED_FACTOR
     for i in range(DATABASES_MAX if costing.growth.swaps else 0):
         each += COST_SWAPPED_KEY if all.of[i].size else 0
-    return each * (db_part_keys(part) + (db_part_words(part) << SEARCHES_EACH[opcode] << IN_TWO_ORDERS[opcode]))
+    return each * (db_part_keys(part) + words)
 
 
 cdef uint64_t cost_of_part(Databases *all, const char *part, Costing *costing) noexcept nogil:

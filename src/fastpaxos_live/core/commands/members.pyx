@@ -256,6 +256,12 @@ cdef void db_run_random_members(DbCall *call) noexcept nogil:
 
 
 cdef uint64_t db_visits_random_members(DbCall *call) noexcept nogil:
+    # Any field with a deadline may be hidden when this runs, and db_visible visits each hidden one.
+    cdef Collection *c = db_members_of(call) if call.flags == TYPE_HASH and call.store.next_field else NULL
+    return u64_max(members_picks(call), fields_timed(c) if c != NULL else 0)
+
+
+cdef uint64_t members_picks(DbCall *call) noexcept nogil:
     cdef int64_t count = 1
     cdef Collection *c
     if call.words and (not db_word_integer(call, 0, &count) or count < -RANDOM_MEMBERS_MAX):

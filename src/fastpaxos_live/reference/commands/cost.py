@@ -103,7 +103,10 @@ class _Costing:
         if self._growth.swaps:
             each += spec.COST_SWAPPED_KEY * sum(map(self._all.has_keys, range(DATABASES_MAX)))
         doublings = sum(op_code(part, 0) in opcodes for opcodes in (spec.SEARCHES_EACH, spec.IN_TWO_ORDERS))
-        return each * (part_keys(part) + (op_words(part) << doublings))
+        words = op_words(part) << doublings
+        if op_code(part, 0) in spec.DROPS_DEADLINES and self._all.of(op_database(part, 0))._next_field:
+            words *= spec.COST_TIMED_FACTOR
+        return each * (part_keys(part) + words)
 
     def _of_part(self, part: bytes) -> int:
         # Returns the rest of the cost of a part.

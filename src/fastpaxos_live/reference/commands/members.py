@@ -200,6 +200,12 @@ def run_random_members(call: Call) -> bytes:
 
 
 def visits_random_members(call: Call) -> int:
+    # Any field with a deadline may be hidden when this runs, and `_visible` visits each hidden one.
+    may_hide = call.flags == TYPE_HASH and call.store._next_field
+    return max(_picks(call), _fields.timed(_members_of(call)) if may_hide else 0)
+
+
+def _picks(call: Call) -> int:
     count = parse_integer(call.words[0]) or 0 if call.words else 1
     if count <= 1:
         return abs(count) if count >= -RANDOM_MEMBERS_MAX else 0
