@@ -22,9 +22,9 @@ def cell_of(replicas: int) -> CellConfig:
 class Solo:
     """A cell of one replica that serves; its disk finishes at once, and the test sets its clock."""
 
-    def __init__(self, core: str) -> None:
+    def __init__(self, core: str, **settings: int) -> None:
         self.cell = cell_of(1)
-        self.replica = load_core(core).Replica(replica_config(self.cell, "r1", seed=1))
+        self.replica = load_core(core).Replica(replica_config(self.cell, "r1", seed=1) | settings)
         self.commands = Commands(self.replica, self.cell, "r1", lambda: None, lambda seconds, then: then())
         self.now = 0
         self.replica.start(0, WALL_MS)

@@ -212,6 +212,11 @@ class User(Struct, array_like=True):
         else:
             raise BadRule("The password you are trying to remove from the user does not exist")
 
+    def _names_absent_category(self) -> bool:
+        # Programs of level 2 can't compile such a rule, and could then change no user at all.
+        rules = (rule for selector in self.selectors for rule in selector.commands)
+        return any(rule[1:2] == b"@" and rule[2:].decode() in CATEGORIES_ABSENT for rule in rules)
+
     def flags(self) -> list[str]:
         payloads = self.payloads or "sanitize-payload"
         return list(filter(None, ("on" if self.is_on else "off", "nopass" * self.nopass, payloads)))

@@ -9,6 +9,8 @@ import structlog
 from ...codec.users import demands_in
 from ...spec import rights as spec
 from ...spec.commands import COMMANDS
+from ...spec.errors import ERR_LEVEL
+from ...spec.levels import LEVEL_REDIS_7_4
 from ..access.changes import Change
 from ..access.gate import denial_of
 from ..access.users import BLANKS, DEFAULT, BadRule, Book, Selector
@@ -32,6 +34,8 @@ def acl_setuser(context: Context, client: Client, args: Args) -> object:
 
     def edit(book: Book) -> None:
         book.change(name, args[3:], context.gate.configured)
+        if context.replica.levels().current < LEVEL_REDIS_7_4 and book.users[name]._names_absent_category():
+            raise BadRule(text(ERR_LEVEL[len(b"-ERR ") : -2]))
 
     def result(book: Book) -> object:
         rights = " | ".join(text(selector.text()) for selector in book.users[name].selectors)
