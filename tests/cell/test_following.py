@@ -184,7 +184,8 @@ def test_evictions_are_not_silent(move: Move) -> None:
         move.there("FLUSHALL")
         move.there("SET", "fits", 1)
         assert "evicted" not in move.run("import", move.url, move.cell)
-        assert "evicts by allkeys-lru" in move.cut_over("--replace", "--no-compare")
+        assert "unnoticed" in move.run("import", "--cutover", "--no-compare", move.url, move.cell, code=1)
+        assert "evicts by allkeys-lru" in move.cut_over("--replace")
     finally:
         move.here("CONFIG", "SET", "maxmemory", limit, "maxmemory-policy", "noeviction")
 

@@ -47,7 +47,7 @@ _FOLLOW = typer.Option(
     "copy that was interrupted.")
 _REPLACE = typer.Option("--replace", help="With --follow: delete the keys and libraries that the cell has of its own.")
 _CUTOVER = typer.Option(
-    "--cutover", help="Follow, compare both sides, make the source refuse writes for good, and end the copy.")
+    "--cutover", help="Follow, compare both sides, make the source refuse writes, and end the copy.")
 _ABANDON = typer.Option("--abandon", help="End an unfinished copy, so that keys expire again. Name only the cell.")
 _ONLY_WHOLE = (
     "--follow and --cutover copy everything, and don't go with --json, --dry-run, --strict, --one-node, "

@@ -65,6 +65,8 @@ def _run(copy: Copy, options: Options) -> None:
     if options.with_users:  # a loss should not first show at the cutover
         bring_users(copy.source, copy.cell, is_dry=True)
     if policy := copy.cell.target._policy:
+        if not options.compares:
+            raise CommandFailed(f"the cell evicts by {policy}, and with --no-compare a lost key would go unnoticed")
         copy.progress.warn(
             f"the cell evicts by {policy}: a key that it evicts is missing, or wrong after its next write, and only "
             "the comparison shows that")

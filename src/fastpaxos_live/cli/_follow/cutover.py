@@ -43,7 +43,7 @@ def cut_over(copy: Copy, pause_s: float, *, compares: bool, with_users: bool) ->
                 raise differing(suspects) if time.monotonic() < until else TimeoutError
             if copy.with_libraries:
                 check_whole(mirror_libraries(source, copy.cell))
-            refusals = [_fence(shard, undo) for shard in source.shards]
+            refusals = [_fence(copy, shard, undo) for shard in source.shards]
             source.check_layout()
             copy.catch_up(until)
             if time.monotonic() > until:
@@ -82,12 +82,21 @@ def _come_close(copy: Copy) -> None:
     raise CommandFailed("the copy does not keep up with the source, so there was no cutover")
 
 
-def _fence(shard: Shard, undo: ExitStack) -> str:
-    # Makes a master refuse writes for good: a pause ends by itself. Returns the error if it does not let us.
+def _set_back(copy: Copy, shard: Shard, name: str, value: str) -> None:
+    try:
+        shard.client.config_set(name, value)
+    except redis.ResponseError:
+        pass  # it has refused the change, too
+    except redis.RedisError as error:
+        copy.progress.warn(f"{shard.url} may still refuse writes ({error}): run CONFIG SET {name} {value} there")
+
+
+def _fence(copy: Copy, shard: Shard, undo: ExitStack) -> str:
+    # Makes a master refuse writes until it restarts: a pause ends by itself. Returns the error if it does not let us.
     try:
         former: Any = shard.client.config_get("min-replicas-*")
         for name, value in FENCE.items():
-            undo.callback(_try, shard.client.config_set, name, former.get(name, "0"))
+            undo.callback(_set_back, copy, shard, name, former.get(name, "0"))
             shard.client.config_set(name, value)
     except redis.ResponseError as error:
         return str(error)
