@@ -72,6 +72,7 @@ groups:
       - alert: FastpaxosMemoryNearlyFull
         expr: (redis_memory_used_bytes{job=~"fastpaxos.*"} - redis_mem_not_counted_for_eviction_bytes)
           / (redis_memory_max_bytes > 0) > 0.9
+          unless on (job, instance) redis_instance_info{maxmemory_policy=~"allkeys-.*|volatile-.*"}
         for: 5m
         labels: {severity: warning}
         annotations:

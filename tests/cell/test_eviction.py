@@ -44,6 +44,9 @@ def test_the_policy_and_its_limit_outlive_masters_and_restarts(tmp_path):
         cell.wait_equal()
         assert {(info["maxmemory"], info["maxmemory_policy"]) for info in map(cell.info, cell.ids)} == {
             (MIB, "allkeys-lru")}
+        with cell.client(1) as client:
+            client.config_set("maxmemory-policy", "noeviction", "maxmemory", 2 * MIB)
+        wait_until(lambda: {cell.info(id)["maxmemory"] for id in cell.ids} == {2 * MIB}, "the last limit of the cell")
 
 
 @pytest.mark.long

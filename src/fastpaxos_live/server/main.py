@@ -47,6 +47,7 @@ from .commands._remote_clients import on_client_control
 from .commands._sentinel import poll_master
 from .commands.dispatch import Commands
 from .commands.info import view_of
+from .commands.settings import _evicts
 from .config import CellConfig, ReplicaConfig, cell_terms, replica_config
 from .edge.interface import Hooks, load_edge
 from .environment import misspelled_variables
@@ -263,7 +264,7 @@ class Process:
             listening.bindings["admin"], gate, certificates, partial(view_of, self.commands.context))
         self.monitors = (
             RowLog(self.loop, replica), SlowDisk(self.loop, replica, config.lease.replica_ms),
-            FullMemory(self.loop, replica))
+            FullMemory(self.loop, replica, lambda: _evicts(self.commands.context.settings.values)))
         greeter = host.greeter(cell_terms(config, secret))
         token = secrets.token_bytes(TOKEN_BYTES)
         greeter._tokens.announce(token, replica._sub_lease_wait())

@@ -1,6 +1,7 @@
 """Warnings for operators: the memory is full, or the disk is too slow for the lease."""
 
 import asyncio
+from collections.abc import Callable
 
 import structlog
 
@@ -20,12 +21,16 @@ log = structlog.get_logger()
 class FullMemory:
     """Compares the memory of the store with its limit once a second.
 
-    It also warns at replicas that are not the master: if one of them becomes master, it refuses writes.
+    It also warns at replicas that are not the master: if one of them becomes master, it refuses writes. While
+    `evicts()`, a store above its limit is usual, and only refusals count.
     """
 
-    def __init__(self, loop: asyncio.AbstractEventLoop, replica: ReplicaDriver) -> None:
+    def __init__(
+        self, loop: asyncio.AbstractEventLoop, replica: ReplicaDriver, evicts: Callable[[], bool] = lambda: False
+    ) -> None:
         self._loop = loop
         self._replica = replica
+        self._evicts = evicts
         self._timer: asyncio.TimerHandle | None = None
         self._refused = 0  # requests, at the last check
         self._full_at: float | None = None  # when the memory was last full; None: it is not
@@ -49,7 +54,7 @@ class FullMemory:
                 "maxmemory does not fit into the memory: the system may kill the replica before it refuses writes",
                 maxmemory=limit, process=PROCESS_BYTES, memory=self._memory)
         refused, self._refused = memory["refused"] > self._refused, memory["refused"]
-        if refused and memory["store"] > _FULL_SHARE * limit or memory["store"] > limit > 0:
+        if refused and memory["store"] > _FULL_SHARE * limit or memory["store"] > limit > 0 and not self._evicts():
             if self._full_at is None:
                 log.warning(
                     "the memory for data is full, a master refuses writes that need more", used=memory["store"],

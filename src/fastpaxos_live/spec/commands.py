@@ -521,7 +521,7 @@ GROUPS["connection"] = [
             "list", "[TYPE <NORMAL|MASTER|REPLICA|PUBSUB>] [ID client-id...]", ADMIN, "2.4.0",
             "Describes all connections of this replica.", tips=VARYING),
         Command("no-evict", "<enabled=ON|OFF>", ADMIN, "7.0.0", "Only sets the flag in CLIENT LIST."),
-        Command("no-touch", "<enabled=ON|OFF>", DESCRIBING, "7.2.0", "Has no effect: accesses are not recorded."),
+        Command("no-touch", "<enabled=ON|OFF>", DESCRIBING, "7.2.0", "Has no effect: every access counts for eviction."),
         Command(
             "pause", "timeout [mode=WRITE|ALL]", ADMIN, "3.0.0", "Postpones the requests that this replica gets."),
         Command(

@@ -23,6 +23,7 @@ EVICT_SAMPLES = 64  # keys that are compared at once, ...
 EVICT_SHARE = 16  # ... of which one in so many goes
 EVICT_ROUNDS = 128  # such comparisons for one log entry, besides one for each of its operations: about a millisecond
 EVICT_BYTES = 1 << 20  # by which the keys may make a log entry longer than a full batch
+EVICT_ROOM_SHARE = 4  # a single write may exceed the limit by a quarter, which eviction then takes back
 EVICT_SLOTS_EACH = 64  # of a table that are searched for one sample
 EVICT_FORWARDED = 8  # a follower that answers reads leaves one in so many to the master, which must see what is in use
 VICTIM_BYTES = 9  # the value of an item of OP_EVICT: the key's version, and its database

@@ -188,3 +188,13 @@ def test_the_master_sees_some_of_the_reads_of_followers(core):
         cache.ask("STRLEN k", at=master % 3 + 1)
     assert follower.counts()["hits"] > 200
     assert cache.ask("OBJECT IDLETIME k") == b":0\r\n"
+
+
+@CORES
+def test_a_warm_cache_makes_room_for_a_large_write(core):
+    cell = Cache(core, "allkeys-lrm", limit=8 << 20)
+    cell.ask(*(f"SETRANGE {name} 100000 x" for name in named("old", 90)))
+    assert cell.ask("SETRANGE large 2500000 x") == b":2500001\r\n"
+    assert cell.ask("SETRANGE larger 4000000 x").startswith(b"-OOM")
+    cell.until(lambda: cell.store() <= 8 << 20)
+    assert cell.count(["large"]) == 1

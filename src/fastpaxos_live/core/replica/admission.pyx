@@ -260,7 +260,8 @@ cdef inline bint replica_overshoots(const ReplicaState *replica, uint64_t before
 
 cdef inline uint64_t replica_memory_allowed(const ReplicaState *replica, uint64_t before) noexcept nogil:
     cdef uint64_t most = replica.settings.memory_bytes_max
-    return u64_max(before, most) + most // GROWN_SHARE + GROWN_LEEWAY
+    cdef uint64_t share = <uint64_t>EVICT_ROOM_SHARE if eviction_may_help(replica) else <uint64_t>GROWN_SHARE
+    return u64_max(before, most) + most // share + GROWN_LEEWAY
 
 
 cdef bint replica_may_overshoot(ReplicaState *replica, const Client *c) noexcept nogil:

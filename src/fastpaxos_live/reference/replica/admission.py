@@ -22,6 +22,7 @@ from ..._api import CROWDED, UNTAKEN
 from ...codec.ops import gives_value, op_code, op_count, op_has, op_keys, op_parts, op_places, op_size
 from ...codec.slots import slot
 from ...spec.errors import ERR_NO_LONG_STEP
+from ...spec.eviction import EVICT_ROOM_SHARE
 from ...spec.formats import HEADER_BYTES, ITEM_BYTES
 from ...spec.levels import LEVEL_CHANGES, LEVEL_COPIES
 from ...spec.limits import (
@@ -275,7 +276,8 @@ class Admission:
         return after > self._memory_allowed(before)
 
     def _memory_allowed(self, before: int) -> int:
-        return max(before, self.memory_max) + self.memory_max // GROWN_SHARE + GROWN_LEEWAY
+        share = EVICT_ROOM_SHARE if self._may_evict() else GROWN_SHARE
+        return max(before, self.memory_max) + self.memory_max // share + GROWN_LEEWAY
 
     def may_overshoot(self, operation: bytes) -> bool:
         """Return whether a write may do so, by a bound that is often far too high."""

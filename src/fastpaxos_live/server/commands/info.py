@@ -345,7 +345,7 @@ def _count_causes(view: View) -> Counter[tuple[str, ...]]:
 
 def _instance(view: View) -> dict[tuple[str, ...], float]:
     role = "master" if view.is_master else "slave"
-    return {(role, VERSION_OF_REDIS, _mode(view), str(view.me.client.port), view.counters.run_id): 1}
+    return {(role, VERSION_OF_REDIS, _mode(view), str(view.me.client.port), view.counters.run_id, view._policy): 1}
 
 
 def _known(number: int | None) -> object:
@@ -359,7 +359,8 @@ def _names(view: View, ids: list[int]) -> str:
 server_section = Section(
     "Server",
     Field("redis_version", lambda _: VERSION_OF_REDIS, "The version of Redis whose commands and replies are followed.",
-          series=(Series("redis_instance_info", ("role", "redis_version", "redis_mode", "tcp_port", "run_id"),
+          series=(Series("redis_instance_info",
+                         ("role", "redis_version", "redis_mode", "tcp_port", "run_id", "maxmemory_policy"),
                          _instance),)),
     Field("redis_build_id", lambda _: __version__, "This program's version."),
     Field("redis_mode", _mode, "`cluster`, of one shard; or [`standalone`](clients.md#looking-like-one-server)."),

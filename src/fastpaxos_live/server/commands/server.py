@@ -42,7 +42,8 @@ def config_set(context: Context, client: Client, args: Args) -> object:
     pairs = [(text(name), text(value)) for name, value in zip(args[2::2], args[3::2], strict=True)]
     changed = context.settings._checked(pairs)
     is_logging = context.replica.levels().current >= LEVEL_SETTINGS and hasattr(context, "user_changes")  # and an edge
-    logged = _for_the_cell(changed, context.settings.values | changed) if is_logging else {}
+    before = context.settings.values
+    logged = _for_the_cell(changed, before, before | changed) if is_logging else {}
     if _evicts(changed) and not is_logging:
         raise CommandError(ERR_LEVEL[1:].decode().rstrip())
 

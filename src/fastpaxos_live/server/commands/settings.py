@@ -250,9 +250,10 @@ def _evicts(settings: dict[str, str]) -> bool:
     return POLICIES.get(settings.get(_POLICY, ""), 0) > 0
 
 
-def _for_the_cell(changed: dict[str, str], settings: dict[str, str]) -> dict[str, str]:
-    # With eviction the limit is one of them, or a failover to a smaller machine would delete keys.
-    names = _LOGGED if _evicts(settings) else _LOGGED - {"maxmemory"}
+def _for_the_cell(changed: dict[str, str], *settings: dict[str, str]) -> dict[str, str]:
+    # With eviction the limit is one of them, or a failover to a smaller machine would delete keys. So it is in the
+    # change that ends eviction, if `settings` are those before and after.
+    names = _LOGGED if any(map(_evicts, settings)) else _LOGGED - {"maxmemory"}
     return {name: value for name, value in changed.items() if name in names}
 
 
@@ -329,9 +330,9 @@ class Settings:
     def _take_logged(self, logged: dict[str, str]) -> dict[str, str]:
         # Returns those that differ from the last ones. A later version may log further names. The hub takes its
         # setting by itself, at the right place among the changes.
-        logged = _for_the_cell(logged, logged)
-        new = {name: value for name, value in logged.items() if self._logged.get(name) != value}
-        self._logged = logged
+        taken = _for_the_cell(logged, self._logged, logged)
+        new = {name: value for name, value in taken.items() if self._logged.get(name) != value}
+        self._logged = _for_the_cell(logged, logged)
         self._store(new)
         return new
 
