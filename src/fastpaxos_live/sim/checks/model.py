@@ -54,7 +54,7 @@ class Model:
             self.stamp += STAMPS_LOST + header.epoch - self.epoch
             self.epoch = header.epoch
         if header.kind == MEMBERS:
-            self.level = max(self.level, header.operations)
+            self.level = max(self.level, header.operations & 0xFFFF)  # a higher bit says that the members are managed
         self.time_ms = max(self.time_ms, header.time_ms)
         self.told_ms = max(self.told_ms, self.time_ms)
         if self.sessions:
