@@ -1,12 +1,18 @@
 """Tempting mistakes that random runs seldom meet. Each is planted, and a scenario must find it."""
 
+import os
+import shutil
+
 import pytest
+from tests.cell import test_failover as failover
 from tests.core.log import test_tokens as tokens
 from tests.core.replica import test_blocking as blocking
 from tests.core.replica import test_resuming as resuming
-from tests.kit import hand
+from tests.kit import cells, hand
+from tests.pushes import test_pushes as pushes
 
-from fastpaxos_live.mutants.core_mutant import load_mutant
+from fastpaxos_live.mutants.core_mutant import PACKAGE, load_mutant
+from fastpaxos_live.mutants.spec_mutant import changed_source
 
 RESUMING = "reference/replica/_resuming"
 
@@ -46,6 +52,30 @@ MISTAKES = {
         "reference/replica/waiters", "line.empty_at = max(line.empty_at, waiter.tried_at)", "line.empty_at = self.tick",
         lambda core: blocking.test_a_push_that_overtakes_a_fruitless_reply_is_not_missed(
             blocking.Queues(core).ready())),
+    "the log alone orders the waiters": (
+        "reference/replica/_hints", "if self.clock.now < waiter._yields_until:", "if False:",
+        lambda core: blocking.test_waiters_of_all_replicas_take_turns(blocking.Queues(core).ready(), "mmffo")),
+    "a message overtakes the change of users before it": (
+        "reference/replica/pushes", "if not self._held and revision <= self._users_revision():", "if True:",
+        lambda core: pushes.test_a_message_waits_for_the_users_that_its_master_had(pushes.with_clients(core))),
+}  # fmt: skip
+
+# The same for the code around the core, with scenarios on real processes.
+LOCK = "    if ctypes.CDLL(None).pthread_mutex_lock("
+LOOK_AT_PARENT = '''
+    def look():
+        while open(f"/proc/{__import__('os').getppid()}/stat").read().rpartition(")")[2].split()[0] != "T":
+            time.sleep(0.01)
+        at = SLOTS_AT[shared[INDEX_AT]]
+        send(*marshal.loads(shared[at : at + SLOT_BYTES]))
+    __import__("threading").Thread(target=look, daemon=True).start()
+'''
+IN_PROGRAMS = {
+    "the watcher takes a stopped master for dead": (
+        "server/_watcher_program", LOCK, LOOK_AT_PARENT + LOCK, failover.test_nothing_else_proves_a_death),
+    "the memory limit is always logged": (
+        "server/commands/settings", '_LOGGED - {"maxmemory"}', "_LOGGED",
+        failover.test_without_eviction_the_memory_limit_is_that_of_one_replica),
 }  # fmt: skip
 
 
@@ -55,7 +85,22 @@ def test_the_scenario_finds_the_mistake(name, monkeypatch):
     module, right, wrong, scenario = MISTAKES[name]
     scenario("python")
     planted = load_mutant(right, wrong, module)
-    monkeypatch.setattr(hand, "load_core", lambda core: planted)
+    for kit in cells, hand:
+        monkeypatch.setattr(kit, "load_core", lambda core: planted)
     with pytest.raises(AssertionError) as failure:
         scenario("python")
+    assert "/tests/" in str(failure.traceback[-1].path), "the planted text itself is wrong"
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("name", IN_PROGRAMS)
+def test_real_processes_show_the_mistake(name, tmp_path, monkeypatch):
+    module, right, wrong, scenario = IN_PROGRAMS[name]
+    copy = tmp_path / "src" / PACKAGE.name
+    shutil.copytree(PACKAGE, copy, copy_function=os.symlink, ignore=shutil.ignore_patterns("__pycache__"))
+    (copy / f"{module}.py").unlink()
+    (copy / f"{module}.py").write_text(changed_source(PACKAGE / f"{module}.py", right, wrong))
+    monkeypatch.setenv("PYTHONPATH", str(copy.parent))
+    with pytest.raises(AssertionError) as failure:
+        scenario(tmp_path / "cell")
     assert "/tests/" in str(failure.traceback[-1].path), "the planted text itself is wrong"

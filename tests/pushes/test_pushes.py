@@ -28,7 +28,11 @@ def invalid(key: bytes) -> bytes:
 
 @pytest.fixture(params=["cython", pytest.param("python", marks=pytest.mark.long)])
 def cell(request: pytest.FixtureRequest) -> Talking:
-    cell = Talking(request.param)
+    return with_clients(request.param)
+
+
+def with_clients(core: str) -> Talking:
+    cell = Talking(core)
     for name, id in (("master", cell.serving), ("follower", cell.follower), ("other", cell.other)):
         cell.open(name, id)
         cell.open(f"at {name}", id)
