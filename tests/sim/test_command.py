@@ -126,7 +126,8 @@ def test_a_small_run_is_run_again_by_the_command_that_shrink_prints(
     capsys.readouterr()
     whole, _ = ran(capsys, 1, *BAD, *light, "--seed", str(seed))
     small, said = ran(capsys, 1, *BAD, *light, "--seed", str(seed), "--shrink")
-    assert 2 * len(small["faults"]) <= len(whole["failed"][0]["schedule"])  # how small depends on the seed
+    before = len(whole["failed"][0]["schedule"])
+    assert len(small["faults"]) <= min(before - 1, max(4, before // 2))  # this bug needs up to four
     assert small["runs"] > 5
     assert small["command"] in said[0]
     command = [word for word in shlex.split(small["command"])[1:] if word != "--trace"]
