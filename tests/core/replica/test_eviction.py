@@ -43,6 +43,18 @@ class Cache(Watched):
         return self.replicas[id].memory()["store"]
 
 
+@CORES
+def test_a_snapshot_of_a_cache_has_a_small_budget(core):
+    percents = []
+    for policy in "noeviction", "allkeys-lru":
+        cell = Cache(core, policy, limit=1 << 30)
+        cell.ask(*(f"SETRANGE k{at} 1000000 v" for at in range(8)))
+        assert cell.replicas[1].begin_snapshot()
+        cell.ask(*(f"DEL k{at}" for at in range(8)))
+        percents.append(cell.replicas[1].status()["snapshot_kept_percent"])
+    assert percents == [2, 23]
+
+
 def named(prefix, count, first=0):
     return [f"{prefix}{at}" for at in range(first, first + count)]
 

@@ -471,7 +471,7 @@ cdef class Replica(LogInterface):
 
     def begin_snapshot(self):
         cdef ReplicaState *state = &self.state
-        if not db_begin_snapshot(&state.dbs):
+        if not db_begin_snapshot(&state.dbs, state.eviction.policy != POLICY_NONE):
             return None
         return _api.SnapshotHandle(
             log_applied(&state.log), log_hash(&state.log), state.time_ms, state.dbs.shared.epoch, state.opened,

@@ -474,7 +474,7 @@ cdef size_t snapshot_free(Store *s, size_t count) noexcept nogil:
 
 
 # The snapshot of all databases.
-cdef bint db_begin_snapshot(Databases *all) noexcept nogil:
+cdef bint db_begin_snapshot(Databases *all, bint evicts) noexcept nogil:
     # Return False if the previous snapshot is not freed yet.
     cdef StateRecord state
     cdef uint32_t i
@@ -495,7 +495,10 @@ cdef bint db_begin_snapshot(Databases *all) noexcept nogil:
     created_write(&all.shared.created, &all.state)
     all.taking = True
     all.shared.kept_bytes = 0
-    all.shared.kept_max = u64_max(SNAPSHOT_KEPT_BYTES_MAX, all.shared.memory // SNAPSHOT_KEPT_PART)
+    if evicts:
+        all.shared.kept_max = u64_max(SNAPSHOT_EVICTING_BYTES, all.shared.memory // SNAPSHOT_EVICTING_PART)
+    else:
+        all.shared.kept_max = u64_max(SNAPSHOT_KEPT_BYTES_MAX, all.shared.memory // SNAPSHOT_KEPT_PART)
     return True
 
 

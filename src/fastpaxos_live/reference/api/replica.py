@@ -281,7 +281,7 @@ class Replica(LogInterface, ReplicaTools):
     # --- snapshots
     def begin_snapshot(self) -> _api.SnapshotHandle | None:
         dbs, log = self.dbs, self.log
-        if not dbs.begin_snapshot():
+        if not dbs.begin_snapshot(_evicts=bool(self._eviction._policy)):
             return None
         return _api.SnapshotHandle(
             log.applied(), log.hash(), self.times.time_ms, dbs.shared.epoch, self.batches.opened, dbs.all_keys,

@@ -214,14 +214,15 @@ class Databases:
             left -= store.move(left)
 
     # --- snapshots
-    def begin_snapshot(self) -> bool:
+    def begin_snapshot(self, *, _evicts: bool = False) -> bool:
         """Begin a snapshot of the present state; return False if there is one."""
         if self.shared.snapshot is not None:
             return False
         keys = [self._stores[number].all_keys if number in self._stores else 0 for number in range(DATABASES_MAX)]
         self.shared.snapshot = Snapshot(
             state_encode(self.shared.stamp, keys) + self.shared.created.encode(),
-            [entry for number, store in self._used() for entry in store.taken(number)], self.shared.memory)
+            [entry for number, store in self._used() for entry in store.taken(number)], self.shared.memory,
+            _evicts=_evicts)
         return True
 
     def step_snapshot(self) -> Step:

@@ -17,6 +17,8 @@ from ...spec.formats import SECTION_ENTRIES, SECTION_STATE, SNAPSHOT_LAST, SNAPS
 from ...spec.limits import (
     ENTRY_LARGE,
     SNAPSHOT_CHUNK_BYTES,
+    SNAPSHOT_EVICTING_BYTES,
+    SNAPSHOT_EVICTING_PART,
     SNAPSHOT_KEPT_BYTES_MAX,
     SNAPSHOT_KEPT_ENTRY,
     SNAPSHOT_KEPT_PART,
@@ -96,7 +98,7 @@ class Part:
 class Snapshot:
     """A snapshot in progress."""
 
-    def __init__(self, state: bytes, entries: Iterable[Taken], memory: int) -> None:
+    def __init__(self, state: bytes, entries: Iterable[Taken], memory: int, *, _evicts: bool = False) -> None:
         """Begin with the first chunk, and with the entries of all databases in any order, which take that memory."""
         self._state = state
         self._rest = deque(sorted(entries))
@@ -107,6 +109,8 @@ class Snapshot:
         self._kept_bytes = 0  # their sum, and the memory of cleared stores
         self._slots: dict[Part, int] = {}  # of cleared tables that it still reads
         self._kept_max = max(SNAPSHOT_KEPT_BYTES_MAX, memory // SNAPSHOT_KEPT_PART)
+        if _evicts:
+            self._kept_max = max(SNAPSHOT_EVICTING_BYTES, memory // SNAPSHOT_EVICTING_PART)
 
     def touch(self, place: Place, size: int, *, value_stays: bool = False) -> None:
         """Note that an entry changes that had that many bytes. A large value that stays needs no memory."""
