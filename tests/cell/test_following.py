@@ -23,6 +23,7 @@ from fastpaxos_live.cli._follow import cutover
 from fastpaxos_live.cli._follow.cell import Destination
 from fastpaxos_live.cli._follow.copy import Copy
 from fastpaxos_live.cli.application import run
+from fastpaxos_live.cli.sources._extras import Extras
 from fastpaxos_live.testing import HOST, LONG_LEASE, WAIT_S, Cell, connect, free_ports, wait_until
 
 AT_ONCE = "--repl-diskless-sync-delay", "0"
@@ -99,15 +100,9 @@ def test_keys_writes_libraries_and_users_arrive(moving, monkeypatch, diskless):
             ask("INCR", "n")
 
 
-def test_own_keys_are_deleted_only_on_request(move):
-    move.here("SET", "own", 1)
-    assert "the cell has 1 keys and 0 libraries; --replace" in move.cut_over(code=1)
+def test_a_source_that_refuses_a_replica_leaves_the_cell_as_it_was(move):
     move.there("ACL", "SETUSER", "default", "-psync")
-    assert "psync" in move.cut_over("--replace", code=1)
-    assert move.here("EXISTS", "own") and not move.is_held()
-    move.there("ACL", "SETUSER", "default", "+psync")
-    move.cut_over("--replace")
-    assert not move.here("EXISTS", "own")
+    assert "psync" in move.cut_over(code=1) and not move.is_held()
 
 
 def test_an_error_stops_the_copy_before_its_step_and_shows(move, monkeypatch):
@@ -125,13 +120,20 @@ def test_an_error_stops_the_copy_before_its_step_and_shows(move, monkeypatch):
 def test_a_repeated_cutover_spares_the_cell_that_serves(move: Move) -> None:
     move.cut_over("--replace")
     move.here("SET", "live", 1)
+    move.there("CONFIG", "SET", "min-replicas-to-write", 0)  # as after a restart
     for options in [], ["--replace"]:
-        said = move.cut_over(*options, code=1)
-        assert "as after a cutover" in said and "--replace deletes" not in said
+        assert "1 keys and 0 libraries of its own, as after a cutover" in move.cut_over(*options, code=1)
     assert move.here("EXISTS", "live") and not move.is_held()
-    move.there("CONFIG", "SET", "min-replicas-to-write", 0)
-    move.cut_over("--replace")
-    assert not move.here("EXISTS", "live")
+
+
+def test_a_process_that_has_lost_the_copy_leaves_the_libraries_alone(move, monkeypatch):
+    def take_over():
+        move.run("import", "--abandon", move.cell)
+        move.here("FUNCTION", "LOAD", "#!lua name=own\nredis.register_function('own', function() return 1 end)")
+
+    read = Extras.read_libraries
+    monkeypatch.setattr(Extras, "read_libraries", lambda *args: (take_over(), read(*args))[1])
+    assert "has taken over" in move.cut_over(code=1) and move.here("FCALL", "own", 0) == 1
 
 
 def test_a_full_cell_stops_the_copy(move: Move) -> None:
@@ -173,6 +175,18 @@ def test_a_signal_leaves_the_source_open(move: Move, monkeypatch: pytest.MonkeyP
     assert move.there("SET", "open", 1) and move.is_held()
 
 
+def test_a_source_that_stays_closed_is_named(move: Move, monkeypatch: pytest.MonkeyPatch) -> None:
+    fence = cutover._fence
+
+    def fail_after(*args):
+        fence(*args)
+        move.there("ACL", "SETUSER", "default", "-config|set")
+        raise TimeoutError
+
+    monkeypatch.setattr(cutover, "_fence", fail_after)
+    assert "run CONFIG SET min-replicas-to-write 0 there" in move.cut_over(code=1)
+
+
 def test_evictions_are_not_silent(move: Move) -> None:
     _, limit = move.here("CONFIG", "GET", "maxmemory")
     move.there("EVAL", "for k = 1, 3000 do redis.call('SET', k, string.rep('x', 1000)) end", 0)
@@ -185,7 +199,8 @@ def test_evictions_are_not_silent(move: Move) -> None:
         move.there("SET", "fits", 1)
         assert "evicted" not in move.run("import", move.url, move.cell)
         assert "unnoticed" in move.run("import", "--cutover", "--no-compare", move.url, move.cell, code=1)
-        assert "evicts by allkeys-lru" in move.cut_over("--replace")
+        move.here("FLUSHALL")
+        assert "evicts by allkeys-lru" in move.cut_over()
     finally:
         move.here("CONFIG", "SET", "maxmemory", limit, "maxmemory-policy", "noeviction")
 

@@ -3,7 +3,7 @@
 import pytest
 
 from fastpaxos_live.cli._follow import link
-from fastpaxos_live.cli._follow.steps import COMMANDS_MAX, SCRIPT_WORDS_MAX, cut, encoded
+from fastpaxos_live.cli._follow.steps import COMMANDS_MAX, IDEMPOTENT, SCRIPT_WORDS_MAX, cut, encoded
 from fastpaxos_live.cli.errors import CommandFailed
 
 
@@ -41,6 +41,11 @@ def test_only_a_limit_divides_a_transaction():
 def test_options_that_have_done_their_job_are_dropped():
     text = "XADD s KEEPREF IDMP p i MAXLEN = 5 LIMIT 9 1-1 limit 2; XTRIM s MINID 3 LIMIT 9; HSETEX h NX FIELDS 1 nx 1"
     assert steps_of(stream(text))[0] == ["XADD s MAXLEN = 5 1-1 limit 2; XTRIM s MINID 3; HSETEX h FIELDS 1 nx 1"]
+
+
+@pytest.mark.parametrize("text", ["XADD s MAXLEN 9 IDMPAUTO p 1-1 f v", "XCFGSET s IDMP-MAXSIZE 9", "XADD s 1 idmp v"])
+def test_an_idempotent_producer_is_noted(text):
+    assert (IDEMPOTENT in cut(stream(text), 0, 0, 99, 9999).notes) == ("IDMP" in text)
 
 
 @pytest.mark.parametrize(

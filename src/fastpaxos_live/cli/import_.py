@@ -45,7 +45,7 @@ _SOURCE = typer.Argument(
 _FOLLOW = typer.Option(
     "--follow", help="Keep the cell an exact copy of a running Redis, as its replica, until --cutover. It resumes a "
     "copy that was interrupted.")
-_REPLACE = typer.Option("--replace", help="With --follow: delete the keys and libraries that the cell has of its own.")
+_REPLACE = typer.Option("--replace", help="With --follow: begin anew if the cell's unfinished copy is of other data.")
 _CUTOVER = typer.Option(
     "--cutover", help="Follow, compare both sides, make the source refuse writes, and end the copy.")
 _ABANDON = typer.Option("--abandon", help="End an unfinished copy, so that keys expire again. Name only the cell.")

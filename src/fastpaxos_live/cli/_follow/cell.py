@@ -92,6 +92,11 @@ class Destination:
         self._text = found and self._owner + found[OWNER_CHARACTERS:]
         return _parsed(found)
 
+    def check_owner(self) -> None:
+        """Fail if the position is no longer the one that this process has left."""
+        if self.ask("FPL.FOLLOW", "", "") != self._text:
+            raise CommandFailed(TAKEN)
+
     def abandon(self) -> bool:
         """Remove any position, and return whether there was one."""
         return bool(self.ask("EVAL", CLAIM, 0, ""))

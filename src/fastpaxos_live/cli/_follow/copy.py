@@ -16,7 +16,7 @@ from .extras import check_whole, libraries_at, mirror_libraries
 from .link import PART_BYTES, Link
 from .progress import Progress
 from .source import Mark, Source
-from .steps import COMMANDS_MAX, FLUSHES, FUNCTION, MIGRATION, Step, cut
+from .steps import COMMANDS_MAX, FLUSHES, FUNCTION, IDEMPOTENT, MIGRATION, Step, cut
 
 T = TypeVar("T")
 
@@ -84,6 +84,7 @@ class Copy:
         self._arrived = threading.Event()
         self._commands_max = COMMANDS_MAX
         self._looked_at = time.monotonic()
+        self._has_named_producers = False
 
     def start(self, may_replace: bool) -> None:
         """Resume the cell's copy, or load a new one. The source must have been surveyed. Raises RedisError, too."""
@@ -91,21 +92,20 @@ class Copy:
         if position is not None and not may_replace:
             self._check_kinship(position)  # before the claim, which ends a process that follows the right source
         if (position := self.cell.claim()) is None:  # only the claim tells: a cutover may just have ended the copy
-            self._check_own_keys(may_replace)
+            self._check_own_keys()
         self._position = position or self._position
         try:
             self._open()
         except redis.RedisError as error:
             self._recover(error)
 
-    def _check_own_keys(self, may_replace: bool) -> None:
+    def _check_own_keys(self) -> None:
+        # No option deletes these: a command that is repeated after the cutover would carry it.
         keys, libraries = self.cell.count_keys(), len(libraries_at(self.cell)) * self.with_libraries
-        if keys and any(shard.is_fenced() for shard in self.source.shards):
+        if keys or libraries:
             raise CommandFailed(
-                f"{self.source.url} refuses writes, as after a cutover, so the cell's {keys} keys may be newer. To "
-                "replace them all the same, set min-replicas-to-write back there, and give --replace")
-        if (keys or libraries) and not may_replace:
-            raise CommandFailed(f"the cell has {keys} keys and {libraries} libraries; --replace deletes them")
+                f"the cell has {keys} keys and {libraries} libraries of its own, as after a cutover. A copy begins "
+                "with an empty cell: FLUSHALL and FUNCTION FLUSH delete them")
 
     def close(self) -> None:
         """Close the links."""
@@ -296,6 +296,9 @@ class Copy:
                 continue
             stream.drop(step)
             self._commands_max = min(2 * self._commands_max, COMMANDS_MAX)
+            if IDEMPOTENT in step.notes and not self._has_named_producers:
+                self._has_named_producers = True
+                self.progress.warn("a client of the source uses XADD IDMP or XCFGSET, which the cell will refuse")
             if FUNCTION in step.notes:
                 self._mirror_libraries()
             break

@@ -12,13 +12,14 @@ from ...text import escape
 from ..errors import CommandFailed
 from .copy import Copy
 from .extras import bring_users, check_whole, mirror_libraries
-from .source import FENCE, Shard
+from .source import Shard
 from .steps import Step, described
 from .verify import Verifier, differing
 
 CLOSE_S = 0.25  # the pause begins when catching up takes no longer than this, ...
 CLOSE_ATTEMPTS = 100  # ... which it must do within so many tries
 AFTER_S = 2.0  # for the writes that have waited to show up, once a pause has run out
+FENCE = {"min-replicas-to-write": "99", "min-replicas-max-lag": "10"}  # the first has no effect if the second is 0
 OF_EXPIRY = (b"select", b"del", b"unlink", b"hdel")  # what a master sends of its own accord
 
 
@@ -85,8 +86,6 @@ def _come_close(copy: Copy) -> None:
 def _set_back(copy: Copy, shard: Shard, name: str, value: str) -> None:
     try:
         shard.client.config_set(name, value)
-    except redis.ResponseError:
-        pass  # it has refused the change, too
     except redis.RedisError as error:
         copy.progress.warn(f"{shard.url} may still refuse writes ({error}): run CONFIG SET {name} {value} there")
 
@@ -96,8 +95,14 @@ def _fence(copy: Copy, shard: Shard, undo: ExitStack) -> str:
     try:
         former: Any = shard.client.config_get("min-replicas-*")
         for name, value in FENCE.items():
-            undo.callback(_set_back, copy, shard, name, former.get(name, "0"))
-            shard.client.config_set(name, value)
+            with ExitStack() as attempt:  # the change counts as made unless the reply denies it
+                attempt.callback(_set_back, copy, shard, name, former.get(name, "0"))
+                try:
+                    shard.client.config_set(name, value)
+                except redis.ResponseError:
+                    attempt.pop_all()
+                    raise
+                undo.push(attempt.pop_all())
     except redis.ResponseError as error:
         return str(error)
     return ""

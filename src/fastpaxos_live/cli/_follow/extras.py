@@ -41,6 +41,7 @@ def mirror_libraries(source: Source, cell: Destination) -> Tally:
     tally = Tally(cell.longest, _extras=extras)
     assert extras.libraries is not None
     if not any(loss.name is None for loss in extras.losses):
+        cell.check_owner()  # FUNCTION can't run in the script that tests the position
         for name, code in libraries_at(cell).items():
             if extras.libraries.get(name) == code:
                 del extras.libraries[name]

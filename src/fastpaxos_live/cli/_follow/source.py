@@ -11,7 +11,6 @@ from ..errors import CommandFailed
 from ..sources.server import Master, _check_node, _connect, _identity, _is_replica_of_cell, _masters, _reachable
 
 MAJOR_MIN = 7  # earlier releases send their replicas durations in place of deadlines, and scripts in place of writes
-FENCE = {"min-replicas-to-write": "99", "min-replicas-max-lag": "10"}  # the first has no effect if the second is 0
 
 
 class Mark(NamedTuple):
@@ -56,14 +55,6 @@ class Shard:
         """Return whether its backlog had all after that mark. To ask it for more would start a snapshot."""
         first: int = self._info["repl_backlog_first_byte_offset"]
         return self.knows(mark) and 0 < first <= mark.offset + 1
-
-    def is_fenced(self) -> bool:
-        """Return whether it shows the settings with which a cutover makes it refuse writes."""
-        try:
-            settings: Any = self.client.config_get("min-replicas-*")
-        except redis.ResponseError:
-            return False
-        return FENCE.items() <= settings.items()
 
     def offset(self) -> int:
         """Return where its stream ends now."""

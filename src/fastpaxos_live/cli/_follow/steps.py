@@ -50,7 +50,7 @@ class Step:
     commands: list[tuple[int, bytes]] = field(default_factory=list)  # the number of words, and these as bulk strings
     size: int = 0  # the bytes of the stream that they stand for
     selected: int = 0  # the database after them
-    notes: set[bytes] = field(default_factory=set)  # those of NOTED that were among them
+    notes: set[bytes] = field(default_factory=set)  # those of NOTED that were among them, and IDEMPOTENT
 
     def add(self, words: Words) -> None:
         """Add a command."""
@@ -72,13 +72,24 @@ def described(words: Words) -> str:
     return " ".join([shown(words[0].upper()), *map(shown, words[1:2])])
 
 
-def _without_spent(words: Words) -> Words:
-    kept, at = words[:2], 2
+def _stream_options(words: Words) -> Iterator[tuple[bytes, int, int]]:
+    # Yields each one's name, and where it begins and ends.
+    at = 2
     while at + 1 < len(words) and (option := words[at].lower()) in STREAM_OPTIONS:
         end = at + 1 + STREAM_OPTIONS[option] + (option in (b"maxlen", b"minid") and words[at + 1] in (b"=", b"~"))
-        kept += [] if option in SPENT else words[at:end]
+        yield option, at, end
         at = end
-    return kept + words[at:]
+
+
+def _is_idempotent(words: Words) -> bool:
+    return any(option.startswith(IDEMPOTENT) for option, _, _ in _stream_options(words))
+
+
+def _without_spent(words: Words) -> Words:
+    kept, end = words[:2], 2
+    for option, at, end in _stream_options(words):
+        kept += [] if option in SPENT else words[at:end]
+    return kept + words[end:]
 
 
 def _without_conditions(words: Words) -> Words:
@@ -94,6 +105,7 @@ REWRITTEN: dict[bytes, Callable[[Words], Words]] = {
 DROPPED = {*b"multi exec ping replconf publish spublish script function xcfgset xidmprecord".split()}
 FUNCTION, MIGRATION, FLUSHES = b"function", b"restore-asking", {b"flushall", b"flushdb", b"swapdb"}
 NOTED = {FUNCTION, MIGRATION, *FLUSHES}
+IDEMPOTENT = b"idmp"  # the note for any trace of an idempotent producer
 SPECIAL = {b"select", *REWRITTEN, *DROPPED, *NOTED}
 
 
@@ -151,6 +163,8 @@ def _special(step: Step, name: bytes, words: Words, database: int) -> int:
     # Returns the database that is selected afterwards.
     if name in NOTED:
         step.notes.add(name)
+    if name in (b"xcfgset", b"xidmprecord") or name == b"xadd" and _is_idempotent(words):
+        step.notes.add(IDEMPOTENT)
     if name not in DROPPED:
         step.add(REWRITTEN[name](words) if name in REWRITTEN else words)
     return int(words[1]) if name == b"select" else database
