@@ -113,6 +113,11 @@ def test_an_error_names_its_cause(tmp_path, text, words):
     assert words in str(caught.value)
 
 
+def test_a_deadline_that_has_passed_deletes_a_field_at_once_in_a_file_of_no_server(tmp_path):
+    [found], _ = read(tmp_path, "HSET h a 1\nHPEXPIREAT h 5 FIELDS 1 a\nHINCRBY h a 7\n")
+    assert [*found.items] == [(b"a", b"7")]
+
+
 def test_a_key_with_an_unknown_value_is_left_out_with_those_that_it_feeds(tmp_path):
     text = "SADD s 1\nSADDEX t 9 2\nSUNIONSTORE u s t\n"
     keys, left = read(tmp_path, text)

@@ -23,7 +23,8 @@ def dump(records: bytes) -> bytes:
 @pytest.mark.parametrize(("data", "has_libraries"), [
     (dump(b""), False), (dump(RECORD * 2), True), (dump(PREAMBLE + RECORD) + SET, True), (SET, False),
     (LOAD + SET, True), (LOAD + SET + request(b"FUNCTION", b"FLUSH"), False),
-], ids=range(6))  # fmt: skip
+    (dump(RECORD.replace(b"lua name=lib", b'LUA NAME="l"')), True),
+], ids=range(7))  # fmt: skip
 def test_of_a_file(tmp_path: Path, data: bytes, has_libraries: bool) -> None:
     (tmp_path / "keys").write_bytes(data)
     tally = Tally(100)

@@ -1,13 +1,12 @@
 """What a source has besides its keys: function libraries and users."""
 
-import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
 import redis
 
-from .requests import words_of
+from ...scripts.lua.shebang import Refused, parse_library
 
 LIBRARY, USER = "library", "user"
 
@@ -68,7 +67,7 @@ def users_of(server: redis.Redis) -> dict[bytes, bytes]:
 
 def library_name(code: bytes) -> bytes:
     """Return the name in the first line of a library. Raises ValueError."""
-    for word in words_of(code.partition(b"\n")[0]) if code.startswith(b"#!") else ():
-        if found := re.fullmatch(rb"name=(\w+)", word, re.IGNORECASE):
-            return found[1]
-    raise ValueError("a library must begin with a line such as `#!lua name=NAME`")
+    try:
+        return parse_library(code)[0]
+    except Refused:
+        raise ValueError("a library must begin with a line such as `#!lua name=NAME`") from None

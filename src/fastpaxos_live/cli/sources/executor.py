@@ -36,7 +36,8 @@ class Live:
 class Executor:
     """A store that is empty between two requests."""
 
-    def __init__(self) -> None:
+    def __init__(self, *, _is_logged: bool = False) -> None:
+        self._is_logged = _is_logged
         self._all = Databases(0)
         self._all.level = LEVEL_MAX
         self._store = self._all.of(0)
@@ -48,8 +49,8 @@ class Executor:
         kind, data = encode(request, 2, BULK_BYTES_MAX)
         if kind not in (READ, WRITE):
             raise _failure(data)
-        # A field stays although its deadline has passed by now: HPERSIST may follow.
-        self._operation, self._time_ms = data, 0 if _has_absolute_deadline(request) else now_ms()
+        # In a server's log, a field stays although its deadline has passed by now: HPERSIST may follow.
+        self._operation, self._time_ms = data, 0 if self._is_logged and _has_absolute_deadline(request) else now_ms()
         return [*dict.fromkeys(key for key, _ in op_decode(data, 0).items)]
 
     def put(self, key: bytes, value: bytes | Live | Compound, expires: bool) -> None:

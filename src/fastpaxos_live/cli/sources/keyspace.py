@@ -47,7 +47,7 @@ WITHOUT_EFFECT = set(b"ping echo publish spublish script pfdebug get spersist xc
 # Commands of later releases that change the key in their first argument, and why that is left out then.
 LATER = {
     **dict.fromkeys(b"spexpireat saddex".split(), MEMBERS_EXPIRE),
-    **dict.fromkeys(b"lmovem zmove xdelex xackdel xnack vrem vsetattr ardel ardelrange arseek".split(), ""),
+    **dict.fromkeys(b"lmovem zmove vrem vsetattr ardel ardelrange arseek".split(), ""),
 }
 _XADD_OPTIONS = {  # with their numbers of values
     b"nomkstream": 0, b"keepref": 0, b"delref": 0, b"acked": 0, b"maxlen": 1, b"minid": 1, b"limit": 1}
@@ -80,7 +80,7 @@ class Keyspace:
         """`is_logged`: a server has accepted the requests, so an unlikely deadline is no mistake in the file."""
         self._is_logged = is_logged
         self._databases: defaultdict[int, dict[bytes, Held]] = defaultdict(dict)
-        self._executor = Executor()
+        self._executor = Executor(_is_logged=is_logged)
         self._selected = 0
         self._in_transaction = False
         self._libraries: dict[bytes, bytes] = {}  # the code of each, by its name

@@ -116,7 +116,8 @@ def _connect(url: Url, database: int = 0, timeout_s: float = TIMEOUT_S) -> redis
         options["unix_socket_path"] = url.path
     else:
         options |= {"host": url.addresses[0].host, "port": url.addresses[0].port, "ssl": url.scheme == "rediss"}
-    options |= {"username": url.user, "password": url.password, "db": database, "decode_responses": False}
+    options |= {"username": url.user, "password": url.password, "db": database}
+    options |= {"decode_responses": False, "protocol": 2}  # whatever the URL says: the replies are read in that form
     return redis.Redis(**options, retry=Retry(NoBackoff(), 0))
 
 
