@@ -191,6 +191,16 @@ def test_the_refusal_names_the_setting(core):
     assert talk(cell, cell.master(), "EXISTS k") == ["0"]
 
 
+def test_the_edges_of_polygons_send_a_transaction_to_the_copies():
+    cell = start("cython", step_cost_max=100_000_000, busy_us_max=100 * LEASE_US)
+    master = cell.master()
+    points = " ".join(f"0.{at:07} 0 m{at}" for at in range(5000))
+    search = "GEOSEARCH g BYPOLYGON 3000 -1 -1 1 -1" + " 0 1" * 2998 + " COUNT 1"
+    requests = [request(*line.encode().split()) for line in (f"GEOADD g {points}", "MULTI", *[search] * 5, "EXEC")]
+    replies = pipeline(cell, master, *requests, replies=8)
+    assert replies.count(b"*1\r\n") == 5, replies
+
+
 def test_the_clock_ends_a_transaction_without_a_script(core):
     ticks = iter(range(1 << 30))
     cell = start(core, interpreter={"clock": lambda: next(ticks)})
