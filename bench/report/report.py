@@ -170,11 +170,12 @@ def _change(kind: Kind, first: Number, value: Number) -> tuple[str, str]:
 
 
 def _comparison(name: str, kind: Kind, runs: Sequence[Result]) -> Figure | None:
-    """Return a figure of how each line changed since the first run; those that changed most are in colour."""
+    """Return a figure of how each line changed since the first quiet run; those that changed most are in colour."""
     names, lines = _compared(kind, runs)
+    busy = [bool(_busy_remark(run)) for run in runs[-RUNS_MAX:]]
     series: list[tuple[float, Series]] = []
     for line, values in lines.items():
-        known = [value for value in values if value is not None and value > 0]
+        known = [value for value, is_busy in zip(values, busy, strict=True) if value and value > 0 and not is_busy]
         if len(known) < 2:
             continue
         shares: list[Number] = [None if value is None else value / known[0] for value in values]
@@ -253,10 +254,10 @@ def _runs(name: str, kind: Kind, runs: Sequence[Result]) -> Iterator[str]:
         yield f"<details><summary>All runs: {escape(kind.unit)}{note}</summary>\n<div class=wide><table><tr><th>"
         yield "".join(f"<th class=number>{escape(label)}" for label in names)
         for line, values in lines.items():
-            first = next((at for at, value in enumerate(values) if value is not None), 0)
+            first = next((at for at, value in enumerate(values) if value is not None and not busy[at]), len(values))
             yield f"\n<tr><td>{escape(line)}"
             for at, value in enumerate(values):
-                is_compared = at > first and not (busy[first] or busy[at])
+                is_compared = at > first and not busy[at]
                 change, style = _change(kind, values[first], value) if is_compared else ("", "")
                 yield f'<td class="number {style}">{escape(figure_text(value) + change)}'
         yield "\n</table></div></details>\n"

@@ -184,6 +184,11 @@ def test_a_busy_run_is_marked_and_not_compared(shares: tuple[float, float]) -> N
     assert ("took 100% of its processors" in text) == (shares[-1] == 1.0)
 
 
+def test_later_runs_are_compared_with_the_first_quiet_one() -> None:
+    runs = [run_of("latency", day, {}, busy_share=share) for day, share in enumerate((1.0, 0.0, 0.0), 1)]
+    assert "(+50%)" in Page("".join(_section("latency", runs, ""))).text
+
+
 def test_only_measured_products_are_named_and_compared() -> None:
     def differ(*versions: dict[str, str]) -> bool:
         runs = [run_of("peers", day, {"versions": of}) | {"rows": []} for day, of in enumerate(versions, 1)]
