@@ -218,11 +218,4 @@ cdef size_t real_format(Real *x, char *text) noexcept nogil:
         count -= 1
     while last < REAL_DECIMALS and digits[last] == c'0':
         last += 1
-    while count > last:
-        if count == REAL_DECIMALS:
-            text[size] = c'.'
-            size += 1
-        count -= 1
-        text[size] = digits[count]
-        size += 1
-    return size
+    return size + digits_write(text + size, digits + last, count - last, REAL_DECIMALS - last)

@@ -59,15 +59,9 @@ cdef uint64_t shortest_digits(double number, int *last) noexcept nogil:
     return digits
 
 
-cdef size_t shortest_write(char *to, uint64_t digits, int least, int decimals) noexcept nogil:
-    # Write at least so many digits, with a point before the last `decimals` of them.
-    cdef char backwards[24]
-    cdef int count = 0
+cdef size_t digits_write(char *to, const char *backwards, int count, int decimals) noexcept nogil:
+    # Write digits in the reverse order, with a point before the last `decimals` of them. Return the size.
     cdef size_t size = 0
-    while digits or count < least:
-        backwards[count] = <char>(c'0' + digits % 10)
-        digits //= 10
-        count += 1
     while count:
         if count == decimals:
             to[size] = c'.'
@@ -76,6 +70,17 @@ cdef size_t shortest_write(char *to, uint64_t digits, int least, int decimals) n
         to[size] = backwards[count]
         size += 1
     return size
+
+
+cdef size_t shortest_write(char *to, uint64_t digits, int least, int decimals) noexcept nogil:
+    # Write at least so many digits, with a point before the last `decimals` of them.
+    cdef char backwards[24]
+    cdef int count = 0
+    while digits or count < least:
+        backwards[count] = <char>(c'0' + digits % 10)
+        digits //= 10
+        count += 1
+    return digits_write(to, backwards, count, decimals)
 
 
 cdef size_t shortest_format(double number, char *text) noexcept nogil:
