@@ -104,7 +104,7 @@ UNFLAGGED_WRITES = {"eval", "evalsha", "fcall", "function load", "function delet
 TIMEOUTS = {
     **dict.fromkeys(("blpop", "brpop", "blmove", "brpoplpush", "bzpopmin", "bzpopmax"), -1), "blmpop": 1, "bzmpop": 1,
 }  # fmt: skip
-READ_OPTIONS = {b"GROUP": 2, b"COUNT": 1, b"BLOCK": 1, b"NOACK": 0}  # of these two, with the numbers of their values
+READ_OPTIONS = {b"GROUP": 2, b"COUNT": 1, b"BLOCK": 1, b"CLAIM": 1, b"NOACK": 0}  # of these two, and their values
 
 Stack = list[Any]
 """The commands of a pipeline, each with its options for redis-py."""

@@ -95,7 +95,7 @@ ON_MEMBERS = {
     "XCLAIM {k} g {n} 0 1-{i} | XDEL {k} 1-{i} | XGROUP CREATE {k} {n} 0 | XINFO STREAM {k} FULL | XLEN {k} | "
     "XPENDING {k} g - + 1000 | XRANGE {k} - + | XREAD STREAMS {k} 0 | XREADGROUP GROUP g c STREAMS {k} 0 | "
     "XACKDEL {k} g ACKED IDS 1 1-{i} | XDELEX {k} DELREF IDS 1 1-{i} | XNACK {k} g FAIL IDS 1 1-{i} | "
-    "XTRIM {k} MINID 1-{i} DELREF | XTRIM {k} MAXLEN 0 ACKED | "
+    "XTRIM {k} MINID 1-{i} DELREF | XTRIM {k} MAXLEN 0 ACKED | XREADGROUP GROUP g {n} CLAIM 0 STREAMS {k} > | "
     "XREVRANGE {k} + - COUNT 9 | XSETID {k} 2-{i} | XTRIM {k} MINID 1-{i} | "
     "XGROUP SETID {k} g 0; XREADGROUP GROUP g d COUNT 100 STREAMS {k} >",
 }  # fmt: skip

@@ -61,7 +61,7 @@ LEVEL_TOKENS = 3
 LEVEL_SETTINGS = 3
 """CONFIG SET logs some settings, in the table of users"""
 LEVEL_FIELDS = 3
-"""the fields of a hash may have deadlines, and HSCAN takes NOVALUES"""
+"""the fields of a hash may have deadlines, HSCAN takes NOVALUES, and ZSCAN NOSCORES"""
 LEVEL_EVICTION = 3
 """a master may log the eviction of keys"""
 LEVEL_REMOTE_CLIENTS = 3

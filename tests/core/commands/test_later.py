@@ -10,6 +10,7 @@ from tests.kit.feed import Watched
 from fastpaxos_live.spec import events
 from fastpaxos_live.spec.errors import ERR_LEVEL
 from fastpaxos_live.spec.operations import CHANGED_MAX
+from fastpaxos_live.spec.types.streams import STREAM_CLAIMS_MAX, STREAM_IDLE_LOOKS
 
 OF_V = "f7042be43fb80714"  # the digest of "v"
 MAX = 2**63 - 1
@@ -43,6 +44,13 @@ CASES = [  # the requests before, those whose replies count, and these
     (GROUPS, "XADD s ACKED MAXLEN 1 6 f v; XLEN s; XADD s KEEPREF MAXLEN 1 7 f v; XACK s g 1", ["6-0", 5, "7-0", 1]),
     (GROUPS, "XNACK s g SILENT IDS 2 1 2; XPENDING s g - 1 9", [1, [["1-0", b"", -1, 0]]]),
     (GROUPS, "XNACK s g FATAL IDS 2 5 6 FORCE; XAUTOCLAIM s g d 9999 0 JUSTID", [1, ["0-0", ["5-0"], []]]),
+    (GROUPS + "; XCLAIM s g c 0 3 IDLE 70 JUSTID; XCLAIM s g c 0 1 IDLE 60 JUSTID",
+     "XREADGROUP GROUP g d CLAIM 65 COUNT 2 STREAMS s >; XREADGROUP GROUP g d CLAIM 9 COUNT 1 NOACK STREAMS s >; "
+     "XREADGROUP GROUP g d CLAIM 0 COUNT 1 STREAMS s 0; XPENDING s g 1 1 1", [
+        [["s", [["3-0", ["f", "v"], 70, 1], ["4-0", ["f", "v"], 0, 0]]]], [["s", [["1-0", ["f", "v"], 60, 1]]]],
+        [["s", [["1-0", ["f", "v"]]]]], [["1-0", "d", 0, 3]]]),
+    (GROUPS + "; XGROUP SETID s g $; XDEL s 3; XTRIM s MINID 2", "XREADGROUP GROUP g d CLAIM 0 STREAMS s >", [None]),
+    ("ZADD z 1 a 2 b; SADD s a", "ZSCAN z 0 NOSCORES; SSCAN s 0 NOSCORES", [["0", ["a", "b"]], "-ERR syntax"]),
     ("DEL s", "XADD s IDMP producer 1 * f v", ["-ERR a cell has no idempotent producers"]),
     ("GEOADD g 1 1 a 2 2 b 9 9 c 1 3 d", "GEOSEARCH g BYPOLYGON 3 0 0 4.5 0 4 5 WITHDIST DESC", [
         [["a", "216821.0985"], ["b", "99636.9962"]]]),
@@ -50,7 +58,7 @@ CASES = [  # the requests before, those whose replies count, and these
 LATER = [
     "SET k v IFEQ v", "DELEX k IFEQ v", "DIGEST k", "MSETEX 1 k v", "INCREX k", "INCREX k BYFLOAT 1", "BITOP ONE k k",
     "XDELEX k IDS 1 1", "XACKDEL k g IDS 1 1", "XNACK k g FAIL IDS 1 1", "XADD k ACKED 1 f v",
-    "XTRIM k MAXLEN 1 DELREF",
+    "XTRIM k MAXLEN 1 DELREF", "XREADGROUP GROUP g c CLAIM 0 STREAMS k >",
 ]  # fmt: skip
 
 
@@ -69,6 +77,16 @@ def test_a_backlog_is_trimmed_in_several_requests() -> None:
     probe.feed(b"".join(b"XADD s %d f v\r\n" % n for n in range(1, 401)), T)
     each = CHANGED_MAX // (1 + groups)
     assert probe.feed(b"XTRIM s MAXLEN 0 ACKED\r\n" * 2, T) == b":%d\r\n:%d\r\n" % (each, 400 - each)
+
+
+def test_idle_entries_of_a_backlog_are_claimed_in_several_requests() -> None:
+    probe, count = Both("XGROUP CREATE s g 0 MKSTREAM").probes[-1], STREAM_IDLE_LOOKS + STREAM_CLAIMS_MAX
+    probe.feed(b"XADD s * f v\r\n" * count + b"XREADGROUP GROUP g c STREAMS s >\r\n", T)
+    claim = b"XREADGROUP GROUP g d CLAIM 9 STREAMS s >\r\n"
+    assert probe.feed(claim, T + 8) == b"*-1\r\n"
+    assert probe.feed(claim, T + 9).count(b":9\r\n:1\r\n") == STREAM_CLAIMS_MAX
+    probe.feed(b"XTRIM s MAXLEN 2\r\n", T + 9)  # the pending entries stay, and hide no others
+    assert probe.feed(claim, T + 9).count(b":9\r\n:1\r\n") == 2
 
 
 @pytest.mark.parametrize("core", CORES)

@@ -390,6 +390,15 @@ def test_a_session_gets_its_element_once_and_a_late_copy_none(cell: Queues) -> N
     assert cell.reply(rival) == popped("p", "c")
 
 
+def test_a_waiter_claims_an_entry_that_becomes_idle(cell: Queues) -> None:
+    cell.do("XGROUP CREATE s g 0 MKSTREAM", "XADD s 1 f v", "XREADGROUP GROUP g dead STREAMS s >")
+    began_us, follower = cell.now_us, cell.others(cell.master())[0]
+    plain = cell.block(follower, "XREADGROUP GROUP g b BLOCK 0 STREAMS s >")
+    claiming = cell.block(follower, "XREADGROUP GROUP g c CLAIM 250 BLOCK 0 STREAMS s >")
+    assert b"1-0" in cell.reply(claiming, 400_000) and cell.now_us >= began_us + 240_000
+    assert not cell.heard[plain] and b"$1\r\nc\r\n" in cell.do("XPENDING s g")
+
+
 def test_a_follower_that_lags_sends_no_pops_for_elements_that_are_gone(cell: Queues) -> None:
     master = cell.master()
     me = cell.others(master)[0]

@@ -4,12 +4,9 @@ cdef int db_awaited(const char *pop, Text *group, uint32_t *keys) noexcept nogil
     # Return what an operation of BLOCKS waits for (AWAITS_LIST and so on), with its consumer group, and how many of its
     # first keys count.
     cdef uint8_t opcode = db_op_code(pop)
-    cdef DbCall call
     group[0], keys[0] = text_of(b"", 0), 1 if MOVES[opcode] else db_op_count(pop)
-    if opcode == OP_XREADGROUP:
-        call.items, call.count = pop + OP_BYTES, db_op_count(pop)
-        db_begin_words(&call)
-        group[0] = xread_group(&call)
+    if opcode in (OP_XREADGROUP, OP_XREADGROUP_CLAIM):
+        group[0] = stream_reading_of(pop).group
         return AWAITS_GROUP
     if opcode == OP_XREAD:
         return AWAITS_ENTRIES
@@ -21,15 +18,24 @@ cdef uint64_t db_wanted(const char *pop) noexcept nogil:
     cdef uint8_t opcode = db_op_code(pop)
     cdef uint64_t count
     cdef DbCall call
-    if opcode != OP_XREADGROUP and opcode != OP_BLMPOP and opcode != OP_BZMPOP:
+    if opcode in (OP_XREADGROUP, OP_XREADGROUP_CLAIM):
+        count = <uint64_t>max(stream_reading_of(pop).count, 0)
+        return u64_min(count, WANTED_MAX) if count else WANTED_MAX
+    if opcode != OP_BLMPOP and opcode != OP_BZMPOP:
         return 1
     call.items, call.count, call.flags = pop + OP_BYTES, db_op_count(pop), db_op_flags(pop)
     db_begin_words(&call)
-    if opcode == OP_XREADGROUP:
-        count = <uint64_t>max(stream_reading(&call).count, 0)
-        return u64_min(count, WANTED_MAX) if count else WANTED_MAX
     count = db_visits_lmpop(&call) if opcode == OP_BLMPOP else db_visits_zmpop(&call)
     return u64_min(u64_max(count, 1), WANTED_MAX)
+
+
+cdef uint64_t db_polls_us(const char *pop) noexcept nogil:
+    # Return after how long time alone may have brought an operation of BLOCKS something; 0: it never does.
+    cdef uint64_t idle_ms
+    if db_op_code(pop) != OP_XREADGROUP_CLAIM:
+        return 0
+    idle_ms = <uint64_t>max(stream_reading_of(pop).idle_ms, 0)
+    return 1000 * u64_min(u64_max(idle_ms // CLAIM_TRIES, CLAIM_TRY_MS_MIN), CLAIM_TRY_MS_MAX)
 
 
 cdef inline uint64_t db_offered(const char *write, Text *key) noexcept nogil:

@@ -102,6 +102,8 @@ cdef Collection *members_open_page(DbCall *call, MembersPage *page) noexcept nog
         elif call.all.level >= LEVEL_FIELDS and options_take(&o, b"NOVALUES", 0):
             options_require(&o, call.flags == TYPE_HASH, REPLY_ERR_NOVALUES)
             page.shows = SHOWS_MEMBERS
+        elif call.all.level >= LEVEL_FIELDS and call.flags == TYPE_ZSET and options_take(&o, b"NOSCORES", 0):
+            page.shows = SHOWS_MEMBERS
         elif options_take(&o, b"COUNT", 1):
             count = options_integer(&o, REPLY_ERR_INTEGER)
             options_require(&o, count > 0, REPLY_ERR_SYNTAX)

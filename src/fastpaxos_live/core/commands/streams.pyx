@@ -4,6 +4,7 @@ include "streams_words.pyx"
 include "streams_lag.pyx"
 include "streams_groups.pyx"
 include "streams_refs.pyx"
+include "streams_idle.pyx"
 include "streams_read.pyx"
 include "streams_info.pyx"
 

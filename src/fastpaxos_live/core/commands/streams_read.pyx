@@ -1,11 +1,12 @@
 # XREAD and XREADGROUP. The last words are the IDs, one for each key.
 
 cdef struct StreamReading:  # the options
-    int64_t count  # for each stream; not positive: no limit
-    Text group     # its name
-    Text consumer  # likewise
-    bint is_group  # XREADGROUP
-    bint tracks    # no NOACK
+    int64_t count    # for each stream; not positive: no limit
+    Text group       # its name
+    Text consumer    # likewise
+    bint is_group    # XREADGROUP
+    bint tracks      # no NOACK
+    int64_t idle_ms  # of CLAIM; -1: none
 
 cdef struct StreamPart:  # what a read takes from one stream
     Collection *c      # NULL: a woken XREAD has found no stream
@@ -14,12 +15,14 @@ cdef struct StreamPart:  # what a read takes from one stream
     StreamSpan span    # of entries, or of the consumer's pending ones
     bint is_history    # the latter
     bint is_cut        # this or an earlier part has left some for the next request
+    Buf claims         # of StreamIdle: these come before the span
+    uint64_t looks     # pending entries that are searched for the claims of this and the earlier parts
 
 
 cdef int resp_xread(const RespRequest *q, const RespCommand *row) noexcept nogil:
     cdef bint is_group = row.opcode == OP_XREADGROUP, has_group = False
     cdef Options o = options_of_request(q, 1)
-    cdef uint8_t flags = 0
+    cdef uint8_t opcode = row.opcode, flags = 0
     cdef int64_t timeout = 0
     while not o.is_refused and not options_take(&o, b"STREAMS", 1):
         if options_take(&o, b"BLOCK", 1):
@@ -29,6 +32,10 @@ cdef int resp_xread(const RespRequest *q, const RespCommand *row) noexcept nogil
             options_integer(&o, REPLY_ERR_INTEGER)
         elif options_take(&o, b"NOACK", 0):
             options_require(&o, is_group, REPLY_ERR_XREAD_NOACK)
+        elif options_take(&o, b"CLAIM", 1):
+            options_require(&o, is_group, REPLY_ERR_XREAD_CLAIM)
+            options_require(&o, options_integer(&o, REPLY_ERR_XREADGROUP_IDLE) >= 0, REPLY_ERR_XREADGROUP_NEGATIVE)
+            opcode = OP_XREADGROUP_CLAIM
         elif options_take(&o, b"GROUP", 2):
             has_group = options_require(&o, is_group, REPLY_ERR_XREAD_GROUP)
             options_skip(&o, 2)
@@ -38,14 +45,14 @@ cdef int resp_xread(const RespRequest *q, const RespCommand *row) noexcept nogil
         options_refuse(&o, REPLY_ERR_XREADGROUP_UNBALANCED if is_group else REPLY_ERR_XREAD_UNBALANCED)
     if not options_require(&o, has_group or not is_group, REPLY_ERR_XREADGROUP_OPTION):
         return RESP_REPLY
-    return resp_keyed(q, row.opcode, flags, timeout, o.at, options_left(&o) // 2, 0)
+    return resp_keyed(q, opcode, flags, timeout, o.at, options_left(&o) // 2, 0)
 
 
 cdef StreamReading stream_reading(const DbCall *call) noexcept nogil:
     # The encoder has checked the options.
     cdef StreamReading how
     cdef Options o = options_of_call(call, 0)
-    how.count, how.is_group, how.tracks = 0, db_call_opcode(call) == OP_XREADGROUP, True
+    how.count, how.is_group, how.tracks, how.idle_ms = 0, db_call_opcode(call) != OP_XREAD, True, -1
     how.group = how.consumer = text_of(b"", 0)
     while options_left(&o) > 1 + call.count:   # STREAMS and the IDs
         if options_take(&o, b"NOACK", 0):
@@ -56,14 +63,19 @@ cdef StreamReading stream_reading(const DbCall *call) noexcept nogil:
         elif options_take(&o, b"GROUP", 2):
             how.group = options_text(&o)
             how.consumer = options_text(&o)
+        elif db_call_opcode(call) == OP_XREADGROUP_CLAIM and options_take(&o, b"CLAIM", 1):
+            if not db_word_integer(call, options_skip(&o, 1), &how.idle_ms) or how.idle_ms < 0:
+                how.idle_ms = 0
         else:
             options_skip(&o, 2)   # BLOCK
     return how
 
 
-cdef inline Text xread_group(const DbCall *call) noexcept nogil:
-    # Return the name of the group of an XREADGROUP.
-    return stream_reading(call).group
+cdef StreamReading stream_reading_of(const char *op) noexcept nogil:
+    cdef DbCall call
+    call.items, call.count = op + OP_BYTES, db_op_count(op)
+    db_begin_words(&call)
+    return stream_reading(&call)
 
 
 cdef int64_t stream_unread(const Collection *c, Text name) noexcept nogil:
@@ -128,6 +140,9 @@ cdef void stream_weigh_part(
     const DbCall *call, const StreamReading *how, StreamPart *part, uint64_t *taken, uint64_t *size
 ) noexcept nogil:
     # Add its entries and their bytes. Pending entries are not looked up if they are too many anyway.
+    buf_clear(&part.claims)
+    if how.idle_ms >= 0 and not part.is_history:
+        stream_weigh_claims(call, how, part, taken, size)
     if how.is_group and how.count <= 0 and call.all.level >= LEVEL_BACKLOGS:
         # Nothing follows a cut, so that no more entries are looked up than twice the limit.
         size[0] += stream_fit_part(
@@ -136,6 +151,21 @@ cdef void stream_weigh_part(
     elif not part.is_history or taken[0] + stream_count(part.span) <= CHANGED_MAX:
         size[0] += stream_part_bytes(part)
     taken[0] += stream_count(part.span)
+
+
+cdef void stream_weigh_claims(
+    const DbCall *call, const StreamReading *how, StreamPart *part, uint64_t *taken, uint64_t *size
+) noexcept nogil:
+    # Find as many as the request has room for. They count towards COUNT.
+    cdef StreamSpan searched = stream_idle_span(call, part.c, part.group.number)
+    cdef uint64_t most = u64_min(<uint64_t>(how.count if how.count > 0 else INTEGER_MAX), STREAM_CLAIMS_MAX), used
+    most = 0 if part.is_cut else u64_min(most, CHANGED_MAX // 2 - u64_min(CHANGED_MAX // 2, taken[0]))
+    used = u64_min(size[0] + STREAM_FRAMING_BYTES * (taken[0] + most), REPLY_BYTES_MAX)
+    size[0] += stream_find_idle(call, part.c, searched, how.idle_ms, most, REPLY_BYTES_MAX - used, &part.claims)
+    taken[0] += stream_idle_count(&part.claims)
+    part.looks += stream_count(searched)
+    if how.count > 0:
+        part.span.end = u64_min(part.span.end, part.span.first + <uint64_t>how.count - stream_idle_count(&part.claims))
 
 
 cdef uint64_t stream_fit_part(StreamPart *part, uint64_t most, uint64_t room) noexcept nogil:
@@ -171,12 +201,14 @@ cdef uint64_t db_visits_xread(DbCall *call) noexcept nogil:
     cdef uint32_t i
     if call.words <= call.count:
         return 0
-    if 0 < how.count <= STREAM_FEW:
+    if 0 < how.count <= STREAM_FEW and how.idle_ms < 0:
         return visits * <uint64_t>(how.count + 1)
     for i in range(call.count):
         if not stream_part(call, i, &how, &part):
             return INTEGER_MAX   # an earlier part of a transaction may remove the cause
         visits += stream_count(part.span)
+        if how.idle_ms >= 0:   # each may be claimed, too
+            visits += 2 * stream_count(stream_idle_span(call, part.c, part.group.number))
     return visits
 
 
@@ -187,10 +219,15 @@ cdef void stream_deliver(
     cdef StreamExtent extent = stream_extent(part.c)
     cdef StreamPending pending
     cdef uint64_t rank
+    cdef Text fields
     pending.consumer, pending.delivered_ms, pending.deliveries = consumer.number, call.time_ms, 1
-    stream_reply_entries(call.out, part.c, part.span, False)
+    if how.idle_ms < 0:
+        stream_reply_entries(call.out, part.c, part.span, False)
     for rank in range(part.span.first, part.span.end):
         stream_advance(&extent, &part.group, stream_id_at(part.c, TREE_MAIN, rank))
+        if how.idle_ms >= 0:
+            stream_entry(part.c, part.group.last, &fields)
+            stream_reply_idle(call.out, part.group.last, fields, 0, 0)
         if how.tracks:
             stream_put_pending(part.c, part.group.number, part.group.last, &pending)
             consumer.active_ms = call.time_ms
@@ -218,6 +255,11 @@ cdef void stream_deliver_again(DbCall *call, const StreamPart *part) noexcept no
 cdef void stream_serve_group(DbCall *call, StreamPart *part, const StreamReading *how) noexcept nogil:
     cdef StreamConsumer consumer
     cdef bint is_new = stream_attend(call, part.c, part.group.number, how.consumer, &consumer)
+    cdef uint64_t claims = stream_idle_count(&part.claims), i
+    if how.idle_ms >= 0 and not part.is_history and claims + stream_count(part.span):
+        reply_array(call.out, claims + stream_count(part.span))
+    for i in range(claims):
+        stream_reclaim(call, part.c, part.group.number, &consumer, (<StreamIdle *>part.claims.data)[i].id)
     if part.is_history:
         stream_deliver_again(call, part)
     elif stream_count(part.span):
@@ -228,7 +270,7 @@ cdef void stream_serve_group(DbCall *call, StreamPart *part, const StreamReading
 
 cdef bint stream_serve(DbCall *call, uint32_t i, StreamPart *part, const StreamReading *how) noexcept nogil:
     # Return whether the stream is in the reply.
-    cdef bint is_served = stream_count(part.span) > 0 or part.is_history
+    cdef bint is_served = stream_count(part.span) > 0 or buf_size(&part.claims) > 0 or part.is_history
     if is_served:
         if call.resp != 3:
             reply_array(call.out, 2)
@@ -259,31 +301,36 @@ cdef void stream_reply_nothing(DbCall *call, const StreamReading *how) noexcept 
 
 
 cdef void db_run_xread(DbCall *call) noexcept nogil:
+    cdef StreamPart part
+    memset(&part, 0, sizeof(part))
+    stream_read(call, &part)
+    buf_free(&part.claims)
+
+
+cdef void stream_read(DbCall *call, StreamPart *part) noexcept nogil:
     cdef StreamReading how = stream_reading(call)
     cdef size_t mark = stream_mark(call.out)
     cdef uint64_t taken = 0, size = 0, served = 0
-    cdef StreamPart part
     cdef uint32_t i
     if call.words <= call.count:
         reply_text(call.out, REPLY_ERR_SYNTAX)
         return
     if how.is_group and not db_affords(call, 0, 0, call.count * (how.group.size + how.consumer.size)):
         return
-    part.is_cut = False
     for i in range(call.count):
-        if not stream_part(call, i, &how, &part):
+        if not stream_part(call, i, &how, part):
             return
-        stream_weigh_part(call, &how, &part, &taken, &size)
-    if not db_affords(call, taken, 2 * taken if how.is_group else 0, size):   # pending for the group and the consumer
+        stream_weigh_part(call, &how, part, &taken, &size)
+    if not db_affords(call, taken + part.looks, 2 * taken if how.is_group else 0, size):   # for group and consumer
         return
     taken = size = part.is_cut = 0
     for i in range(call.count):
         if call.count > 1:
-            stream_part(call, i, &how, &part)
-            stream_weigh_part(call, &how, &part, &taken, &size)
+            stream_part(call, i, &how, part)
+            stream_weigh_part(call, &how, part, &taken, &size)
         if how.is_group and (2 * taken > CHANGED_MAX or size > REPLY_BYTES_MAX):   # a key named again has changed
             break
-        served += stream_serve(call, i, &part, &how)
+        served += stream_serve(call, i, part, &how)
     if served:
         stream_insert_head(call.out, mark, c'%' if call.resp == 3 else c'*', served)
     else:

@@ -59,7 +59,7 @@ cdef struct Waiter:       # a blocking request of a client of this replica, or t
     bint is_blocked       # a try has found nothing
     uint64_t tried_at     # the tick when its last try was sent
     uint64_t ends_at      # when its time is up, once it is blocked
-    bint in_session       # so it also tries again from time to time
+    uint64_t polls_us     # between tries that no change asks for; 0: it makes none
     uint64_t deadline     # of either, while it is in Waiters.deadlines, ...
     size_t index          # ... at this index
     int ending            # UNBLOCK_TIMEOUT and so on, once it has to stop waiting
@@ -175,7 +175,9 @@ cdef Waiter *waiters_join(ReplicaState *replica, Client *c, const char *pop) noe
     w.client, w.serial, w.caching = c, all.serial, c.caching
     w.timeout_ms = u64_min(<uint64_t>db_op_arg(pop), 1000 * <uint64_t>TIMEOUT_S_MAX)
     w.wanted = db_wanted(pop)
-    w.in_session = db_op_code(request_op(c)) == OP_SESSION
+    w.polls_us = db_polls_us(pop)
+    if not w.polls_us and db_op_code(request_op(c)) == OP_SESSION:
+        w.polls_us = SESSION_TRY_US
     w.places = <LinePlace *>memory_zeroed(keys * sizeof(LinePlace))
     if all.buckets == NULL:
         all.buckets = <AwaitedKey **>memory_zeroed(AWAITED_BUCKETS * sizeof(AwaitedKey *))
@@ -352,8 +354,8 @@ cdef void deadlines_place(Waiters *all, Waiter *w, size_t at) noexcept nogil:
 
 
 cdef void deadlines_add(Waiters *all, Waiter *w, uint64_t now) noexcept nogil:
-    if w.timeout_ms or w.in_session:
-        w.deadline = u64_min(w.ends_at, now + SESSION_TRY_US) if w.in_session else w.ends_at
+    if w.timeout_ms or w.polls_us:
+        w.deadline = u64_min(w.ends_at, now + w.polls_us) if w.polls_us else w.ends_at
         buf_add(&all.deadlines, &w, sizeof(Waiter *))
         deadlines_place(all, w, deadlines_count(all) - 1)
 
@@ -498,7 +500,7 @@ cdef bint waiters_wake(ReplicaState *replica, Waiter *w) noexcept nogil:
 
 # Time.
 cdef void waiters_time_out(ReplicaState *replica) noexcept nogil:
-    # Give a turn to the waiters whose time is up, or that have to ask their session.
+    # Give a turn to the waiters whose time is up, or that poll.
     cdef Waiters *all = &replica.waiters
     cdef Waiter *w
     while deadlines_count(all) and deadlines_heap(all)[0].deadline <= replica.now:

@@ -7,10 +7,19 @@ from ...codec.words import unpack_words
 from ...spec.collections import TYPE_LIST, TYPE_STREAM, TYPE_ZSET
 from ...spec.limits import INSTANCE_MAX
 from ...spec.operations import MOVES
-from ...spec.types.blocking import AWAITS_ENTRIES, AWAITS_GROUP, AWAITS_LIST, AWAITS_ZSET, WANTED_MAX
+from ...spec.types.blocking import (
+    AWAITS_ENTRIES,
+    AWAITS_GROUP,
+    AWAITS_LIST,
+    AWAITS_ZSET,
+    CLAIM_TRIES,
+    CLAIM_TRY_MS_MAX,
+    CLAIM_TRY_MS_MIN,
+    WANTED_MAX,
+)
 from ...spec.types.lists import OP_BLMPOP, OP_LIST_PUSH
 from ...spec.types.sorted_sets import OP_BZMPOP, OP_BZPOP, OP_ZADD
-from ...spec.types.streams import OP_XADD, OP_XADD_REFS, OP_XREAD, OP_XREADGROUP
+from ...spec.types.streams import OP_XADD, OP_XADD_REFS, OP_XREAD, OP_XREADGROUP, OP_XREADGROUP_CLAIM
 from ..store.databases import Databases
 from ..store.store import Store
 from .call import Call, Engine
@@ -18,25 +27,35 @@ from .lists import visits_lmpop
 from .sorted_sets_pops import visits_zmpop
 from .streams_read import _options, stream_unread, xread_group
 
-_AWAITS = {OP_BZPOP: AWAITS_ZSET, OP_BZMPOP: AWAITS_ZSET, OP_XREAD: AWAITS_ENTRIES, OP_XREADGROUP: AWAITS_GROUP}
+_OF_GROUPS = OP_XREADGROUP, OP_XREADGROUP_CLAIM
+_AWAITS = {OP_BZPOP: AWAITS_ZSET, OP_BZMPOP: AWAITS_ZSET, OP_XREAD: AWAITS_ENTRIES}
+_AWAITS |= dict.fromkeys(_OF_GROUPS, AWAITS_GROUP)
 
 
 def awaited(all: Databases, pop: bytes) -> tuple[int, bytes, list[bytes]]:
     """Return what an operation of BLOCKS waits for (AWAITS_LIST and so on), its consumer group, and the keys."""
     op = op_decode(pop, 0)
     keys = [key for key, _ in op.items]
-    group = xread_group(Call(cast(Engine, None), all, 0, op, 0, 2, False)) if op.opcode == OP_XREADGROUP else b""
+    group = xread_group(Call(cast(Engine, None), all, 0, op, 0, 2, False)) if op.opcode in _OF_GROUPS else b""
     return _AWAITS.get(op.opcode, AWAITS_LIST), group, keys[:1] if op.opcode in MOVES else keys
 
 
 def _wanted(all: Databases, pop: bytes) -> int:
     """Return how many elements an operation of BLOCKS takes from a key that has enough, up to WANTED_MAX."""
     call, count = Call(cast(Engine, None), all, 0, op_decode(pop, 0), 0, 2, False), 1
-    if call.opcode == OP_XREADGROUP:
+    if call.opcode in _OF_GROUPS:
         count = max(_options(call).most, 0) or WANTED_MAX
     elif call.opcode in (OP_BLMPOP, OP_BZMPOP):
         count = visits_lmpop(call) if call.opcode == OP_BLMPOP else visits_zmpop(call)
     return min(max(count, 1), WANTED_MAX)
+
+
+def _polls_us(all: Databases, pop: bytes) -> int:
+    """Return after how long time alone may have brought an operation of BLOCKS something; 0: it never does."""
+    if op_code(pop, 0) != OP_XREADGROUP_CLAIM:
+        return 0
+    idle_ms = _options(Call(cast(Engine, None), all, 0, op_decode(pop, 0), 0, 2, False)).idle_ms
+    return 1000 * min(max(idle_ms // CLAIM_TRIES, CLAIM_TRY_MS_MIN), CLAIM_TRY_MS_MAX)
 
 
 def offered(write: bytes) -> tuple[bytes, int]:

@@ -99,6 +99,8 @@ def _scan_options(call: Call) -> tuple[bytes, int, int]:
             if call.flags != TYPE_HASH:
                 raise Refused(ERR_NOVALUES)
             shows = SHOWS_MEMBERS
+        elif call.all.level >= LEVEL_FIELDS and call.flags == TYPE_ZSET and options.take(b"NOSCORES"):
+            shows = SHOWS_MEMBERS
         elif not options.take(b"COUNT", 1) or (count := options.integer()) < 1:
             raise Refused(ERR_SYNTAX)
     return pattern, min(count, SCAN_KEYS_MAX), shows

@@ -3,7 +3,7 @@
 from typing import NamedTuple
 
 from ...codec.integer import INTEGER_MAX, parse_integer
-from ...codec.reply import array, bulk, null_array, pairs
+from ...codec.reply import array, bulk, integer, null_array, pairs
 from ...spec.collections import TYPE_STREAM
 from ...spec.errors import ERR_SYNTAX
 from ...spec.events import EVENT_XGROUP_CREATECONSUMER, EVENT_XREADGROUP
@@ -14,6 +14,7 @@ from ...spec.types.blocking import TRY_FIRST
 from ..store.collection import Collection
 from . import streams_records as records
 from ._options import Options
+from ._streams_idle import find_idle, reclaim, searched
 from .blocking import is_woken, nothing
 from .call import Call
 from .collections import collection, commit, type_at
@@ -21,7 +22,17 @@ from .request import Encoded, Refused, Request
 from .streams_groups import attend
 from .streams_lag import extent_of
 from .streams_records import ID_MAX, Consumer, Group, Pending
-from .streams_words import entry_bytes, entry_replies, entry_reply, id_text, limited, naming, one_more, strict_id
+from .streams_words import (
+    entry_bytes,
+    entry_replies,
+    entry_reply,
+    id_reply,
+    id_text,
+    limited,
+    naming,
+    one_more,
+    strict_id,
+)
 
 
 class _Options(NamedTuple):
@@ -29,6 +40,7 @@ class _Options(NamedTuple):
     group: bytes = b""
     consumer: bytes = b""
     tracks: bool = True  # no NOACK
+    idle_ms: int = -1  # of CLAIM; -1: none
 
 
 class _Part(NamedTuple):
@@ -38,11 +50,18 @@ class _Part(NamedTuple):
     size: int = 0  # their bytes
     is_history: bool = False  # the latter
     is_cut: bool = False  # this or an earlier part has left some for the next request
+    claims: tuple[int, ...] = ()  # the IDs of idle entries, which come before the ranks; `size` has them, too
+    looks: int = 0  # pending entries that are searched for these
+
+    @property
+    def taken(self) -> int:
+        """The number of entries."""
+        return len(self.claims) + len(self.ranks)
 
 
 def encode_xread(request: Request) -> Encoded:
     options, is_group = Options(request.args, 1), request.row.opcode == spec.OP_XREADGROUP
-    flags, timeout, has_group = 0, 0, False
+    opcode, flags, timeout, has_group = request.row.opcode, 0, 0, False
     while not options.take(b"STREAMS", 1):
         if options.take(b"BLOCK", 1):
             flags, timeout = FLAG_BLOCKS, request.timeout(options.skip(), 1)
@@ -51,6 +70,12 @@ def encode_xread(request: Request) -> Encoded:
         elif options.take(b"NOACK"):
             if not is_group:
                 raise Refused(spec.ERR_XREAD_NOACK)
+        elif options.take(b"CLAIM", 1):
+            if not is_group:
+                raise Refused(spec.ERR_XREAD_CLAIM)
+            if options.integer(spec.ERR_XREADGROUP_IDLE) < 0:
+                raise Refused(spec.ERR_XREADGROUP_NEGATIVE)
+            opcode = spec.OP_XREADGROUP_CLAIM
         elif options.take(b"GROUP", 2):
             if not is_group:
                 raise Refused(spec.ERR_XREAD_GROUP)
@@ -62,7 +87,7 @@ def encode_xread(request: Request) -> Encoded:
         raise Refused(spec.ERR_XREADGROUP_UNBALANCED if is_group else spec.ERR_XREAD_UNBALANCED)
     if is_group and not has_group:
         raise Refused(spec.ERR_XREADGROUP_OPTION)
-    return request.keyed(request.row.opcode, flags, timeout, options.at, options.left // 2)
+    return request.keyed(opcode, flags, timeout, options.at, options.left // 2)
 
 
 def _options(call: Call) -> _Options:
@@ -75,6 +100,8 @@ def _options(call: Call) -> _Options:
             found = found._replace(most=parse_integer(options.text()) or 0)
         elif options.take(b"GROUP", 2):
             found = found._replace(group=options.text(), consumer=options.text())
+        elif call.opcode == spec.OP_XREADGROUP_CLAIM and options.take(b"CLAIM", 1):
+            found = found._replace(idle_ms=max(parse_integer(options.text()) or 0, 0))
         else:
             options.skip(2)  # BLOCK
     return found
@@ -106,7 +133,7 @@ def _has_lost(call: Call) -> bool:
 
 def _after(call: Call, at: int, c: Collection) -> int:
     # The ID after which it reads a stream; ID_MAX for the new entries of a group.
-    word, is_group = _id_word(call, at), call.opcode == spec.OP_XREADGROUP
+    word, is_group = _id_word(call, at), call.opcode != spec.OP_XREAD
     if call.word_is(word, b"$"):
         if is_group:
             raise Refused(spec.ERR_XREADGROUP_LAST)
@@ -124,7 +151,7 @@ def _after(call: Call, at: int, c: Collection) -> int:
 
 def _stream(call: Call, at: int) -> Collection:
     if _has_lost(call) and type_at(call, at) != TYPE_STREAM:
-        if call.opcode == spec.OP_XREADGROUP:
+        if call.opcode != spec.OP_XREAD:
             raise Refused(spec.ERR_XREADGROUP_KEY_GONE)
         return Collection(TYPE_STREAM)
     return collection(call, at, TYPE_STREAM)
@@ -140,7 +167,7 @@ def _group(call: Call, at: int, c: Collection, options: _Options) -> Group:
 
 def _part(call: Call, at: int, options: _Options) -> _Part:
     c = _stream(call, at)
-    group = _group(call, at, c, options) if call.opcode == spec.OP_XREADGROUP else None
+    group = _group(call, at, c, options) if call.opcode != spec.OP_XREAD else None
     after = _after(call, at, c)
     if group is None or after == ID_MAX:
         ranks = limited(records.entries_after(c, group.last if group else after), options.most)
@@ -153,7 +180,21 @@ def _part(call: Call, at: int, options: _Options) -> _Part:
 def _weighed(call: Call, at: int, options: _Options, taken: int, size: int, is_cut: bool) -> _Part:
     # With the bytes of pending entries, too, unless these and `taken` others are too many anyway.
     part = _part(call, at, options)
-    if call.opcode == spec.OP_XREADGROUP and options.most <= 0 and call.all.level >= LEVEL_BACKLOGS:
+    if options.idle_ms < 0 or part.is_history:
+        return _weigh_ranks(call, at, options, part, taken, size, is_cut)
+    c = _stream(call, at)
+    group = _group(call, at, c, options).number
+    most = min(options.most if options.most > 0 else INTEGER_MAX, spec.STREAM_CLAIMS_MAX)
+    most = 0 if is_cut else min(most, max(CHANGED_MAX // 2 - taken, 0))
+    room = REPLY_BYTES_MAX - size - spec.STREAM_FRAMING_BYTES * (taken + most)
+    ids, used = find_idle(call, c, group, options.idle_ms, most, room)
+    ranks = part.ranks[: options.most - len(ids)] if options.most > 0 else part.ranks
+    part = _weigh_ranks(call, at, options, _Part(ranks, entry_bytes(c, ranks)), taken + len(ids), size + used, is_cut)
+    return part._replace(size=part.size + used, claims=tuple(ids), looks=len(searched(call, c, group)))
+
+
+def _weigh_ranks(call: Call, at: int, options: _Options, part: _Part, taken: int, size: int, is_cut: bool) -> _Part:
+    if call.opcode != spec.OP_XREAD and options.most <= 0 and call.all.level >= LEVEL_BACKLOGS:
         # Nothing follows a cut, so that no more entries are looked up than twice the limit.
         room = REPLY_BYTES_MAX - size - spec.STREAM_FRAMING_BYTES * taken
         part = _fitted(_stream(call, at), part, 0 if is_cut else CHANGED_MAX // 2 - taken, room)
@@ -178,14 +219,20 @@ def _bytes_of(c: Collection, ranks: range, is_history: bool) -> int:
     return entry_bytes(c, ranks)
 
 
+def _visits(call: Call, at: int, options: _Options) -> int:
+    part, c = _part(call, at, options), _stream(call, at)
+    looks = 0 if options.idle_ms < 0 else len(searched(call, c, _group(call, at, c, options).number))
+    return len(part.ranks) + 2 * looks  # each may be claimed, too
+
+
 def visits_xread(call: Call) -> int:
     options, keys = _options(call), len(call.keys)
     if len(call.words) <= keys:
         return 0
-    if 0 < options.most <= spec.STREAM_FEW:
+    if 0 < options.most <= spec.STREAM_FEW and options.idle_ms < 0:
         return keys * (options.most + 1)
     try:
-        return keys + sum(len(_part(call, at, options).ranks) for at in range(keys))
+        return keys + sum(_visits(call, at, options) for at in range(keys))
     except Refused:  # an earlier part of a transaction may remove the cause
         return INTEGER_MAX
 
@@ -208,15 +255,22 @@ def _deliver_again(call: Call, c: Collection, group: Group, rank: int) -> bytes:
     return entry_reply(id, null_array(call.resp) if fields is None else fields)
 
 
+def _never_idle(c: Collection, ranks: range) -> list[bytes]:
+    found = c.slice(ranks.start, ranks.stop)
+    return [array([id_reply(records.id_of(each.member)), each.value, integer(0), integer(0)]) for each in found]
+
+
 def _serve_group(call: Call, at: int, part: _Part, options: _Options) -> list[bytes]:
-    c, is_served = _stream(call, at), bool(part.ranks) or part.is_history
+    c, is_served = _stream(call, at), bool(part.taken) or part.is_history
     if not is_served and is_woken(call):  # a change would wake the other waiters, and theirs this one
         return []
     group = _group(call, at, c, options)
     consumer, is_new = attend(call, c, group, options.consumer)
+    replies = [reclaim(call, c, group.number, consumer, id) for id in part.claims]
     if part.is_history:
         replies = [_deliver_again(call, c, group, rank) for rank in part.ranks]
-    elif replies := entry_replies(c, part.ranks):
+    elif part.ranks:
+        replies += entry_replies(c, part.ranks) if options.idle_ms < 0 else _never_idle(c, part.ranks)
         _deliver(call, c, group, consumer, part.ranks, options)
     records.put_consumer(c, group.number, options.consumer, consumer)
     commit(call, c, EVENT_XGROUP_CREATECONSUMER if is_new else EVENT_XREADGROUP)
@@ -235,18 +289,18 @@ def _nothing(call: Call) -> bytes:
 def run_xread(call: Call) -> bytes:
     if len(call.words) <= len(call.keys):
         return ERR_SYNTAX
-    options, is_group = _options(call), call.opcode == spec.OP_XREADGROUP
+    options, is_group = _options(call), call.opcode != spec.OP_XREAD
     if is_group:
         call.afford(0, 0, len(call.keys) * (len(options.group) + len(options.consumer)))
-    part, taken, size = _Part(), 0, 0
+    part, taken, size, looks = _Part(), 0, 0, 0
     for at in range(len(call.keys)):
         part = _weighed(call, at, options, taken, size, part.is_cut)
-        taken, size = taken + len(part.ranks), size + part.size
-    call.afford(taken, 2 * taken if is_group else 0, size)  # pending for the group and the consumer
+        taken, size, looks = taken + part.taken, size + part.size, looks + part.looks
+    call.afford(taken + looks, 2 * taken if is_group else 0, size)  # pending for the group and the consumer
     served, part, taken, size = [], _Part(), 0, 0
     for at, key in enumerate(call.keys):
         part = _weighed(call, at, options, taken, size, part.is_cut)
-        taken, size = taken + len(part.ranks), size + part.size
+        taken, size = taken + part.taken, size + part.size
         if is_group and (2 * taken > CHANGED_MAX or size > REPLY_BYTES_MAX):  # a key named again has changed
             break
         replies = _serve_group(call, at, part, options) if is_group else entry_replies(_stream(call, at), part.ranks)

@@ -237,6 +237,7 @@ class Waiter:
     _held: bytes = b""  # its reply, which waits for invalidations until `ends_at`: ...
     _held_instance: int = 0  # ... for this instance to be applied, ...
     _held_turn: int = 0  # ... and then for this value of `Waiters._turns`
+    _polls_us: int = 0  # between tries that no change asks for; 0: it makes none
 
 
 @dataclass(slots=True, eq=False)

@@ -18,7 +18,7 @@ from ...spec.types.blocking import (
     TIMEOUT_S_MAX,
     UNBLOCK_TIMEOUT,
 )
-from ..commands.awaited import _wanted, awaited, offered, servable
+from ..commands.awaited import _polls_us, _wanted, awaited, offered, servable
 from ..log.paxos import PaxosLog
 from ..store.databases import Databases
 from .batch import Batches
@@ -56,6 +56,7 @@ class Waiters:
         self.serial += 1
         waiter = Waiter(client, self.serial, min(timeout_ms, 1000 * TIMEOUT_S_MAX), client.caching)
         waiter.in_session = op_code(client.data, 0) == OP_SESSION
+        waiter._polls_us = _polls_us(self.dbs, pop) or SESSION_TRY_US * waiter.in_session
         waiter._wanted = _wanted(self.dbs, pop)
         if not client.peer:
             if not self.all:
@@ -140,8 +141,8 @@ class Waiters:
             self.due[line.key] = None
 
     def _add_deadline(self, waiter: Waiter) -> None:
-        if waiter.timeout_ms or waiter.in_session:
-            next_try = self.clock.now + SESSION_TRY_US if waiter.in_session else waiter.ends_at
+        if waiter.timeout_ms or waiter._polls_us:
+            next_try = self.clock.now + waiter._polls_us if waiter._polls_us else waiter.ends_at
             waiter.deadline = min(waiter.ends_at, next_try)
             insort(self.deadlines, (waiter.deadline, waiter.serial, waiter))
 
@@ -239,7 +240,7 @@ class Waiters:
 
     # --- time
     def time_out(self) -> None:
-        """Give a turn to the waiters whose time is up, or that have to ask their session."""
+        """Give a turn to the waiters whose time is up, or that poll."""
         while self.deadlines and self.deadlines[0][0] <= self.clock.now:
             waiter = self.deadlines[0][2]
             self._drop_deadline(waiter)

@@ -45,7 +45,8 @@ COMMANDS = {
         ZPOPMAX $z $n; ZMPOP 2 $z $z MIN; BZPOPMAX $z $z $t; BZMPOP $t 1 $z MIN COUNT $n; ZREMRANGEBYRANK $z $n $n;
         ZREMRANGEBYSCORE $z $f $f; ZUNIONSTORE $z 2 $z $s; ZINTERSTORE $z 2 $z $z AGGREGATE MAX; ZDIFFSTORE $z 2 $z $z;
         ZRANGESTORE $z $z $i $i; ZCARD $z; ZSCORE $z $m; ZMSCORE $z $m $m; ZRANK $z $m; ZCOUNT $z $f +inf;
-        ZRANGE $z $i $i WITHSCORES; ZREVRANGEBYSCORE $z $f $f; ZUNION 2 $z $z; ZSCAN $z 0 COUNT 5""",
+        ZRANGE $z $i $i WITHSCORES; ZREVRANGEBYSCORE $z $f $f; ZUNION 2 $z $z; ZSCAN $z 0 COUNT 5;
+        ZUNIONSTORE $z 2 $z $z AGGREGATE COUNT""",
     "x": """
         XADD $x * $m $v; XADD $x * $m $v; XADD $x MAXLEN 150 * $m $v; XDEL $x $e; XTRIM $x MINID $e;
         XGROUP CREATE $x $r 0 MKSTREAM; XGROUP CREATE $x $r $ MKSTREAM; XGROUP SETID $x $r $e; XGROUP DESTROY $x $r;
@@ -53,10 +54,12 @@ COMMANDS = {
         XREADGROUP GROUP $r $c COUNT $n STREAMS $x $x > 0; XCLAIM $x $r $c $w $e; XAUTOCLAIM $x $r $c $w 0 COUNT $n;
         XLEN $x; XRANGE $x $e + COUNT $n; XREVRANGE $x + - COUNT $n; XREAD COUNT $n STREAMS $x $e; XPENDING $x $r;
         XINFO GROUPS $x; XSETID $x $e; XDELEX $x ACKED IDS 2 $e $e; XACKDEL $x $r DELREF IDS 2 $e $e;
-        XNACK $x $r FAIL IDS 1 $e; XADD $x ACKED MAXLEN 150 * $m $v; XTRIM $x MINID $e DELREF""",
+        XNACK $x $r FAIL IDS 1 $e; XADD $x ACKED MAXLEN 150 * $m $v; XTRIM $x MINID $e DELREF;
+        XREADGROUP GROUP $r $c COUNT $n CLAIM $w STREAMS $x $x > >""",
     "g": """
         GEOADD $g $f $f $m; GEOADD $g $f $f $m $f $f $v; GEOPOS $g $m; GEORADIUS $g $f $f 300 km STORE $g;
-        GEORADIUSBYMEMBER $g $m 300 km ASC; GEOSEARCHSTORE $z $g FROMLONLAT 0 0 BYRADIUS 500 km STOREDIST""",
+        GEORADIUSBYMEMBER $g $m 300 km ASC; GEOSEARCHSTORE $z $g FROMLONLAT 0 0 BYRADIUS 500 km STOREDIST;
+        GEOSEARCHSTORE $z $g BYPOLYGON 3 -9 -9 9 -9 $f 9""",
     "p": "PFADD $p $m $v; PFMERGE $p $p; PFCOUNT $p $p",
     "a": """
         MSETEX 2 $a $n $a $n PX $w; MSETEX 1 $a $n KEEPTTL; SET $a $n IFEQ $n; SET $a $n IFNE $n PX $w;
@@ -64,7 +67,9 @@ COMMANDS = {
 }
 ON_ANY = "COPY $k $o REPLACE; COPY $k $o; RENAME $k $o; TYPE $k"  # a key of the type that was drawn, and another one
 ALONE = {  # these would not wait in a transaction
-    "x": "XREAD COUNT $n BLOCK $w STREAMS $x $e; XREADGROUP GROUP $r $c COUNT $n BLOCK $w STREAMS $x >"}
+    "x": """
+        XREAD COUNT $n BLOCK $w STREAMS $x $e; XREADGROUP GROUP $r $c COUNT $n BLOCK $w STREAMS $x >;
+        XREADGROUP GROUP $r $c CLAIM $w BLOCK $w STREAMS $x >"""}
 PLAIN = (Kind.DEL, Kind.PEXPIRE, Kind.PEXPIRE, Kind.PERSIST, Kind.PTTL, Kind.VERSION, Kind.VERSION, Kind.SET_PX)
 FILLS = {"h": "HSET $h $m $v", "l": "RPUSH $l $v", "s": "SADD $s $v", "z": "ZADD $z $f $v", "x": "XADD $x * $m $v"}
 WHOLE = {

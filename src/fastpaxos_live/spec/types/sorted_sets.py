@@ -167,7 +167,7 @@ COMMANDS: list[Command] = [
         "zrevrank", "key member [WITHSCORE]", READ, "2.0.0", "Returns the rank of a member, from the highest score.",
         Core("words", OP_ZRANK, ZSET_REVERSE), "O(log N)", key_flags=_READS),
     Command(
-        "zscan", "key cursor:integer [MATCH pattern] [COUNT count:integer]", "readonly", "2.8.0",
+        "zscan", "key cursor:integer [MATCH pattern] [COUNT count:integer] [NOSCORES]", "readonly", "2.8.0",
         "Iterates over the members and their scores.", Core("words", OP_MEMBERS_SCAN, TYPE_ZSET), _RANGE,
         key_flags=_READS, tips="nondeterministic_output"),
     Command(

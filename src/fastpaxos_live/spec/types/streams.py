@@ -31,6 +31,8 @@ OP_XACKDEL = row(185, WRITES, WORDS, level=3, words=4, visits="xdelex")
 OP_XADD_REFS = row(186, WRITES, WORDS, NEEDS_MEMORY, level=3, words=3, run="xadd", visits="trim_refs")
 OP_XTRIM_REFS = row(187, WRITES, WORDS, level=3, words=2, run="xtrim", visits="trim_refs")
 OP_XNACK = row(195, WRITES, REGROUPS, WORDS, level=3, words=5, visits="words")
+OP_XREADGROUP_CLAIM = row(
+    196, WRITES, WORDS, SEVERAL_ITEMS, BLOCKS, REGROUPS, level=3, words=7, run="xread", visits="xread")
 
 # What a deletion does about the groups that have yet to deliver an entry, or have it pending: their references.
 REFS_UNSAID = 0  # as REFS_KEEP
@@ -59,6 +61,8 @@ STREAM_TRIM_MAX = 1_000_000  # ... and at most in entries
 STREAM_CLAIMS = 100  # the default COUNT of XAUTOCLAIM ...
 STREAM_CLAIMS_MAX = 10_000  # ... and the largest that has an effect: the cursor leads to the rest
 STREAM_CLAIM_TRIES = 10  # pending entries that it looks at, for each of COUNT
+STREAM_IDLE_LOOKS = 100_000  # pending entries among which one XREADGROUP with CLAIM searches, in all its streams
+STREAM_IDLE_SORTED = 1000  # it takes the longest idle of the first so many that it could claim, or of COUNT
 STREAM_SHOWN = 10  # the default COUNT of XINFO STREAM FULL
 STREAM_FRAMING_BYTES = 64  # the most that a reply has for an entry, beyond its stored bytes
 STREAM_FEW = 1000  # up to this, a COUNT is the bound for admission, whatever the stream has
@@ -91,6 +95,9 @@ ERR_XREAD_UNBALANCED = (
 )
 ERR_XREAD_GROUP = b"-ERR The GROUP option is only supported by XREADGROUP. You called XREAD instead.\r\n"
 ERR_XREAD_NOACK = b"-ERR The NOACK option is only supported by XREADGROUP. You called XREAD instead.\r\n"
+ERR_XREAD_CLAIM = b"-ERR The CLAIM option is only supported by XREADGROUP. You called XREAD instead.\r\n"
+ERR_XREADGROUP_IDLE = b"-ERR min-idle-time is not an integer or out of range\r\n"
+ERR_XREADGROUP_NEGATIVE = b"-ERR min-idle-time must be a positive integer\r\n"
 ERR_XREAD_NEW = (
     b"-ERR The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> option.\r\n"
 )
@@ -216,8 +223,9 @@ COMMANDS: list[Command] = [
         "Returns the entries after an ID of each stream, or waits for some.", Core("xread", OP_XREAD),
         "O(log N + M)", key_flags="RO access"),
     Command(
-        "xreadgroup", f"<GROUP group consumer> {_READ} [NOACK] {_STREAMS}", "write blocking movablekeys", "5.0.0",
-        "Delivers new entries to a consumer or waits for some, or returns its pending ones.",
+        "xreadgroup", f"<GROUP group consumer> {_READ} [CLAIM min-idle-time:integer] [NOACK] {_STREAMS}",
+        "write blocking movablekeys", "5.0.0",
+        "Delivers new or idle entries to a consumer or waits for some, or returns its pending ones.",
         Core("xread", OP_XREADGROUP), "O(M log N)", key_flags="RO access"),
     Command(
         "xrevrange", "key end:string start:string [COUNT count:integer]", "readonly", "5.0.0",

@@ -1,14 +1,25 @@
-"""What Redis 8 has added to streams: deletions that mind the groups, and XNACK."""
+"""What Redis 8 has added to streams: deletions that mind the groups, XNACK, and XREADGROUP with CLAIM."""
 
 from collections.abc import Iterator
 from random import Random
 
 from tests.compat.redis_server.types import streams
+from tests.compat.redis_server.witness import Map
 
 SINCE = (8, 8)
 ODD_WORDS = [b"x", b"ACKED", b"IDS", b"FORCE", b"RETRYCOUNT", b"1"]
 
-alike = streams.alike
+
+def _timeless(reply):
+    # Redis orders entries of one millisecond as they were delivered, and a cell by their IDs.
+    _, entries = reply.items if isinstance(reply, Map) else reply[0]
+    return sorted([id, fields, deliveries] for id, fields, _, deliveries in entries)
+
+
+def alike(args: list[bytes], ours, theirs) -> bool:
+    if b"CLAIM" in args and all(isinstance(reply, list | Map) for reply in (ours, theirs)):
+        return _timeless(ours) == _timeless(theirs)
+    return streams.alike(args, ours, theirs)
 
 
 class Requests(streams.Requests):
@@ -53,6 +64,11 @@ class Requests(streams.Requests):
         group, count = self.one(*streams.GROUPS[:2]), self.one(1, 3, 9)
         return [b"XREADGROUP", b"GROUP", group, self.one(b"ann", b"bob"), b"COUNT", count, b"STREAMS", b"s1", b">"]
 
+    def claim(self):
+        idle = self.one(0, 0, streams.LONG_MS, streams.LONG_MS, -1, b"x")
+        who = [b"GROUP", self.one(*streams.GROUPS[:2]), self.one(b"ann", b"bob")]
+        return [b"XREADGROUP", *who, b"CLAIM", idle, *self.maybe(0.2, b"NOACK"), b"STREAMS", b"s1", b">"]
+
     def xack(self):
         return [b"XACK", b"s1", self.group(), *self.ids()]
 
@@ -69,7 +85,7 @@ _WEIGHTS = {"xadd": 12, "xtrim": 1, "xdelex": 2, "xackdel": 4, "xnack": 3, "xrea
 
 
 def requests(random: Random, large: bool) -> Iterator[list[bytes]]:
-    made, weights = Requests(random, large), _WEIGHTS | {"look": 6}
+    made, weights = Requests(random, large), _WEIGHTS | {"look": 6, "claim": 1}
     yield [b"SET", b"text", b"1"]
     for group in streams.GROUPS[:2]:
         yield [b"XGROUP", b"CREATE", b"s1", group, b"0", b"MKSTREAM"]
