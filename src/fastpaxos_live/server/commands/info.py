@@ -580,7 +580,8 @@ errorstats_section = Section(
     "Errorstats",
     Field("errorstat_X",
           lambda v: {f"errorstat_{code}": f"count={n}" for code, n in sorted(v.counts["errors"].items()) if n},
-          "Error replies with this code, also within the replies to EXEC and FPL.MULTIOP.",
+          "Error replies with this code, also within the replies to EXEC and FPL.MULTIOP, but not those that a script "
+          "catches. Codes that a script makes up count as `OTHER`.",
           series=(_by("err", "redis_errors_total", lambda v: v.counts["errors"]),)),
 )  # fmt: skip
 cluster_section = Section("Cluster", Field("cluster_enabled", lambda v: int(not v.cell.is_standalone), AS_IN_REDIS))
