@@ -122,7 +122,7 @@ def test_a_repeated_cutover_spares_the_cell_that_serves(move: Move) -> None:
     move.here("SET", "live", 1)
     move.there("CONFIG", "SET", "min-replicas-to-write", 0)  # as after a restart
     for options in [], ["--replace"]:
-        assert "1 keys and 0 libraries of its own, as after a cutover" in move.cut_over(*options, code=1)
+        assert "1 keys and 0 libraries of its own" in move.cut_over(*options, code=1)
     assert move.here("EXISTS", "live") and not move.is_held()
 
 
@@ -337,7 +337,7 @@ def test_tls_and_passwords(tmp_path, capsys, monkeypatch):
 
 
 @pytest.mark.long
-def test_a_cluster(port, capsys, tmp_path):  # noqa: F811
+def test_a_cluster(port, capsys, tmp_path, monkeypatch):  # noqa: F811
     with ExitStack() as stack:
         ports, buses = [], free_ports(2)
         for bus, slots in zip(buses, [(0, 8000), (8001, 16383)], strict=True):
@@ -357,6 +357,11 @@ def test_a_cluster(port, capsys, tmp_path):  # noqa: F811
         for ask, key in (first, "b"), (second, "a"):
             ask("INCR", key)
             ask("FUNCTION", "LOAD", LIBRARY.format("f", 7))
+        with monkeypatch.context() as patched:
+            slot, target = first("CLUSTER", "KEYSLOT", "b"), second("CLUSTER", "MYID")
+            patched.setattr(cutover, "_come_close", lambda _: first("CLUSTER", "SETSLOT", slot, "MIGRATING", target))
+            assert "moving a slot" in move.cut_over(code=1) and move.is_held()
+        first("CLUSTER", "SETSLOT", slot, "STABLE")
         assert "resumed" in move.cut_over()
         assert (move.here("MGET", "a", "b"), move.here("FCALL", "f", 0)) == ([b"2", b"1"], 7)
         with pytest.raises(redis.ResponseError, match="NOREPLICAS"):

@@ -16,7 +16,7 @@ from .extras import check_whole, libraries_at, mirror_libraries
 from .link import PART_BYTES, Link
 from .progress import Progress
 from .source import Mark, Source
-from .steps import COMMANDS_MAX, FLUSHES, FUNCTION, IDEMPOTENT, MIGRATION, Step, cut
+from .steps import COMMANDS_MAX, FLUSHES, FUNCTION, IDEMPOTENT, MIGRATIONS, Step, cut
 
 T = TypeVar("T")
 
@@ -104,8 +104,8 @@ class Copy:
         keys, libraries = self.cell.count_keys(), len(libraries_at(self.cell)) * self.with_libraries
         if keys or libraries:
             raise CommandFailed(
-                f"the cell has {keys} keys and {libraries} libraries of its own, as after a cutover. A copy begins "
-                "with an empty cell: FLUSHALL and FUNCTION FLUSH delete them")
+                f"the cell has {keys} keys and {libraries} libraries of its own, and after a cutover these are the "
+                "only current ones. A copy needs an empty cell")
 
     def close(self) -> None:
         """Close the links."""
@@ -205,6 +205,8 @@ class Copy:
             raise Anew("the cluster has moved slots")
         if all(shard.may_resume(mark) for shard, mark in zip(self.source.shards, marks, strict=True)):
             self._link(marks)
+        if any(shard.has_lost(mark) for shard, mark in zip(self.source.shards, marks, strict=True)):
+            raise Anew("a master of the cluster has lost its last writes, as in a failover; the cell drops them, too")
         if len(self.streams) < len(marks):
             raise Anew("the source no longer has the writes since the cell's position; raise its repl-backlog-size")
         self._mirror_libraries()
@@ -281,7 +283,7 @@ class Copy:
 
     def _follow(self, stream: Stream) -> Step | None:
         while step := stream.peek(self._commands_max):
-            if MIGRATION in step.notes:  # the streams don't show whether the key's DEL at its old master came before
+            if step.notes & MIGRATIONS:  # the streams don't show whether the key's DEL at its old master came before
                 self._apply(Step(), Position(self.source.layout, []))
                 raise CommandFailed("the cluster is moving keys between its masters: copy it again afterwards")
             if step.notes & FLUSHES and len(self.streams) > 1:

@@ -97,7 +97,9 @@ class Source:
             self._addresses = (*dict.fromkeys([*self.url.addresses, *(place.addresses[0] for place in places)]),)
 
     def check_layout(self) -> None:
-        """Raise RedisError if a cluster has moved slots or replaced a master since."""
+        """Raise RedisError if a cluster has moved slots or replaced a master since, or is moving a slot."""
+        for shard, master in zip(self.shards, self._masters, strict=False):
+            _check_node(shard.client, master)  # only its own line shows that, and no stream if the other one is new
         if self._masters and _unplaced(self._look()[1]) != _unplaced(self._masters):
             raise redis.ConnectionError("the cluster has moved slots or replaced a master")
 

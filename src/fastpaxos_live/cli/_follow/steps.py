@@ -103,8 +103,9 @@ REWRITTEN: dict[bytes, Callable[[Words], Words]] = {
     b"xadd": _without_spent, b"xtrim": _without_spent, b"hsetex": _without_conditions}
 # These change no key. Libraries are read from the source instead, since each master of a cluster reports a change.
 DROPPED = {*b"multi exec ping replconf publish spublish script function xcfgset xidmprecord".split()}
-FUNCTION, MIGRATION, FLUSHES = b"function", b"restore-asking", {b"flushall", b"flushdb", b"swapdb"}
-NOTED = {FUNCTION, MIGRATION, *FLUSHES}
+FUNCTION, FLUSHES = b"function", {b"flushall", b"flushdb", b"swapdb"}
+MIGRATIONS = {b"restore-asking", b"cluster", b"trimslots"}  # of keys, or of whole slots
+NOTED = {FUNCTION, *MIGRATIONS, *FLUSHES}
 IDEMPOTENT = b"idmp"  # the note for any trace of an idempotent producer
 SPECIAL = {b"select", *REWRITTEN, *DROPPED, *NOTED}
 
