@@ -44,15 +44,15 @@ class Cache(Watched):
 
 
 @CORES
-def test_a_snapshot_of_a_cache_has_a_small_budget(core):
+def test_a_snapshot_of_a_cache_has_little_more_than_the_room_that_is_left(core):
     percents = []
-    for policy in "noeviction", "allkeys-lru":
-        cell = Cache(core, policy, limit=1 << 30)
+    for policy, limit in ("noeviction", 16 << 20), ("allkeys-lru", 1 << 30), ("allkeys-lru", 16 << 20):
+        cell = Cache(core, policy, limit=limit)
         cell.ask(*(f"SETRANGE k{at} 1000000 v" for at in range(8)))
         assert cell.replicas[1].begin_snapshot()
         cell.ask(*(f"DEL k{at}" for at in range(8)))
         percents.append(cell.replicas[1].status()["snapshot_kept_percent"])
-    assert percents == [2, 23]
+    assert percents == [2, 2, 15]
 
 
 def named(prefix, count, first=0):

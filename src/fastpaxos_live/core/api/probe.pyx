@@ -360,7 +360,7 @@ cdef class Probe(LogSteps):
     # --- snapshots
     def begin_snapshot(self) -> bool:
         """Begin a snapshot of the store; return False if there is one."""
-        return bool(db_begin_snapshot(&self.dbs, False))
+        return bool(db_begin_snapshot(&self.dbs))
 
     def step_snapshot(self) -> tuple:
         """Go on with the snapshot, as `_api.Replica.step_snapshot` does."""

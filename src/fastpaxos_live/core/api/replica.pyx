@@ -443,7 +443,7 @@ cdef class Replica(LogInterface):
             "clients": replica.clients_count,
             "log_position": seen.position,
             "log_begins": log_compacted(&replica.log),
-            "snapshot_kept_percent": db_kept_percent(&replica.dbs),
+            "snapshot_kept_percent": db_kept_percent(&replica.dbs, eviction_snapshot_bytes(replica)),
             "disk_full": bool(seen.disk_full),
             "time_ms": replica.time_ms,
             "promised": seen.promised,
@@ -471,7 +471,7 @@ cdef class Replica(LogInterface):
 
     def begin_snapshot(self):
         cdef ReplicaState *state = &self.state
-        if not db_begin_snapshot(&state.dbs, state.eviction.policy != POLICY_NONE):
+        if not db_begin_snapshot(&state.dbs):
             return None
         return _api.SnapshotHandle(
             log_applied(&state.log), log_hash(&state.log), state.time_ms, state.dbs.shared.epoch, state.opened,

@@ -51,6 +51,15 @@ cdef void eviction_turn(ReplicaState *replica) noexcept nogil:
         replica.open.force = True
 
 
+cdef uint64_t eviction_snapshot_bytes(const ReplicaState *replica) noexcept nogil:
+    # Return how much memory a snapshot may hold, as far as eviction is concerned.
+    cdef uint64_t most = replica.settings.memory_bytes_max
+    if not replica.eviction.policy:
+        return INSTANCE_MAX
+    return u64_max(SNAPSHOT_EVICTING_BYTES, most // SNAPSHOT_EVICTING_PART) + most - u64_min(
+        most, replica.dbs.shared.memory)
+
+
 cdef inline bint eviction_must_forward(ReplicaState *replica) noexcept nogil:
     # Whether a follower leaves this read to the master.
     if replica.dbs.uses.records == NULL:

@@ -474,7 +474,7 @@ cdef size_t snapshot_free(Store *s, size_t count) noexcept nogil:
 
 
 # The snapshot of all databases.
-cdef bint db_begin_snapshot(Databases *all, bint evicts) noexcept nogil:
+cdef bint db_begin_snapshot(Databases *all) noexcept nogil:
     # Return False if the previous snapshot is not freed yet.
     cdef StateRecord state
     cdef uint32_t i
@@ -495,10 +495,7 @@ cdef bint db_begin_snapshot(Databases *all, bint evicts) noexcept nogil:
     created_write(&all.shared.created, &all.state)
     all.taking = True
     all.shared.kept_bytes = 0
-    if evicts:
-        all.shared.kept_max = u64_max(SNAPSHOT_EVICTING_BYTES, all.shared.memory // SNAPSHOT_EVICTING_PART)
-    else:
-        all.shared.kept_max = u64_max(SNAPSHOT_KEPT_BYTES_MAX, all.shared.memory // SNAPSHOT_KEPT_PART)
+    all.shared.kept_max = u64_max(SNAPSHOT_KEPT_BYTES_MAX, all.shared.memory // SNAPSHOT_KEPT_PART)
     return True
 
 
@@ -511,9 +508,9 @@ cdef void db_end_snapshot(Databases *all) noexcept nogil:
     all.taking = False
 
 
-cdef uint64_t db_kept_percent(Databases *all) noexcept nogil:
-    # Return the memory that the snapshot in progress holds, in percent of the most that it may.
-    return 100 * all.shared.kept_bytes // all.shared.kept_max if all.taking else 0
+cdef uint64_t db_kept_percent(Databases *all, uint64_t allowed) noexcept nogil:
+    # Return the memory that the snapshot in progress holds, in percent of its budget, or of `allowed` if that is less.
+    return 100 * all.shared.kept_bytes // u64_min(all.shared.kept_max, allowed) if all.taking else 0
 
 
 cdef uint32_t db_taken(Databases *all) noexcept nogil:

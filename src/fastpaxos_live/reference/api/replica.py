@@ -281,7 +281,7 @@ class Replica(LogInterface, ReplicaTools):
     # --- snapshots
     def begin_snapshot(self) -> _api.SnapshotHandle | None:
         dbs, log = self.dbs, self.log
-        if not dbs.begin_snapshot(_evicts=bool(self._eviction._policy)):
+        if not dbs.begin_snapshot():
             return None
         return _api.SnapshotHandle(
             log.applied(), log.hash(), self.times.time_ms, dbs.shared.epoch, self.batches.opened, dbs.all_keys,
@@ -374,7 +374,7 @@ def status(replica: ReplicaState) -> dict[str, Any]:
         "clients": len(replica.clients.local),
         "log_position": seen.position,
         "log_begins": replica.log.compacted(),
-        "snapshot_kept_percent": replica.dbs.kept_percent(),
+        "snapshot_kept_percent": replica.dbs.kept_percent(replica._eviction.snapshot_bytes()),
         "disk_full": seen.disk_full,
         "time_ms": replica.times.time_ms,
         "promised": seen.promised,

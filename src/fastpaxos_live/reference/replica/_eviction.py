@@ -8,7 +8,14 @@ from ...codec.ops import op_encode
 from ...spec import eviction as spec
 from ...spec.formats import ITEM_BYTES
 from ...spec.levels import LEVEL_EVICTION
-from ...spec.limits import DATABASES_MAX, DUE_BYTES, GROWN_SHARE
+from ...spec.limits import (
+    DATABASES_MAX,
+    DUE_BYTES,
+    GROWN_SHARE,
+    INSTANCE_MAX,
+    SNAPSHOT_EVICTING_BYTES,
+    SNAPSHOT_EVICTING_PART,
+)
 from ...spec.operations import OP_EVICT
 from ..store._uses import Uses, scrambled
 from ..store.entry import Entry, entry_memory
@@ -61,6 +68,13 @@ class Eviction:
             uses.set_time(self._clock.now)
         if self._needed():
             self._batches.open.force = True
+
+    def snapshot_bytes(self) -> int:
+        """Return how much memory a snapshot may hold, as far as eviction is concerned."""
+        most = self._admission.memory_max
+        if not self._policy:
+            return INSTANCE_MAX
+        return max(SNAPSHOT_EVICTING_BYTES, most // SNAPSHOT_EVICTING_PART) + max(most - self._dbs.shared.memory, 0)
 
     def must_forward(self) -> bool:
         """Return whether a follower leaves this read to the master."""

@@ -15,6 +15,7 @@ from ...spec.formats import SECTION_END, SECTION_ENTRIES, SECTION_STATE, SNAPSHO
 from ...spec.limits import (
     CHANGED_KEYS,
     DATABASES_MAX,
+    INSTANCE_MAX,
     REMOVED_BYTES,
     REMOVED_FIELDS,
     REMOVED_KEYS,
@@ -214,15 +215,14 @@ class Databases:
             left -= store.move(left)
 
     # --- snapshots
-    def begin_snapshot(self, *, _evicts: bool = False) -> bool:
+    def begin_snapshot(self) -> bool:
         """Begin a snapshot of the present state; return False if there is one."""
         if self.shared.snapshot is not None:
             return False
         keys = [self._stores[number].all_keys if number in self._stores else 0 for number in range(DATABASES_MAX)]
         self.shared.snapshot = Snapshot(
             state_encode(self.shared.stamp, keys) + self.shared.created.encode(),
-            [entry for number, store in self._used() for entry in store.taken(number)], self.shared.memory,
-            _evicts=_evicts)
+            [entry for number, store in self._used() for entry in store.taken(number)], self.shared.memory)
         return True
 
     def step_snapshot(self) -> Step:
@@ -232,9 +232,9 @@ class Databases:
         self.shared.garbage += self.shared.snapshot._release_slots(is_over=False)
         return Step(SNAPSHOT_GIVEN_UP) if self.shared.fault else step
 
-    def kept_percent(self) -> int:
+    def kept_percent(self, allowed: int = INSTANCE_MAX) -> int:
         """See `Snapshot.kept_percent`; 0 without a snapshot."""
-        return 0 if self.shared.snapshot is None else self.shared.snapshot.kept_percent()
+        return 0 if self.shared.snapshot is None else self.shared.snapshot.kept_percent(allowed)
 
     def end_snapshot(self) -> None:
         """End the snapshot, complete or not."""

@@ -16,9 +16,8 @@ from ...codec.chunks import entry_encode, piece_encode
 from ...spec.formats import SECTION_ENTRIES, SECTION_STATE, SNAPSHOT_LAST, SNAPSHOT_MORE
 from ...spec.limits import (
     ENTRY_LARGE,
+    INSTANCE_MAX,
     SNAPSHOT_CHUNK_BYTES,
-    SNAPSHOT_EVICTING_BYTES,
-    SNAPSHOT_EVICTING_PART,
     SNAPSHOT_KEPT_BYTES_MAX,
     SNAPSHOT_KEPT_ENTRY,
     SNAPSHOT_KEPT_PART,
@@ -98,7 +97,7 @@ class Part:
 class Snapshot:
     """A snapshot in progress."""
 
-    def __init__(self, state: bytes, entries: Iterable[Taken], memory: int, *, _evicts: bool = False) -> None:
+    def __init__(self, state: bytes, entries: Iterable[Taken], memory: int) -> None:
         """Begin with the first chunk, and with the entries of all databases in any order, which take that memory."""
         self._state = state
         self._rest = deque(sorted(entries))
@@ -109,8 +108,6 @@ class Snapshot:
         self._kept_bytes = 0  # their sum, and the memory of cleared stores
         self._slots: dict[Part, int] = {}  # of cleared tables that it still reads
         self._kept_max = max(SNAPSHOT_KEPT_BYTES_MAX, memory // SNAPSHOT_KEPT_PART)
-        if _evicts:
-            self._kept_max = max(SNAPSHOT_EVICTING_BYTES, memory // SNAPSHOT_EVICTING_PART)
 
     def touch(self, place: Place, size: int, *, value_stays: bool = False) -> None:
         """Note that an entry changes that had that many bytes. A large value that stays needs no memory."""
@@ -146,9 +143,9 @@ class Snapshot:
         """The memory that it holds. A large collection that has changed counts whole, since there are no nodes here."""
         return self._kept_bytes
 
-    def kept_percent(self) -> int:
-        """Return the memory that it holds, in percent of the most that it may."""
-        return 100 * self._kept_bytes // self._kept_max
+    def kept_percent(self, allowed: int = INSTANCE_MAX) -> int:
+        """Return the memory that it holds, in percent of its budget, or of `allowed` if that is less."""
+        return 100 * self._kept_bytes // min(self._kept_max, allowed)
 
     def step(self) -> Step:
         """Return the next chunk."""
