@@ -395,7 +395,10 @@ def test_a_waiter_claims_an_entry_that_becomes_idle(cell: Queues) -> None:
     began_us, follower = cell.now_us, cell.others(cell.master())[0]
     plain = cell.block(follower, "XREADGROUP GROUP g b BLOCK 0 STREAMS s >")
     claiming = cell.block(follower, "XREADGROUP GROUP g c CLAIM 250 BLOCK 0 STREAMS s >")
+    operations = cell.replicas[follower].status()["operations"]
     assert b"1-0" in cell.reply(claiming, 400_000) and cell.now_us >= began_us + 240_000
+    cell.settle()
+    assert cell.replicas[follower].status()["operations"] <= operations + 2  # its first try, and this one
     assert not cell.heard[plain] and b"$1\r\nc\r\n" in cell.do("XPENDING s g")
 
 

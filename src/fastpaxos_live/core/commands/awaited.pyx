@@ -29,13 +29,17 @@ cdef uint64_t db_wanted(const char *pop) noexcept nogil:
     return u64_min(u64_max(count, 1), WANTED_MAX)
 
 
-cdef uint64_t db_polls_us(const char *pop) noexcept nogil:
-    # Return after how long time alone may have brought an operation of BLOCKS something; 0: it never does.
-    cdef uint64_t idle_ms
-    if db_op_code(pop) != OP_XREADGROUP_CLAIM:
-        return 0
-    idle_ms = <uint64_t>max(stream_reading_of(pop).idle_ms, 0)
-    return 1000 * u64_min(u64_max(idle_ms // CLAIM_TRIES, CLAIM_TRY_MS_MIN), CLAIM_TRY_MS_MAX)
+cdef inline int64_t db_claims_after_ms(const char *pop) noexcept nogil:
+    # Return the idle time after which an operation of BLOCKS takes a pending entry; -1: it takes none.
+    return stream_reading_of(pop).idle_ms if db_op_code(pop) == OP_XREADGROUP_CLAIM else -1
+
+
+cdef int64_t db_longest_idle(Store *s, Text key, Text group, uint64_t *count) noexcept nogil:
+    # See stream_longest_idle.
+    cdef Collection found
+    if not db_peek_collection(s, key.at, key.size, &found) or found.type != TYPE_STREAM:
+        return INTEGER_MAX
+    return stream_longest_idle(&found, group, count)
 
 
 cdef inline uint64_t db_offered(const char *write, Text *key) noexcept nogil:

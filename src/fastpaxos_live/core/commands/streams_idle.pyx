@@ -8,13 +8,13 @@ cdef struct StreamIdle:
     uint64_t size         # in a reply, where it has two numbers more than other entries
 
 
-cdef StreamSpan stream_idle_span(const DbCall *call, const Collection *c, uint64_t group) noexcept nogil:
+cdef StreamSpan stream_idle_span(const Collection *c, uint64_t group, uint32_t streams) noexcept nogil:
     # Return the ranks of the pending entries to look at. Those of trimmed entries, which stay for ever, are not.
     if not coll_count(c):
         return stream_span(0, 0)
     return stream_limited(
         stream_pendings_within(c, group, 0, stream_id_at(c, TREE_MAIN, 0), stream_id_max()),
-        <int64_t>u64_max(STREAM_IDLE_LOOKS // call.count, 1))
+        <int64_t>u64_max(STREAM_IDLE_LOOKS // streams, 1))
 
 
 cdef int stream_idle_compare(const void *first, const void *second) noexcept nogil:
@@ -61,6 +61,28 @@ cdef uint64_t stream_find_idle(
         kept += 1
     found.end = kept * sizeof(StreamIdle)
     return used
+
+
+cdef int64_t stream_longest_idle(const Collection *c, Text name, uint64_t *count) noexcept nogil:
+    # Return the earliest delivery among those that CLAIM searches in a group, or INTEGER_MAX; and add their number.
+    cdef int64_t oldest_ms = INTEGER_MAX
+    cdef StreamPending pending
+    cdef StreamGroup group
+    cdef StreamSpan span
+    cdef Cursor cur
+    cdef Text fields
+    cdef uint64_t _
+    if not stream_group(c, name, &group):
+        return oldest_ms
+    span = stream_idle_span(c, group.number, 1)
+    count[0] += stream_count(span)
+    ordered_at(c, TREE_EXTRA, span.first, &cur)
+    for _ in range(stream_count(span)):
+        stream_unpack(cur.value, &pending, sizeof(pending))
+        if pending.delivered_ms < oldest_ms and stream_entry(c, stream_id_of(cur.member), &fields):
+            oldest_ms = pending.delivered_ms
+        cursor_next(&cur)
+    return oldest_ms
 
 
 cdef void stream_reply_idle(Buf *out, StreamId id, Text fields, int64_t idle_ms, int64_t deliveries) noexcept nogil:

@@ -157,7 +157,7 @@ cdef void stream_weigh_claims(
     const DbCall *call, const StreamReading *how, StreamPart *part, uint64_t *taken, uint64_t *size
 ) noexcept nogil:
     # Find as many as the request has room for. They count towards COUNT.
-    cdef StreamSpan searched = stream_idle_span(call, part.c, part.group.number)
+    cdef StreamSpan searched = stream_idle_span(part.c, part.group.number, call.count)
     cdef uint64_t most = u64_min(<uint64_t>(how.count if how.count > 0 else INTEGER_MAX), STREAM_CLAIMS_MAX), used
     most = 0 if part.is_cut else u64_min(most, CHANGED_MAX // 2 - u64_min(CHANGED_MAX // 2, taken[0]))
     used = u64_min(size[0] + STREAM_FRAMING_BYTES * (taken[0] + most), REPLY_BYTES_MAX)
@@ -208,7 +208,7 @@ cdef uint64_t db_visits_xread(DbCall *call) noexcept nogil:
             return INTEGER_MAX   # an earlier part of a transaction may remove the cause
         visits += stream_count(part.span)
         if how.idle_ms >= 0:   # each may be claimed, too
-            visits += 2 * stream_count(stream_idle_span(call, part.c, part.group.number))
+            visits += 2 * stream_count(stream_idle_span(part.c, part.group.number, call.count))
     return visits
 
 

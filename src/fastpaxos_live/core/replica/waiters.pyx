@@ -41,6 +41,8 @@ cdef struct Line:        # the waiters that compete for the same elements of a k
     uint64_t empty_at    # no change up to this tick has left anything for them
     uint64_t woken       # of the waiters, those whose tries have no outcome yet ...
     uint64_t round       # ... and the waiters_round in which the first was woken
+    int64_t oldest_ms    # the earliest delivery of a pending entry of the group, at the last look, ...
+    uint64_t looks_at    # ... and when the next look is due
 
 cdef struct LinePlace:  # of a waiter
     Line *line          # in which it stands
@@ -59,8 +61,10 @@ cdef struct Waiter:       # a blocking request of a client of this replica, or t
     bint is_blocked       # a try has found nothing
     uint64_t tried_at     # the tick when its last try was sent
     uint64_t ends_at      # when its time is up, once it is blocked
-    uint64_t polls_us     # between tries that no change asks for; 0: it makes none
-    uint64_t deadline     # of either, while it is in Waiters.deadlines, ...
+    bint in_session       # so it also tries again from time to time, ...
+    uint64_t asks_at      # ... and next then
+    int64_t idle_ms       # of its CLAIM; -1: none
+    uint64_t deadline     # the first for any of these, while it is in Waiters.deadlines, ...
     size_t index          # ... at this index
     int ending            # UNBLOCK_TIMEOUT and so on, once it has to stop waiting
     Buf fruitless         # the reply of a try that found nothing, so far
@@ -174,10 +178,8 @@ cdef Waiter *waiters_join(ReplicaState *replica, Client *c, const char *pop) noe
     all.serial += 1
     w.client, w.serial, w.caching = c, all.serial, c.caching
     w.timeout_ms = u64_min(<uint64_t>db_op_arg(pop), 1000 * <uint64_t>TIMEOUT_S_MAX)
-    w.wanted = db_wanted(pop)
-    w.polls_us = db_polls_us(pop)
-    if not w.polls_us and db_op_code(request_op(c)) == OP_SESSION:
-        w.polls_us = SESSION_TRY_US
+    w.wanted, w.idle_ms = db_wanted(pop), db_claims_after_ms(pop)
+    w.in_session = db_op_code(request_op(c)) == OP_SESSION
     w.places = <LinePlace *>memory_zeroed(keys * sizeof(LinePlace))
     if all.buckets == NULL:
         all.buckets = <AwaitedKey **>memory_zeroed(AWAITED_BUCKETS * sizeof(AwaitedKey *))
@@ -354,8 +356,12 @@ cdef void deadlines_place(Waiters *all, Waiter *w, size_t at) noexcept nogil:
 
 
 cdef void deadlines_add(Waiters *all, Waiter *w, uint64_t now) noexcept nogil:
-    if w.timeout_ms or w.polls_us:
-        w.deadline = u64_min(w.ends_at, now + w.polls_us) if w.polls_us else w.ends_at
+    cdef uint64_t deadline = now + IDLE_LOOK_US if w.idle_ms >= 0 else <uint64_t>INSTANCE_MAX
+    if w.asks_at <= now:
+        w.asks_at = now + SESSION_TRY_US if w.in_session else <uint64_t>INSTANCE_MAX
+    deadline = u64_min(deadline, u64_min(w.ends_at, w.asks_at))
+    if deadline < <uint64_t>INSTANCE_MAX:
+        w.deadline = deadline
         buf_add(&all.deadlines, &w, sizeof(Waiter *))
         deadlines_place(all, w, deadlines_count(all) - 1)
 
@@ -500,19 +506,39 @@ cdef bint waiters_wake(ReplicaState *replica, Waiter *w) noexcept nogil:
 
 # Time.
 cdef void waiters_time_out(ReplicaState *replica) noexcept nogil:
-    # Give a turn to the waiters whose time is up, or that poll.
+    # Give a turn to the waiters whose time is up, that have to ask their session, or that can claim an entry.
     cdef Waiters *all = &replica.waiters
     cdef Waiter *w
     while deadlines_count(all) and deadlines_heap(all)[0].deadline <= replica.now:
         w = deadlines_heap(all)[0]
         deadlines_drop(all, w)
         if replica.now < w.ends_at:
-            waiters_wake(replica, w)
+            if replica.now >= w.asks_at or waiters_can_claim(replica, w):
+                waiters_wake(replica, w)
             deadlines_add(all, w, replica.now)
             continue
         if not w.ending:
             w.ending = UNBLOCK_TIMEOUT
         replica_queue(replica, w.client)
+
+
+cdef bint waiters_can_claim(ReplicaState *replica, const Waiter *w) noexcept nogil:
+    # By this replica's state and clock. A line has one look for all its waiters, and wakes one of them after it.
+    cdef uint64_t count
+    cdef uint32_t i
+    cdef Line *line
+    for i in range(w.count if w.state == WAITER_PARKED and log_master(&replica.log) else 0):
+        line = w.places[i].line
+        if replica.now >= line.looks_at:
+            count = 0
+            line.oldest_ms = db_longest_idle(
+                replica.dbs.of[line.key.database], awaited_name(line.key), line_group(line), &count)
+            line.looks_at = replica.now + IDLE_LOOK_US + IDLE_LOOK_EACH_US * count
+            replica_charge(replica, count)
+        if line.oldest_ms <= <int64_t>u64_max(replica.wall, replica.time_ms) - w.idle_ms:
+            line.oldest_ms = INTEGER_MAX
+            return True
+    return False
 
 
 cdef void waiters_tell_master(ReplicaState *replica) noexcept nogil:

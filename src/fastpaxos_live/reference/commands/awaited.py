@@ -2,26 +2,19 @@
 
 from typing import cast
 
+from ...codec.integer import INTEGER_MAX
 from ...codec.ops import op_code, op_decode
 from ...codec.words import unpack_words
 from ...spec.collections import TYPE_LIST, TYPE_STREAM, TYPE_ZSET
 from ...spec.limits import INSTANCE_MAX
 from ...spec.operations import MOVES
-from ...spec.types.blocking import (
-    AWAITS_ENTRIES,
-    AWAITS_GROUP,
-    AWAITS_LIST,
-    AWAITS_ZSET,
-    CLAIM_TRIES,
-    CLAIM_TRY_MS_MAX,
-    CLAIM_TRY_MS_MIN,
-    WANTED_MAX,
-)
+from ...spec.types.blocking import AWAITS_ENTRIES, AWAITS_GROUP, AWAITS_LIST, AWAITS_ZSET, WANTED_MAX
 from ...spec.types.lists import OP_BLMPOP, OP_LIST_PUSH
 from ...spec.types.sorted_sets import OP_BZMPOP, OP_BZPOP, OP_ZADD
 from ...spec.types.streams import OP_XADD, OP_XADD_REFS, OP_XREAD, OP_XREADGROUP, OP_XREADGROUP_CLAIM
 from ..store.databases import Databases
 from ..store.store import Store
+from ._streams_idle import longest_idle
 from .call import Call, Engine
 from .lists import visits_lmpop
 from .sorted_sets_pops import visits_zmpop
@@ -50,12 +43,17 @@ def _wanted(all: Databases, pop: bytes) -> int:
     return min(max(count, 1), WANTED_MAX)
 
 
-def _polls_us(all: Databases, pop: bytes) -> int:
-    """Return after how long time alone may have brought an operation of BLOCKS something; 0: it never does."""
+def _claims_after_ms(all: Databases, pop: bytes) -> int:
+    """Return the idle time after which an operation of BLOCKS takes a pending entry; -1: it takes none."""
     if op_code(pop, 0) != OP_XREADGROUP_CLAIM:
-        return 0
-    idle_ms = _options(Call(cast(Engine, None), all, 0, op_decode(pop, 0), 0, 2, False)).idle_ms
-    return 1000 * min(max(idle_ms // CLAIM_TRIES, CLAIM_TRY_MS_MIN), CLAIM_TRY_MS_MAX)
+        return -1
+    return _options(Call(cast(Engine, None), all, 0, op_decode(pop, 0), 0, 2, False)).idle_ms
+
+
+def _longest_idle(store: Store, key: bytes, group: bytes) -> tuple[int, int]:
+    """See `longest_idle`."""
+    found = store.peek_collection(key)
+    return longest_idle(found, group) if found is not None and found.type == TYPE_STREAM else (INTEGER_MAX, 0)
 
 
 def offered(write: bytes) -> tuple[bytes, int]:

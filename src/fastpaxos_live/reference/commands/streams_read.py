@@ -190,7 +190,7 @@ def _weighed(call: Call, at: int, options: _Options, taken: int, size: int, is_c
     ids, used = find_idle(call, c, group, options.idle_ms, most, room)
     ranks = part.ranks[: options.most - len(ids)] if options.most > 0 else part.ranks
     part = _weigh_ranks(call, at, options, _Part(ranks, entry_bytes(c, ranks)), taken + len(ids), size + used, is_cut)
-    return part._replace(size=part.size + used, claims=tuple(ids), looks=len(searched(call, c, group)))
+    return part._replace(size=part.size + used, claims=tuple(ids), looks=len(searched(c, group, len(call.keys))))
 
 
 def _weigh_ranks(call: Call, at: int, options: _Options, part: _Part, taken: int, size: int, is_cut: bool) -> _Part:
@@ -221,7 +221,7 @@ def _bytes_of(c: Collection, ranks: range, is_history: bool) -> int:
 
 def _visits(call: Call, at: int, options: _Options) -> int:
     part, c = _part(call, at, options), _stream(call, at)
-    looks = 0 if options.idle_ms < 0 else len(searched(call, c, _group(call, at, c, options).number))
+    looks = 0 if options.idle_ms < 0 else len(searched(c, _group(call, at, c, options).number, len(call.keys)))
     return len(part.ranks) + 2 * looks  # each may be claimed, too
 
 

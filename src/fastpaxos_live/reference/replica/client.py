@@ -210,6 +210,8 @@ class Line:
     empty_at: int = 0  # no change up to this tick has left anything for them
     woken: int = 0  # of the waiters, those whose tries have no outcome yet ...
     round: int = 0  # ... and the `Waiters._round` in which the first was woken
+    _oldest_ms: int = 0  # the earliest delivery of a pending entry of the group, at the last look, ...
+    _looks_at: int = 0  # ... and when the next look is due
 
 
 @dataclass(slots=True, eq=False)
@@ -237,7 +239,8 @@ class Waiter:
     _held: bytes = b""  # its reply, which waits for invalidations until `ends_at`: ...
     _held_instance: int = 0  # ... for this instance to be applied, ...
     _held_turn: int = 0  # ... and then for this value of `Waiters._turns`
-    _polls_us: int = 0  # between tries that no change asks for; 0: it makes none
+    _asks_at: int = 0  # when it next tries for its session
+    _idle_ms: int = -1  # of its CLAIM; -1: none
 
 
 @dataclass(slots=True, eq=False)

@@ -5,6 +5,7 @@
 
 from bisect import bisect_left, insort
 
+from ...codec.integer import INTEGER_MAX
 from ...codec.ops import op_code, op_database, op_parts, op_places
 from ...spec import events
 from ...spec.formats import STREAM_WINDOW
@@ -14,11 +15,13 @@ from ...spec.types.blocking import (
     ANNOUNCE_US,
     AWAITED_KEY_BYTES,
     AWAITS_ENTRIES,
+    IDLE_LOOK_EACH_US,
+    IDLE_LOOK_US,
     SESSION_TRY_US,
     TIMEOUT_S_MAX,
     UNBLOCK_TIMEOUT,
 )
-from ..commands.awaited import _polls_us, _wanted, awaited, offered, servable
+from ..commands.awaited import _claims_after_ms, _longest_idle, _wanted, awaited, offered, servable
 from ..log.paxos import PaxosLog
 from ..store.databases import Databases
 from .batch import Batches
@@ -56,7 +59,7 @@ class Waiters:
         self.serial += 1
         waiter = Waiter(client, self.serial, min(timeout_ms, 1000 * TIMEOUT_S_MAX), client.caching)
         waiter.in_session = op_code(client.data, 0) == OP_SESSION
-        waiter._polls_us = _polls_us(self.dbs, pop) or SESSION_TRY_US * waiter.in_session
+        waiter._idle_ms = _claims_after_ms(self.dbs, pop)
         waiter._wanted = _wanted(self.dbs, pop)
         if not client.peer:
             if not self.all:
@@ -141,9 +144,11 @@ class Waiters:
             self.due[line.key] = None
 
     def _add_deadline(self, waiter: Waiter) -> None:
-        if waiter.timeout_ms or waiter._polls_us:
-            next_try = self.clock.now + waiter._polls_us if waiter._polls_us else waiter.ends_at
-            waiter.deadline = min(waiter.ends_at, next_try)
+        if waiter._asks_at <= self.clock.now:
+            waiter._asks_at = self.clock.now + SESSION_TRY_US if waiter.in_session else INSTANCE_MAX
+        looks_at = self.clock.now + IDLE_LOOK_US if waiter._idle_ms >= 0 else INSTANCE_MAX
+        if (deadline := min(waiter.ends_at, waiter._asks_at, looks_at)) < INSTANCE_MAX:
+            waiter.deadline = deadline
             insort(self.deadlines, (waiter.deadline, waiter.serial, waiter))
 
     def _drop_deadline(self, waiter: Waiter) -> None:
@@ -240,16 +245,29 @@ class Waiters:
 
     # --- time
     def time_out(self) -> None:
-        """Give a turn to the waiters whose time is up, or that poll."""
+        """Give a turn to the waiters whose time is up, that have to ask their session, or that can claim an entry."""
         while self.deadlines and self.deadlines[0][0] <= self.clock.now:
             waiter = self.deadlines[0][2]
             self._drop_deadline(waiter)
             if self.clock.now < waiter.ends_at:
-                self.wake(waiter)
+                if self.clock.now >= waiter._asks_at or self._can_claim(waiter):
+                    self.wake(waiter)
                 self._add_deadline(waiter)
                 continue
             waiter.ending = waiter.ending or UNBLOCK_TIMEOUT
             self.scheduler.queue(waiter.client)
+
+    def _can_claim(self, waiter: Waiter) -> bool:
+        # By this replica's state and clock. A line has one look for all its waiters, and wakes one of them after it.
+        for line in waiter.lines if waiter.state == PARKED and self.log.master() else ():
+            if self.clock.now >= line._looks_at:
+                line._oldest_ms, count = _longest_idle(self.dbs.of(line.key.database), line.key.name, line.group)
+                line._looks_at = self.clock.now + IDLE_LOOK_US + IDLE_LOOK_EACH_US * count
+                self.scheduler.charge(count)
+            if line._oldest_ms <= max(self.clock.wall, self.clock.time_ms) - waiter._idle_ms:
+                line._oldest_ms = INTEGER_MAX
+                return True
+        return False
 
     def tell_master(self) -> None:
         """Ask the master to announce each commit at once. Otherwise a wake-up would wait for its next heartbeat."""
