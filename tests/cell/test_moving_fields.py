@@ -68,9 +68,10 @@ def test_compare_tolerates_only_what_time_explains(tmp_path, capsys):
     assert compared({"f": LATE}, {"f": -1}) == compared({"f": -1}, {"f": -1, "g": LATE}) == '  db0 "h": hash'
 
 
-def test_a_field_outlives_its_deadline_while_a_file_is_read(tmp_path):
+def test_a_field_outlives_its_deadline_while_a_log_is_read(tmp_path):
     text = "HSET h f 1\nHPEXPIREAT h 5 FIELDS 1 f\nHSET h g 1\nHPERSIST h FIELDS 1 f\nHSETEX gone PXAT 5 FIELDS 1 f 1\n"
-    [key], left = read(tmp_path, text)
+    (tmp_path / "keys.aof").write_text(text)
+    [key], left = read(tmp_path / "keys.aof")
     assert (sorted(key.items), left) == ([(b"f", b"1"), (b"g", b"1")], {"deadline has passed": 1})
 
 

@@ -10,8 +10,7 @@ REFUSED = {
 """By what a cell lacks: the commands whose error says so. A name with a point at its end is the beginning of several."""
 
 _OTHERS = {
-    "": "clusterscan commandlog hotkeys migrate pfselftest psync replconf replicaof restore-asking slaveof sync "
-    "trimslots",
+    "": "clusterscan commandlog hotkeys migrate pfselftest psync replicaof restore-asking slaveof trimslots",
     "client|": "capa import-source",
     "cluster|": "addslots addslotsrange bumpepoch cancelslotmigrations count-failure-reports countkeysinslot delslots "
     "delslotsrange failover flushslot flushslots forget getkeysinslot getslotmigrations links meet migrateslots "

@@ -73,7 +73,7 @@ OTHERWISE_AFTER = set("""
 """.split())
 # ... and most options of later versions.
 MORE_OPTIONS = set("""
-    bitop delex geosearch geosearchstore set xadd xreadgroup xtrim zinter zinterstore zunion zunionstore
+    bitop delex geosearch geosearchstore set xadd xreadgroup xtrim zinter zinterstore zscan zunion zunionstore
 """.split())
 CORRECTED_LATER = {"hpttl", "httl"}  # the model lacks the tip that their replies vary
 UNDESCRIBED = {"replconf"}  # Redis lists no arguments for it

@@ -201,14 +201,15 @@ cdef uint64_t db_visits_xread(DbCall *call) noexcept nogil:
     cdef uint32_t i
     if call.words <= call.count:
         return 0
-    if 0 < how.count <= STREAM_FEW and how.idle_ms < 0:
-        return visits * <uint64_t>(how.count + 1)
+    for i in range(call.count if how.idle_ms >= 0 else 0):
+        if stream_open_part(call, i, &how, &part):   # each that it looks at may be claimed, too
+            visits += 2 * stream_count(stream_idle_span(part.c, part.group.number, call.count))
+    if 0 < how.count <= STREAM_FEW:
+        return visits + call.count * <uint64_t>how.count
     for i in range(call.count):
         if not stream_part(call, i, &how, &part):
             return INTEGER_MAX   # an earlier part of a transaction may remove the cause
         visits += stream_count(part.span)
-        if how.idle_ms >= 0:   # each may be claimed, too
-            visits += 2 * stream_count(stream_idle_span(part.c, part.group.number, call.count))
     return visits
 
 

@@ -219,20 +219,23 @@ def _bytes_of(c: Collection, ranks: range, is_history: bool) -> int:
     return entry_bytes(c, ranks)
 
 
-def _visits(call: Call, at: int, options: _Options) -> int:
-    part, c = _part(call, at, options), _stream(call, at)
-    looks = 0 if options.idle_ms < 0 else len(searched(c, _group(call, at, c, options).number, len(call.keys)))
-    return len(part.ranks) + 2 * looks  # each may be claimed, too
+def _looks(call: Call, at: int, options: _Options) -> int:
+    try:
+        c = _stream(call, at)
+        return len(searched(c, _group(call, at, c, options).number, len(call.keys)))
+    except Refused:
+        return 0
 
 
 def visits_xread(call: Call) -> int:
     options, keys = _options(call), len(call.keys)
     if len(call.words) <= keys:
         return 0
-    if 0 < options.most <= spec.STREAM_FEW and options.idle_ms < 0:
-        return keys * (options.most + 1)
+    visits = keys + 2 * sum(_looks(call, at, options) for at in range(keys) if options.idle_ms >= 0)  # and claims
+    if 0 < options.most <= spec.STREAM_FEW:
+        return visits + keys * options.most
     try:
-        return keys + sum(_visits(call, at, options) for at in range(keys))
+        return visits + sum(len(_part(call, at, options).ranks) for at in range(keys))
     except Refused:  # an earlier part of a transaction may remove the cause
         return INTEGER_MAX
 

@@ -9,7 +9,7 @@ from types import ModuleType
 from tests.compat.redis_server.served import Served
 from tests.compat.redis_server.test_transactions import Clients
 from tests.compat.redis_server.types.beside import agree
-from tests.compat.redis_server.witness import Redis, shown, split
+from tests.compat.redis_server.witness import MODEL, Redis, shown, split
 
 from fastpaxos_live.codec.ops import is_read, op_code, op_decode
 from fastpaxos_live.codec.users import command_of
@@ -22,6 +22,7 @@ LAST_PARTS = (b"SPOP", b"SORT", b"SORT_RO")  # the redis-server must catch up; o
 CALL = [b"EVAL", b"return redis.pcall(unpack(ARGV))", b"0"]
 EXECUTED = b"*0\r\n"
 # Changes that the WATCH of Redis misses. PFDEBUG may make a value dense.
+NEED_MEMORY_IN_MODEL = b"HEXPIRE HEXPIREAT HPEXPIRE HPEXPIREAT".split()  # and not in Redis 8
 UNNOTICED = b"PFDEBUG XACK XACKDEL XAUTOCLAIM XCLAIM XDELEX XGROUP XNACK XREADGROUP XSETID".split()
 NOT_KEPT = b"-ERR this was done, but"
 
@@ -135,6 +136,9 @@ def without_memory(both: Both, requests: Iterable[Request]) -> None:
     """Send each request while the memory is full, and once more afterwards if it was refused."""
     refused = 0
     for args in requests:
+        if both.redis.version > MODEL and args[0].upper() in NEED_MEMORY_IN_MODEL:
+            alone(both, [args])
+            continue
         both.limit_memory(1)
         ours, theirs = both.replies(*args)
         both.limit_memory(0)
