@@ -69,7 +69,7 @@ ON_ANY = "COPY $k $o REPLACE; COPY $k $o; RENAME $k $o; TYPE $k"  # a key of the
 ALONE = {  # these would not wait in a transaction
     "x": """
         XREAD COUNT $n BLOCK $w STREAMS $x $e; XREADGROUP GROUP $r $c COUNT $n BLOCK $w STREAMS $x >;
-        XREADGROUP GROUP $r $c CLAIM $w BLOCK $w STREAMS $x >"""}
+        XREADGROUP GROUP $r $c COUNT $n CLAIM $w BLOCK $w STREAMS $x >"""}
 PLAIN = (Kind.DEL, Kind.PEXPIRE, Kind.PEXPIRE, Kind.PERSIST, Kind.PTTL, Kind.VERSION, Kind.VERSION, Kind.SET_PX)
 FILLS = {"h": "HSET $h $m $v", "l": "RPUSH $l $v", "s": "SADD $s $v", "z": "ZADD $z $f $v", "x": "XADD $x * $m $v"}
 WHOLE = {
