@@ -1,9 +1,9 @@
 """A follower's clients get their replies although the master dies, and each write takes effect once."""
 
 import pytest
-from tests.kit.hand import CLIENT, Cell
+from tests.kit.hand import CELL_ID, CLIENT, LEASE_US, Cell
 
-from fastpaxos_live.codec.frames import value_header
+from fastpaxos_live.codec.frames import frame_encode, value_header
 from fastpaxos_live.codec.ops import op_code, op_count, op_places
 from fastpaxos_live.spec.formats import ACCEPT, HEARTBEAT, STREAM_DATA, STREAM_REPLIES, VALUE_BYTES
 from fastpaxos_live.spec.limits import LOGGED_REPLY_BYTES_MAX, OWN_REPLIES_BYTES_MAX
@@ -200,6 +200,23 @@ def test_the_same_master_on_a_new_connection_decides_nothing(core):
         cell.replicas[one].open_peer(other, 1)
     cell.run(10_000)
     assert cell.replies[cell.me].startswith(UNKNOWN + b"the connection to the master broke")
+
+
+def test_a_master_that_boosts_past_a_rival_leaves_no_request_waiting(core):
+    cell = Failover(core).begin()
+    [rival] = set(cell.ids) - {cell.old, cell.me}
+    number = (cell.replicas[cell.me].status()["promised"] >> 24) + 1 << 24 | rival << 16 | 1
+    cell.lose, cell.cut = {STREAM_DATA}, {(cell.old, cell.me), (cell.me, cell.old)}
+    cell.run(LEASE_US * 3 // 2)
+    for _ in range(2):  # the first one only gets a promise
+        cell.replicas[cell.me].feed_peer(rival, 0, frame_encode(CELL_ID, HEARTBEAT, rival, 1, number, extra=LEASE_US))
+        cell.run(2000)
+    cell.replies[cell.me] = b""
+    cell.feed_client(cell.me, b"INCR n")
+    cell.run(1000)
+    cell.lose, cell.cut = set(), set()
+    cell.until(lambda: cell.replies[cell.me], 4 * LEASE_US)
+    assert cell.replies[cell.me].startswith(UNKNOWN) and cell.master() == cell.old
 
 
 def test_without_a_next_master_the_outcome_stays_unknown(core):

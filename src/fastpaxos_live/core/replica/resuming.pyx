@@ -20,6 +20,8 @@ cdef struct Resuming:
     uint64_t applied    # as seen by the last look at these, ...
     uint32_t master     # ... with the master ...
     uint64_t number     # ... and its number
+    uint64_t settled_at  # a lease after these two came, when an election would have brought its epoch, ...
+    bint is_settled     # ... and whether that had passed
     uint64_t read_bytes  # bounds of the reads that marks.pyx has run within the current entry: their bytes ...
     uint64_t read_cost   # ... and their cost
 
@@ -153,8 +155,11 @@ cdef void resuming_turn(ReplicaState *replica) noexcept nogil:
     cdef uint64_t number = replica.opened if replica_serving(replica) else log_reign_of(&replica.log, master)
     cdef Client *c
     debug_expect(r.origin != 0, b"only a marked stream can be undecided")
-    if r.applied == log_applied(&replica.log) and r.master == master and r.number == number:
+    if r.master != master or r.number != number:
+        r.settled_at = replica.now + replica.settings.log.lease_us
+    elif r.applied == log_applied(&replica.log) and r.is_settled == (replica.now >= r.settled_at):
         return
+    r.is_settled = replica.now >= r.settled_at
     r.has_undecided, r.applied, r.master, r.number = False, log_applied(&replica.log), master, number
     for i in range(replica.clients.capacity):
         c = replica.clients.items[i]
@@ -174,7 +179,7 @@ cdef void resuming_decide(ReplicaState *replica, Client *c, uint32_t master, uin
         forward_end(replica, c, MASTER_CHANGED)
         client_resume(replica, c)
     elif not is_decided:
-        if master == f.lost_link and number == f.lost_number:   # it lives, so no other epoch will come
+        if resuming_keeps_its_epoch(replica, f, master, number):
             forward_end(replica, c, CUT_OFF)
     elif master and (number < replica.opened or (number <= f.number and master != f.lost_link)):
         return   # it is the one that has stepped down
@@ -184,6 +189,16 @@ cdef void resuming_decide(ReplicaState *replica, Client *c, uint32_t master, uin
         client_resume(replica, c)
     elif master:
         resuming_send_again(replica, c, master)
+
+
+cdef bint resuming_keeps_its_epoch(
+    const ReplicaState *replica, const Forwarding *f, uint32_t master, uint64_t number
+) noexcept nogil:
+    # Whether no other epoch will come: the stream's master lives, or another one has boosted past its number.
+    cdef bint is_other = replica.resuming.is_settled and master != 0 and master != host_owner(NULL, f.number)
+    if master == f.lost_link and number == f.lost_number:
+        return True
+    return is_other and master == host_owner(NULL, replica.opened) and number > f.number
 
 
 cdef inline bint resuming_is_decided(const ReplicaState *replica, const Forwarding *f) noexcept nogil:

@@ -12,6 +12,7 @@ from ...codec.reply import null_array
 from ...spec.levels import LEVEL_MARKS
 from ...spec.operations import PUBLISHES
 from ..commands.request import READ, WATCH
+from ..log.questions import Questions
 from . import connection as machine
 from .batch import Batches
 from .client import _KEPT_PLAIN, _KEPT_TESTED, _KEPT_WATCH, DUE, TRYING, Client, Stream, _Kept, is_exec
@@ -39,6 +40,8 @@ class Resuming:
         self.clock, self.log, self.clients = forwarding.clock, forwarding.log, forwarding.clients
         self.has_undecided = False  # perhaps
         self.seen = 0, 0, 0  # by the last look at these: the applied instance, the master, and its number
+        self._settled_at = 0  # a lease after these two came, when an election would have brought its epoch, ...
+        self._is_settled = False  # ... and whether that had passed
 
     def number_for(self, master: int) -> int:
         """Return the number for requests that begin now, or 0 if their writes can't be marked."""
@@ -73,7 +76,7 @@ class Resuming:
         stream._is_undecided, stream._lost_link = True, lost_link
         stream._lost_number = max(stream._number, self.log._reign_of(lost_link))  # it may have boosted
         self.clients.account(client)
-        self.has_undecided, self.seen = True, (0, 0, 0)
+        self.has_undecided, self.seen = True, (0, *self.seen[1:])
         return True
 
     def turn(self) -> None:
@@ -82,8 +85,12 @@ class Resuming:
             return
         master = self.log.master()
         number = self.batches.opened if self.log.serving() else self.log._reign_of(master)
-        if self.seen == (self.log.applied(), master, number):
+        if self.seen[1:] != (master, number):
+            self._settled_at = self.clock.now + self.log._settings().lease_us
+        is_settled = self.clock.now >= self._settled_at
+        if self.seen == (self.log.applied(), master, number) and is_settled == self._is_settled:
             return
+        self._is_settled = is_settled
         self.has_undecided, self.seen = False, (self.log.applied(), master, number)
         for client in self.clients.by_id():
             if client.stream._is_undecided and machine.connection_hears(client):
@@ -99,7 +106,7 @@ class Resuming:
             self.forwarding._end(client, MASTER_CHANGED)
             self.forwarding.replies.resume(client)
         elif not is_decided:
-            if master == stream._lost_link and number == stream._lost_number:  # it lives, so no other epoch will come
+            if self._keeps_its_epoch(stream, master, number):
                 self.forwarding._end(client, CUT_OFF)
         elif master and (number < self.batches.opened or number <= stream._number and master != stream._lost_link):
             return  # it is the one that has stepped down
@@ -109,6 +116,13 @@ class Resuming:
             self.forwarding.replies.resume(client)
         elif master:
             self._send_again(client, master)
+
+    def _keeps_its_epoch(self, stream: Stream, master: int, number: int) -> bool:
+        # Whether no other epoch will come: the stream's master lives, or another one has boosted past its number.
+        if master == stream._lost_link and number == stream._lost_number:
+            return True
+        is_other = self._is_settled and master not in (0, Questions.owner(stream._number))
+        return is_other and master == Questions.owner(self.batches.opened) and number > stream._number
 
     def _is_decided(self, stream: Stream) -> bool:
         return self.batches.opened > stream._number or stream.answered >= stream.sent
