@@ -10,6 +10,7 @@ from tests.kit.payloads import recorded
 from fastpaxos_live.codec.frames import value_encode
 from fastpaxos_live.codec.ops import op_decode, op_encode
 from fastpaxos_live.codec.rdb import seal
+from fastpaxos_live.codec.rdb_read import has_expiring_fields
 from fastpaxos_live.codec.words import pack_words, unpack_words
 from fastpaxos_live.spec.formats import OPERATIONS
 from fastpaxos_live.spec.types.dump import OP_RESTORE_WORDS
@@ -49,7 +50,11 @@ class Payloads(Target):
 
     def check(self, data: bytes) -> None:
         probes = pair(SEED, VALUE_BYTES_MAX)
-        check_outcome(probes, both(probes, b"RESTORE", b"k", b"0", seal(data)))
+        reply = both(probes, b"RESTORE", b"k", b"0", seal(data))
+        if reply == b"+OK\r\n" and has_expiring_fields(data[0], False) and both(probes, b"EXISTS", b"k") == b":0\r\n":
+            probes[1].check()  # all its fields have expired
+        else:
+            check_outcome(probes, reply)
 
 
 class Words(Target):
