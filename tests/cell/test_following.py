@@ -362,6 +362,13 @@ def test_a_cluster(port, capsys, tmp_path, monkeypatch):  # noqa: F811
             patched.setattr(cutover, "_come_close", lambda _: first("CLUSTER", "SETSLOT", slot, "MIGRATING", target))
             assert "moving a slot" in move.cut_over(code=1) and move.is_held()
         first("CLUSTER", "SETSLOT", slot, "STABLE")
+        with redis_server(tmp_path, *settings[:3], "empty.conf", "--cluster-port", str(free_ports(1)[0])) as empty:
+            third = asker(empty)
+            third("CLUSTER", "MEET", HOST, ports[0], buses[0])
+            wait_until(lambda: b"known_nodes:3" in first("CLUSTER", "INFO"), "it has joined")
+            wait_until(lambda: b"handshake" not in first("CLUSTER", "NODES") + third("CLUSTER", "NODES"), "it is known")
+            third("CLUSTER", "SETSLOT", slot, "IMPORTING", first("CLUSTER", "MYID"))
+            assert "moving a slot" in move.run("import", move.url, move.cell, "--dry-run", code=1)
         assert "resumed" in move.cut_over()
         assert (move.here("MGET", "a", "b"), move.here("FCALL", "f", 0)) == ([b"2", b"1"], 7)
         with pytest.raises(redis.ResponseError, match="NOREPLICAS"):

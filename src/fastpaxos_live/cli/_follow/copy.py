@@ -203,10 +203,10 @@ class Copy:
         layout, marks = self._position
         if layout != self.source.layout:
             raise Anew("the cluster has moved slots")
+        if any(shard.has_lost(mark) for shard, mark in zip(self.source.shards, marks, strict=True)):
+            raise Anew("the source has lost its last writes, as in a failover; the cell drops them, too")
         if all(shard.may_resume(mark) for shard, mark in zip(self.source.shards, marks, strict=True)):
             self._link(marks)
-        if any(shard.has_lost(mark) for shard, mark in zip(self.source.shards, marks, strict=True)):
-            raise Anew("a master of the cluster has lost its last writes, as in a failover; the cell drops them, too")
         if len(self.streams) < len(marks):
             raise Anew("the source no longer has the writes since the cell's position; raise its repl-backlog-size")
         self._mirror_libraries()

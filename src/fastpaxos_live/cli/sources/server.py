@@ -39,6 +39,7 @@ STEP_BYTES = 1 << 20
 DUMP_BYTES_MAX = 32 << 20  # of memory for a collection; DUMP of a larger one holds the server up for too long
 UNKNOWN_BYTES = STEP_BYTES // 16  # assumed for a collection if the server refuses MEMORY USAGE
 PAGED_ATTEMPTS = 3
+EMPTY_MASTER_S = 2.0  # for the reply of a cluster's master without slots
 TIMEOUT_S = 30.0
 DUMP_TIMEOUT_S = 600.0
 STRING = "string"
@@ -158,9 +159,20 @@ def _masters(url: Url) -> list[Master] | None:
                 except InputError:
                     raise Incomplete(f"the cluster's master {id} has no address") from None
                 masters.append(Master(id, place, slots))
+            elif "master" in flags.split(",") and not {"fail", "fail?", "noaddr", "handshake"} & {*flags.split(",")}:
+                _check_empty_master(url, Master(id, None, ()), None if "myself" in flags else address.partition("@")[0])
     if covered < CLUSTER_SLOTS:
         raise Incomplete(f"only {covered} of the cluster's {CLUSTER_SLOTS} slots have a master; see --one-node")
     return sorted(masters, key=lambda master: master.id)
+
+
+def _check_empty_master(url: Url, master: Master, address: str | None) -> None:
+    # It has keys while its first slot is on the way, which only it may show. One that is down is probably a former one.
+    with suppress(InputError, redis.ConnectionError, redis.TimeoutError):
+        if address is not None:
+            url = url._replace(addresses=(parse_address(address),), scheme=url.scheme.replace("unix", "redis"), path="")
+        with closing(_connect(url, timeout_s=EMPTY_MASTER_S)) as server:
+            _check_node(server, master)
 
 
 def _nodes(server: redis.Redis) -> list[list[str]]:
