@@ -261,6 +261,8 @@ cdef void waiters_leave(ReplicaState *replica, Waiter *w) noexcept nogil:
             line.key.waiters -= 1
             all.own_keys -= line.key.waiters == 0
             line.woken -= w.is_woken
+            if w.is_woken and w.idle_ms >= 0:   # there may be more idle entries
+                line.looks_at = 0
             if not ring_is_empty(&line.waiters):
                 waiters_review(all, line)
         if ring_is_empty(&line.waiters) and ring_is_empty(&line.hints):
@@ -529,7 +531,7 @@ cdef bint waiters_can_claim(ReplicaState *replica, const Waiter *w) noexcept nog
     cdef Line *line
     for i in range(w.count if w.state == WAITER_PARKED and log_master(&replica.log) else 0):
         line = w.places[i].line
-        if replica.now >= line.looks_at:
+        if replica.now >= line.looks_at and not replica_is_busy(replica):
             count = 0
             line.oldest_ms = db_longest_idle(
                 replica.dbs.of[line.key.database], awaited_name(line.key), line_group(line), &count)

@@ -102,6 +102,8 @@ class Waiters:
                 key._waiters -= 1
                 self._own_keys -= not key._waiters
                 line.woken -= waiter.is_woken
+                if waiter.is_woken and waiter._idle_ms >= 0:  # there may be more idle entries
+                    line._looks_at = 0
                 if line.waiters:
                     self._review(line)
             if line.waiters or line._hints:
@@ -260,7 +262,7 @@ class Waiters:
     def _can_claim(self, waiter: Waiter) -> bool:
         # By this replica's state and clock. A line has one look for all its waiters, and wakes one of them after it.
         for line in waiter.lines if waiter.state == PARKED and self.log.master() else ():
-            if self.clock.now >= line._looks_at:
+            if self.clock.now >= line._looks_at and not self.scheduler.is_busy():
                 line._oldest_ms, count = _longest_idle(self.dbs.of(line.key.database), line.key.name, line.group)
                 line._looks_at = self.clock.now + IDLE_LOOK_US + IDLE_LOOK_EACH_US * count
                 self.scheduler.charge(count)
