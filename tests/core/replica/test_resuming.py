@@ -202,17 +202,19 @@ def test_the_same_master_on_a_new_connection_decides_nothing(core):
     assert cell.replies[cell.me].startswith(UNKNOWN + b"the connection to the master broke")
 
 
-def test_a_master_that_boosts_past_a_rival_leaves_no_request_waiting(core):
+@pytest.mark.parametrize("is_at_rival", [True, False])
+def test_a_master_that_boosts_past_a_rival_leaves_no_request_waiting(core, is_at_rival):
     cell = Failover(core).begin()
     [rival] = set(cell.ids) - {cell.old, cell.me}
     number = (cell.replicas[cell.me].status()["promised"] >> 24) + 1 << 24 | rival << 16 | 1
     cell.lose, cell.cut = {STREAM_DATA}, {(cell.old, cell.me), (cell.me, cell.old)}
+    cell.replies[cell.me] = b""
+    cell.feed_client(cell.me, *[b"INCR n"] * (not is_at_rival))
     cell.run(LEASE_US * 3 // 2)
     for _ in range(2):  # the first one only gets a promise
         cell.replicas[cell.me].feed_peer(rival, 0, frame_encode(CELL_ID, HEARTBEAT, rival, 1, number, extra=LEASE_US))
         cell.run(2000)
-    cell.replies[cell.me] = b""
-    cell.feed_client(cell.me, b"INCR n")
+    cell.feed_client(cell.me, *[b"INCR n"] * is_at_rival)
     cell.run(1000)
     cell.lose, cell.cut = set(), set()
     cell.until(lambda: cell.replies[cell.me], 4 * LEASE_US)

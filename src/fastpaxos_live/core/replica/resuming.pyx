@@ -156,7 +156,7 @@ cdef void resuming_turn(ReplicaState *replica) noexcept nogil:
     cdef Client *c
     debug_expect(r.origin != 0, b"only a marked stream can be undecided")
     if r.master != master or r.number != number:
-        r.settled_at = replica.now + replica.settings.log.lease_us
+        r.settled_at = replica.now + replica.settings.log.lease_us + replica.settings.log.beat_us
     elif r.applied == log_applied(&replica.log) and r.is_settled == (replica.now >= r.settled_at):
         return
     r.is_settled = replica.now >= r.settled_at
@@ -194,11 +194,11 @@ cdef void resuming_decide(ReplicaState *replica, Client *c, uint32_t master, uin
 cdef bint resuming_keeps_its_epoch(
     const ReplicaState *replica, const Forwarding *f, uint32_t master, uint64_t number
 ) noexcept nogil:
-    # Whether no other epoch will come: the stream's master lives, or another one has boosted past its number.
-    cdef bint is_other = replica.resuming.is_settled and master != 0 and master != host_owner(NULL, f.number)
+    # Whether no other epoch will come: the stream's master lives, or that of this epoch has boosted past its number.
+    cdef bint is_same_process = (number ^ replica.opened) & 0xFFFFFF == 0   # the replica and its incarnation
     if master == f.lost_link and number == f.lost_number:
         return True
-    return is_other and master == host_owner(NULL, replica.opened) and number > f.number
+    return replica.resuming.is_settled and is_same_process and number > f.number
 
 
 cdef inline bint resuming_is_decided(const ReplicaState *replica, const Forwarding *f) noexcept nogil:

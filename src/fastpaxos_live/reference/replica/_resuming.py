@@ -12,12 +12,13 @@ from ...codec.reply import null_array
 from ...spec.levels import LEVEL_MARKS
 from ...spec.operations import PUBLISHES
 from ..commands.request import READ, WATCH
-from ..log.questions import Questions
 from . import connection as machine
 from .batch import Batches
 from .client import _KEPT_PLAIN, _KEPT_TESTED, _KEPT_WATCH, DUE, TRYING, Client, Stream, _Kept, is_exec
 from .forward import Forwarding
 from .replies import CUT_OFF, MASTER_CHANGED
+
+_PROCESS_BITS = 0xFFFFFF  # of a sequence number: the replica and its incarnation
 
 
 def _is_resumable(client: Client) -> bool:
@@ -86,7 +87,7 @@ class Resuming:
         master = self.log.master()
         number = self.batches.opened if self.log.serving() else self.log._reign_of(master)
         if self.seen[1:] != (master, number):
-            self._settled_at = self.clock.now + self.log._settings().lease_us
+            self._settled_at = self.clock.now + self.log._settings().lease_us + self.log._settings().beat_us
         is_settled = self.clock.now >= self._settled_at
         if self.seen == (self.log.applied(), master, number) and is_settled == self._is_settled:
             return
@@ -118,11 +119,11 @@ class Resuming:
             self._send_again(client, master)
 
     def _keeps_its_epoch(self, stream: Stream, master: int, number: int) -> bool:
-        # Whether no other epoch will come: the stream's master lives, or another one has boosted past its number.
+        # Whether no other epoch will come: the stream's master lives, or this epoch's has boosted past its number.
         if master == stream._lost_link and number == stream._lost_number:
             return True
-        is_other = self._is_settled and master not in (0, Questions.owner(stream._number))
-        return is_other and master == Questions.owner(self.batches.opened) and number > stream._number
+        is_same_process = (number ^ self.batches.opened) & _PROCESS_BITS == 0
+        return self._is_settled and is_same_process and number > stream._number
 
     def _is_decided(self, stream: Stream) -> bool:
         return self.batches.opened > stream._number or stream.answered >= stream.sent
