@@ -266,6 +266,11 @@ class Keyspace:
 
     run_unlink = run_getdel = run_del
 
+    def run_delex(self, key: bytes, *condition: bytes) -> None:
+        if condition and not self._is_logged:  # a server logs only those that have deleted
+            raise ValueError("its condition is not tested in a file; send it to the cell")
+        self.run_del(key)
+
     def run_rename(self, key: bytes, to: bytes) -> None:
         if key not in self._keys:
             raise ValueError(f"there is no key {shown(key)}")
