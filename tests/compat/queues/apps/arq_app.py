@@ -22,4 +22,4 @@ if __name__ == "__main__":
         assert run(run(pool.enqueue_job("job", -1, _defer_by=0.2, _job_id="once")).result(30)) == -2
         assert run(pool.enqueue_job("job", -1, _job_id="once")) is None
     else:
-        common.produce(lambda number: run(pool.enqueue_job("job", number)))
+        common.produce(lambda number: run(pool.enqueue_job("job", number)).job_id)  # None is no job: see the docs
