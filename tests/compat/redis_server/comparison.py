@@ -370,8 +370,9 @@ def ask_redis(port: int, data: bytes) -> list[bytes]:
         redis.send(pipeline)
         found += [redis.reply() for _ in split(pipeline)]
     redis.send(last)
-    while (reply := redis.reply()) and END not in reply:
-        found.append(reply)
+    with suppress(ConnectionResetError):  # after QUIT, if it has not read the rest
+        while (reply := redis.reply()) and END not in reply:
+            found.append(reply)
     redis.close()
     return found
 
@@ -454,6 +455,7 @@ def main() -> int:
     parser.add_argument("--redis", metavar="PROGRAM", default=newest(), help="the redis-server to compare with")
     options = parser.parse_args()
     with witnesses(options.redis) as ports:
+        print(f"seed {options.seed}", file=sys.stderr)  # in case a server fails
         comparison = Comparison(InProcess(options.core), options.seed, ports)
         comparison.run_samples()
         comparison.run(options.requests)

@@ -12,7 +12,7 @@ from random import Random
 
 import pytest
 from tests.compat.redis_server.types.beside import NAMES, generator
-from tests.compat.redis_server.witness import Redis, redis_server
+from tests.compat.redis_server.witness import Redis, redis_at_least, redis_server
 from tests.kit import ROOT
 
 from fastpaxos_live.cli.compound import Compound
@@ -136,7 +136,8 @@ def collections_in(path):
 @pytest.mark.parametrize("name", NAMES)
 def test_the_collections_after_random_writes(tmp_path, name):
     requests, count = generator(name).requests(Random(1), False), 0
-    with redis_server(tmp_path, "--appendonly", "yes", "--appendfsync", "no") as port:
+    since = getattr(generator(name), "SINCE", (7, 0))
+    with redis_at_least(since, tmp_path, "--appendonly", "yes", "--appendfsync", "no") as port:
         server = Redis(port)
         for _ in range(3):
             for args in islice(requests, 500):

@@ -69,7 +69,7 @@ def talking(request: pytest.FixtureRequest, port: int) -> Talking:
 def test_a_conversation(talking: Talking, redis: Redis, port: int, title: str, place: str) -> None:
     id, witnesses, ids = talking.serving if place == "master" else talking.follower, Witnesses(port, redis), {}
     try:
-        for line in ["control: FLUSHALL", *CONVERSATIONS[title]]:
+        for line in ["control: FLUSHALL ASYNC", *CONVERSATIONS[title]]:
             name, text = re.split(":? ", line, maxsplit=1)
             if name not in ids:
                 witnesses.connect(name)

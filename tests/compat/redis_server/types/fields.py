@@ -52,7 +52,7 @@ def requests(random: Random, large: bool) -> Iterator[list[bytes]]:
             [b"EXPIREAT", random.choice(SECONDS[:3]), *condition], [b"COPY", random.choice(KEYS), b"REPLACE"],
             [b"HSET", *(word for at in range(size) for word in (b"f%d" % at, b"7"))],
         ])  # fmt: skip
-        args = [name, key, *rest]
+        args = [name, KEYS[0] if name == b"COPY" and key not in KEYS else key, *rest]  # or all would become strings
         yield hashes.spoiled(random, args) if name[:1] == b"H" and name != b"HSCAN" else args
 
 

@@ -26,5 +26,6 @@ def requests(random: Random, large: bool) -> Iterator[list[bytes]]:
 
 
 def alike(args: list[bytes], ours: object, theirs: object) -> bool:
-    """Redis makes a string raw even by a SETBIT that changes nothing."""
-    return args[0] == b"OBJECT" and ours in (b"int", b"embstr") and theirs == b"raw"
+    """Redis makes a string raw even by a SETBIT that changes nothing. It packs a list's numbers, or in 7.0 no list."""
+    is_list = args[0] == b"OBJECT" and {ours, theirs} == {b"listpack", b"quicklist"}
+    return is_list or args[0] == b"OBJECT" and ours in (b"int", b"embstr") and theirs == b"raw"

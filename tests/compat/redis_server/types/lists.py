@@ -95,6 +95,8 @@ def requests(random: Random, large: bool) -> Iterator[list[bytes]]:
         for form in random.choices([*FORMS], [*FORMS.values()], k=200):
             args = [word for name in form.split() for word in getattr(words, name, lambda n=name: [n.encode()])()]
             would_wait = args[0].startswith(b"B") and b"missing" in args
+            if args[0] == b"LSET" and len(args[2]) >= len(b"4294967296"):
+                continue  # Redis 7.2 and later may cut this index to 32 bits
             if not would_wait or random.random() < 0.05:  # that takes a redis-server up to 100 ms
                 yield args[:-1] if random.random() < 0.01 and len(args) < 4 else args
 

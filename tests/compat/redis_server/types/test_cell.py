@@ -77,6 +77,8 @@ def test_the_events_are_those_of_redis(redis: Redis, port: int, core: str, count
     listener.close()
     of_types = {event for event, letter in enumerate(events.CLASSES) if letter in set("hlszt")} | {events.EVENT_PFADD}
     of_types -= {events.EVENT_HEXPIRE, events.EVENT_HPERSIST, events.EVENT_HEXPIRED}  # see ../test_fields.py
+    if "sort" not in known_to(redis.version):
+        of_types -= {events.EVENT_SORTSTORE}
     assert [events.NAMES[event] for event in of_types - seen] == [] if has_all else len(seen & of_types) > 20
 
 
