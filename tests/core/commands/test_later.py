@@ -34,6 +34,7 @@ CASES = [  # the requests before, those whose replies count, and these
     ("INCREX n PX 9 ENX", "INCREX n PX 99 ENX; PTTL n; INCREX n PERSIST; PTTL n", [[2, 1], 9, [3, 1], -1]),
     (f"SET n {MAX}", f"INCREX n; INCREX n UBOUND -{MAX} SATURATE", [[MAX, 0], "-ERR applied increment"]),
     ("SET n 1.5", "INCREX n BYFLOAT -9 LBOUND 0.25 SATURATE; INCREX n", [["0.25", "-1.25"], "-ERR value is not"]),
+    ("SET n 1", "INCREX n BYFLOAT 1 LBOUND inf UBOUND inf SATURATE", ["-ERR applied increment would be Inf"]),
     ("MSET x 7 y 1 z 3", "BITOP DIFF k x y z; BITCOUNT k; BITOP DIFF1 k y x; BITCOUNT k", [1, 1, 1, 2]),
     ("MSET x 7 y 1 z 3", "BITOP ANDOR k x y z; GET k; BITOP ONE k x y z; BITPOS k 1", [1, "3", 1, 5]),
     ("ZADD x 5 a 6 b; SADD y b", "ZUNION 2 x y WEIGHTS 1 3 AGGREGATE COUNT WITHSCORES", [["a", "1", "b", "4"]]),

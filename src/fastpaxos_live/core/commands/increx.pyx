@@ -219,7 +219,7 @@ cdef const char *increx_add_real(DbCall *call, const Increx *texts, const Item *
         sums[0] = low
     sums[1], old.negative = sums[0], not old.negative
     if not real_add(&sums[1], &old):
-        return REPLY_ERR_INCREX_APPLIED
+        return REPLY_ERR_INCREX_APPLIED_REAL
     old = sums[0]
     increx_store(call, item, entry, text_of(text, real_format(&old, text)), FORM_TEXT)
     return NULL

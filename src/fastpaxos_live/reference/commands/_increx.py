@@ -116,7 +116,7 @@ def run_increxfloat(call: Call) -> bytes:
     if new != total and not call.flags & spec.INCREX_SATURATE:
         return _reals(call, old, 0)
     if (applied := add_reals(new, -old)) is None:
-        return errors.ERR_INCREX_APPLIED
+        return errors.ERR_INCREX_APPLIED_REAL
     _store(call, format_real(new), spec.FORM_TEXT)
     return _reals(call, new, applied)
 
