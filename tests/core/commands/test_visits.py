@@ -55,6 +55,15 @@ def test_a_small_search_around_a_member_is_cheap(probe) -> None:
     assert probe.bound(encoded(probe, "GEOSEARCH g FROMMEMBER center BYRADIUS 99 km")) < 20 * HANDLED_VISIT
 
 
+@pytest.mark.parametrize("kind", KINDS)
+def test_the_options_of_a_search_do_not_count_before_there_are_polygons(kind: str) -> None:
+    probe = KINDS[kind](SEED, 1 << 20, 2)
+    probe.set_level(2)  # whose bound is frozen
+    probe.run(encoded(probe, GIVEN[-1]), T)
+    search = "GEOSEARCH g FROMLONLAT 10 50 BYRADIUS 99 km ASC"
+    assert probe.bound(encoded(probe, search + " ASC" * 200)) == probe.bound(encoded(probe, search))
+
+
 @pytest.mark.parametrize(
     "line",
     [

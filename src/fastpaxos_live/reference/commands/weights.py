@@ -14,6 +14,7 @@ from ...codec.integer import INTEGER_MAX
 from ...codec.ops import op_code, op_database, op_decode
 from ...codec.words import unpack_words
 from ...spec import operations as spec
+from ...spec.levels import LEVEL_POLYGONS
 from ...spec.limits import CHECKED_BYTES, DATABASES_MAX, GAINED_PLACES, GROWN_COPY, GROWN_MEMBER
 from ...spec.types.geo import GEO_EDGES_EACH, OP_GEOSEARCH, OP_GEOSEARCHSTORE
 from ...spec.types.sort import SORT_BYTES_MAX, SORT_STEP_VISITS
@@ -122,8 +123,8 @@ def members_handled(all: Databases, part: bytes, growths: Sequence[Pending]) -> 
     if opcode not in spec.VISITS:
         return 0
     members, size, _ = _visited(all, part, [key for key, _ in op_decode(part, 0).items], growths)
-    if opcode in (OP_GEOSEARCH, OP_GEOSEARCHSTORE):  # an edge of a polygon has two words
-        edges = len(unpack_words(op_decode(part, 0).items[0][1])) // 2
+    if opcode in (OP_GEOSEARCH, OP_GEOSEARCHSTORE) and all.level >= LEVEL_POLYGONS:
+        edges = len(unpack_words(op_decode(part, 0).items[0][1])) // 2  # each has two words
         members *= 1 + edges // GEO_EDGES_EACH
     return size + members * (spec.HANDLED_CHANGE if opcode in spec.SLOW_VISITS else spec.HANDLED_VISIT)
 
