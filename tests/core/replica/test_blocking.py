@@ -402,6 +402,14 @@ def test_a_waiter_claims_an_entry_that_becomes_idle(cell: Queues) -> None:
     assert not cell.heard[plain] and b"$1\r\nc\r\n" in cell.do("XPENDING s g")
 
 
+def test_waiters_claim_idle_entries_one_after_the_other_without_a_pause(cell: Queues) -> None:
+    cell.do("XGROUP CREATE s g 0 MKSTREAM", *["XADD s * f v"] * 3, "XREADGROUP GROUP g dead STREAMS s >")
+    waiters = [
+        cell.block(cell.master(), f"XREADGROUP GROUP g {name} COUNT 1 CLAIM 250 BLOCK 0 STREAMS s >") for name in "abc"]
+    cell.until(lambda: any(cell.heard[conn] for conn in waiters), 400_000)
+    assert len({cell.reply(conn) for conn in waiters}) == 3
+
+
 def test_a_follower_that_lags_sends_no_pops_for_elements_that_are_gone(cell: Queues) -> None:
     master = cell.master()
     me = cell.others(master)[0]
