@@ -80,6 +80,7 @@ STALLED_BYTES_MAX = 64 << 10  # read ahead from a client whose request must wait
 FLIGHT_BYTES_MAX = 16 << 20  # log entries in flight: a promise must be able to carry them over one channel
 HOOKED_READS_MAX = 64  # reads of one client queued behind its own writes: they are answered without a pause
 STREAMS_MAX = 1 << 20  # forwarded clients of one peer: more than any replica can be set to accept
+PROCESS_BITS = (1 << 24) - 1  # of a sequence number: the replica and its incarnation. The round is above them
 ROUNDS_AHEAD_MAX = 1 << 32  # a sequence number further above all known ones is rejected: it could exhaust the numbers
 INSTANCE_MAX = 1 << 62  # beyond any log, and far enough from the end of 64 bits
 TIME_MS_MAX = 1 << 53  # of a log entry: far beyond any clock, and far enough from the end of 64 bits

@@ -83,27 +83,26 @@ def _come_close(copy: Copy) -> None:
     raise CommandFailed("the copy does not keep up with the source, so there was no cutover")
 
 
-def _set_back(copy: Copy, shard: Shard, name: str, value: str) -> None:
-    try:
-        shard.client.config_set(name, value)
-    except redis.RedisError as error:
-        copy.progress.warn(f"{shard.url} may still refuse writes ({error}): run CONFIG SET {name} {value} there")
+def _set_back(copy: Copy, shard: Shard, former: dict[str, str]) -> None:
+    for name, value in former.items():
+        try:
+            shard.client.config_set(name, value)
+        except redis.RedisError as error:
+            copy.progress.warn(f"{shard.url} may still refuse writes ({error}): run CONFIG SET {name} {value} there")
 
 
 def _fence(copy: Copy, shard: Shard, undo: ExitStack) -> str:
     # Makes a master refuse writes until it restarts: a pause ends by itself. Returns the error if it does not let us.
+    changed: dict[str, str] = {}  # with the former values. A change counts as made unless the reply denies it
+    undo.callback(_set_back, copy, shard, changed)
+    name = ""
     try:
         former: Any = shard.client.config_get("min-replicas-*")
         for name, value in FENCE.items():
-            with ExitStack() as attempt:  # the change counts as made unless the reply denies it
-                attempt.callback(_set_back, copy, shard, name, former.get(name, "0"))
-                try:
-                    shard.client.config_set(name, value)
-                except redis.ResponseError:
-                    attempt.pop_all()
-                    raise
-                undo.push(attempt.pop_all())
+            changed[name] = former.get(name, "0")
+            shard.client.config_set(name, value)
     except redis.ResponseError as error:
+        changed.pop(name, None)
         return str(error)
     return ""
 

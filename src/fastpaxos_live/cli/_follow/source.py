@@ -8,7 +8,7 @@ from xxhash import xxh3_64_hexdigest
 
 from ...text import Url
 from ..errors import CommandFailed
-from ..sources.server import Master, _check_node, _connect, _identity, _is_replica_of_cell, _masters, _nodes, _reachable
+from ..sources.server import Master, _check_node, _connect, _identity, _is_replica_of_cell, _masters, _reachable
 
 MAJOR_MIN = 7  # earlier releases send their replicas durations in place of deadlines, and scripts in place of writes
 
@@ -99,9 +99,9 @@ class Source:
     def check_layout(self) -> None:
         """Raise RedisError if a cluster has moved slots or replaced a master since, or is moving a slot."""
         for shard, master in zip(self.shards, self._masters, strict=False):
-            _check_node(shard.client, master)  # only its own line shows that, and no stream if the other one is new
-            if not any(node[0] == master.id and (*node[8:],) == master.slots for node in _nodes(shard.client)):
-                raise redis.ConnectionError("the cluster has moved slots")  # the others may not have heard of it yet
+            # Only a node's own line shows a move under way, and the others may not have heard of its end.
+            if _check_node(shard.client, master) != master.slots:
+                raise redis.ConnectionError("the cluster has moved slots")
         if self._masters and _unplaced(self._look()[1]) != _unplaced(self._masters):
             raise redis.ConnectionError("the cluster has moved slots or replaced a master")
 

@@ -237,12 +237,15 @@ def _read_extras(server: redis.Redis, info: dict[str, Any], tally: Tally) -> Non
         tally._extras.read_users(server)
 
 
-def _check_node(server: redis.Redis, master: Master) -> None:
+def _check_node(server: redis.Redis, master: Master) -> tuple[str, ...]:
+    # Returns the slots that the node itself says it has.
     nodes = _nodes(server)
-    if not any(id == master.id and "myself" in flags for id, _, flags, *_ in nodes):  # as through a tunnel to one node
+    own = next((node for node in nodes if node[0] == master.id and "myself" in node[2]), None)
+    if own is None:  # as through a tunnel to one node
         raise Incomplete(f"another server answers here, not the cluster's master {master.id}; see --one-node")
     if any(word.startswith("[") for node in nodes for word in node[8:]):
         raise Incomplete(f"the cluster is moving a slot, {AGAIN} afterwards")
+    return (*own[8:],)
 
 
 def _check_identity(server: redis.Redis, identity: object) -> None:

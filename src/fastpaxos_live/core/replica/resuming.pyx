@@ -195,7 +195,7 @@ cdef bint resuming_keeps_its_epoch(
     const ReplicaState *replica, const Forwarding *f, uint32_t master, uint64_t number
 ) noexcept nogil:
     # Whether no other epoch will come: the stream's master lives, or that of this epoch has boosted past its number.
-    cdef bint is_same_process = (number ^ replica.opened) & 0xFFFFFF == 0   # the replica and its incarnation
+    cdef bint is_same_process = (number ^ replica.opened) & PROCESS_BITS == 0
     if master == f.lost_link and number == f.lost_number:
         return True
     return replica.resuming.is_settled and is_same_process and number > f.number

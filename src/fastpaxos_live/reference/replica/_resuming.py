@@ -10,6 +10,7 @@ from itertools import islice
 from ...codec.ops import op_has, op_size
 from ...codec.reply import null_array
 from ...spec.levels import LEVEL_MARKS
+from ...spec.limits import PROCESS_BITS
 from ...spec.operations import PUBLISHES
 from ..commands.request import READ, WATCH
 from . import connection as machine
@@ -17,8 +18,6 @@ from .batch import Batches
 from .client import _KEPT_PLAIN, _KEPT_TESTED, _KEPT_WATCH, DUE, TRYING, Client, Stream, _Kept, is_exec
 from .forward import Forwarding
 from .replies import CUT_OFF, MASTER_CHANGED
-
-_PROCESS_BITS = 0xFFFFFF  # of a sequence number: the replica and its incarnation
 
 
 def _is_resumable(client: Client) -> bool:
@@ -122,7 +121,7 @@ class Resuming:
         # Whether no other epoch will come: the stream's master lives, or this epoch's has boosted past its number.
         if master == stream._lost_link and number == stream._lost_number:
             return True
-        is_same_process = (number ^ self.batches.opened) & _PROCESS_BITS == 0
+        is_same_process = (number ^ self.batches.opened) & PROCESS_BITS == 0
         return self._is_settled and is_same_process and number > stream._number
 
     def _is_decided(self, stream: Stream) -> bool:
