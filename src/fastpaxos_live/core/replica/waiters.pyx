@@ -245,6 +245,19 @@ cdef Line *waiters_line(ReplicaState *replica, AwaitedKey *key, int awaits, Text
     return line
 
 
+cdef void waiters_look_again(ReplicaState *replica, Line *line) noexcept nogil:
+    cdef Ring *place = line.waiters.next
+    cdef Waiter *w
+    line.looks_at = 0
+    while place.owner != NULL:
+        w = <Waiter *>place.owner
+        if w.idle_ms >= 0 and w.state == WAITER_PARKED and w.deadline:
+            deadlines_drop(&replica.waiters, w)
+            deadlines_set(&replica.waiters, w, replica.now)
+            return
+        place = place.next
+
+
 cdef void waiters_leave(ReplicaState *replica, Waiter *w) noexcept nogil:
     # Take a waiter out of its lines. What it was woken for and did not take goes to the next one.
     cdef Waiters *all = &replica.waiters
@@ -262,7 +275,7 @@ cdef void waiters_leave(ReplicaState *replica, Waiter *w) noexcept nogil:
             all.own_keys -= line.key.waiters == 0
             line.woken -= w.is_woken
             if w.is_woken and w.idle_ms >= 0:   # there may be more idle entries
-                line.looks_at = 0
+                waiters_look_again(replica, line)
             if not ring_is_empty(&line.waiters):
                 waiters_review(all, line)
         if ring_is_empty(&line.waiters) and ring_is_empty(&line.hints):
@@ -363,9 +376,13 @@ cdef void deadlines_add(Waiters *all, Waiter *w, uint64_t now) noexcept nogil:
         w.asks_at = now + SESSION_TRY_US if w.in_session else <uint64_t>INSTANCE_MAX
     deadline = u64_min(deadline, u64_min(w.ends_at, w.asks_at))
     if deadline < <uint64_t>INSTANCE_MAX:
-        w.deadline = deadline
-        buf_add(&all.deadlines, &w, sizeof(Waiter *))
-        deadlines_place(all, w, deadlines_count(all) - 1)
+        deadlines_set(all, w, deadline)
+
+
+cdef void deadlines_set(Waiters *all, Waiter *w, uint64_t deadline) noexcept nogil:
+    w.deadline = deadline
+    buf_add(&all.deadlines, &w, sizeof(Waiter *))
+    deadlines_place(all, w, deadlines_count(all) - 1)
 
 
 cdef void deadlines_drop(Waiters *all, Waiter *w) noexcept nogil:

@@ -103,7 +103,7 @@ class Waiters:
                 self._own_keys -= not key._waiters
                 line.woken -= waiter.is_woken
                 if waiter.is_woken and waiter._idle_ms >= 0:  # there may be more idle entries
-                    line._looks_at = 0
+                    self._look_again(line)
                 if line.waiters:
                     self._review(line)
             if line.waiters or line._hints:
@@ -122,6 +122,12 @@ class Waiters:
         if not self.all:
             self.dbs.shared.feed.await_changes(None)
             self.due_databases = 0
+
+    def _look_again(self, line: Line) -> None:
+        line._looks_at = 0
+        if next_one := next((w for w in line.waiters if w._idle_ms >= 0 and w.state == PARKED and w.deadline), None):
+            self._drop_deadline(next_one)
+            self._set_deadline(next_one, self.clock.now)
 
     def park(self, waiter: Waiter) -> None:
         """Note that a waiter's try has found nothing. Its client gets a turn, in which it may end or `rest`."""
@@ -150,8 +156,11 @@ class Waiters:
             waiter._asks_at = self.clock.now + SESSION_TRY_US if waiter.in_session else INSTANCE_MAX
         looks_at = self.clock.now + IDLE_LOOK_US if waiter._idle_ms >= 0 else INSTANCE_MAX
         if (deadline := min(waiter.ends_at, waiter._asks_at, looks_at)) < INSTANCE_MAX:
-            waiter.deadline = deadline
-            insort(self.deadlines, (waiter.deadline, waiter.serial, waiter))
+            self._set_deadline(waiter, deadline)
+
+    def _set_deadline(self, waiter: Waiter, deadline: int) -> None:
+        waiter.deadline = deadline
+        insort(self.deadlines, (waiter.deadline, waiter.serial, waiter))
 
     def _drop_deadline(self, waiter: Waiter) -> None:
         if waiter.deadline:
