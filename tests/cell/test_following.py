@@ -184,7 +184,60 @@ def test_a_source_that_stays_closed_is_named(move: Move, monkeypatch: pytest.Mon
         raise TimeoutError
 
     monkeypatch.setattr(cutover, "_fence", fail_after)
-    assert "run CONFIG SET min-replicas-to-write 0 there" in move.cut_over(code=1)
+    assert "run CONFIG SET min-replicas-to-write 0 min-replicas-max-lag 10 there" in move.cut_over(code=1)
+
+
+def test_a_cutover_that_another_has_overtaken_leaves_the_source_closed(move: Move, monkeypatch) -> None:
+    fence = cutover._fence
+
+    def be_overtaken(*args):
+        fence(*args)
+        move.run("import", "--abandon", move.cell)
+        raise KeyboardInterrupt
+
+    monkeypatch.setattr(cutover, "_fence", be_overtaken)
+    assert "goes on refusing writes" in move.cut_over(code=1)
+    with pytest.raises(redis.ResponseError, match="NOREPLICAS"):
+        move.there("SET", "late", 1)
+
+
+def test_an_interruption_after_the_last_request_comes_too_late(move: Move, monkeypatch) -> None:
+    apply, interruptions = Destination.apply, [KeyboardInterrupt()]
+
+    def interrupt_at_the_end(self, step, position):
+        text = self._text
+        apply(self, step, position)
+        if position is None and interruptions:
+            self._text = text  # it has not seen the reply
+            raise interruptions.pop()
+
+    monkeypatch.setattr(Destination, "apply", interrupt_at_the_end)
+    said = move.cut_over()
+    assert "too late" in said and "now refuses more" in said and not move.is_held()
+
+
+def test_a_plain_import_does_not_spoil_a_copy(move: Move) -> None:
+    move.here("FPL.FOLLOW", "", "somewhere")
+    assert "unfinished copy" in move.run("import", move.url, move.cell, code=1)
+
+
+@pytest.mark.long
+def test_a_master_that_hangs_does_not_use_up_the_pause(tmp_path, capsys, monkeypatch) -> None:
+    with Cell(tmp_path / "cell") as cell, redis_server(tmp_path, *AT_ONCE) as source:
+        master, fence = cell.master(), cutover._fence
+        move = Move(source, cell.ports[master], capsys, tmp_path)
+        move.there("SET", "k", 1)
+
+        def hang(*args):
+            cell.pause(master)
+            return fence(*args)
+
+        monkeypatch.setattr(cutover, "_fence", hang)
+        try:
+            paused = re.search(r"paused for ([0-9.]+) s", move.cut_over())
+        finally:
+            cell.resume(master)
+        assert paused and float(paused[1]) < 25  # less than the time-out of a request
 
 
 def test_evictions_are_not_silent(move: Move) -> None:

@@ -17,9 +17,10 @@ from ..spec.types.dump import OP_RESTORE_FIELDS, OP_RESTORE_WORDS
 from ..text import Address
 from .compound import Compound, distinct
 from .errors import CommandFailed
-from .query import Asker, members_of
+from .query import Asker, find_master, members_of
 
 TIMEOUT_S = 30.0
+LOOK_S = 0.5  # of silence, after which another replica may be the master
 RETRY_S = 30.0  # while the cell elects a master
 PAUSE_S = 0.1  # between two attempts
 TRANSIENT = {"TRYAGAIN", "CLUSTERDOWN", "UNKNOWN", "MOVED"}  # errors after which a write may be repeated
@@ -67,6 +68,17 @@ class Target:
             self.client.close()
             self._connect(next(member.client for member in members_of(master) if member.name == master["replica"]))
 
+    def _await_reply(self, connection: Any) -> None:
+        """Wait until a reply begins. A master that hangs closes no connection, so this raises ConnectionError then."""
+        until = time.monotonic() + TIMEOUT_S
+        while not connection.can_read(LOOK_S):
+            others = [member for member in members_of(self._info) if member.client != self._address]
+            with closing(Asker(LOOK_S)) as asker:
+                infos = [info for info in asker.ask_all(others) if info and info["cell_id"] == self._info["cell_id"]]
+            if (find_master(infos) or time.monotonic() > until) and not connection.can_read(0):
+                connection.disconnect()
+                raise redis.ConnectionError(f"{self._address} does not answer")
+
     @property
     def _policy(self) -> str:
         """The policy by which the cell evicted at the beginning, or "" for none."""
@@ -111,7 +123,11 @@ def _ask(target: Target, *request: Any) -> Any:
 
 def _once(target: Target, *request: Any) -> Any:
     try:
-        return target.client.execute_command(*request)
+        with target.client.client() as client:
+            connection: Any = client.connection
+            connection.send_command(*request)
+            target._await_reply(connection)
+            return client.parse_response(connection, request[0])
     except redis.ResponseError as error:
         if code_of(error) in TRANSIENT:
             raise redis.ConnectionError(str(error)) from None

@@ -110,6 +110,8 @@ def import_(
     if address is not None and (address == STANDARD or os.path.exists(address)) and not _has_port(address):
         raise InputError(f"{address} is no address: the source comes first, as in `import FILE HOST:PORT`")
     target = None if address is None else Target(answering(address))
+    if target is not None and not dry_run and target._info.get("import_following"):
+        raise CommandFailed("the cell has an unfinished copy, which this would spoil: see --cutover and --abandon")
     extras = Extras(None if no_functions else {}, None if no_users else {})
     tally = Tally(VALUE_BYTES_MAX if target is None else longest_value(target.client), _extras=extras)
     tally.takes_collections = target is None or target.takes_collections

@@ -3,6 +3,7 @@
 import json
 import re
 import secrets
+from contextlib import suppress
 from itertools import islice
 from typing import Any, NamedTuple
 
@@ -10,7 +11,7 @@ import redis
 
 from ...client import code_of
 from ...spec.limits import DATABASES_MAX
-from .._target import TRANSIENT, Target, _ask, longest_value, repeated
+from .._target import TRANSIENT, Target, _ask, _once, longest_value, repeated
 from ..errors import CommandFailed
 from .source import Mark
 from .steps import FLUSHES, SCRIPT_WORDS_MAX, Step, described, encoded
@@ -97,6 +98,12 @@ class Destination:
         if self.ask("FPL.FOLLOW", "", "") != self._text:
             raise CommandFailed(TAKEN)
 
+    def is_taken(self) -> bool:
+        """Return whether another process has taken over or ended the copy, by one attempt. False: that is not known."""
+        with suppress(redis.RedisError):
+            return not _once(self.target, "FPL.FOLLOW", "", "").startswith(self._owner)
+        return False
+
     def abandon(self) -> bool:
         """Remove any position, and return whether there was one."""
         return bool(self.ask("EVAL", CLAIM, 0, ""))
@@ -151,6 +158,7 @@ class Destination:
             connection: Any = client.connection
             connection.send_packed_command(requests)
             for _ in requests:
+                self.target._await_reply(connection)
                 try:
                     reply = connection.read_response()
                 except redis.ResponseError as error:

@@ -53,20 +53,29 @@ def cut_over(copy: Copy, pause_s: float, *, compares: bool, with_users: bool) ->
             raise CommandFailed(f"the pause of {pause_s:g} s was too short for a cutover; see --pause") from None
         except sqlite3.Error as error:
             raise CommandFailed(f"a temporary file (TMPDIR can name another place): {error}") from None
-        copy.cell.apply(Step(), None)
+        _end_copy(copy)
         undo.pop_all()
     if compares:
         say("no difference")
     if refusal := next(filter(None, refusals), ""):
         try:
             _watch(copy, refusal, until)
-        except redis.RedisError as error:
-            raise CommandFailed(f"the cutover is done, but later writes of the source are unknown: {error}") from None
+        except (redis.RedisError, KeyboardInterrupt) as error:
+            cause = str(error) or "interrupted"
+            raise CommandFailed(f"the cutover is done, but later writes of the source are unknown: {cause}") from None
         return
     copy.progress.warn(f"writes were paused for {time.monotonic() - until + pause_s:.3f} s")
     for shard in source.shards:  # those that wait get their error
         _try(shard.client.execute_command, "CLIENT", "UNPAUSE")
     say("the cell has all writes, and the source now refuses more: point the clients at the cell")
+
+
+def _end_copy(copy: Copy) -> None:
+    try:
+        copy.cell.apply(Step(), None)
+    except KeyboardInterrupt:  # the request may still take effect
+        copy.progress.warn("it is too late to stop the cutover: waiting for the cell's last reply")
+        copy.cell.apply(Step(), None)
 
 
 def _try(request: Callable[..., Any], *words: str) -> None:
@@ -84,11 +93,19 @@ def _come_close(copy: Copy) -> None:
 
 
 def _set_back(copy: Copy, shard: Shard, former: dict[str, str]) -> None:
-    for name, value in former.items():
-        try:
+    if not former:
+        return
+    undoing = "CONFIG SET " + " ".join(f"{name} {value}" for name, value in former.items())
+    if copy.cell.is_taken():  # the cell may serve by now
+        copy.progress.warn(f"{shard.url} goes on refusing writes. Unless the cutover is done, run {undoing} there")
+        return
+    try:
+        for name, value in former.items():
             shard.client.config_set(name, value)
-        except redis.RedisError as error:
-            copy.progress.warn(f"{shard.url} may still refuse writes ({error}): run CONFIG SET {name} {value} there")
+    except redis.RedisError as error:
+        copy.progress.warn(f"{shard.url} may still refuse writes ({error}): run {undoing} there")
+    else:
+        copy.progress.warn(f"{shard.url} takes writes again")
 
 
 def _fence(copy: Copy, shard: Shard, undo: ExitStack) -> str:

@@ -111,7 +111,8 @@ class Verifier:
 
 def differing(keys: list[Key]) -> CommandFailed:
     """Return the error for keys that are not the same on both sides."""
+    anew = "If nothing writes to them, the copy is wrong: abandon it, empty the cell, and begin anew."
     more = [f"  and {len(keys) - _NAMED_MAX} more"] * (len(keys) > _NAMED_MAX)
     return CommandFailed(
         f"{len(keys)} keys differ, or change too often to be compared, so there was no cutover; see --no-compare",
-        "\n".join([*(f"  {_place(*key)}" for key in keys[:_NAMED_MAX]), *more]))
+        "\n".join([*(f"  {_place(*key)}" for key in keys[:_NAMED_MAX]), *more, anew]))
