@@ -404,6 +404,7 @@ def test_a_waiter_claims_an_entry_that_becomes_idle(cell: Queues) -> None:
 
 def test_waiters_claim_idle_entries_one_after_the_other_without_a_pause(cell: Queues) -> None:
     cell.do("XGROUP CREATE s g 0 MKSTREAM", *["XADD s * f v"] * 3, "XREADGROUP GROUP g dead STREAMS s >")
+    cell.block(cell.master(), "XREADGROUP GROUP g patient CLAIM 60000 BLOCK 0 STREAMS s >")
     request = "XREADGROUP GROUP g {} COUNT 1 CLAIM 250 BLOCK 0 STREAMS s >"
     waiters = [cell.send(cell.master(), request.format(name)) for name in "abc"]  # so their timers coincide
     cell.until(lambda: any(cell.heard[conn] for conn in waiters), 400_000)

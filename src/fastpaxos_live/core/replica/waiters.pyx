@@ -245,13 +245,13 @@ cdef Line *waiters_line(ReplicaState *replica, AwaitedKey *key, int awaits, Text
     return line
 
 
-cdef void waiters_look_again(ReplicaState *replica, Line *line) noexcept nogil:
+cdef void waiters_look_again(ReplicaState *replica, Line *line, int64_t idle_ms) noexcept nogil:
     cdef Ring *place = line.waiters.next
     cdef Waiter *w
     line.looks_at = 0
     while place.owner != NULL:
         w = <Waiter *>place.owner
-        if w.idle_ms >= 0 and w.state == WAITER_PARKED and w.deadline:
+        if 0 <= w.idle_ms <= idle_ms and w.state == WAITER_PARKED and w.deadline:
             deadlines_drop(&replica.waiters, w)
             deadlines_set(&replica.waiters, w, replica.now)
             return
@@ -275,7 +275,7 @@ cdef void waiters_leave(ReplicaState *replica, Waiter *w) noexcept nogil:
             all.own_keys -= line.key.waiters == 0
             line.woken -= w.is_woken
             if w.is_woken and w.idle_ms >= 0:   # there may be more idle entries
-                waiters_look_again(replica, line)
+                waiters_look_again(replica, line, w.idle_ms)
             if not ring_is_empty(&line.waiters):
                 waiters_review(all, line)
         if ring_is_empty(&line.waiters) and ring_is_empty(&line.hints):

@@ -103,7 +103,7 @@ class Waiters:
                 self._own_keys -= not key._waiters
                 line.woken -= waiter.is_woken
                 if waiter.is_woken and waiter._idle_ms >= 0:  # there may be more idle entries
-                    self._look_again(line)
+                    self._look_again(line, waiter._idle_ms)
                 if line.waiters:
                     self._review(line)
             if line.waiters or line._hints:
@@ -123,9 +123,10 @@ class Waiters:
             self.dbs.shared.feed.await_changes(None)
             self.due_databases = 0
 
-    def _look_again(self, line: Line) -> None:
+    def _look_again(self, line: Line, idle_ms: int) -> None:
         line._looks_at = 0
-        if next_one := next((w for w in line.waiters if w._idle_ms >= 0 and w.state == PARKED and w.deadline), None):
+        alike = (one for one in line.waiters if 0 <= one._idle_ms <= idle_ms and one.state == PARKED and one.deadline)
+        if next_one := next(alike, None):
             self._drop_deadline(next_one)
             self._set_deadline(next_one, self.clock.now)
 
