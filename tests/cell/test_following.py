@@ -197,8 +197,16 @@ def test_a_cutover_that_another_has_overtaken_leaves_the_source_closed(move: Mov
 
     monkeypatch.setattr(cutover, "_fence", be_overtaken)
     assert "goes on refusing writes" in move.cut_over(code=1)
+    move.there("CLIENT", "UNPAUSE")
     with pytest.raises(redis.ResponseError, match="NOREPLICAS"):
         move.there("SET", "late", 1)
+
+
+def test_a_failed_cutover_lifts_the_fence_of_one_that_was_killed(move: Move, monkeypatch) -> None:
+    fence = cutover._fence
+    move.there("CONFIG", "SET", "min-replicas-to-write", 99)
+    monkeypatch.setattr(cutover, "_fence", lambda *args: (fence(*args), signal.default_int_handler(0, None)))
+    assert "takes writes again" in move.cut_over(code=1) and move.there("SET", "open", 1)
 
 
 def test_an_interruption_after_the_last_request_comes_too_late(move: Move, monkeypatch) -> None:

@@ -71,13 +71,18 @@ class Target:
     def _await_reply(self, connection: Any) -> None:
         """Wait until a reply begins. A master that hangs closes no connection, so this raises ConnectionError then."""
         until = time.monotonic() + TIMEOUT_S
-        while not connection.can_read(LOOK_S):
-            others = [member for member in members_of(self._info) if member.client != self._address]
-            with closing(Asker(LOOK_S)) as asker:
-                infos = [info for info in asker.ask_all(others) if info and info["cell_id"] == self._info["cell_id"]]
-            if (find_master(infos) or time.monotonic() > until) and not connection.can_read(0):
-                connection.disconnect()
-                raise redis.ConnectionError(f"{self._address} does not answer")
+        try:
+            while not connection.can_read(LOOK_S):
+                if (self._has_other_master() or time.monotonic() > until) and not connection.can_read(0):
+                    raise redis.ConnectionError(f"{self._address} does not answer")
+        except BaseException:
+            connection.disconnect()  # or the next request would get this reply
+            raise
+
+    def _has_other_master(self) -> bool:
+        with closing(Asker(LOOK_S)) as asker:
+            infos = asker.ask_all([member for member in members_of(self._info) if member.client != self._address])
+        return find_master([info for info in infos if info and info["cell_id"] == self._info["cell_id"]]) is not None
 
     @property
     def _policy(self) -> str:

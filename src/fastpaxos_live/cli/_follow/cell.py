@@ -3,7 +3,6 @@
 import json
 import re
 import secrets
-from contextlib import suppress
 from itertools import islice
 from typing import Any, NamedTuple
 
@@ -99,10 +98,9 @@ class Destination:
             raise CommandFailed(TAKEN)
 
     def is_taken(self) -> bool:
-        """Return whether another process has taken over or ended the copy, by one attempt. False: that is not known."""
-        with suppress(redis.RedisError):
-            return not _once(self.target, "FPL.FOLLOW", "", "").startswith(self._owner)
-        return False
+        """Return whether another process has taken over or ended the copy, by one attempt. Raises RedisError."""
+        self.target.follow_master()
+        return not _once(self.target, "FPL.FOLLOW", "", "").startswith(self._owner)
 
     def abandon(self) -> bool:
         """Remove any position, and return whether there was one."""

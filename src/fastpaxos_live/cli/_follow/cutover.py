@@ -19,7 +19,8 @@ from .verify import Verifier, differing
 CLOSE_S = 0.25  # the pause begins when catching up takes no longer than this, ...
 CLOSE_ATTEMPTS = 100  # ... which it must do within so many tries
 AFTER_S = 2.0  # for the writes that have waited to show up, once a pause has run out
-FENCE = {"min-replicas-to-write": "99", "min-replicas-max-lag": "10"}  # the first has no effect if the second is 0
+LEAST = "min-replicas-to-write"
+FENCE = {LEAST: "99", "min-replicas-max-lag": "10"}  # the first has no effect if the second is 0
 OF_EXPIRY = (b"select", b"del", b"unlink", b"hdel")  # what a master sends of its own accord
 
 
@@ -36,15 +37,16 @@ def cut_over(copy: Copy, pause_s: float, *, compares: bool, with_users: bool) ->
                 say(f"{len(users)} users were written: {escape(b', '.join(users))}")
             _come_close(copy)
             until = time.monotonic() + pause_s
+            changed: dict[Shard, dict[str, str]] = {shard: {} for shard in source.shards}
+            undo.callback(_reopen, copy, changed)
             for shard in source.shards:
-                undo.callback(_try, shard.client.execute_command, "CLIENT", "UNPAUSE")
                 shard.client.execute_command("CLIENT", "PAUSE", round(1000 * pause_s), "WRITE")
             copy.catch_up(until)
             if suspects := verifier.still(suspects, until):
                 raise differing(suspects) if time.monotonic() < until else TimeoutError
             if copy.with_libraries:
                 check_whole(mirror_libraries(source, copy.cell))
-            refusals = [_fence(copy, shard, undo) for shard in source.shards]
+            refusals = [_fence(shard, changed[shard]) for shard in source.shards]
             source.check_layout()
             copy.catch_up(until)
             if time.monotonic() > until:
@@ -92,29 +94,39 @@ def _come_close(copy: Copy) -> None:
     raise CommandFailed("the copy does not keep up with the source, so there was no cutover")
 
 
-def _set_back(copy: Copy, shard: Shard, former: dict[str, str]) -> None:
-    if not former:
-        return
-    undoing = "CONFIG SET " + " ".join(f"{name} {value}" for name, value in former.items())
-    if copy.cell.is_taken():  # the cell may serve by now
-        copy.progress.warn(f"{shard.url} goes on refusing writes. Unless the cutover is done, run {undoing} there")
-        return
+def _reopen(copy: Copy, changed: dict[Shard, dict[str, str]]) -> None:
+    # Undoes the pause and the fence, unless the cell may serve by now.
+    warn = copy.progress.warn
     try:
-        for name, value in former.items():
-            shard.client.config_set(name, value)
+        keeps = "another `import` has taken over or ended this copy" * copy.cell.is_taken()
+    except KeyboardInterrupt:
+        keeps = "it is not known whether the copy has ended"
     except redis.RedisError as error:
-        copy.progress.warn(f"{shard.url} may still refuse writes ({error}): run {undoing} there")
-    else:
-        copy.progress.warn(f"{shard.url} takes writes again")
+        keeps = ""
+        warn(f"the cell does not say whether another cutover has succeeded: {error}")
+    for shard, former in changed.items():
+        undoing = "CONFIG SET " + " ".join(f"{name} {value}" for name, value in former.items())
+        if keeps:
+            advice = f". Unless a cutover is done, run {undoing} there" if former else " until its pause ends"
+            warn(f"{keeps}, so {shard.url} goes on refusing writes{advice}")
+            continue
+        try:
+            for name, value in former.items():
+                shard.client.config_set(name, value)
+            warn(f"{shard.url} takes writes again")
+        except redis.RedisError as error:
+            warn(f"{shard.url} may still refuse writes ({error}): run {undoing} there")
+        _try(shard.client.execute_command, "CLIENT", "UNPAUSE")
 
 
-def _fence(copy: Copy, shard: Shard, undo: ExitStack) -> str:
+def _fence(shard: Shard, changed: dict[str, str]) -> str:
     # Makes a master refuse writes until it restarts: a pause ends by itself. Returns the error if it does not let us.
-    changed: dict[str, str] = {}  # with the former values. A change counts as made unless the reply denies it
-    undo.callback(_set_back, copy, shard, changed)
+    # `changed` gets the former values. A change counts as made unless the reply denies it.
     name = ""
     try:
         former: Any = shard.client.config_get("min-replicas-*")
+        if former.get(LEAST) == FENCE[LEAST]:  # left by a cutover that was killed
+            former[LEAST] = "0"
         for name, value in FENCE.items():
             changed[name] = former.get(name, "0")
             shard.client.config_set(name, value)
