@@ -52,6 +52,7 @@ class Config(TypedDict, total=False):
     client_bytes_max: int  # requests buffered for a client that does not read its replies (absent: CLIENT_BYTES_MAX)
     clients_bytes_max: int  # requests and replies buffered here for all clients together (absent: no limit)
     memory_bytes_max: int  # memory for the store (absent or 0: no limit)
+    needs_map: bool  # without the map of a cluster it serves no keys (absent: it does)
     eviction: int  # the policy until `choose_eviction`, for revision 0 (absent: none)
     feed_bytes: int  # memory for the latest changes of keys (absent: FEED_BYTES)
     work_max: int  # work for clients' requests in the feeds of a turn, and again in `turn` (absent: WORK_MAX)
@@ -448,6 +449,21 @@ class StoreWork(NamedTuple):
     removed_bytes: int
 
 
+class _ClusterState(NamedTuple):
+    """The applied state as far as moves depend on it, and the export."""
+
+    steps: int  # as in `spec.cluster.ClusterRecord`, like the next three
+    phase: int
+    is_suspended: bool
+    epoch: int  # at least the cell's own
+    stamp: int  # of the last write
+    time_ms: int  # the log time
+    clock_ms: int  # at a master: its next entry has at least this time
+    is_exporting: bool  # and no write was missed
+    queued_bytes: int  # of the export's writes
+    kept_bytes: int  # by its snapshot
+
+
 class LogInterface(Protocol):
     """The part of the interface that belongs to the log, whatever the layer above: disk, peers and time."""
 
@@ -795,7 +811,45 @@ class ReplicaTools(Protocol):
         """
 
 
-class ReplicaDriver(LogInterface, ReplicaTools, Protocol):
+class _ReplicaCluster(Protocol):
+    """What the host of a cell in a cluster needs (spec/cluster.py). NOTICE_CLUSTER tells it when to look."""
+
+    def _cluster_state(self) -> _ClusterState: ...
+
+    def _cluster_map(self) -> bytes:
+        """Return the applied map; nothing without one."""
+
+    def _propose_steps(self, steps: bytes) -> None:
+        """As master, end a batch with these operations, as soon as the disks have room. Raises ValueError.
+
+        They are applied in this mastership's epoch, or never.
+        """
+
+    def _hold_writes(self, is_on: bool) -> None:
+        """Let writes wait before they enter a batch, at most until the mastership ends."""
+
+    def _begin_export(self, slots: bytes, bytes_max: int) -> bool:
+        """Begin a snapshot of the slots whose byte is not 0, and keep their writes, up to that many bytes.
+
+        Return False while there is another snapshot or export.
+        """
+
+    def _step_export(self) -> SnapshotStep:
+        """Do what `step_snapshot` does, for STEP_KEYS. The snapshot ends with its last chunk."""
+
+    def _take_writes(self, bytes_max: int) -> bytes:
+        """Return the next writes for STEP_WRITES, until they have and have handled that many bytes."""
+
+    def _end_export(self) -> None: ...
+
+    def _foreign_keys(self, database: int, cursor: int) -> tuple[int, bytes]:
+        """Return the next cursor, and keys for STEP_SWEEP, also hidden ones. The first and the last cursor are 0."""
+
+    def _publish(self, channel: bytes, message: bytes) -> None:
+        """As master, publish a message of another cell."""
+
+
+class ReplicaDriver(LogInterface, ReplicaTools, _ReplicaCluster, Protocol):
     """A replica, which a driver feeds and drains.
 
     Connection ids are small integers that the driver assigns, and may reuse after `close_client`. The replica manages

@@ -13,7 +13,7 @@ from .smc.emit_python import emit_python
 from .smc.emit_steps import emit_steps
 from .smc.ir import SpecError, Unit
 from .smc.tables import Table, emit_tables
-from .spec import CONNECTION, SPECS, TABLES, _powers, errors, events, operations, types
+from .spec import _MOVE, CONNECTION, SPECS, TABLES, _powers, errors, events, operations, types
 from .spec._absent import REFUSED
 from .spec.commands import COMMANDS, HINTS
 from .spec.drops import DROPS
@@ -122,6 +122,7 @@ def generate(mutants: bool = True) -> None:
         raise SpecError("\n".join(found))
     unit = compile_files(SPECS)
     connection = compile_files(CONNECTION)
+    move = compile_files(_MOVE)
     mutated = [("mutants.pxi", emit_cython(unit, [_variant(one.mutant, unit) for one in MUTANTS]))] if mutants else []
     tables = [Table(file) for file in TABLES]
     GENERATED.mkdir(exist_ok=True)
@@ -134,6 +135,7 @@ def generate(mutants: bool = True) -> None:
         ("connection.py", emit_steps(connection)),
         ("connection.pxi", emit_steps(connection, "Client")),
         ("connection.md", emit_docs(connection)),
+        ("move.py", emit_steps(move)),
         ("messages.pxi", _messages(unit, tables[0])),
         ("commands.pxi", _commands()),
         ("errors.pxi", _errors()),

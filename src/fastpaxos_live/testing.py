@@ -213,6 +213,7 @@ class Cell:
     replicas with the thread that started them, even if that is killed. `secret` says whether the cell has a secret.
     `restarts` lets a replica restart itself, as after a peer's snapshot; otherwise it exits with code 75. `password` is
     the replicas' `requirepass`, which `client` sends. With `tls` the cell demands TLS, and has a CA in `tls_dir`.
+    `settings` are further keys of `[cell]`: the cells of a cluster need different values of `id`.
 
     A second Cell on the same directory continues with the data, on other ports. On leaving the context the processes
     are killed; if an exception is the cause, the end of their output is printed.
@@ -235,6 +236,7 @@ class Cell:
         reads: str = "lease",
         password: str | None = None,
         tls: bool = False,
+        settings: Mapping[str, object] | None = None,
     ) -> None:
         self.password = password
         self._environ = _inherited() | ({"FASTPAXOS_REQUIREPASS": password} if password else {})
@@ -261,7 +263,8 @@ class Cell:
         kinds = {"client": self.ports, "peer": self.peer_ports, "admin": self.admin_ports}
         tables = {
             "cell": {"name": "test", "id": 4711, "fsync": fsync, **({"secret": "secret"} if secret else {})}
-            | ({"reads": reads} if reads != "lease" else {}) | ({"tls_dir": "tls"} if tls else {}),
+            | ({"reads": reads} if reads != "lease" else {}) | ({"tls_dir": "tls"} if tls else {})
+            | dict(settings or {}),
             # Small log files: a test cell is formatted quickly, and its log crosses file boundaries.
             "limits": {"segment_bytes": 4 << 20, **(limits or {})},
             "lease": dict(lease or {}),

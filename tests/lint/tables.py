@@ -23,7 +23,7 @@ from fastpaxos_live.sim.runs.plans import PLANS
 from fastpaxos_live.smc.compile import compile_files
 from fastpaxos_live.smc.emit_docs import diagram
 from fastpaxos_live.smc.tables import Table
-from fastpaxos_live.spec import CONNECTION, formats
+from fastpaxos_live.spec import _MOVE, CONNECTION, formats
 from fastpaxos_live.spec.commands import COMMANDS, Command
 from fastpaxos_live.spec.drops import DROPS
 
@@ -162,6 +162,11 @@ def connection() -> str:
     return "\n".join(diagram(compile_files(CONNECTION).machines["connection"])) + "\n"
 
 
+def move() -> str:
+    """Return the state diagram of a cell in a cluster."""
+    return "\n".join(diagram(compile_files(_MOVE).machines["move"])) + "\n"
+
+
 def scopes() -> str:
     """Return the scopes of the model check."""
     rows = [(scope.name, scope.text, str(scope.limits.get("steps", "all"))) for scope in SCOPES]
@@ -176,7 +181,8 @@ def plans() -> str:
 
 MAKERS: dict[str, Callable[..., str]] = {
     make.__name__: make
-    for make in (commands, cli, settings, info, metrics, drops, levels, frames, layouts, connection, scopes, plans)
+    for make in (
+        commands, cli, settings, info, metrics, drops, levels, frames, layouts, connection, move, scopes, plans)
 }
 
 

@@ -14,7 +14,7 @@ from tests.kit import ROOT
 from fastpaxos_live import _api, _core, _reference
 from fastpaxos_live.reference.log import machines
 from fastpaxos_live.reference.log.paxos import PaxosLog
-from fastpaxos_live.spec import CONNECTION, SPECS, operations, types
+from fastpaxos_live.spec import _MOVE, CONNECTION, SPECS, operations, types
 
 PACKAGE = ROOT / "src/fastpaxos_live"
 CORE = PACKAGE / "core"
@@ -32,7 +32,7 @@ MAY_IMPORT = {
     "_reference": {"reference"},
     "generated": set(),
     "spec": {"smc", "spec"},
-    "check": {"check", "smc", "spec"},
+    "check": {"check", "host", "smc", "spec"},
     "mutants": {"check", "mutants", "reference", "sim", "smc", "spec"},
     "_generate": {"mutants", "smc", "spec"},
     "smc": {"smc"},
@@ -41,7 +41,7 @@ MAY_IMPORT = {
     "scripts": {"codec", "scripts", "spec"},
     "disk": BOTTOM | {"disk", "peers"},
     "peers": BOTTOM | {"peers"},
-    "host": BOTTOM | {"disk", "host", "peers"},
+    "host": BOTTOM | {"disk", "generated", "host", "peers"},
     "server": BOTTOM | {"disk", "host", "peers", "scripts", "server", "text", "__init__"},
     "sim": BOTTOM | {"disk", "host", "mutants", "peers", "sim", "smc", "spec", "__init__"},
     "client": {"login", "multiop", "spec", "subscribers", "text", "watch"},
@@ -77,7 +77,7 @@ C_ONLY = {
     "store/block", "store/edit",  # Python manages its own memory
     "store/tree", "store/tree_change", "store/tree_check", "store/tree_node", "store/tree_pack",  # and has no tree
     "api/collection_probe",
-    "store/field_expiry",  # as store/typed, a part of store.py there
+    "store/field_expiry", "store/moved",  # as store/typed, parts of store.py there
 }  # fmt: skip
 PYTHON_ONLY = {"log/machines", "replica/connection"}  # the compiled core includes the generated files itself
 PYTHON_ONLY |= {"codec/words"}  # the compiled core has this in commands/words
@@ -131,7 +131,7 @@ def imports(path: Path) -> Iterator[tuple[str, str]]:
                 yield "ours", name[1] if known else "__init__"
 
 
-@pytest.mark.parametrize("path", [*SPECS, *CONNECTION], ids=lambda path: str(path.stem))
+@pytest.mark.parametrize("path", [*SPECS, *CONNECTION, *_MOVE], ids=lambda path: str(path.stem))
 def test_specifications_have_one_statement_a_line(path: Path) -> None:
     """One statement a line; only a definition has its result on the line of its name."""
     lines = path.read_text().splitlines()

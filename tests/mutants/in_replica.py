@@ -85,11 +85,11 @@ MUTANTS = (
     ),
     Mutant(
         "answer reads of a READONLY connection from the follower's state", "reference/replica/requests",
-        "        if self.log.serving():\n            is_read",
+        "        if self.log.serving():\n            if clustering",
         "        if client.readonly and client.kind == READ and machine.connection_quiet(client):\n"
         "            self.replies.read(client, client.command, client.data, self.reads.clock.shown_ms(), False)\n"
         "            self.clients.touch(client)\n            return True\n"
-        "        if self.log.serving():\n            is_read",
+        "        if self.log.serving():\n            if clustering",
         "open_loop",
     ),
     Mutant(
@@ -252,11 +252,11 @@ MUTANTS = (
     ),
     Mutant(
         "show the epoch that a replica knows", "reference/replica/requests",
-        "        if self.log.serving():\n            is_read",
+        "        if self.log.serving():\n            if clustering",
         "        if client.kind == READ and client.data[16] == 73 and machine.connection_quiet(client):\n"
         "            self.replies.read(client, client.command, client.data, self.reads.clock.shown_ms(), False)\n"
         "            self.clients.touch(client)\n            return True\n"
-        "        if self.log.serving():\n            is_read",
+        "        if self.log.serving():\n            if clustering",
         "open_loop",
     ),
     Mutant(

@@ -26,11 +26,14 @@ from .errors import CommandFailed
 # in half the time without the dependencies of the simulator and of the other commands' clients.
 COMMANDS = (
     "up", "init", "cert", "secret", "serve", "status", "doctor", "snapshot", "backup", "restore", "export", "import",
-    "compare", "replay", "inspect", "verify", "recover", "member", "upgrade", "profile", "bench", "sim", "check",
+    "compare", "replay", "inspect", "verify", "recover", "member", "cluster", "upgrade", "profile", "bench", "sim",
+    "check",
 )
 
 # Those that connect to a cell, and share the options of `_access`.
-_TOOLS = ("status", "doctor", "snapshot", "backup", "export", "import", "compare", "member", "upgrade", "profile")
+_TOOLS = (
+    "status", "doctor", "snapshot", "backup", "export", "import", "compare", "member", "cluster", "upgrade", "profile",
+)
 
 INTERRUPTED = 130  # what typer returns for a KeyboardInterrupt in a command
 

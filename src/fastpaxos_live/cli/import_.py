@@ -109,9 +109,7 @@ def import_(
         raise typer.BadParameter("choose one of --strict and --allow-partial")
     if address is not None and (address == STANDARD or os.path.exists(address)) and not _has_port(address):
         raise InputError(f"{address} is no address: the source comes first, as in `import FILE HOST:PORT`")
-    target = None if address is None else Target(answering(address))
-    if target is not None and not dry_run and target._info.get("import_following"):
-        raise CommandFailed("the cell has an unfinished copy, which this would spoil: see --cutover and --abandon")
+    target = None if address is None else _target_of(address, dry_run)
     extras = Extras(None if no_functions else {}, None if no_users else {})
     tally = Tally(VALUE_BYTES_MAX if target is None else longest_value(target.client), _extras=extras)
     tally.takes_collections = target is None or target.takes_collections
@@ -126,6 +124,13 @@ def import_(
         failure = failure or "the cell may lack keys that were written; see --allow-partial"
     if failure and not allow_partial:
         raise CommandFailed(failure)
+
+
+def _target_of(address: str, dry_run: bool) -> Target:
+    target = Target(answering(address))
+    if target._info.get("import_following") and not dry_run:
+        raise CommandFailed("the cell has an unfinished copy, which this would spoil: see --cutover and --abandon")
+    return target
 
 
 def _finish(count: int, tally: Tally, target: Target | None, dry_run: bool) -> Report:

@@ -58,17 +58,17 @@ def entry_encode(key: bytes, value: bytes, deadline: int, form: int, version: in
     return _RECORD.pack(len(key), len(value), deadline, form << ENTRY_FORM_AT | version) + key + value
 
 
-def piece_encode(kind: int, records: Iterator[tuple[int, bytes, bytes]], room: int) -> bytes:
+def piece_encode(kind: int, records: Iterator[tuple[int, bytes, bytes]], room: int, of: bytes = b"") -> bytes:
     """Return a piece with the next raw records of a collection, or nothing at their end.
 
-    It ends with the first record after which it has `room` bytes.
+    It ends with the first record after which it has `room` bytes. Only the piece for another cell names the key `of`.
     """
     value = bytearray((0, kind))
     for tree, key, data in records:
         value += _RAW.pack(tree << RAW_TREE_AT | len(key), len(data)) + key + data
         if ENTRY_BYTES + len(value) >= room:
             break
-    return entry_encode(b"", bytes(value), 0, FORM_COLLECTION, 0) if len(value) > PIECE_HEAD_BYTES else b""
+    return entry_encode(of, bytes(value), 0, FORM_COLLECTION, 0) if len(value) > PIECE_HEAD_BYTES else b""
 
 
 def records_of(piece: StoredEntry) -> Iterator[tuple[int, bytes, bytes]]:

@@ -2,9 +2,8 @@
 
 from binascii import crc_hqx
 
+from ..spec.cluster import SLOTS_OF_CLUSTER as SLOTS_OF_CLUSTER
 from .ops import op_decode, op_parts, part_keys
-
-SLOTS_OF_CLUSTER = 16384
 
 
 def key_slot(key: bytes) -> int:

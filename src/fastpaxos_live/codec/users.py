@@ -36,6 +36,7 @@ class Grant(NamedTuple):
 
 
 FREE = Grant(spec.DEFAULT_USER, True)  # of the default user, until there is a table
+_OF_CELL = Grant(0, False)
 
 
 def table_encode(revision: int, grants: Sequence[tuple[Grant, Sequence[int]]], rest: bytes) -> bytes:
@@ -78,6 +79,8 @@ class Users:
         """Return the rights of a login. The configured password takes the place of the default user's `nopass`."""
         if login == spec.LOGIN_UNNAMED and not self.table:
             return FREE  # its replica has checked the only password that there is
+        if login == spec.LOGIN_CELL:
+            return _OF_CELL
         if login <= spec.LOGIN_ANONYMOUS != self.configured:
             return None
         grants = self._parts[0]

@@ -79,3 +79,15 @@ class HostLimits:
 
     # --- steps of a snapshot on a slow disk (throttle.py)
     sync_s: float = 0.01  # if syncs take longer, steps grow in proportion, up to `urgent_sync_bytes`
+
+    # --- in a cluster (_cluster/)
+    cluster_poll_s: float = 1.0  # for which a poll waits for news
+    cluster_call_s: float = 1.0  # for the answer of another cell, besides that
+    cluster_retry_s: float = 0.05  # after none of its replicas has answered as master
+    relayed_s: float = 3.0  # for which messages wait for the other cells, ...
+    relayed_bytes: int = 16 << 20  # ... and their size
+    move_bytes: int = 256 << 20  # the source's budget for changed keys and queued writes, or 1/8 of its memory limit
+    move_part_bytes: int = 256 << 10  # after which a part ends: the target applies it in about a millisecond
+    move_silence_s: float = 10.0  # after which either cell gives up a stream
+    move_clocks_ms: int = 1000  # by which the clocks of the two masters may differ
+    preferred_s: float = 30.0  # for which the preferred replica must have been well (_preference.py)

@@ -118,6 +118,9 @@ class CellConfig:
     tls_auth_clients: bool = False
     keyspace_events: str = ""
     sentinel_name: str = _SENTINEL_NAME
+    cluster: bool = False
+    prefer: str | None = None
+    cells_per_machine: int = 1
 
     def __post_init__(self) -> None:
         if isinstance(self.reads, Limits):  # the first release takes `limits` and `lease` in these two positions
@@ -235,6 +238,8 @@ def config_of(
     check_distinct(replicas)
     has_both = (secret or cell.secret) and (password or cell.requirepass_file)
     check_reachable(replicas, cell.insecure or bool(has_both))
+    if cell.cluster and cell.redirect == "standalone":
+        raise ConfigError('[cell] cluster: a cell with redirect = "standalone" can\'t be in a cluster')
     password_file = cell.requirepass_file
     lease = parse_lease(data.get("lease", {}))
     return CellConfig(
@@ -248,6 +253,9 @@ def config_of(
         reads=cell.reads,
         keyspace_events=cell.keyspace_events,
         sentinel_name=cell.sentinel_name,
+        cluster=cell.cluster,
+        prefer=cell.prefer,
+        cells_per_machine=cell.cells_per_machine,
         align=cell.align,
         secret=None if cell.secret is None else parse_secret(cell.secret, base),
         limits=convert(data.get("limits", {}), Limits, "[limits]", HOMES),
@@ -478,7 +486,7 @@ def data_bytes(cell: CellConfig, name: str, memory: int) -> int:
         other.name for other in cell.replicas
         if other.peer.host == host or is_loopback(other.peer.host) and is_loopback(host)
     ]  # fmt: skip
-    return data_limit(memory // len(neighbours))
+    return data_limit(memory // len(neighbours) // cell.cells_per_machine)
 
 
 def replica_config(
@@ -512,7 +520,7 @@ def replica_config(
         value_bytes_max=cell.limits.value_bytes_max,
         request_bytes_max=max(cell.limits.request_bytes_max, cell.limits.value_bytes_max + REQUEST_SLACK),
         client_bytes_max=cell.limits.client_bytes_max,
-        clients_bytes_max=cell.limits.clients_bytes_max or memory_bytes() // SHARE,
+        clients_bytes_max=cell.limits.clients_bytes_max or memory_bytes() // SHARE // cell.cells_per_machine,
         memory_bytes_max=cell.limits.memory_bytes_max or data_bytes(cell, name, memory_bytes()),
         feed_bytes=cell.limits.feed_bytes,
         wait_master_us=cell.limits.wait_master_ms * 1000,
@@ -523,4 +531,5 @@ def replica_config(
         login=configured_login(cell.password),
         quorum_reads=READS[cell.reads],
         sub_leases=cell.reads == "everywhere",
+        needs_map=cell.cluster,
     )

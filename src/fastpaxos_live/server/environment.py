@@ -41,7 +41,7 @@ LINKS = re.compile(r"_(SERVICE_HOST|SERVICE_PORT(_\w+)?|PORT(_\d+_(TCP|UDP|SCTP)
 NO_FILE = Path(os.devnull)
 WITHOUT_FILE = {"name": "fastpaxos", "bootstrap": "all"}  # of `[cell]`
 # Of `[cell]`: these fit any cell, like `[limits]`.
-TUNING = ("reads", "redirect", "keyspace_events", "align", "sentinel_name")
+TUNING = ("reads", "redirect", "keyspace_events", "align", "sentinel_name", "cluster", "prefer", "cells_per_machine")
 
 
 class Setting(NamedTuple):

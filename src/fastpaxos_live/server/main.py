@@ -24,6 +24,8 @@ from ..disk.datadir import Identity, LevelTooHigh, NoSpaceToStart
 from ..disk.files import EXHAUSTED, TRANSIENT, LostState
 from ..disk.snapshots import load_snapshot
 from ..disk.startup import REFUSALS, Started
+from ..host._cluster.agent import Agent
+from ..host._preference import prefer
 from ..host.drain import Drain
 from ..host.exits import AGAIN, STAY_DOWN, Fatal, LogDiverged, Moved, Removed
 from ..host.host import Host
@@ -34,6 +36,7 @@ from ..peers.seats import Membership, Seat
 from ..peers.secret import Secret
 from ..spec.limits import REPLAY_WORK_MAX, REPLICAS_MAX
 from ..text import escape
+from ._cells import Lines
 from ._dumps import Dumps
 from ._silence import Prober
 from ._watcher import Watcher, reap_earlier
@@ -45,6 +48,7 @@ from .admin.starting import answering_probes
 from .changes import Changes
 from .commands._remote_clients import on_client_control
 from .commands._sentinel import poll_master
+from .commands.cluster import _follow_map
 from .commands.dispatch import Commands
 from .commands.info import view_of
 from .commands.settings import _evicts
@@ -308,6 +312,10 @@ class Process:
         context.tools.spikes.profile = lambda: self.edge.profile()
         context.counters.memory_faults = host.faults.known
         context.user_changes = UserChanges(context.gate, Loopback(self._on_own), self.loop.call_later)
+        lines = Lines(self._certificates, context.cell.tls_optional)
+        agent = context._agent = Agent(host.context, lines, self.lease_us / 1e6)
+        context.hub._on_cluster, context.hub._on_relay = agent.on_notice, agent.on_message
+        agent.on_change = partial(_follow_map, context)
         host.on_audience, host._on_client_control = context.hub.audience.on_frame, partial(on_client_control, context)
 
     def _listen(self, binding: Binding) -> Listener:
@@ -381,6 +389,8 @@ class Process:
         except OSError as error:
             raise self.host.disk_failed(error) from None
         self.commands.context.hub._follow_users(self._replica.users())  # a snapshot's table has no notice
+        if (name := self._config.prefer) not in (None, self.me.name) and (agent := self.commands.context._agent):
+            self.host.context.spawn(prefer, self.host.context, name, agent.is_moving)
         self.edge.start()
         self.links.start()
         if self._config.lease.probe:

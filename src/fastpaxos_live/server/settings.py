@@ -8,6 +8,7 @@ from typing import Annotated, Literal
 
 from msgspec import Meta, Struct, field
 
+from ..spec.cluster import CELLS_MAX
 from ..spec.limits import BATCH_BYTES, CLIENT_BYTES_MAX, FEED_BYTES, SPAN_US_MAX, VALUE_BYTES_MAX, WINDOW_MAX
 
 LEASE_MS_MAX = SPAN_US_MAX // 1000
@@ -160,6 +161,14 @@ class _Cell(Struct, frozen=True):
     sentinel_name: Annotated[Name, Meta(
         description="The name of the master for [clients in Sentinel mode](connect.md#sentinel-mode).",
     )] = _SENTINEL_NAME
+    cluster: Annotated[bool, Meta(
+        description="Serve no keys until the cell is in a [cluster](cluster.md), so that one which has lost its data "
+        "does not pass for a single cell with all slots.")] = False
+    prefer: Annotated[Name | None, Meta(
+        description="The replica to which the master hands over once that has been well for 30 s, unless slots are "
+        "moving. It spreads the masters of a cluster over the machines.")] = None
+    cells_per_machine: Annotated[int, _within(
+        1, CELLS_MAX, "How many cells share each machine: the default memory limits are divided by it.")] = 1
 
 
 class _Replica(Struct, frozen=True):

@@ -8,10 +8,11 @@ TABLES = [
     Path(__file__).parent / f"{name}.py"
     for name in (
         "formats", "limits", "operations", "drops", "levels", "handover_codes", "rights", "events", "pushes",
-        "collections", "eviction",
+        "collections", "eviction", "cluster",
     )
 ]
 SPECS = [Path(__file__).parent / f"{name}.py" for name in MACHINES]
+_MOVE = [Path(__file__).parent / "_move.py"]
 CONNECTION = [Path(__file__).parent / f"{name}.py" for name in ("replies", "connection")]
 
 

@@ -587,17 +587,22 @@ GROUPS["pubsub"] = [
 
 GROUPS["cluster"] = [
     container(
-        "cluster", "3.0.0", "Describes the cell as a cluster of one shard.",
+        "cluster", "3.0.0", "Describes the cluster, or a single cell as a cluster of one shard.",
         Command("info", "", "stale", "3.0.0", "Describes the state of the cluster.", tips=VARYING),
         Command("keyslot", "key:string", "stale", "3.0.0", "Returns the hash slot of a key."),
         Command("myid", "", "stale", "3.0.0", "Returns the node id of this replica."),
-        Command("myshardid", "", "stale", "7.2.0", "Returns the id of the one shard.", tips=VARYING),
+        Command("myshardid", "", "stale", "7.2.0", "Returns the id of this cell as a shard.", tips=VARYING),
         Command("nodes", "", "stale", "3.0.0", "Lists the replicas as nodes.", tips=VARYING),
-        Command("shards", "", "loading stale", "7.0.0", "Returns the one shard and its nodes.", tips=VARYING),
+        Command("shards", "", "loading stale", "7.0.0", "Returns each cell as a shard, with its nodes.", tips=VARYING),
         Command(
-            "slots", "", "loading stale", "3.0.0", "Maps all slots to the master and the other replicas.",
+            "slots", "", "loading stale", "3.0.0", "Maps the slots to the master and the other replicas of their cells.",
             tips=VARYING)),
-    Command("asking", "", "fast", "3.0.0", "Has no effect: no slot ever migrates.", acl="@connection"),
+    container(
+        "fpl.cluster", "0.3.0", "Joins cells to a cluster, and moves slots between them.",
+        Command(
+            "call", "request", "admin noscript no_multi skip_slowlog", "0.3.0",
+            "Takes a request of another cell or of `fastpaxos-live cluster`, at the master.")),
+    Command("asking", "", "fast", "3.0.0", "Has no effect: a slot moves at one moment, so there is no ASK.", acl="@connection"),
     Command(
         "readonly", "", "loading stale fast", "3.0.0", "Lets any replica answer reads; writes are redirected.",
         acl="@connection"),

@@ -122,3 +122,11 @@ ERR_USERS_UNKNOWN = b"-TRYAGAIN this replica does not know the users yet, nothin
 ERR_OFFSET = b"-ERR bit offset is not an integer or out of range\r\n"
 ERR_INDEX = b"-ERR DB index is out of range\r\n"
 ERR_SAME = b"-ERR source and destination objects are the same\r\n"
+
+ERR_CROSSSLOT = b"-CROSSSLOT Keys in request don't hash to the same slot\r\n"
+ERR_UNSERVED = b"-CLUSTERDOWN Hash slot not served\r\n"
+ERR_SUSPENDED = b"-CLUSTERDOWN This cell was restored or recovered: run `fastpaxos-live cluster repair`\r\n"
+ERR_SCRIPT_SLOT = b"-ERR Script attempted to access a non local key in a cluster node\r\n"
+ERR_CLUSTER_SWAPDB = b"-ERR SWAPDB is not allowed in cluster mode\r\n"
+ERR_CLUSTER_SORT = b"-ERR SORT with GET, or with a pattern in BY, is denied in cluster mode\r\n"
+ERR_CLUSTER_FLUSH = b"-ERR nothing was done: slots are moving to this cell, try again when they have arrived\r\n"

@@ -89,8 +89,9 @@ EVENT_HEXPIRE = _event("hexpire", "h")
 EVENT_HPERSIST = _event("hpersist", "h")
 EVENT_HEXPIRED = _event("hexpired", "h")  # when fields are removed; they are hidden from their deadlines on
 EVENT_EVICTED = _event("evicted", "e")  # the key is gone
+EVENT_SLOTS = _event("slots", "")  # has no key: the cell has gained or lost slots, in all databases
 
-WITHOUT_KEY = {EVENT_FLUSHDB, EVENT_SWAPDB, EVENT_FLUSHALL, EVENT_LOST}
+WITHOUT_KEY = {EVENT_FLUSHDB, EVENT_SWAPDB, EVENT_FLUSHALL, EVENT_LOST, EVENT_SLOTS}
 
 WRITTEN = {
     "setrange": EVENT_SETRANGE, "append": EVENT_APPEND, "bitfield": EVENT_SETBIT, "incrby": EVENT_INCRBY,

@@ -100,6 +100,9 @@ OP_EVICT = row(59, WRITES, KEYLESS, SEVERAL_ITEMS, level=3)
 # follow: the item has the expected position, and the new one
 OP_FOLLOW = row(208, WRITES, KEYLESS, GIVES_VALUE, level=3, bound="follow")
 
+# cluster: a step of spec/cluster.py. For STEP_KEYS, `arg` is the number of keys
+OP_CLUSTER = row(62, WRITES, KEYLESS, level=3, check="cluster")
+
 # scripts: the keys of OP_SCRIPT are the words of its request. OP_REPLY gives a session the reply that it must keep
 OP_SCRIPT = row(54, WRITES, KEYLESS, SEVERAL_ITEMS, SCRIPTS, level=2)
 OP_CATALOG = row(55, WRITES, KEYLESS, NEEDS_MEMORY, level=2, check="catalog")
@@ -125,8 +128,11 @@ IN_PLACE = FILLS | APPENDS
 KEEPS_LENGTH |= IN_PLACE
 CONTAINERS = MULTIOPS | {OP_SESSION}
 ENDS_ENTRY = {OP_MARKS}
-PARTS = (READS | WRITES) - CONTAINERS - SESSIONS - TESTS - ENDS_ENTRY  # allowed in the two lists of a MultiOp
-IN_SESSION = WRITES - SESSIONS
+PARTS = (READS | WRITES) - CONTAINERS - SESSIONS - TESTS - ENDS_ENTRY - {OP_CLUSTER}  # in the two lists of a MultiOp
+IN_SESSION = WRITES - SESSIONS - {OP_CLUSTER}
+SWAPS = {OP_SWAPDB}
+REPLAYED = WRITES - CONTAINERS - KEYLESS  # by a cell that gets their slot
+ON_OWN_KEYS = PARTS - KEYLESS - ON_OTHER_KEYS  # the slots of their items alone decide whether a cell executes them
 ON_MEMBERS = WORDS - opcodes_of("hyperloglog")  # whose values are strings
 VISITS = set(FUNCTIONS["visits"])
 BY_WORDS = {opcode for opcode, name in FUNCTIONS["visits"].items() if name == "words"}
@@ -199,6 +205,7 @@ IF_UNKNOWN = 16  # DELEX: there is no such condition, which is an error only if 
 INCREX_ENX = 1  # a key that has a deadline keeps it. With neither FLAG_KEEP nor a time, it loses it
 INCREX_SATURATE = 2
 PUBLISH_SHARD = 1  # PUBLISH: to a shard channel
+PUBLISH_RELAYED = 2  # ... it comes from another cell of the cluster
 FLUSH_ALL = 1  # FLUSH: all databases
 FIELD_ALONE = 1  # BITFIELD: reply with the only result, not with an array
 SCAN_OTHERS = 1  # SCAN: no strings; a program of level 1 knows only this bit

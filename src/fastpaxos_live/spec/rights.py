@@ -20,6 +20,8 @@ CATEGORY_WRITE = 1 << CATEGORIES.index("write")
 
 LOGIN_UNNAMED = 0  # of a connection at a replica that does not know of level 2 yet
 LOGIN_ANONYMOUS = 1  # of a connection without AUTH, and of the default user while it has `nopass`
+LOGIN_CELL = 2  # of another cell of the cluster. It has no user, and no right that a rule could give
+CELL_USER = b"fastpaxos cell"  # in its AUTH. The name of no user has a space
 LOGIN_BITS = 62  # as many as a frame has for it
 DEFAULT_USER = 1  # its id. Those of other users are never used again
 

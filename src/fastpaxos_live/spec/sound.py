@@ -4,7 +4,7 @@ from collections import Counter
 from collections.abc import Iterable, Iterator
 from itertools import chain, takewhile
 
-from . import drops, formats, levels, limits, operations
+from . import cluster, drops, formats, levels, limits, operations
 from .commands import COMMANDS, GROUPS, Command
 from .formats import packing
 from .numbering import LATER, NUMBERS
@@ -62,7 +62,8 @@ def _formats() -> Iterator[str]:
         (formats.HashRecord, formats.HASH_RECORD_BYTES), (formats.SnapshotHead, formats.SNAPSHOT_BYTES),
         (formats.ChunkHead, formats.CHUNK_BYTES), (formats.StateRecord, formats.STATE_BYTES),
         (formats.CreatedRecord, formats.CREATED_BYTES), (formats.EntryRecord, formats.ENTRY_BYTES),
-        (formats.SessionRecord, formats.SESSION_BYTES),
+        (formats.SessionRecord, formats.SESSION_BYTES), (cluster.ClusterRecord, cluster.CLUSTER_BYTES),
+        (cluster.StepRecord, cluster.STEP_BYTES), (cluster.WriteRecord, cluster.WRITE_BYTES),
     ):
         if packing(layout).size != size:
             yield f"formats.py: {layout.__name__} takes {packing(layout).size} bytes, its constant says {size}"

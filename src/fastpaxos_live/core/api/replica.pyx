@@ -30,6 +30,8 @@ cdef class Replica(LogInterface):
         self.state.access.users.configured = config.get("login", LOGIN_ANONYMOUS)
         replica_init(&self.state)
         eviction_choose(&self.state, config.get("eviction", POLICY_NONE), 0)
+        self.state.clustering.needs_map = config.get("needs_map", False)
+        clustering_review(&self.state)
         workspace_init(&self.state, config.get("interpreter", {}))
         self.state.dbs.shared.feed.bytes_max = config.get("feed_bytes", FEED_BYTES)
         texts_from_config(self.log, config)
@@ -482,7 +484,44 @@ cdef class Replica(LogInterface):
         return new_record(_api.SnapshotStep, db_next_chunk(&self.state.dbs))
 
     def end_snapshot(self):
-        db_end_snapshot(&self.state.dbs)
+        if not cluster_is_copying(&self.state.dbs.shared.cluster):
+            db_end_snapshot(&self.state.dbs)
+
+    def _cluster_state(self):
+        return cluster_state(&self.state)
+
+    def _cluster_map(self) -> bytes:
+        cdef const Buf *map = &self.state.dbs.shared.cluster.map
+        return map.data[:map.end] if map.end else b""
+
+    def _propose_steps(self, bytes steps not None):
+        if not clustering_propose(&self.state, steps, len(steps)):
+            raise ValueError("these are no steps")
+
+    def _hold_writes(self, bint is_on):
+        self.state.clustering.holds_writes = is_on and replica_serving(&self.state)
+        clustering_review(&self.state)
+
+    def _begin_export(self, bytes slots not None, uint64_t bytes_max) -> bool:
+        if len(slots) != SLOTS_OF_CLUSTER:
+            raise ValueError("there must be a byte for each slot")
+        return bool(db_begin_export(&self.state.dbs, slots, bytes_max))
+
+    def _step_export(self):
+        return new_record(_api.SnapshotStep, cluster_step_export(&self.state.dbs))
+
+    def _take_writes(self, uint64_t bytes_max) -> bytes:
+        return cluster_take_writes(self.state.dbs.shared.cluster.export, bytes_max)
+
+    def _end_export(self):
+        db_end_copy(&self.state.dbs)
+        cluster_drop_export(&self.state.dbs.shared.cluster)
+
+    def _foreign_keys(self, uint32_t database, uint64_t cursor) -> tuple:
+        return cluster_foreign_keys(self.state.dbs.of[database % DATABASES_MAX], cursor)
+
+    def _publish(self, bytes channel not None, bytes message not None):
+        cluster_publish(&self.state, channel, message)
 
     def newest(self) -> int:
         return log_newest(&self.state.log) or self.state.opened
@@ -500,6 +539,7 @@ cdef class Replica(LogInterface):
         cdef bint whole
         with nogil:
             whole = db_load_chunk(&self.state.dbs, section, version, database, data, size, count)
+        clustering_review(&self.state)
         return bool(whole)
 
     def get(self, bytes key, uint32_t database=0):

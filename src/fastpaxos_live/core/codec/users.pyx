@@ -31,6 +31,8 @@ cdef struct Demand:      # what one command needs; a single selector must allow 
 
 cdef LoginRecord USERS_FREE  # the default user, until there is a table
 USERS_FREE.login, USERS_FREE.user, USERS_FREE.is_free = LOGIN_ANONYMOUS, DEFAULT_USER, 1
+cdef LoginRecord USERS_CELL  # has no rules
+USERS_CELL.login = LOGIN_CELL
 
 
 cdef inline uint64_t users_revision(const char *table, size_t size) noexcept nogil:
@@ -114,6 +116,8 @@ cdef const LoginRecord *users_grant(const Users *users, uint64_t login) noexcept
     cdef const LoginRecord *found
     if login == LOGIN_UNNAMED and not buf_size(&users.table):
         return &USERS_FREE   # its replica has checked the only password that there is
+    if login == LOGIN_CELL:
+        return &USERS_CELL
     if login <= LOGIN_ANONYMOUS and users.configured != LOGIN_ANONYMOUS:
         return NULL
     found = users_find(users, login)

@@ -60,6 +60,27 @@ cdef inline void db_run_next(
 cdef inline void db_run_hashed(
     Databases *all, const char *op, uint64_t hash, uint64_t time_ms, int resp, Buf *out
 ) noexcept nogil:
+    if db_unlikely(all.shared.cluster.owners != NULL) and not db_is_plainly_own(&all.shared.cluster, op):
+        db_run_in_cluster(all, op, time_ms, resp, out)
+    else:
+        db_perform(all, op, hash, time_ms, resp, out)
+
+
+cdef void db_run_in_cluster(Databases *all, const char *op, uint64_t time_ms, int resp, Buf *out) noexcept nogil:
+    cdef Cluster *cluster = &all.shared.cluster
+    cdef uint64_t handled = all.handled
+    if not cluster.replayed and db_refuse_in_cluster(cluster, op, out):
+        return
+    db_perform(all, op, 0, time_ms, resp, out)
+    if REPLAYED[db_op_code(op)] and not cluster.replayed:
+        db_export_write(all, op, all.handled - handled)
+    elif db_op_code(op) == OP_FLUSH:
+        cluster_break_export(cluster)
+
+
+cdef inline void db_perform(
+    Databases *all, const char *op, uint64_t hash, uint64_t time_ms, int resp, Buf *out
+) noexcept nogil:
     cdef DbCall call
     cdef uint8_t opcode = db_op_code(op)
     call.all = all

@@ -10,15 +10,16 @@ cdef void db_run_evict(DbCall *call) noexcept nogil:
     for _ in range(call.count if revision == <uint64_t>call.arg else 0):
         at = db_item(at, &item)
         if item.value_size == VICTIM_BYTES and <uint8_t>item.value[VICTIM_BYTES - 1] < DATABASES_MAX:
-            db_evict(call.all.of[<uint8_t>item.value[VICTIM_BYTES - 1]], &item, xx_u64(item.value))
+            db_evict(call.all, <uint8_t>item.value[VICTIM_BYTES - 1], &item, xx_u64(item.value))
     reply_text(call.out, REPLY_OK)
 
 
-cdef void db_evict(Store *s, const Item *item, uint64_t version) noexcept nogil:
+cdef void db_evict(Databases *all, uint32_t database, const Item *item, uint64_t version) noexcept nogil:
+    cdef Store *s = all.of[database]
     cdef uint64_t hash = db_hash(s, item.key, item.key_size)
     cdef Slot *slot = db_slot_of(s, item.key, item.key_size, hash)
     cdef const Entry *entry = slot_entry(slot[0])
-    if entry == NULL or db_hides(s, entry, hash):
+    if entry == NULL or db_hides(s, entry, hash) or cluster_is_foreign(&s.shared.cluster, item.key, item.key_size):
         return
     db_verify_short(s, entry, hash)
     if db_counted(s.shared, entry_changed(entry)) == version:
@@ -26,3 +27,4 @@ cdef void db_evict(Store *s, const Item *item, uint64_t version) noexcept nogil:
             feed_add(&s.shared.feed, EVENT_EVICTED, s.number, item.key, item.key_size, 0)
         db_remove(s, slot, hash)
         s.shared.evicted += 1
+        db_export_eviction(all, database, item)

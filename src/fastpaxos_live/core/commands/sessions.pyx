@@ -143,6 +143,7 @@ cdef bint db_answered(DbCall *call, const Item *request, const SessionRecord *ne
 cdef void db_run_session(DbCall *call) noexcept nogil:
     # Execute the operation of a request, unless the session has had this request or a later one.
     cdef uint64_t hits = call.all.shared.hits, misses = call.all.shared.misses
+    cdef const Cluster *cluster = &call.all.shared.cluster
     cdef SessionRecord new
     cdef Item request
     cdef Buf value
@@ -153,7 +154,11 @@ cdef void db_run_session(DbCall *call) noexcept nogil:
         return
     memset(&value, 0, sizeof(value))
     buf_add(&value, &new, SESSION_BYTES)
-    db_run(call.all, request.value, <uint64_t>call.time_ms, <int>new.resp, &value)   # all replicas keep the reply
+    if cluster.owners != NULL and db_is_elsewhere(cluster, db_slot_of_op(request.value)):
+        # It is kept, or a late copy could run once the slot is back.
+        db_reply_owner(&value, b"GONE", cluster, db_slot_of_op(request.value))
+    else:
+        db_run(call.all, request.value, <uint64_t>call.time_ms, <int>new.resp, &value)   # all replicas keep the reply
     if call.out == NULL:
         call.all.shared.hits, call.all.shared.misses = hits, misses
         buf_clear(&call.all.shared.failures)

@@ -188,7 +188,7 @@ cdef uint64_t db_random(DbCall *call) noexcept nogil:
         facts[0], facts[1] = 0, shared.choices
     else:
         call.randoms += 1
-        facts[0], facts[1] = db_stamp(shared), call.randoms
+        facts[0], facts[1] = shared.cluster.replayed or db_stamp(shared), call.randoms
     facts[2] = <uint64_t>call.time_ms
     return xxh64(facts, sizeof(facts), 0)
 

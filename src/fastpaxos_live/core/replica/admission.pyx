@@ -65,6 +65,8 @@ cdef bint admit_queued(ReplicaState *replica, Client *c) noexcept nogil:
         return True
     if c.request.kind != RESP_WRITE or not db_op_has(request_op(c), NEEDS_MEMORY):
         return True
+    if clustering_is_foreign(replica, request_op(c)):
+        return True
     replica.refused_memory += 1
     return client_reject(c, ERR_MEMORY)
 
@@ -132,16 +134,18 @@ cdef bint admit_write(ReplicaState *replica, Client *c) noexcept nogil:
     cdef size_t size = db_op_size(request_op(c))
     cdef uint64_t bound = 0, given = 0
     cdef bint full
+    cdef int done
     debug_expect(replica_serving(replica), b"only the master admits writes")
     debug_expect(db_op_level(request_op(c)) <= log_level(&replica.log), b"no operation may be above the cell's level")
     if not connection_write(c):
         return False
     if log_full(&replica.log, batch_size(b) + request_size(c)):
-        return replica_refuse(replica, c, ERR_DISK_FULL)
+        return replica_refuse(replica, c, clustering_refusal(replica, request_op(c), ERR_DISK_FULL))
     if replica_lacks_memory(replica, c):
         return replica_refuse_memory(replica, c)
     if db_unlikely(c.request.needs & (NEEDS_SCRIPT | NEEDS_COPIES)):
-        return scripts_admit(replica, c)
+        done = clustering_test(replica, c)
+        return scripts_admit(replica, c) if done == GOES_ON else done
     if db_unlikely(replica.scripts.waiting.end != 0) and scripts_are_delayed(replica):
         return scripts_hold_back(replica, c)
     full = batch_size(b) - VALUE_BYTES >= replica.settings.batch_bytes
@@ -223,16 +227,15 @@ cdef inline bint replica_is_over_memory(const ReplicaState *replica) noexcept no
 
 cdef bint replica_is_memory_full(ReplicaState *replica) noexcept nogil:
     # Expired keys that are not removed yet will free memory soon, and so will eviction.
-    cdef uint64_t due = db_next_deadline(&replica.dbs)
-    if not replica_is_over_memory(replica) or 0 < due <= replica.dbs.shared.time_ms:
+    if not replica_is_over_memory(replica) or db_frees_soon(&replica.dbs):
         return False
     return not eviction_may_help(replica)
 
 
 cdef inline bint replica_lacks_memory(ReplicaState *replica, const Client *c) noexcept nogil:
-    # A retry in a session needs none: it gets its first reply.
+    # A retry in a session needs none: it gets its first reply. Nor does a write that is sent to another cell.
     return replica_is_over_memory(replica) and db_op_has(request_op(c), NEEDS_MEMORY) and not (
-        db_is_settled(&replica.dbs, request_op(c)))
+        db_is_settled(&replica.dbs, request_op(c)) or clustering_is_foreign(replica, request_op(c)))
 
 
 cdef bint replica_refuse_memory(ReplicaState *replica, Client *c) noexcept nogil:

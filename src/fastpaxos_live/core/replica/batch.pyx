@@ -115,11 +115,12 @@ cdef bint replica_seal(ReplicaState *replica) noexcept nogil:
     cdef uint64_t size
     cdef uint64_t instance, opens_at
     cdef uint32_t flying
+    cdef size_t steps = clustering_due_bytes(replica, b)
     replica.seal_at = 0
-    if not log_may_propose(&replica.log) or not (b.count or b.force or log_wants_value(&replica.log)):
+    if not log_may_propose(&replica.log) or not (b.count or b.force or steps or log_wants_value(&replica.log)):
         return False
     flying = log_in_flight(&replica.log, &size)
-    if flying and size + buf_size(&b.body) > FLIGHT_BYTES_MAX:
+    if flying and size + buf_size(&b.body) + steps > FLIGHT_BYTES_MAX:
         return False
     opens_at = log_window_opens_at(&replica.log, replica.settings.window)
     if replica.now < opens_at:
@@ -130,6 +131,8 @@ cdef bint replica_seal(ReplicaState *replica) noexcept nogil:
         return False
     if db_unlikely(replica.eviction.policy):
         eviction_add_victims(replica, b)
+    if db_unlikely(steps != 0):
+        clustering_add_steps(replica, b)
     replica.sealed_ms = replica_stamp_ms(replica)
     v.checksum = 0
     v.time_ms = replica.sealed_ms
@@ -145,7 +148,7 @@ cdef bint replica_seal(ReplicaState *replica) noexcept nogil:
     replica.open = batch_new()
     instance = log_proposed(&replica.log) + 1
     log_propose(&replica.log, &b.body)
-    if buf_size(&b.hooks) or b.evicted_bytes:
+    if buf_size(&b.hooks) or b.evicted_bytes or b.steps:
         expect(replica.in_flight[instance % SLOTS] == NULL, b"the slot of a new batch in flight must be free")
         b.instance = instance
         replica.in_flight[instance % SLOTS] = b
@@ -252,6 +255,10 @@ cdef void replica_deliver(void *self, uint64_t instance, const char *value, size
         pushes_note_users(replica)
         blocking_on_users(replica)
         resuming_on_users(replica)
+    if replica.dbs.shared.cluster.has_news:
+        replica.dbs.shared.cluster.has_news = False
+        clustering_review(replica)
+        pushes_note_cluster(replica)
 
 
 cdef void replica_open_epoch(ReplicaState *replica, const char *value, size_t size) noexcept nogil:
@@ -281,7 +288,7 @@ cdef void replica_note_applied(ReplicaState *replica, uint64_t instance, uint64_
 
 
 cdef void replica_apply_with_hooks(ReplicaState *replica, const char *value, size_t size, Batch *b) noexcept nogil:
-    cdef size_t at = VALUE_BYTES, before, i
+    cdef size_t at = VALUE_BYTES, before, i, _
     cdef Hook *hook
     cdef Client *c
     cdef Buf *output
@@ -319,9 +326,10 @@ cdef void replica_apply_with_hooks(ReplicaState *replica, const char *value, siz
                 replica, c, hook.command, b.extra.data + hook.offset, hook.size, replica.time_ms,
                 hook.kind == LATE_READ_HOOK)
         client_reply_done(replica, c)
-    if b.evicted_bytes:
-        expect(at < size and db_op_code(value + at) == OP_EVICT, b"the eviction follows the clients' operations")
+    for _ in range((b.evicted_bytes > 0) + b.steps):
+        expect(at < size and KEYLESS[db_op_code(value + at)], b"the master's own operations follow those of clients")
         db_run_next(&replica.dbs, &ahead, value + at, replica.time_ms, 2, NULL)
+        at += db_op_size(value + at)
 
 
 cdef inline void client_reply_done(ReplicaState *replica, Client *c) noexcept nogil:

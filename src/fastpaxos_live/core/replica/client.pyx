@@ -46,7 +46,8 @@ cdef struct Batch:        # the operations of one log entry, and the clients tha
     uint64_t checksum     # of the log entry, once sealed
     uint64_t sealed_us    # 0: not sealed
     uint64_t instance     # at which it was proposed
-    uint64_t evicted_bytes  # of the keys that its last operation evicts
+    uint64_t evicted_bytes  # of the keys that the operation after those of clients evicts
+    uint32_t steps          # of a cluster, which come last
     Buf marks             # the items of its OP_MARKS, ...
     uint32_t mark_count   # ... their number, ...
     size_t last_mark_at   # ... and the offset of the last MarkRecord

@@ -103,7 +103,9 @@ cdef uint64_t eviction_needed(ReplicaState *replica) noexcept nogil:
         return 0
     if replica.eviction.revision != pushes_users_revision(replica):
         return 0   # the driver has yet to read new settings
-    if 0 < db_next_deadline(&replica.dbs) <= shared.time_ms:
+    if replica.clustering.holds_writes:
+        return 0   # a write now would void the move
+    if db_frees_soon(&replica.dbs):
         return 0   # expired keys will make room
     return 0 if log_full(&replica.log, batch_size(replica.open) + EVICT_BYTES) else shared.memory - left
 
@@ -197,11 +199,15 @@ cdef void eviction_draw_volatile(ReplicaState *replica, Store *s, Samples *sampl
     cdef uint64_t first = uses_scrambled(0, replica.eviction.draws) % s.expiring, at
     cdef const Expiry *item
     cdef const Slot *slot
+    cdef const Entry *entry
     for at in range(count):
         item = expiry_at(s.expiry, (first + at * (s.expiring // count)) % s.expiring)
         slot = db_expired_slot(s, item)
-        if slot != NULL and db_key_deadline(s, slot_entry(slot[0])):   # a hash may only end with its last field
-            eviction_sample(replica, s, samples, slot_entry(slot[0]), item.hash)
+        entry = slot_entry(slot[0]) if slot != NULL else NULL
+        if entry == NULL or cluster_is_foreign(&s.shared.cluster, db_key(entry), db_key_size(entry)):
+            continue
+        if db_key_deadline(s, entry):   # a hash may only end with its last field
+            eviction_sample(replica, s, samples, entry, item.hash)
 
 
 cdef void eviction_draw_any(ReplicaState *replica, Store *s, Samples *samples, uint64_t count) noexcept nogil:

@@ -89,6 +89,12 @@ cdef inline uint64_t pushes_users_revision(const ReplicaState *replica) noexcept
     return users_revision(replica.access.users.table.data, buf_size(&replica.access.users.table))
 
 
+cdef void pushes_note_cluster(ReplicaState *replica) noexcept nogil:
+    cdef Notice notice = Notice(NOTICE_CLUSTER, NOBODY_ID, 0, 0, 0, 0)
+    pushes_take_changes(replica, NOBODY_ID)
+    pushes_add(&replica.pushes, &notice, NULL, NULL)
+
+
 cdef void pushes_note_users(ReplicaState *replica) noexcept nogil:
     # Give the driver a new table of users, in order with changes and messages: it has settings and rights.
     cdef Pushes *pushes = &replica.pushes
@@ -191,6 +197,7 @@ cdef int64_t pushes_publish(void *self, const char *op) noexcept nogil:
     cdef ReplicaState *replica = <ReplicaState *>self
     cdef Pushes *pushes = &replica.pushes
     cdef uint64_t epoch = replica.dbs.shared.epoch
+    cdef Notice relay
     cdef Item item
     if epoch != pushes.outbox_epoch or buf_size(&pushes.outbox) >= MESSAGES_BYTES:
         pushes_send(replica)
@@ -203,6 +210,9 @@ cdef int64_t pushes_publish(void *self, const char *op) noexcept nogil:
         pushes_note_message(replica, op)
     else:
         pushes_lose(pushes, LOST_ON_THE_WAY)
+    if replica.dbs.shared.cluster.owners != NULL and not db_op_flags(op):
+        relay = Notice(NOTICE_RELAY, NOBODY_ID, 0, 0, item.key_size, item.value_size)
+        pushes_add(pushes, &relay, item.key, item.value)
     return pushes_count(replica, op)
 
 

@@ -1,7 +1,8 @@
 # Parses requests, and passes them through their stages, one after the other on each connection.
 #
-# The stages are, in order: rights, CLIENT PAUSE, blocking try, level, stop or hand-over, and then route, read, script
-# or write. Each one goes on, ends the request, or parks it with a reason. A parked request begins again at the first.
+# The stages are, in order: rights, CLIENT PAUSE, blocking try, level, stop or hand-over, cluster, and then route, read,
+# script or write. Each one goes on, ends the request, or parks it with a reason. A parked request begins again at the
+# first.
 #
 # A request is answered at once only if no earlier one is outstanding. Otherwise its reply is a hook in the batch of the
 # outstanding ones.
@@ -250,21 +251,27 @@ cdef bint request_refuse_level(ReplicaState *replica, Client *c) noexcept nogil:
 
 
 cdef inline bint request_dispatch(ReplicaState *replica, Client *c) noexcept nogil:
+    cdef int done
     if c.peer and c.stream.number and not request_takes_marked(replica, c):
         return False
     if replica.stopping:
         return replica_refuse_stopping(replica, c)
     if log_is_paused(&replica.log) and not c.peer:
         return replica_wait_for_successor(replica, c)
-    if db_unlikely(c.request.kind == RESP_WATCH):
-        return transaction_watch(replica, c) if replica_serving(replica) else replica_route(replica, c)
     if db_unlikely(c.queue.watch_stream != 0) and client_is_exec(c) and not transaction_add_recalled(c):
         return transaction_exec_remote(replica, c)
     if replica_serving(replica):
+        if db_unlikely(replica.clustering.is_alert):
+            done = clustering_admit(replica, c)
+            if done != GOES_ON:
+                return done
+        if db_unlikely(c.request.kind == RESP_WATCH):
+            done = clustering_test(replica, c)
+            return transaction_watch(replica, c) if done == GOES_ON else done
         if c.request.kind == RESP_READ and not c.request.needs & NEEDS_COPIES:
             return replica_read(replica, c)
         return admit_write(replica, c)
-    if c.request.kind == RESP_READ and log_holds_sub_lease(&replica.log):
+    if c.request.kind == RESP_READ and log_holds_sub_lease(&replica.log) and not replica.clustering.is_alert:
         return follower_read(replica, c)
     return replica_route(replica, c)
 

@@ -81,6 +81,7 @@ cdef struct ReplicaState:
     uint64_t idle_us                       # how long a client may be idle; 0: forever
     uint64_t idle_at                       # when to check that next
     bint stopping                          # requests about data are refused
+    Clustering clustering                  # its stage and its steps
     Eviction eviction                      # its policy, and where the sampling goes on
     Access access                          # the users of the connections
     Postponing postponing                  # CLIENT PAUSE
@@ -150,6 +151,8 @@ cdef void replica_free(ReplicaState *replica) noexcept nogil:
     list_drop(&replica.blocked)
     list_drop(&replica.calls)
     buf_free(&replica.complaints)
+    buf_free(&replica.clustering.steps)
+    buf_free(&replica.clustering.error)
     watchers_free(&replica.watchers)
     access_free(&replica.access)
     tap_free(&replica.tap)
@@ -321,6 +324,7 @@ cdef void replica_on_role(void *self) noexcept nogil:
     # Mastership began or ended.
     cdef ReplicaState *replica = <ReplicaState *>self
     cdef Client *c
+    clustering_on_role(replica)
     if replica_serving(replica):
         debug_expect(replica.dbs.shared.epoch > 0, b"a serving master must have an epoch")
         replica.elections += 1

@@ -484,6 +484,7 @@ cdef uint64_t waiters_serve_line(ReplicaState *replica, Line *line, uint64_t off
     cdef AwaitedKey *key = line.key
     cdef uint64_t round = waiters_round(replica), wanted = offers, woken = 0, count
     cdef Ring *place = line.waiters.next
+    cdef const Cluster *cluster = &replica.dbs.shared.cluster
     cdef const Waiter *first_hint = <Waiter *>line.hints.next.owner
     cdef Waiter *w
     replica_charge(replica, WORK_TRY)
@@ -491,6 +492,8 @@ cdef uint64_t waiters_serve_line(ReplicaState *replica, Line *line, uint64_t off
         return 0   # if one of those finds nothing, a later waiter must not have taken the next element
     if line.empty_at < key.changed_at:
         count = db_servable(replica.dbs.of[key.database], awaited_name(key), line.awaits, line_group(line))
+        if cluster.owners != NULL and db_is_elsewhere(cluster, key_slot(awaited_name(key).at, awaited_name(key).size)):
+            count = replica.waiters.places   # each of them gets MOVED
         if not count:
             line.empty_at = key.changed_at
         wanted += count - u64_min(count, line.woken)

@@ -183,7 +183,7 @@ cdef void watcher_show(Watchers *all, const Watcher *w, const Change *change) no
 cdef bint watcher_wants(Watchers *all, Watcher *w, const Change *change) noexcept nogil:
     cdef int64_t allowed
     cdef bint matches
-    if change.event == EVENT_FLUSHALL:
+    if change.event in (EVENT_FLUSHALL, EVENT_SLOTS):
         return True
     if change.database != w.client.database or change.event == EVENT_NEW:
         return False

@@ -448,12 +448,16 @@ cdef class Workspace:
 
     cdef const char *bar(self, int kind) noexcept:
         # Return the error if this script may not do that, whoever its user is; else NULL.
+        cdef const char *error
         if self.is_barred[self.command] or (kind > RESP_SELECT and not self.is_time()):
             return REPLY_ERR_SCRIPT_BARRED
         if kind < RESP_REPLY and (not PARTS[db_op_code(self.op.data)] or SCRIPTS[db_op_code(self.op.data)]):
             return REPLY_ERR_SCRIPT_BARRED
         if kind < RESP_REPLY and db_op_level(self.op.data) > self.replica.dbs.level:
             return REPLY_ERR_LEVEL
+        error = clustering_bar(self.replica, self.op.data) if kind < RESP_REPLY else NULL
+        if error != NULL:
+            return error
         if self.is_read_only and (kind == RESP_WRITE or (kind == RESP_READ and PUBLISHES[db_op_code(self.op.data)])):
             return REPLY_ERR_SCRIPT_WRITE
         if kind != RESP_WRITE or self.may_grow:

@@ -17,6 +17,7 @@ cdef void db_init(Databases *all, uint64_t seed) noexcept nogil:
     all.used = all.level = 1
     all.shared.uncounted = <uint64_t>-1
     all.shared.feed.bytes_max = FEED_BYTES
+    all.shared.feed.cluster = &all.shared.cluster
     all.shared.forest.blocks = &all.shared.blocks
     for i in range(STORES_MAX):
         all.stores[i].shared = &all.shared
@@ -38,6 +39,8 @@ cdef void db_free(Databases *all) noexcept nogil:
         db_free_slots(&all.stores[i], all.stores[i].slots, all.stores[i].mask + 1)
     db_sweep(&all.shared, <size_t>-1, <size_t>-1)
     db_end_loading(&all.shared)
+    cluster_drop_export(&all.shared.cluster)
+    buf_free(&all.shared.cluster.map)
     handles_free(&all.handles)
     uses_end(&all.uses)
     forest_free(&all.shared.forest)
@@ -62,11 +65,15 @@ cdef inline void db_count_versions(Databases *all) noexcept nogil:
 cdef void db_leap(Databases *all, uint64_t epoch) noexcept nogil:
     # Skip to at least that epoch, because the cell continues from older files after it has lost data. Lost versions
     # must not be reused. The epoch of a restored cell follows from the time, so two restores get different versions.
+    cdef ClusterRecord *record = &all.shared.cluster.record
     if epoch <= all.shared.epoch:
         return
-    if db_stamp(&all.shared):
-        all.shared.stamp += STAMPS_LOST + epoch - all.shared.epoch
+    if db_stamp(&all.shared):   # versions from another cell may have made most of this leap
+        all.shared.stamp += STAMPS_LOST + epoch - u64_max(all.shared.epoch, u64_min(record.epoch, epoch))
     all.shared.epoch = epoch
+    if all.shared.cluster.owners != NULL:   # it may have given slots away since
+        record.horizon_ms, record.phase, record.is_suspended = 0, PHASE_SWEEPING, 1
+        db_count_step(all)
     db_end_history(all)   # its cursors may stand for changes that are lost
 
 
@@ -79,6 +86,25 @@ cdef void db_end_history(Databases *all) noexcept nogil:
 
 cdef inline void db_note_position(Databases *all) noexcept nogil:
     all.shared.is_time_held = db_entry(all.of[USERS_AT], POSITION_KEY, strlen(POSITION_KEY)) != NULL
+
+
+cdef void db_count_step(Databases *all) noexcept nogil:
+    # Store the record of the cluster after a step.
+    cdef ClusterRecord *record = &all.shared.cluster.record
+    record.steps += 1
+    all.used |= <uint32_t>1 << USERS_AT
+    db_put(all.of[USERS_AT], RECORD_KEY, strlen(RECORD_KEY), <const char *>record, CLUSTER_BYTES, 0, FORM_SET)
+    all.shared.cluster.has_news = True
+
+
+cdef void db_read_cluster(Databases *all) noexcept nogil:
+    # Run this after a snapshot has brought entries of USERS_AT.
+    cdef const Entry *entry = db_entry(all.of[USERS_AT], RECORD_KEY, strlen(RECORD_KEY))
+    if entry != NULL and entry.value_size == CLUSTER_BYTES:
+        memcpy(&all.shared.cluster.record, db_value(entry), CLUSTER_BYTES)
+    entry = db_entry(all.of[USERS_AT], MAP_KEY, strlen(MAP_KEY))
+    if entry != NULL:
+        cluster_set_map(&all.shared.cluster, db_value(entry), entry.value_size)
 
 
 cdef void db_resume_history(Databases *all) noexcept nogil:

@@ -370,9 +370,10 @@ cdef inline bint db_has_expired(const Store *s) noexcept nogil:
 
 cdef void db_remove_expired(Store *s, Removal *left) noexcept nogil:
     # Remove expired keys, up to the budget of this step.
+    cdef uint64_t until_ms = cluster_removable_ms(&s.shared.cluster, s.shared.time_ms)
     cdef const Expiry *item
     cdef Slot *slot
-    while left.keys and left.bytes > 0 and db_has_expired(s):
+    while left.keys and left.bytes > 0 and 0 < s.next_deadline <= until_ms:
         item = expiry_first(s.expiry)
         slot = db_expired_slot(s, item)
         if slot == NULL:
@@ -424,6 +425,11 @@ cdef uint64_t db_expire(Databases *all, uint64_t time_ms) noexcept nogil:
         if all.checks % 64 == 0:
             db_check_all(all, 4096)
     return hidden
+
+
+cdef inline bint db_frees_soon(Databases *all) noexcept nogil:
+    # Whether there are expired keys or fields that the next log entries remove.
+    return 0 < db_next_deadline(all) <= cluster_removable_ms(&all.shared.cluster, all.shared.time_ms)
 
 
 cdef uint64_t db_next_deadline(Databases *all) noexcept nogil:

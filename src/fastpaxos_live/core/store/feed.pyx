@@ -32,6 +32,7 @@ cdef struct Feed:
     Tell tell          # gets each change at once, for waiting clients; NULL: none waits
     bint is_heard      # somebody listens at this replica
     uint64_t history   # the log time at which the cell began to keep its changes; 0: it keeps none
+    Cluster *cluster   # which keys are another cell's
     void *waiters      # the first argument of `tell`
     const char *write  # the operation being applied; NULL: this entry has had none
     Position floor     # the chunks have every change of that history from here on
@@ -149,11 +150,11 @@ cdef void feed_deleted(Feed *feed, uint32_t database, const char *key, size_t si
 cdef void feed_add(
     Feed *feed, uint16_t event, uint32_t database, const char *key, size_t key_size, uint64_t version
 ) noexcept nogil:
-    # Report an event. Sessions and users have none.
+    # Report an event. Sessions, users and the keys of other cells have none.
     cdef size_t size = change_size(key_size)
     cdef FeedChunk *chunk = feed_chunk(feed, feed_count(feed) - 1) if feed_count(feed) else NULL
     cdef Change *change
-    if database >= DATABASES_MAX:
+    if database >= DATABASES_MAX or (not WITHOUT_KEY[event] and cluster_is_foreign(feed.cluster, key, key_size)):
         return
     if feed.tell != NULL:
         feed.tell(feed.waiters, event, database, key, key_size)

@@ -144,16 +144,18 @@ cdef void db_remove_fields(Store *s, Text key, Removal *left) noexcept nogil:
 cdef void db_expire_fields(Databases *all) noexcept nogil:
     # End a log entry: remove the first hidden fields. That takes versions, so it must not come before the operations,
     # which the master may have run on its copies.
-    cdef uint64_t most = REMOVED_FIELDS + all.shared.timed
+    cdef uint64_t most = REMOVED_FIELDS + all.shared.timed, time_ms = all.shared.time_ms
     cdef uint32_t numbers = all.used
     cdef Removal left
     cdef Store *s
     cdef Buf key
     left.keys, left.bytes, all.shared.timed = most, REMOVED_BYTES, 0
+    all.shared.time_ms = cluster_removable_ms(&all.shared.cluster, time_ms)
     while numbers:
         s = db_next(all, &numbers)
         while 0 < s.next_field <= all.shared.time_ms and left.keys and left.bytes > 0 and all.shared.fault == NULL:
             memset(&key, 0, sizeof(key))   # for a copy, which outlives the change
             db_remove_fields(s, fields_name_in(fields_by_time(&key, 0, fields_name_in(db_first_by_field(s)))), &left)
             buf_free(&key)
+    all.shared.time_ms = time_ms
     all.handled += HANDLED_CHANGE * (most - left.keys)

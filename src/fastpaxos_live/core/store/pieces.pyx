@@ -23,7 +23,8 @@ cdef bint snapshot_write_pieces(Store *s, const Entry *entry) noexcept nogil:
         c.forest.damaged = True
     elif snapshot.records < total:
         snapshot.records = snapshot.dropped + piece_write(
-            &snapshot.chunk, &c, snapshot.records - snapshot.dropped, count)
+            &snapshot.chunk, &c, snapshot.records - snapshot.dropped, count,
+            text_of(db_key(entry), db_key_size(entry) if snapshot.wanted != NULL else 0))
         if kept != NULL and kept.block == entry and not c.forest.damaged:
             kept_drop(s, kept, &c, snapshot.records - snapshot.dropped)
             snapshot.dropped = snapshot.records
@@ -57,8 +58,9 @@ cdef void kept_drop(Store *s, Kept *kept, Collection *c, uint64_t records) noexc
     kept_hold(s, kept, kept.held - u64_min(kept.held, held - u64_min(held, f.held)))
 
 
-cdef uint64_t piece_write(Buf *chunk, Collection *c, uint64_t first, uint64_t end) noexcept nogil:
+cdef uint64_t piece_write(Buf *chunk, Collection *c, uint64_t first, uint64_t end, Text key) noexcept nogil:
     # Add a piece with the records from `first` on, at least one, until the chunk is full. Return the next one.
+    # Only the piece for another cell names its key.
     cdef size_t begin = buf_size(chunk)
     cdef uint64_t at = first, main = coll_count(c)
     cdef char head[PIECE_HEAD_BYTES]
@@ -69,6 +71,7 @@ cdef uint64_t piece_write(Buf *chunk, Collection *c, uint64_t first, uint64_t en
     memset(&piece, 0, sizeof(piece))
     head[0], head[1] = 0, <char>c.type
     buf_add(chunk, &piece, ENTRY_BYTES)
+    buf_add(chunk, key.at, key.size)
     buf_add(chunk, head, PIECE_HEAD_BYTES)
     while at < end and (at == first or buf_size(chunk) < SNAPSHOT_CHUNK_BYTES):
         if at != first and at != main:
@@ -86,7 +89,8 @@ cdef uint64_t piece_write(Buf *chunk, Collection *c, uint64_t first, uint64_t en
         buf_add(chunk, cursor.member.at, cursor.member.size)
         buf_add(chunk, value.at, value.size)
         at += 1
-    piece.value_size = <uint32_t>(buf_size(chunk) - begin - ENTRY_BYTES)
+    piece.key_size = <uint32_t>key.size
+    piece.value_size = <uint32_t>(buf_size(chunk) - begin - ENTRY_BYTES - key.size)
     piece.changed = <uint64_t>FORM_COLLECTION << ENTRY_FORM_AT
     memcpy(chunk.data + chunk.start + begin, &piece, ENTRY_BYTES)
     return at

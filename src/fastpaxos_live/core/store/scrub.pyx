@@ -257,6 +257,7 @@ cdef uint64_t db_scrub(Databases *all, Scrubber *scrubber) noexcept nogil:
     cdef size_t i = 0
     cdef Scan scan
     memset(&scan, 0, sizeof(scan))
+    scan.which = SCAN_ALL
     all.shared.time_ms = 0   # include expired keys that are not removed yet
     db_scan(s, &scan, scrubber.reversed, SCRUB_SLOTS, <uint64_t>-1, SCRUB_SLOTS)
     all.shared.time_ms = time_ms

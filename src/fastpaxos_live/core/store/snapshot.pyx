@@ -51,7 +51,8 @@ cdef struct Snapshot:
     uint32_t count      # entries in it
     uint64_t records    # of the next entry that are written, if that is a large collection
     uint64_t dropped    # of these, how many its copy has no more
-    uint64_t sum        # over the entries still to be written
+    uint64_t sum        # over the entries still to be written, and those that are not wanted
+    const uint8_t *wanted  # by slot, in an export; NULL: all entries are
 
 # A part of a snapshot.
 cdef struct Chunk:
@@ -63,6 +64,8 @@ cdef struct Chunk:
 
 cdef inline bint snapshot_lacks(const Snapshot *snapshot, uint64_t reversed, const Entry *entry) noexcept nogil:
     # Whether an entry with this hash is still to be written.
+    if db_unlikely(snapshot.wanted != NULL) and not snapshot.wanted[key_slot(db_key(entry), db_key_size(entry))]:
+        return False
     if not snapshot.begun or reversed != snapshot.last:
         return not snapshot.begun or snapshot.last < reversed
     return keys_compare(
@@ -430,7 +433,7 @@ cdef int snapshot_step(Store *s, Buf *chunk, uint32_t *count) noexcept nogil:
     snapshot.count = 0
     if snapshot.part < snapshot.parts:
         return SNAPSHOT_MORE
-    if snapshot.sum:
+    if snapshot.sum and snapshot.wanted == NULL:
         db_blame(s.shared, FAULT_SUM, s, NULL, -1)
     return SNAPSHOT_LAST
 
@@ -474,9 +477,8 @@ cdef size_t snapshot_free(Store *s, size_t count) noexcept nogil:
 
 
 # The snapshot of all databases.
-cdef bint db_begin_snapshot(Databases *all) noexcept nogil:
-    # Return False if the previous snapshot is not freed yet.
-    cdef StateRecord state
+cdef bint db_prepare_snapshot(Databases *all) noexcept nogil:
+    # Begin one without any store. Return False if the previous snapshot is not freed yet.
     cdef uint32_t i
     if all.taking:
         return False
@@ -484,6 +486,18 @@ cdef bint db_begin_snapshot(Databases *all) noexcept nogil:
         if all.stores[i].snapshot != NULL:
             return False
     db_update_digests(&all.shared)
+    all.taking = True
+    all.shared.kept_bytes = 0
+    all.shared.kept_max = u64_max(SNAPSHOT_KEPT_BYTES_MAX, all.shared.memory // SNAPSHOT_KEPT_PART)
+    return True
+
+
+cdef bint db_begin_snapshot(Databases *all) noexcept nogil:
+    # Return False as db_prepare_snapshot does.
+    cdef StateRecord state
+    cdef uint32_t i
+    if not db_prepare_snapshot(all):
+        return False
     state.stamp = db_stamp(&all.shared)
     buf_add(&all.state, &state, STATE_BYTES)
     for i in range(STORES_MAX):
@@ -493,9 +507,6 @@ cdef bint db_begin_snapshot(Databases *all) noexcept nogil:
             snapshot_begin(all.of[i])
             all.taken[i] = all.of[i]
     created_write(&all.shared.created, &all.state)
-    all.taking = True
-    all.shared.kept_bytes = 0
-    all.shared.kept_max = u64_max(SNAPSHOT_KEPT_BYTES_MAX, all.shared.memory // SNAPSHOT_KEPT_PART)
     return True
 
 
@@ -510,7 +521,9 @@ cdef void db_end_snapshot(Databases *all) noexcept nogil:
 
 cdef uint64_t db_kept_percent(Databases *all, uint64_t allowed) noexcept nogil:
     # Return the memory that the snapshot in progress holds, in percent of its budget, or of `allowed` if that is less.
-    return 100 * all.shared.kept_bytes // u64_min(all.shared.kept_max, allowed) if all.taking else 0
+    if not all.taking or cluster_is_copying(&all.shared.cluster):
+        return 0
+    return 100 * all.shared.kept_bytes // u64_min(all.shared.kept_max, allowed)
 
 
 cdef uint32_t db_taken(Databases *all) noexcept nogil:
@@ -641,4 +654,5 @@ cdef bint db_load_chunk(
     all.shared.stamp = stamp
     if sound and database == USERS_AT:
         db_resume_history(all)
+        db_read_cluster(all)
     return sound

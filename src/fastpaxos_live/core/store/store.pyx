@@ -24,6 +24,7 @@
 #   expiry     db_expire before each log entry, db_step before each write; field_expiry has db_expire_fields after it
 #   databases  db_init, db_free, db_swap, db_state_sum; db_tidy in each turn
 #   snapshot   db_begin_snapshot, db_step_snapshot, db_end_snapshot; db_load_chunk
+#   moved      db_begin_export; db_take_moved and db_discard for the keys of other cells
 #   scrub      db_scrub verifies the next entries; db_fault returns the corruption that was found
 
 cdef extern from *:
@@ -84,6 +85,7 @@ cdef struct Shared:
     uint64_t memory      # bytes that all stores need: the sum over theirs
     uint64_t kept_bytes  # of entries that the snapshot keeps, with SNAPSHOT_KEPT_ENTRY for each, and of cleared stores
     uint64_t kept_max    # its budget for them
+    Cluster cluster      # the cell's place in one
     Created created      # when keys were created
     Feed feed            # the latest changes
     Garbage *garbage     # cleared tables; NULL: none

@@ -42,7 +42,13 @@ cdef struct Found:
     const Entry *entry  # in a snapshot: as it was when that began
     Kept *head          # in a snapshot: has the head that the entry had; NULL: it still has that
 
+cdef enum:  # which keys a scan lists
+    SCAN_OWN = 0
+    SCAN_ALL = 1
+    SCAN_FOREIGN = 2  # also hidden ones
+
 cdef struct Scan:
+    int which       # SCAN_OWN and so on
     Buf found       # of Found: visible keys in order, and perhaps some of the next ones
     size_t count    # keys listed: the first ones of `found`
     uint64_t bytes  # of these keys
@@ -427,7 +433,13 @@ cdef void scan_entry(Store *s, Scan *scan, Slot slot, size_t home, uint64_t firs
     found.reversed = bits_reversed(hash)
     found.entry = entry
     found.head = NULL
-    if hash & s.mask == home and found.reversed >= first and not db_hides(s, entry, hash):
+    if hash & s.mask != home or found.reversed < first:
+        return
+    if scan.which != SCAN_ALL and (
+        cluster_is_foreign(&s.shared.cluster, db_key(entry), db_key_size(entry)) != (scan.which == SCAN_FOREIGN)
+    ):
+        return
+    if scan.which == SCAN_FOREIGN or not db_hides(s, entry, hash):
         buf_add(&scan.found, &found, sizeof(Found))
 
 

@@ -87,6 +87,14 @@ class Channels:
                     self._remove(listener, kind, name)
             self._changed(listener, None)
 
+    def _keep_shards(self, stays: Callable[[bytes], bool]) -> None:
+        """End the subscriptions of all other shard channels, and tell their connections, as Redis does after a move."""
+        for name in [name for name in self.receivers[SHARD] if not stays(name)]:
+            for listener in [*self.receivers[SHARD][name]]:
+                self._remove(listener, SHARD, name)
+                self._outlets.gather(listener, _confirmation(listener, SHARD, b"unsubscribe", name))
+                self._changed(listener, None)
+
     def _remove(self, listener: Listener, kind: int, name: bytes) -> None:
         if name in listener.names[kind]:
             del listener.names[kind][name]

@@ -54,6 +54,8 @@ class Hub:
         self.keyspace = Keyspace(self.channels)
         self.tracking = Tracking(self.outlets)
         self.on_users: Callable[[], None] = lambda: None  # their table has changed: rights, or logged settings
+        self._on_cluster: Callable[[], None] = lambda: None  # for NOTICE_CLUSTER
+        self._on_relay: Callable[[bytes, bytes], None] = lambda channel, message: None
         self._events_in: Callable[[bytes], str | None] = lambda table: None  # the keyspace events that a table sets
         self._revision = 0  # of the last table that was taken
         self._notices: deque[Notice] = deque()  # taken from the core, and left for the next step
@@ -183,6 +185,11 @@ class Hub:
             self.tracking.on_change(conn, EVENT_LOST, key)
             self._close_subscribers(detail)
             self._follow_users(self._replica.users())  # their notice may be among the lost ones
+            self._on_cluster()
+        elif kind == spec.NOTICE_CLUSTER:
+            self._on_cluster()
+        elif kind == spec.NOTICE_RELAY:
+            self._on_relay(key, data)
         elif kind == spec.NOTICE_OPERATION:
             self.tracking.on_operation(conn, detail, data)
         else:

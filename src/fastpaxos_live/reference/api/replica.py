@@ -21,11 +21,12 @@ from ..replica.client import IN_READY, IN_TOUCHED, Client
 from ..replica.state import ReplicaState
 from ..replica.stopping import backlog
 from ..store.scrub import flip, flip_fact
+from ._cluster import ReplicaCluster
 from .log import LogInterface
 from .tools import ReplicaTools
 
 
-class Replica(LogInterface, ReplicaTools):
+class Replica(LogInterface, ReplicaTools, ReplicaCluster):
     """One replica of a cell; the reference implementation of `_api.Replica`."""
 
     def feed_log(self, data: bytes | memoryview) -> int:
@@ -291,7 +292,8 @@ class Replica(LogInterface, ReplicaTools):
         return _api.SnapshotStep(*self.dbs.step_snapshot())
 
     def end_snapshot(self) -> None:
-        self.dbs.end_snapshot()
+        if not self.dbs._is_copying():
+            self.dbs.end_snapshot()
 
     def load_snapshot(self, instance: int, time_ms: int, epoch: int, opened: int) -> None:
         self.loaded = instance

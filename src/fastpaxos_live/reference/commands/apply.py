@@ -30,12 +30,16 @@ from ...spec.operations import (
     ON_ALL_KEYS,
     ON_OTHER_KEYS,
     OP_EXISTS,
+    OP_FLUSH,
     OP_SCAN,
+    REPLAYED,
     SHOWS_IDLE,
 )
 from ...spec.types.hashes import OP_HTTL
 from ..store.databases import Databases
 from ..store.entry import WrongType
+from ._ownership import refusal
+from ._steps import export_write
 from .bounds import handled_bytes, note_work
 from .call import Call, Engine
 from .collections import end_call
@@ -100,6 +104,21 @@ def run(all: Databases, data: bytes | memoryview, at: int, time_ms: int, resp: i
 
 
 def _execute(all: Databases, data: bytes | memoryview, at: int, time_ms: int, resp: int, asked: bool) -> bytes:
+    cluster = all.shared.cluster
+    if not cluster.map or cluster.replayed:
+        return _perform(all, data, at, time_ms, resp, asked)
+    operation, handled = bytes(data[at : at + op_size(data, at)]), all.handled
+    if error := refusal(cluster, operation):
+        return error
+    reply = _perform(all, data, at, time_ms, resp, asked)
+    if op_code(data, at) in REPLAYED:
+        export_write(all, operation, all.handled - handled)
+    elif op_code(data, at) == OP_FLUSH:
+        cluster.break_export()
+    return reply
+
+
+def _perform(all: Databases, data: bytes | memoryview, at: int, time_ms: int, resp: int, asked: bool) -> bytes:
     op = op_decode(data, at)
     call = Call(_ENGINE, all, op_database(data, at), op, time_ms, resp, asked)
     if not is_read(op.opcode):
@@ -123,7 +142,7 @@ def _execute(all: Databases, data: bytes | memoryview, at: int, time_ms: int, re
                     all._uses.note(store._hash(key) + store.number)
 
 
-_ENGINE = Engine(_execute, handled_bytes)
+_ENGINE = Engine(_execute, handled_bytes, _CHECK)
 
 
 # --- questions about a read

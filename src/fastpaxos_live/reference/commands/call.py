@@ -9,6 +9,7 @@ from typing import NamedTuple
 
 from xxhash import xxh64_intdigest
 
+from ...codec.check import Checks
 from ...codec.integer import INTEGER_MAX, parse_integer
 from ...codec.ops import DEADLINE_MAX, Operation
 from ...codec.reply import bulk, null
@@ -71,10 +72,11 @@ class Handled(NamedTuple):
 
 
 class Engine(NamedTuple):
-    """What a MultiOp or a session needs to run the operations in it."""
+    """What a MultiOp, a session or a step of a cluster needs to run the operations in it."""
 
     execute: Callable[[Databases, bytes, int, int, int, bool], bytes]
     handled_bytes: Callable[[Databases, Iterable[bytes]], int]
+    checks: Checks | None = None  # for operations that were not validated with their log entry
 
 
 def _cost_of_members(opcode: int, visited: int, changed: int) -> int:
@@ -153,7 +155,7 @@ class Call:
             shared.choices += 1
             return xxh64_intdigest(struct.pack("<3Q", 0, shared.choices, self.time_ms))
         self._randoms += 1
-        return xxh64_intdigest(struct.pack("<3Q", shared.stamp, self._randoms, self.time_ms))
+        return xxh64_intdigest(struct.pack("<3Q", shared.cluster.replayed or shared.stamp, self._randoms, self.time_ms))
 
     def afford(self, visited: int, changed: int, size: int) -> None:
         """Raise Refused unless a command may visit, and add or remove, that many members, and handle `size` bytes."""

@@ -23,6 +23,7 @@ from ...spec.operations import OP_BITFIELD, OP_SESSION, OP_SESSION_CLOSE, OP_SES
 from ...spec.types.blocking import FRUITLESS
 from ..store.databases import Databases
 from ..store.store import Store
+from ._ownership import gone, is_elsewhere, slot_of
 from .call import Call
 from .request import CALL, REPLY, WRITE, Encoded, Refused, Request, on_keys, operation, option_of
 
@@ -121,7 +122,10 @@ def run_session(call: Call) -> bytes:
         return reply
     shared, resp = call.all.shared, version_of(call)
     seen = shared.hits, shared.misses
-    reply = call.nested(call.items[0][1], resp, True)  # all replicas keep the reply
+    if shared.cluster.map and is_elsewhere(shared.cluster, slot := slot_of(call.items[0][1])):
+        reply = gone(shared.cluster, slot)  # it is kept, or a late copy could run once the slot is back
+    else:
+        reply = call.nested(call.items[0][1], resp, True)  # all replicas keep the reply
     if not call.asked:
         shared.hits, shared.misses = seen
         shared.failures.clear()

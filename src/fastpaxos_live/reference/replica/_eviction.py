@@ -96,9 +96,11 @@ class Eviction:
         # Returns the bytes that must go now. Below the limit there is room for the writes that come meanwhile.
         dbs, most = self._dbs, self._admission.memory_max
         left = most - most // GROWN_SHARE + sum(batch._evicted_bytes for batch in self._batches.in_flight.values())
+        if self._admission._clustering.holds_writes:  # a write now would void the move
+            return 0
         if dbs.shared.memory <= left or not self._admission.log.serving() or not self.may_help():
             return 0
-        if self._revision != self._access.users.revision or 0 < dbs.next_deadline <= dbs.shared.time_ms:
+        if self._revision != self._access.users.revision or dbs._frees_soon():
             return 0  # the driver has yet to read new settings, or expired keys will make room
         return 0 if self._batches.is_disk_full(spec.EVICT_BYTES) else dbs.shared.memory - left
 
@@ -142,6 +144,7 @@ class Eviction:
             first = scrambled(0, self._draws) % len(store._expiry)
             keys = [store._expiry._at((first + at * step) % len(store._expiry)).key for at in range(count)]
             keys = [key for key in keys if store.deadline(key)]  # a hash may only end with its last field
+            keys = [key for key in keys if not self._dbs.shared.cluster.is_foreign(key)]
         else:
             slots = count * spec.EVICT_SLOTS_EACH
             cursor, keys = scan(store, self._cursors[store.number], count, inf, slots)

@@ -62,6 +62,7 @@ from .batch import Batches
 from .client import (
     _NEEDS_COPIES,
     _NEEDS_LONG_STEP,
+    _NEEDS_SCRIPT,
     _NEEDS_TRIES,
     _WAITS_TURN,
     WRITE_HOOK,
@@ -109,6 +110,7 @@ class Admission:
         self.admitted_at = 0  # when a request last got into the open batch
         self.with_scripts: Callable[[Client], bool | None]  # `Scripts` sets it
         self._may_evict: Callable[[], bool] = lambda: False  # `Eviction` sets it
+        self._clustering = batches._clustering
 
     # --- 1. after parsing
     def admit_request(self, client: Client, oversized: bool = False) -> bool:
@@ -127,7 +129,7 @@ class Admission:
         """Return False if the request is rejected: it needs memory. A follower learns that only at EXEC."""
         if not self.is_memory_full() or not self.log.serving():
             return True
-        if client.kind != WRITE or not op_has(client.data, NEEDS_MEMORY):
+        if client.kind != WRITE or not op_has(client.data, NEEDS_MEMORY) or self._clustering.is_foreign(client.data):
             return True
         self.refused_memory += 1
         client.reject(ERR_MEMORY)
@@ -185,9 +187,14 @@ class Admission:
             return False
         batch, operation = self.batches.open, client.data
         if self.batches.is_disk_full(len(operation)):
-            return self.refuse(client, ERR_DISK_FULL)
+            return self.refuse(client, self._clustering.refusal(operation) or ERR_DISK_FULL)
         if self._lacks_memory(operation):
             return self._refuse_memory(client)
+        if client.needs & (_NEEDS_SCRIPT | _NEEDS_COPIES):  # the log will not have it as it is
+            if error := self._clustering.refusal(operation):
+                return self.refuse(client, error)
+            if self._clustering.refuse_in_session(client):
+                return self.admit_write(client)
         if (done := self.with_scripts(client)) is not None:
             return done
         full = len(batch.body) + batch._marks_bytes >= self.config["batch_bytes"]
@@ -250,13 +257,13 @@ class Admission:
 
     def is_memory_full(self) -> bool:
         # Expired keys that are not removed yet will free memory soon, and so will eviction.
-        is_full = self.is_over_memory() and not 0 < self.dbs.next_deadline <= self.dbs.shared.time_ms
+        is_full = self.is_over_memory() and not self.dbs._frees_soon()
         return is_full and not self._may_evict()
 
     def _lacks_memory(self, operation: bytes) -> bool:
-        # A retry in a session needs none: it gets its first reply.
+        # A retry in a session needs none: it gets its first reply. Nor does a write that is sent to another cell.
         needed = self.is_over_memory() and op_has(operation, NEEDS_MEMORY)
-        return needed and not is_settled(self.dbs, operation)
+        return needed and not is_settled(self.dbs, operation) and not self._clustering.is_foreign(operation)
 
     def _refuse_memory(self, client: Client) -> bool:
         if not self.is_memory_full():

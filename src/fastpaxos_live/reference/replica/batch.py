@@ -12,6 +12,7 @@ from ..commands.apply import EPOCH_BYTES, reads_expired, run
 from ..commands.bounds import Growth
 from ..log.paxos import PaxosLog
 from ..store.databases import Databases
+from ._clustering import Clustering
 from ._marks import Applier, marks_of
 from .client import LATE_READ_HOOK, LITERAL_HOOK, READ_HOOK, SCRIPT_HOOK, WRITE_HOOK, Batch, Client
 from .clock import Clock
@@ -38,6 +39,7 @@ class Batches:
         self.opened = 0  # the sequence number at which the current epoch began
         self.operations = 0  # applied
         self._evict: Callable[[Batch], None] = lambda batch: None  # `Eviction` sets it
+        self._clustering = Clustering(config, log, dbs)
 
     # --- writes under way
     def is_disk_full(self, more: int = 0) -> bool:
@@ -57,10 +59,11 @@ class Batches:
         """Propose the open batch if it has content and the window is not full; return whether it was proposed."""
         batch, log, clock = self.open, self.log, self.clock
         self.seal_at = 0
-        if not (batch.count or batch.force or log.wants_value()) or not log.may_propose():
+        steps = self._clustering.due_bytes(batch)
+        if not (batch.count or batch.force or steps or log.wants_value()) or not log.may_propose():
             return False
         flying, size = log.in_flight()
-        if flying and size + VALUE_BYTES + len(batch.body) > FLIGHT_BYTES_MAX:
+        if flying and size + VALUE_BYTES + len(batch.body) + steps > FLIGHT_BYTES_MAX:
             return False
         opens_at = log.window_opens_at(self.config["window"])
         if opens_at is None or clock.now < opens_at:
@@ -70,6 +73,8 @@ class Batches:
             self.fail_open(DISK_FULL)
             return False
         self._evict(batch)
+        if steps:
+            self._clustering.add_steps(batch)
         clock.sealed_ms = clock._stamp_ms()
         value = value_encode(
             self.config["cell_id"], clock.sealed_ms, self.dbs.shared.epoch, batch.count, OPERATIONS,
@@ -78,7 +83,7 @@ class Batches:
         batch.sealed_us = clock.now
         batch.body.clear()
         self.open = Batch()
-        if batch.hooks or batch._evicted_bytes:
+        if batch.hooks or batch._evicted_bytes or batch._steps:
             self.in_flight[log.proposed() + 1] = batch
             self.flight_memory += batch.growth.memory
         log.propose(value)
@@ -159,8 +164,9 @@ class Batches:
                 replies.read(client, command, data, self.clock.time_ms, hold=kind == LATE_READ_HOOK)
             client.pending -= 1
             replies.wake(client)
-        if batch._evicted_bytes:
+        for _ in range((batch._evicted_bytes > 0) + batch._steps):
             run(self.dbs, value, at, self.clock.time_ms, 2, None)
+            at += op_size(value, at)
 
     def _apply_script(self, client: Client, command: str, data: bytes, value: bytes, at: int) -> int:
         # Returns where the script's writes end.

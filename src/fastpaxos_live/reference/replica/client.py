@@ -440,7 +440,8 @@ class Batch:
     force: bool = False  # seal it even without operations, to advance the log time
     checksum: int = 0  # of the log entry, once sealed
     sealed_us: int = 0
-    _evicted_bytes: int = field(default=0, kw_only=True)  # of the keys that its last operation evicts
+    _evicted_bytes: int = field(default=0, kw_only=True)  # of the keys that the operation after those of clients evicts
+    _steps: int = field(default=0, kw_only=True)  # of a cluster, which come last
     _marks: list[tuple[bytes, bytes]] = field(default_factory=list)  # the items of its OP_MARKS, ...
     _marks_bytes: int = 0  # ... and their size
     _marked_until: int = 0  # the end of the last write that has a mark

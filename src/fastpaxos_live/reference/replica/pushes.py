@@ -92,6 +92,10 @@ class Pushes:
             self._held_bytes -= len(messages)
             self._note_messages(messages)
 
+    def _note_cluster(self) -> None:
+        self.take_changes()
+        self._add(Notice(spec.NOTICE_CLUSTER, spec.NOBODY_ID, 0, 0, b"", b""))
+
     def _lose(self, why: int) -> None:
         """Let the driver close the subscribers, which can't get all that they wait for."""
         self._held.clear()
@@ -150,6 +154,8 @@ class Pushes:
             self._note_message(channel, message, flags)
         else:
             self._lose(spec.LOST_ON_THE_WAY)
+        if self.dbs.shared.cluster.map and not flags:
+            self._add(Notice(spec.NOTICE_RELAY, spec.NOBODY_ID, 0, 0, channel, message))
         return self.count(channel, flags)
 
     def _note_messages(self, messages: bytes) -> None:

@@ -1,7 +1,8 @@
 """Parse requests, and pass them through their stages, one after the other on each connection.
 
-The stages are, in order: rights, CLIENT PAUSE, blocking try, level, stop or hand-over, and then route, read, script or
-write. Each one goes on, ends the request, or parks it with a reason. A parked request begins again at the first one.
+The stages are, in order: rights, CLIENT PAUSE, blocking try, level, stop or hand-over, cluster, and then route, read,
+script or write. Each one goes on, ends the request, or parks it with a reason. A parked request begins again at the
+first one.
 
 A request is answered at once only if no earlier one is outstanding. Otherwise its reply is a hook in the batch of the
 outstanding ones, which runs when that batch is applied.
@@ -243,15 +244,21 @@ class Requests:
             return self.admission.refuse(client, stopping_error(client))
         if self.log.is_paused() and not client.peer:
             return self.admission.wait_for_successor(client)
-        if client.kind == WATCH and self.log.serving():
-            return self.transactions.watch(client)
         if client.queue.watch_stream and client.kind != WATCH and is_exec(client):
             if not self.transactions.add_recalled(client):
                 return self.transactions.exec_remote(client)
+        clustering = self.admission._clustering
         if self.log.serving():
+            if clustering.is_alert() and (error := clustering.outage(client.data)):
+                return self.admission.refuse(client, error)
+            if clustering.is_alert() and clustering.holds(client):
+                return self.admission.wait(client)
+            if client.kind == WATCH:
+                error = clustering.refusal(client.data)
+                return self.admission.refuse(client, error) if error else self.transactions.watch(client)
             is_read = client.kind == READ and not client.needs & _NEEDS_COPIES
             return self.reads.read(client) if is_read else self.admission.admit_write(client)
-        if client.kind == READ and self.log.holds_sub_lease():
+        if client.kind == READ and self.log.holds_sub_lease() and not clustering.is_alert():
             return self.follower_reads.read(client)
         return self.admission.route(client)
 

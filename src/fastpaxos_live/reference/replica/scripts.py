@@ -186,7 +186,7 @@ class Scripts:
             least = 0 if workspace.may_be_long or client.needs & _NEEDS_SCRIPT else COST_MAX
             workspace.cost_max = max(long_steps.cost_max, least)
             workspace.time_us_max = (workspace.cost_max + long_steps.cost_max) // 1000
-        workspace._driver = self._driver
+        workspace._driver, workspace._bar_slots = self._driver, self.admission._clustering.bar
         workspace._memory_max = self.admission._memory_allowed(memory)
 
     # --- the turn

@@ -63,6 +63,7 @@ class ReplicaState:
         self.forwarding = forwarding = Forwarding(clock, log, clients, scheduler, replies)
         self._resuming = forwarding._resuming = Resuming(forwarding, batches)
         self.admission = admission = Admission(config, clock, log, dbs, scheduler, replies, batches, forwarding)
+        self._clustering = batches._clustering
         self.limits = ClientLimits(config, clock, clients, replies, forwarding)
         self.pause = Pause(log, clients, replies, batches, forwarding, self.limits)
         self.reads = Reads(config, clock, log, dbs, clients, scheduler, replies, batches, forwarding, admission)
@@ -214,6 +215,9 @@ class ReplicaState:
                 self.pushes.note_users(self.access.users.table)
                 self.blocking.on_users()
                 self._resuming.on_users()
+            if self.dbs.shared.cluster.has_news:
+                self.dbs.shared.cluster.has_news = False
+                self.pushes._note_cluster()
 
     def is_sound(self, value: bytes) -> bool:
         most = self.log.level_supported()
@@ -234,10 +238,13 @@ class ReplicaState:
         self.log.note_master_clock(self.times.ahead_ms())
 
     def on_role(self) -> None:
+        if self.dbs.shared.cluster.map:
+            self.pushes._note_cluster()
         if self.log.serving():
             self.elections += 1
             self.pushes._has_new_epoch = True
         else:
+            self._clustering.on_deposed()
             self.forwarding._end_marked()
             self.batches.fail_open(MASTER_CHANGED)
             self.reads.fail_held()

@@ -7,6 +7,7 @@ from bisect import bisect_left, insort
 
 from ...codec.integer import INTEGER_MAX
 from ...codec.ops import op_code, op_database, op_parts, op_places
+from ...codec.slots import key_slot
 from ...spec import events
 from ...spec.formats import STREAM_WINDOW
 from ...spec.limits import INSTANCE_MAX, WORK_TRY
@@ -21,6 +22,7 @@ from ...spec.types.blocking import (
     TIMEOUT_S_MAX,
     UNBLOCK_TIMEOUT,
 )
+from ..commands._ownership import is_elsewhere
 from ..commands.awaited import _claims_after_ms, _longest_idle, _wanted, awaited, offered, servable
 from ..log.paxos import PaxosLog
 from ..store.databases import Databases
@@ -229,6 +231,8 @@ class Waiters:
         wanted = offers
         if line.empty_at < key.changed_at:
             count = servable(self.dbs.of(key.database), key.name, line.awaits, line.group)
+            if self.dbs.shared.cluster.map and is_elsewhere(self.dbs.shared.cluster, key_slot(key.name)):
+                count = self.places  # each of them gets MOVED
             if not count:
                 line.empty_at = key.changed_at
             wanted += max(count - line.woken, 0)

@@ -151,7 +151,7 @@ class Watchers:
         return found
 
     def _is_wanted(self, watcher: Watcher, change: Change) -> bool:
-        if change.event == events.EVENT_FLUSHALL:
+        if change.event in (events.EVENT_FLUSHALL, events.EVENT_SLOTS):
             return True
         if change.database != watcher.client.database or change.event == events.EVENT_NEW:
             return False

@@ -70,6 +70,7 @@ class Workspace:
         self.excess, self._look_at = _NO_EXCESS, spec.COST_LOOK
         self._selected, self._is_read_only, self._may_grow = 0, False, False  # of the script
         self._driver: _Driver | None = None
+        self._bar_slots: Callable[[bytes], bytes] = lambda operation: b""  # see `Clustering.bar`
 
     def open(self, batch: Batch, time_ms: int) -> None:
         """Begin with a batch without operations. All earlier entries must be applied."""
@@ -301,6 +302,8 @@ class Workspace:
             return errors.ERR_SCRIPT_BARRED
         if kind < REPLY and op_level(data, 0) > self._dbs.level:
             return errors.ERR_LEVEL
+        if kind < REPLY and (error := self._bar_slots(data)):
+            return error
         if self._is_read_only and (kind == WRITE or kind == READ and op_code(data, 0) in spec.PUBLISHES):
             return errors.ERR_SCRIPT_WRITE
         return ERR_MEMORY if kind == WRITE and not self._may_grow and op_has(data, spec.NEEDS_MEMORY) else b""

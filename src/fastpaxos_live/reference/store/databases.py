@@ -10,8 +10,9 @@ from collections.abc import Callable
 from xxhash import xxh64_intdigest
 
 from ...codec.chunks import state_decode, state_encode
+from ...spec.cluster import PHASE_SWEEPING, SLOTS_OF_CLUSTER, ClusterRecord
 from ...spec.events import EVENT_FLUSHALL, EVENT_FLUSHDB, EVENT_SWAPDB
-from ...spec.formats import SECTION_END, SECTION_ENTRIES, SECTION_STATE, SNAPSHOT_GIVEN_UP, STATE_BYTES
+from ...spec.formats import SECTION_END, SECTION_ENTRIES, SECTION_STATE, SNAPSHOT_GIVEN_UP, STATE_BYTES, packing
 from ...spec.limits import (
     CHANGED_KEYS,
     DATABASES_MAX,
@@ -27,6 +28,7 @@ from ...spec.limits import (
     USERS_AT,
 )
 from ...spec.operations import HANDLED_CHANGE
+from ._cluster import MAP_KEY, RECORD_KEY, Export, Record
 from ._uses import Uses
 from .feed import HISTORY_KEY
 from .snapshot import Snapshot, Step
@@ -34,6 +36,7 @@ from .store import Store
 from .table import Shared
 
 _MASK = (1 << 64) - 1
+_CLUSTER = packing(ClusterRecord)
 _POSITION_KEY = b"position"  # of FPL.FOLLOW, beside the table of users
 
 
@@ -140,8 +143,12 @@ class Databases:
         different versions.
         """
         if epoch > self.shared.epoch:
-            self.shared.stamp += (STAMPS_LOST + epoch - self.shared.epoch) * (self.shared.stamp > 0)
+            record = self.shared.cluster.record  # versions from another cell may have made most of this leap
+            skipped = epoch - max(self.shared.epoch, min(record.epoch, epoch))
+            self.shared.stamp += (STAMPS_LOST + skipped) * (self.shared.stamp > 0)
             self.shared.epoch = epoch
+            if self.shared.cluster.map:  # it may have given slots away since
+                self._store_record(Record(record.steps + 1, 0, record.epoch, PHASE_SWEEPING, 1))
             self.end_history()  # its cursors may stand for changes that are lost
 
     def end_history(self) -> None:
@@ -152,6 +159,16 @@ class Databases:
 
     def _note_position(self) -> None:
         self.shared._is_time_held = self.of(USERS_AT).peek(_POSITION_KEY) is not None
+
+    def _store_record(self, record: Record) -> None:
+        self.of(USERS_AT).put(RECORD_KEY, _CLUSTER.pack(*record), 0)
+        self.shared.cluster.record, self.shared.cluster.has_news = record, True
+
+    def _read_cluster(self) -> None:
+        cluster, store = self.shared.cluster, self.of(USERS_AT)
+        record, map = store.string(RECORD_KEY) or b"", store.string(MAP_KEY) or b""
+        cluster.record = Record(*_CLUSTER.unpack(record)) if len(record) == _CLUSTER.size else Record()
+        cluster.map = map if len(map) >= SLOTS_OF_CLUSTER else b""
 
     def having(self, key: bytes) -> set[int]:
         """Return the databases that have this key."""
@@ -199,8 +216,10 @@ class Databases:
         # operations, which the master may have run on its copies.
         fields = most = REMOVED_FIELDS + self.shared._timed_fields
         room, self.shared._timed_fields = REMOVED_BYTES, 0
+        time_ms, self.shared.time_ms = self.shared.time_ms, self.shared.cluster.removable_ms(self.shared.time_ms)
         for _, store in self._used() if any(store._by_field for store in self._stores.values()) else ():
             fields, room = store._remove_expired_fields(fields, room)
+        self.shared.time_ms = time_ms
         self.handled += HANDLED_CHANGE * (most - fields)
 
     def is_untidy(self) -> bool:
@@ -225,6 +244,22 @@ class Databases:
             [entry for number, store in self._used() for entry in store.taken(number)], self.shared.memory)
         return True
 
+    def _begin_export(self, export: Export) -> bool:
+        if self.shared.snapshot is not None:
+            return False
+        stores = [(number, store) for number, store in self._used() if number < DATABASES_MAX]
+        entries = [entry for number, store in stores for entry in store.taken(number, export.has)]
+        self.shared.snapshot = Snapshot(b"", entries, self.shared.memory)
+        return True
+
+    def _is_copying(self) -> bool:
+        """Return whether the snapshot in progress is that of an export."""
+        return self.shared.cluster.export is not None and self.shared.cluster.export.is_copying
+
+    def _frees_soon(self) -> bool:
+        """Return whether there are expired keys or fields that the next log entries remove."""
+        return 0 < self.next_deadline <= self.shared.cluster.removable_ms(self.shared.time_ms)
+
     def step_snapshot(self) -> Step:
         """See `Snapshot.step`. A snapshot that meets memory corruption is abandoned."""
         assert self.shared.snapshot is not None
@@ -234,7 +269,7 @@ class Databases:
 
     def kept_percent(self, allowed: int = INSTANCE_MAX) -> int:
         """See `Snapshot.kept_percent`; 0 without a snapshot."""
-        return 0 if self.shared.snapshot is None else self.shared.snapshot.kept_percent(allowed)
+        return 0 if self.shared.snapshot is None or self._is_copying() else self.shared.snapshot.kept_percent(allowed)
 
     def end_snapshot(self) -> None:
         """End the snapshot, complete or not."""
@@ -250,6 +285,8 @@ class Databases:
             elif section == SECTION_ENTRIES and database < STORES_MAX:
                 self.of(database).load(chunk, count, version)
                 self._note_position()
+                if database == USERS_AT:
+                    self._read_cluster()
                 if database == USERS_AT and (history := self.of(USERS_AT).get(HISTORY_KEY)):
                     self.shared.feed.resume(int.from_bytes(history[:8], "little"))
             else:

@@ -55,6 +55,7 @@ class Feed:
         self.memory = 0  # bytes of the chunks
         self._chunks: list[_Chunk] = []
         self._dropped = 0  # chunks before these
+        self._is_foreign: Callable[[bytes], bool] = lambda key: False
         self._listener = Reader()
         self._has_lost = False  # changes were dropped before the listener took them
 
@@ -117,8 +118,8 @@ class Feed:
             self.add(events.EVENT_DEL, database, key)
 
     def add(self, event: int, database: int, key: bytes = b"", version: int = 0) -> None:
-        """Report an event. Sessions and users have none."""
-        if database >= DATABASES_MAX:
+        """Report an event. Sessions, users and the keys of other cells have none."""
+        if database >= DATABASES_MAX or event not in events.WITHOUT_KEY and self._is_foreign(key):
             return
         if self.tell is not None:
             self.tell(event, database, key)

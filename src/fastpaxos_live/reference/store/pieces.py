@@ -38,6 +38,14 @@ def _add_raw(c: Collection, tree: int, key: bytes, value: bytes) -> bool:
     return c.put(key, value)
 
 
+def _add_piece(c: Collection, piece: StoredEntry) -> bool:
+    # Returns whether its records fill it, and are valid and new.
+    try:
+        return all(_add_raw(c, *record) for record in records_of(piece))
+    except ValueError:
+        return False
+
+
 class Loading:
     """Checks the collections of a snapshot that is being read, and joins the pieces of large ones."""
 
@@ -62,7 +70,7 @@ class Loading:
             raise ValueError("a collection has a wrong type")
         self._begun = c if entry.is_piece else None
         if entry.is_piece:
-            if not all(_add_raw(c, *record) for record in records_of(entry)):
+            if not _add_piece(c, entry):
                 raise ValueError("a collection has an invalid member")
             return None
         if c.value() != value or not (c.count or kind == TYPE_STREAM):

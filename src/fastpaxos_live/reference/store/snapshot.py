@@ -75,6 +75,9 @@ class Part:
         self._blame = blame
         self._stamp = stamp
 
+    def _narrow(self, keys: list[bytes]) -> None:
+        self.left, self._sum = len(keys), sum(entry_sum(self._entries[key]) for key in keys) % (1 << 64)
+
     def now(self, key: bytes) -> Entry:
         """Return an entry that has not changed since."""
         return self._entries[key]
@@ -100,6 +103,7 @@ class Snapshot:
     def __init__(self, state: bytes, entries: Iterable[Taken], memory: int) -> None:
         """Begin with the first chunk, and with the entries of all databases in any order, which take that memory."""
         self._state = state
+        self._names_pieces = not state  # it is for another cell
         self._rest = deque(sorted(entries))
         self._records: Iterator[tuple[int, bytes, bytes]] | None = None  # left of the first one, once it is begun
         self._old = {taken.place for taken in self._rest}  # entries that have not changed since
@@ -152,6 +156,8 @@ class Snapshot:
         if self._state:
             state, self._state = self._state, b""
             return Step(SNAPSHOT_MORE if self._rest else SNAPSHOT_LAST, SECTION_STATE, data=state)
+        if not self._rest:
+            return Step(SNAPSHOT_LAST)
         database = self._rest[0].place.database
         chunk, count = bytearray(), 0
         while self._rest and self._rest[0].place.database == database and len(chunk) < SNAPSHOT_CHUNK_BYTES:
@@ -161,7 +167,8 @@ class Snapshot:
             place, entry, part = self._rest[0]
             key = place.key
             room = SNAPSHOT_CHUNK_BYTES - len(chunk)
-            if entry.trees and (piece := piece_encode(entry.trees.collection.type, self._records, room)):
+            of = key if self._names_pieces else b""
+            if entry.trees and (piece := piece_encode(entry.trees.collection.type, self._records, room, of)):
                 chunk += piece
                 part.check(key, entry)
                 continue

@@ -29,12 +29,13 @@ count, since they are soon freed.
 """
 
 from bisect import bisect_left, insort
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from typing import NamedTuple
 
 from xxhash import xxh64_intdigest
 
 from ...codec.chunks import StoredEntry, entries_of
+from ...spec.collections import TYPE_HASH, TYPE_STREAM
 from ...spec.events import EVENT_DEL, EVENT_EXPIRE, EVENT_EXPIRED, EVENT_HEXPIRED, EVENT_NEW, EVENT_PERSIST
 from ...spec.formats import FAULT_DEADLINE, FAULT_SUM, FAULT_VALUE, FORM_COLLECTION
 from ...spec.limits import (
@@ -49,7 +50,7 @@ from ...spec.limits import (
 )
 from ...spec.operations import FORM_SET, SCAN_COUNT_BITS
 from . import _fields
-from .collection import Collection
+from .collection import Collection, is_large, is_sound
 from .entry import (
     Entry,
     Trees,
@@ -64,6 +65,7 @@ from .entry import (
     trees_memory,
 )
 from .expiry import Deadlines, Expiry
+from .pieces import _add_piece
 from .snapshot import Part, Place, Taken, bits_reversed
 from .table import Shared, Tables
 
@@ -482,7 +484,7 @@ class Store(Tables):
 
     def remove_expired(self, keys: int, room: int) -> tuple[int, int]:
         """Remove up to that many hidden keys, until `room` bytes are removed. Return the rest of both."""
-        while keys and room > 0 and 0 < self.next_deadline <= self._shared.time_ms:
+        while keys and room > 0 and 0 < self.next_deadline <= self._shared.cluster.removable_ms(self._shared.time_ms):
             first = self._expiry.first()
             assert first is not None
             key = first.key
@@ -526,12 +528,15 @@ class Store(Tables):
         return fields, room
 
     # --- snapshots
-    def taken(self, number: int) -> Iterator[Taken]:
-        """Yield all entries for a snapshot that begins now, when the database has this number."""
+    def taken(self, number: int, wanted: Callable[[bytes], bool] | None = None) -> Iterator[Taken]:
+        """Yield all entries, or the wanted ones, for a snapshot that begins now, when the database has this number."""
         self._taken = number
         part = self._part = Part(self._entries, self.state_sum, self.verify, self.blame_sum, self._shared.stamp)
-        for key, entry in self._entries.items():
-            if entry.trees:
+        keys = [*filter(wanted, self._entries)] if wanted else [*self._entries]
+        if wanted:
+            part._narrow(keys)
+        for key in keys:
+            if (entry := self._entries[key]).trees:
                 entry.trees.is_shared = True
             yield Taken(Place(number, *self.rank(key)), entry, part)
 
@@ -549,8 +554,39 @@ class Store(Tables):
         elif not entry.is_piece:
             self._put(*entry, None)
 
+    # --- keys that move between cells
+    def _take_moved(self, entry: StoredEntry) -> bool:
+        """Add an entry or a piece from another cell; return False if it is invalid. No key may be hidden.
+
+        Each piece goes into the key at once, since this cell's own snapshots must have it.
+        """
+        key, value = entry.key, entry.value
+        if entry.form == FORM_COLLECTION and not entry.is_piece and not is_sound(value):
+            return False
+        if entry.form != FORM_COLLECTION or not entry.is_piece and not is_large(value):
+            self._put(key, value, entry.deadline, entry.form, None, None)
+            return True
+        kind, old = value[entry.is_piece] if len(value) > 1 else 0, self._entries.get(key)
+        if not TYPE_HASH <= kind <= TYPE_STREAM or old and not (old.trees and old.value[0] == kind):
+            return False
+        if (c := self.collection(key, writes=True) if old else Collection(kind, large=True)) is None:
+            return False
+        is_valid = _add_piece(c, entry._replace(key=b"")) if entry.is_piece else c.value() == value
+        if c.count or kind == TYPE_STREAM:
+            self._put_settled(key, c, _fields.key_deadline(c) if _fields.timed(c) else entry.deadline)
+        self._shared.check_used()
+        return is_valid and key in self._entries
+
+    def _discard(self, key: bytes) -> None:
+        """Remove a key if it is there, hidden or not, and report nothing."""
+        if (left := self._entries.get(key)) is not None:
+            self._verify_short(key, left)
+            self._drop(key, left)
+            self._shared.changes += 1
+
 
 PLACES = 1 << 64  # in the order
+_OWN_KEYS, _ALL_KEYS, _FOREIGN_KEYS = range(3)  # which ones `scan` lists; only the last has hidden ones
 
 
 class Listed(NamedTuple):
@@ -560,7 +596,7 @@ class Listed(NamedTuple):
     keys: list[bytes]
 
 
-def scan(store: Store, first: int, count: int, bytes_max: float, slots: int) -> Listed:
+def scan(store: Store, first: int, count: int, bytes_max: float, slots: int, which: int = _OWN_KEYS) -> Listed:
     """Return visible keys from a position on.
 
     These are up to `count` keys in that many homes, and no more once they have `bytes_max` bytes. Keys that share the
@@ -575,7 +611,9 @@ def scan(store: Store, first: int, count: int, bytes_max: float, slots: int) -> 
         place, key = order[at]
         if place >= end:
             break
-        if store.visible(key) is None:
+        if which != _ALL_KEYS and store._shared.cluster.is_foreign(key) != (which == _FOREIGN_KEYS):
+            continue
+        if which != _FOREIGN_KEYS and store.visible(key) is None:
             continue
         cursor = place >> SCAN_COUNT_BITS
         if (len(keys) >= count or size >= bytes_max) and cursor != last:

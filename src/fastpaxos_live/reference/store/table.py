@@ -17,6 +17,7 @@ from ...spec.limits import (
     SPARSE_SLOTS,
     STORES_MAX,
 )
+from ._cluster import Cluster
 from .collection import Collection
 from .created import Created
 from .entry import Fault
@@ -43,7 +44,9 @@ class Shared:
         self.least_ms = 0  # no reply of this epoch shows an earlier time: earlier masters may have shown this one
         self.stamp = 0  # writes since versions are counted, 0: they are not counted yet
         self.created = Created()
+        self.cluster = Cluster()
         self.feed = Feed()
+        self.feed._is_foreign = self.cluster.is_foreign
         self.memory = STORES_MAX * _EMPTY_BYTES  # bytes that all stores need
         self.garbage = 0  # slots of cleared tables
         self.added = 0  # new keys so far

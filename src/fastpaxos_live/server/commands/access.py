@@ -3,6 +3,7 @@
 import time
 from collections.abc import Callable
 from contextlib import suppress
+from hmac import compare_digest
 
 from ...codec.users import demand_of
 from ...spec import rights as spec
@@ -30,6 +31,8 @@ def refusal(context: Context, client: Client, command: Command, args: Args) -> s
     """Return the error if the client's user may not make this request."""
     if "no_auth" in command.flags:
         return None
+    if client.login == spec.LOGIN_CELL and command.name == "fpl.cluster|call":
+        return None
     grant = context.gate.users().grant_of(client.login)
     if grant is None:
         return NO_AUTH
@@ -46,6 +49,8 @@ def refusal(context: Context, client: Client, command: Command, args: Args) -> s
 def authenticate(context: Context, client: Client, name: bytes, password: bytes, command: bytes) -> None:
     """Give the connection that user. Raises CommandError."""
     login = context.gate.login(name, password)
+    if name == spec.CELL_USER and (key := context._cluster_key()) and compare_digest(key.encode(), password):
+        login, client._key = spec.LOGIN_CELL, key
     if login is None:
         _note(context, client, "auth", command, name)
         raise CommandError(WRONG_PASSWORD)
@@ -58,12 +63,12 @@ def with_users_for(
     context: Context, client: Client, name: bytes, password: bytes, make: Callable[[], object]
 ) -> object:
     """Return a reply that depends on a password. If that is wrong here, the master may know better: wait for it."""
-    is_known = context.gate.login(name, password) is not None
+    is_known = name == spec.CELL_USER or context.gate.login(name, password) is not None
     return make() if is_known or context.is_in_transaction(client) else context.current(client, make)
 
 
 def log_in(context: Context, client: Client, login: int = spec.LOGIN_ANONYMOUS, name: bytes = DEFAULT) -> None:
-    client.login, client.user = login, text(name)
+    client.login, client.user = login, text(name).replace(" ", "-")
     client.rename()
     with suppress(KeyError):  # it is gone, but `on_close` has not run yet
         context.replica.set_login(client.conn, login)

@@ -1,28 +1,59 @@
-"""CLUSTER: the cell as a Redis Cluster of one shard, whose master owns all slots.
+"""CLUSTER: each cell is a shard of a Redis Cluster. A single cell is the only one, and has all slots.
 
 A client that sends CLUSTER is cluster-aware, and gets MOVED from then on.
 """
 
+from collections.abc import Iterator
 from hashlib import sha1
+from typing import NamedTuple
 
 from ..._api import Status
-from ...codec.slots import SLOTS_OF_CLUSTER, key_slot
+from ...codec.slots import SLOTS_OF_CLUSTER as SLOTS_OF_CLUSTER
+from ...codec.slots import key_slot
+from ...host._cluster.slots import ALL_SLOTS, Slots, count, owned, owners, slots_text
+from ...host._cluster.state import Cell, State
+from ...host.pushes.audience import SHARD
+from ...spec.cluster import OWNER_SELF
+from ...spec.errors import ERR_CROSSSLOT, ERR_SUSPENDED, ERR_UNSERVED
+from ...text import Address, parse_address
 from ..config import CellConfig, ReplicaConfig
+from .arguments import text
 from .context import Args, Client, Context
-from .reply import Verbatim
+from .reply import CommandError, Verbatim
 
 
 def shard_id(cell: CellConfig) -> str:
-    """Return the id of the one shard: 40 hexadecimal digits, the same at every replica of a cell."""
+    """Return the id of a cell as a shard: 40 hexadecimal digits, the same at every replica of a cell."""
     return sha1(f"{cell.id}".encode()).hexdigest()
+
+
+def _node_id(cell: int, replica: int) -> str:
+    return sha1(f"{cell}:{replica}".encode()).hexdigest()
+
+
+class _Node(NamedTuple):
+    id: str
+    client: Address
+    peer_port: int
+    is_master: bool
+    has_failed: bool = False  # known only within this cell
+    is_me: bool = False
+
+
+class _Shard(NamedTuple):
+    slots: Slots
+    nodes: list[_Node]  # the master comes first
+    epoch: int
+    applied: int  # known only of this cell
 
 
 class Cluster:
     """The cluster as one replica sees it."""
 
-    def __init__(self, cell: CellConfig, me: ReplicaConfig) -> None:
+    def __init__(self, cell: CellConfig, me: ReplicaConfig, _state: State | None = None) -> None:
         self.cell = cell
         self.me = me
+        self._state = _state
 
     def failed(self, status: Status, replica: ReplicaConfig) -> bool:
         """Return whether this replica is known to be unreachable.
@@ -45,67 +76,76 @@ class Cluster:
 
     def node_id(self, replica: ReplicaConfig) -> str:
         """Return the replica's node id: 40 hexadecimal digits, the same at every replica and after every restart."""
-        return sha1(f"{self.cell.id}:{replica.id}".encode()).hexdigest()
+        return _node_id(self.cell.id, replica.id)
 
     def _ordered(self, status: Status) -> list[ReplicaConfig]:
         master = self.master(status)
         return [master, *(other for other in self.cell.replicas if other is not master)]
 
+    def _shards(self, status: Status) -> list[_Shard]:
+        # This cell comes first.
+        map, master = self._state and self._state.map, self.master(status)
+        nodes = [
+            _Node(self.node_id(one), one.client, one.peer.port, one is master, self.failed(status, one), one is self.me)
+            for one in self._ordered(status)]
+        own = owned(map.ranges, map.own) if map else () if self.cell.cluster else ALL_SLOTS
+        others = (
+            _Shard(owned(map.ranges, cell.id), [*_nodes_of(cell)], cell.epoch, 0)
+            for cell in (map.cells if map else ()) if map and cell.members)
+        return [_Shard(own, nodes, status["epoch"], status["instance_applied"]), *others]
+
     def slots(self, status: Status) -> list[object]:
         """Return the reply to CLUSTER SLOTS."""
-        master = self.master(status)
-        nodes = [
-            [replica.client.host, replica.client.port, self.node_id(replica), {}]
-            for replica in self._ordered(status)
-            if replica is master or not self.failed(status, replica)
-        ]
-        return [[0, SLOTS_OF_CLUSTER - 1, *nodes]]
+        found = sorted((run, shard.nodes) for shard in self._shards(status) for run in shard.slots)
+        return [
+            [*run, *([*node.client, node.id, {}] for node in nodes if node.is_master or not node.has_failed)]
+            for run, nodes in found]
 
     def shards(self, status: Status) -> list[object]:
         """Return the reply to CLUSTER SHARDS."""
-        master = self.master(status)
-        nodes = [
+        return [
             {
-                "id": self.node_id(replica),
-                "port": replica.client.port,
-                "ip": replica.client.host,
-                "endpoint": replica.client.host,
-                "role": "master" if replica is master else "replica",
-                "replication-offset": status["instance_applied"],
-                "health": "fail" if self.failed(status, replica) else "online",
+                "slots": [bound for run in shard.slots for bound in run],
+                "nodes": [
+                    {
+                        "id": node.id, "port": node.client.port, "ip": node.client.host, "endpoint": node.client.host,
+                        "role": "master" if node.is_master else "replica", "replication-offset": shard.applied,
+                        "health": "fail" if node.has_failed else "online",
+                    }
+                    for node in shard.nodes],
             }
-            for replica in self._ordered(status)
-        ]
-        return [{"slots": [0, SLOTS_OF_CLUSTER - 1], "nodes": nodes}]
+            for shard in self._shards(status)]  # fmt: skip
 
     def nodes(self, status: Status) -> str:
         """Return the reply to CLUSTER NODES."""
-        master = self.master(status)
+        order = {self.node_id(replica): replica.id for replica in self.cell.replicas}
         lines = []
-        for replica in self.cell.replicas:
-            role = "master" if replica is master else "slave"
-            failed = self.failed(status, replica)
-            flags = f"myself,{role}" if replica is self.me else f"{role},fail" if failed else role
-            of = "-" if replica is master else self.node_id(master)
-            slots = f" 0-{SLOTS_OF_CLUSTER - 1}" if replica is master else ""
-            link = "disconnected" if failed else "connected"
-            lines.append(
-                f"{self.node_id(replica)} {replica.client.host}:{replica.client.port}"
-                f"@{replica.peer.port} {flags} {of} 0 0 {status['epoch']} {link}{slots}\n"
-            )
+        for shard in self._shards(status):
+            for node in sorted(shard.nodes, key=lambda node: order.get(node.id, 0)):
+                role = "master" if node.is_master else "slave"
+                flags = f"myself,{role}" if node.is_me else f"{role},fail" if node.has_failed else role
+                of = "-" if node.is_master else shard.nodes[0].id
+                slots = " " + slots_text(shard.slots).replace(",", " ") if node.is_master and shard.slots else ""
+                link = "disconnected" if node.has_failed else "connected"
+                lines.append(
+                    f"{node.id} {node.client.host}:{node.client.port}@{node.peer_port} {flags} {of} 0 0 {shard.epoch} "
+                    f"{link}{slots}\n")
         return "".join(lines)
 
     def info(self, status: Status) -> str:
-        """Return the reply to CLUSTER INFO."""
+        """Return the reply to CLUSTER INFO. The state is this cell's, or one outage would stop all clients."""
+        shards = self._shards(status)
+        assigned = sum(count(shard.slots) for shard in shards)
+        serves = status["master"] and assigned and not (self._state and self._state.is_suspended)
         fields = {
-            "cluster_state": "ok" if status["master"] else "fail",
-            "cluster_slots_assigned": SLOTS_OF_CLUSTER,
-            "cluster_slots_ok": SLOTS_OF_CLUSTER,
+            "cluster_state": "ok" if serves else "fail",
+            "cluster_slots_assigned": assigned,
+            "cluster_slots_ok": assigned,
             "cluster_slots_pfail": 0,
             "cluster_slots_fail": 0,
-            "cluster_known_nodes": len(self.cell.replicas),
-            "cluster_size": 1,
-            "cluster_current_epoch": status["epoch"],
+            "cluster_known_nodes": sum(len(shard.nodes) for shard in shards),
+            "cluster_size": sum(bool(shard.slots) for shard in shards),
+            "cluster_current_epoch": max(shard.epoch for shard in shards),
             "cluster_my_epoch": status["epoch"],
             "cluster_stats_messages_sent": 0,  # there is no cluster bus
             "cluster_stats_messages_received": 0,
@@ -114,9 +154,40 @@ class Cluster:
         return "".join(f"{name}:{value}\r\n" for name, value in fields.items())
 
 
-def cluster_info(context: Context, client: Client, args: Args) -> object:
+def _nodes_of(cell: Cell) -> Iterator[_Node]:
+    for member in cell.members:
+        peer_port = parse_address(member.peer).port if member.peer else 0
+        yield _Node(_node_id(cell.id, member.id), parse_address(member.client), peer_port, member is cell.members[0])
+
+
+def _seen(context: Context, client: Client) -> Cluster:
     context.ask_redirects(client)
-    return Verbatim(Cluster(context.cell, context.me).info(context.replica.status()))
+    return Cluster(context.cell, context.me, context._cluster())
+
+
+def _check_slot(context: Context, channels: Args) -> None:
+    """Raise CommandError unless these shard channels are in one slot of this cell."""
+    if (state := context._cluster()) is None:
+        return
+    slot, *others = {*map(key_slot, channels)}
+    [owner] = owners(state.map.ranges, ((slot, slot),))
+    cell = state.map.cell(owner)
+    if others or state.is_suspended or owner != state.map.own and not (cell and cell.members):
+        error = ERR_CROSSSLOT if others else ERR_SUSPENDED if state.is_suspended else ERR_UNSERVED
+        raise CommandError(text(error[1:-2]))
+    if cell is not None:
+        master = parse_address(cell.members[0].client)
+        raise CommandError(f"MOVED {slot} {master.host}:{master.port}")
+
+
+def _follow_map(context: Context) -> None:
+    """End the subscriptions of shard channels whose slots have left."""
+    if context.hub.channels.receivers[SHARD] and (table := context.replica._cluster_map()):
+        context.hub.channels._keep_shards(lambda name: table[key_slot(name)] == OWNER_SELF)
+
+
+def cluster_info(context: Context, client: Client, args: Args) -> object:
+    return Verbatim(_seen(context, client).info(context.replica.status()))
 
 
 def cluster_keyslot(context: Context, client: Client, args: Args) -> object:
@@ -125,8 +196,7 @@ def cluster_keyslot(context: Context, client: Client, args: Args) -> object:
 
 
 def cluster_myid(context: Context, client: Client, args: Args) -> object:
-    context.ask_redirects(client)
-    return Cluster(context.cell, context.me).node_id(context.me)
+    return _seen(context, client).node_id(context.me)
 
 
 def cluster_myshardid(context: Context, client: Client, args: Args) -> object:
@@ -135,15 +205,12 @@ def cluster_myshardid(context: Context, client: Client, args: Args) -> object:
 
 
 def cluster_nodes(context: Context, client: Client, args: Args) -> object:
-    context.ask_redirects(client)
-    return Verbatim(Cluster(context.cell, context.me).nodes(context.replica.status()))
+    return Verbatim(_seen(context, client).nodes(context.replica.status()))
 
 
 def cluster_shards(context: Context, client: Client, args: Args) -> object:
-    context.ask_redirects(client)
-    return Cluster(context.cell, context.me).shards(context.replica.status())
+    return _seen(context, client).shards(context.replica.status())
 
 
 def cluster_slots(context: Context, client: Client, args: Args) -> object:
-    context.ask_redirects(client)
-    return Cluster(context.cell, context.me).slots(context.replica.status())
+    return _seen(context, client).slots(context.replica.status())

@@ -12,6 +12,8 @@ import structlog
 
 from ..._api import Counts as CoreCounts
 from ..._api import ReplicaDriver
+from ...host._cluster.agent import Agent
+from ...host._cluster.state import State
 from ...host.context import Context as HostContext
 from ...host.handover import Failover
 from ...host.pushes.driver import Driver
@@ -84,6 +86,7 @@ class Client:
     user: str = "default"
     switches: str = ""  # the flags of CLIENT NO-EVICT and NO-TOUCH
     _sync_options: frozenset[tuple[bytes, bytes]] = frozenset()  # of REPLCONF
+    _key: str = ""  # of the cluster, with which another cell has logged in
 
     def rename(self) -> None:
         """Rebuild the cached parts of `line`. Call this when any field except `last` has changed."""
@@ -189,6 +192,7 @@ class Context:
         self.gate = Gate(replica, cell.password)
         self.user_changes: UserChanges  # whoever has the edge sets it
         self._dumps: Callable[[Client, bool], None]  # begins to send one, with keys or without; the process sets it
+        self._agent: Agent | None = None  # the process sets it
         self._remote_calls: dict[int, Client] = {}  # by number: who waits for the answer of another replica
         self.counters = Counters()
         self.saving = Saving()
@@ -208,6 +212,13 @@ class Context:
 
     def _address_of(self, id: int) -> str:
         return str((self.cell.by_id(id) or self.me).client)
+
+    def _cluster(self) -> State | None:
+        """Return what this replica has applied about its cluster, if it is in one."""
+        return self._agent.applied.state() if self._agent else None
+
+    def _cluster_key(self) -> str:
+        return state.map.key if (state := self._cluster()) else ""
 
     def _follow_settings(self) -> None:
         """Take the settings that the log holds."""

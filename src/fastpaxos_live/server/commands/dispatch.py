@@ -22,6 +22,7 @@ from ...spec.limits import SCRIPTED
 from ..access.users import Book
 from ..config import CellConfig
 from . import (
+    _cluster_calls,
     _memory,
     _modules,
     _sentinel,
@@ -59,7 +60,7 @@ HANDLERS: dict[str, Handler] = {
     name: one
     for group in (
         connection, introspection, server, debug, scripting, cluster, upgrade, failover, members, joining, users,
-        feed, pubsub, tracking, tools, shutdown, _memory, _modules, _sentinel, _sync)
+        feed, pubsub, tracking, tools, shutdown, _memory, _modules, _sentinel, _sync, _cluster_calls)
     for name, one in vars(group).items()
     if isinstance(one, FunctionType) and one.__module__ == group.__name__
 }

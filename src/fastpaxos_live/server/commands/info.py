@@ -19,10 +19,13 @@ from typing import NamedTuple
 from ... import __version__
 from ..._api import Checks, Levels, Memory, Status, Waiting
 from ..._api import Counts as CoreCounts
+from ...host._cluster.slots import count, owned
+from ...host._cluster.state import PHASES, State
 from ...host.pushes.hub import NO_PUSHES, PushCounts
 from ...host.saving import Saving
 from ...host.tolerance import Assessment
 from ...scripts import catalog
+from ...spec.cluster import PHASE_IDLE
 from ...spec.commands import COMMANDS
 from ...spec.formats import LEARNER, RETURNING, VOTER
 from ...spec.limits import USERS_AT
@@ -110,6 +113,8 @@ class View:
     _policy: str = "noeviction"
     _denied: Mapping[str, int] | None = None  # refusals, by their reason in ACL LOG
     _is_copying: bool = False  # FPL.FOLLOW has set a position
+    _cluster: State | None = None
+    _silent_cells: int = 0
 
     @cached_property
     def assessment(self) -> Assessment:
@@ -150,6 +155,7 @@ def view_of(context: Context) -> View:
         waiting=replica.waiting(), blocked=_blocked_clients(context),
         generation=context.roster.generation if context.roster else 0, _denied=context.gate._denied,
         _policy=context.settings.values["maxmemory-policy"], _is_copying=bool(replica.get(b"position", USERS_AT)),
+        _cluster=context._cluster(), _silent_cells=len(context._agent.silent()) if context._agent else 0,
     )  # fmt: skip
 
 
@@ -584,7 +590,25 @@ errorstats_section = Section(
           "catches. Codes that a script makes up count as `OTHER`.",
           series=(_by("err", "redis_errors_total", lambda v: v.counts["errors"]),)),
 )  # fmt: skip
-cluster_section = Section("Cluster", Field("cluster_enabled", lambda v: int(not v.cell.is_standalone), AS_IN_REDIS))
+cluster_section = Section(
+    "Cluster",
+    Field("cluster_enabled", lambda v: int(not v.cell.is_standalone), AS_IN_REDIS),
+    Field("cluster_id", lambda v: v._cluster and v._cluster.map.cluster,
+          "The id of the cell's [cluster](cluster.md). A single cell lacks this field and the next ones."),
+    Field("cluster_cells", lambda v: v._cluster and 1 + len(v._cluster.map.cells),
+          "This cell, and the others that it knows.", metric="fastpaxos_cluster_cells"),
+    Field("cluster_cells_silent", lambda v: v._cluster and v._silent_cells,
+          "At the master: the other cells that don't answer it.", metric="fastpaxos_cluster_cells_silent"),
+    Field("cluster_slots_owned", lambda v: v._cluster and count(owned(v._cluster.map.ranges, v._cluster.map.own)),
+          "The slots of this cell.", metric="fastpaxos_cluster_slots"),
+    Field("cluster_phase", lambda v: v._cluster and PHASES[v._cluster.phase],
+          "`idle`; `loading`, then `ready`, as the target of a move; `sweeping` while it deletes foreign keys."),
+    Field("cluster_moving", lambda v: v._cluster and int(v._cluster.phase != PHASE_IDLE),
+          "1 in any phase but `idle`.", metric="fastpaxos_cluster_moving"),
+    Field("cluster_suspended", lambda v: v._cluster and int(v._cluster.is_suspended),
+          "1 from a restore or recovery until `cluster repair`: it serves no keys.",
+          metric="fastpaxos_cluster_suspended"),
+)  # fmt: skip
 keyspace_section = Section(
     "Keyspace",
     Field("dbN", _keyspace, "The keys of each database that is not empty, and those with an expiry time.",

@@ -15,6 +15,7 @@ from ...spec.errors import ERR_LEVEL
 from ...spec.levels import LEVEL_MESSAGES
 from ..access.gate import denial_of
 from .arguments import text
+from .cluster import _check_slot
 from .context import POLL_S, Args, Client, Context
 from .reply import LATER, CommandError, Encoded, NotQueued
 
@@ -102,6 +103,7 @@ def psubscribe(context: Context, client: Client, args: Args) -> object:
 
 
 def ssubscribe(context: Context, client: Client, args: Args) -> object:
+    _check_slot(context, args[1:])
     return _change(context, client, args, SHARD, is_new=True)
 
 

@@ -1,0 +1,116 @@
+"""Brings slots where a plan wants them, one move at a time. The cells drive each move: this only asks and waits."""
+
+import sys
+import time
+from collections.abc import Callable
+from itertools import islice
+
+from rich.filesize import decimal
+from rich.progress import Progress
+
+from ...host._cluster.calls import Pull, Refusal, View
+from ...host._cluster.plans import Transfer, claims
+from ...host._cluster.slots import Slots, count, each, runs, slots_text
+from ...host._cluster.source import TOO_BUSY, TOO_SLOW
+from ...host._cluster.target import RUNS_MAX
+from ...spec.cluster import PHASE_IDLE, PHASE_LOADING, PHASE_READY
+from ...text import escape
+from ..errors import CommandFailed
+from ..terminal import progress
+from .cells import PAUSE_S, Cluster, Remote
+
+MOVE_BYTES = 256 << 20  # of the store in one move, by the average slot: a few seconds, which a failure would waste
+RETRY_S_MAX = 2.0
+
+Plan = Callable[[dict[int, Slots]], list[Transfer]]
+"""Returns the moves that are left, given the slots of each cell."""
+
+
+def planned(cluster: Cluster, plan: Plan) -> list[Transfer]:
+    return plan({id: claims(cell.view) for id, cell in cluster.cells.items()})
+
+
+def estimate(source: View, slots: Slots) -> tuple[int, int]:
+    """Return about how many keys and bytes these slots of a cell have."""
+    share = count(slots) / max(count(claims(source)), count(slots))
+    return round(share * source.keys), round(share * source.memory)
+
+
+def described(cluster: Cluster, transfer: Transfer) -> str:
+    source, target = cluster.cells[transfer.source], cluster.cells[transfer.target]
+    keys, size = estimate(source.view, transfer.slots)
+    about = f", about {keys:,} keys and {decimal(size)}" * bool(keys)
+    return f"{count(transfer.slots)} slots ({slots_text(transfer.slots, 4)}) from {source} to {target}{about}"
+
+
+class Mover:
+    """Its methods raise CommandFailed."""
+
+    def __init__(self, cluster: Cluster, plan: Plan, patience_s: float, say: Callable[[str], None]) -> None:
+        self._cluster, self._plan, self._patience_s, self._say = cluster, plan, patience_s, say
+        self._most = sys.maxsize  # slots in the next move; it is halved while they are too busy
+        self._reason = ""  # why the last attempt failed
+        self.done: list[Transfer] = []
+
+    def run(self) -> None:
+        """Move slots until the plan has no more."""
+        until, pause_s = time.monotonic() + self._patience_s, PAUSE_S
+        with progress() as bar:
+            bar.add_task("moving slots", total=sum(count(one.slots) for one in planned(self._cluster, self._plan)))
+            while transfers := planned(self._cluster, self._plan):
+                transfer = self._first_part(transfers[0])
+                text = described(self._cluster, transfer)
+                if self._attempt(transfer, bar):
+                    self.done.append(transfer)
+                    self._say(f"moved {text}")
+                    until, pause_s, self._most = time.monotonic() + self._patience_s, PAUSE_S, 2 * self._most
+                elif time.monotonic() > until:
+                    raise CommandFailed(f"can't move {text}: {self._reason}")
+                else:
+                    time.sleep(pause_s := min(2 * pause_s, RETRY_S_MAX))
+                self._cluster.settle()
+
+    def _first_part(self, transfer: Transfer) -> Transfer:
+        _, size = estimate(self._cluster.cells[transfer.source].view, transfer.slots)
+        most = min(self._most, max(count(transfer.slots) * MOVE_BYTES // max(size, 1), 1))
+        return transfer._replace(slots=runs(islice(each(transfer.slots), min(most, count(transfer.slots))))[:RUNS_MAX])
+
+    def _attempt(self, transfer: Transfer, bar: Progress) -> bool:
+        # Returns whether the target has the slots now.
+        source, target = self._cluster.cells[transfer.source], self._cluster.cells[transfer.target]
+        keys, _ = estimate(source.view, transfer.slots)
+        before = sum(count(one.slots) for one in self.done)
+        try:
+            for cell in source, target:
+                self._await_idle(cell)
+            opened = target.call(Pull(target.id, transfer.slots)).progress
+            while (view := target.look()).phase in (PHASE_LOADING, PHASE_READY):
+                share = min(view.progress.keys / max(keys, 1), 1) if view.progress else 0
+                bar.update(bar.task_ids[0], completed=before + share * count(transfer.slots))
+                if view.phase == PHASE_READY:
+                    source.look()  # it alone can decide, so its silence is the failure
+                time.sleep(PAUSE_S / 2)
+            if {*each(transfer.slots)} <= {*each(claims(view))}:
+                return True
+            error = view.progress.error if opened and view.progress and view.progress.move == opened.move else ""
+            raise Refusal(error or "TRYAGAIN the target's master has changed")
+        except Refusal as refusal:
+            self._note(transfer, refusal)
+        return False
+
+    def _await_idle(self, cell: Remote) -> None:
+        until = time.monotonic() + self._patience_s
+        while cell.look().phase != PHASE_IDLE:
+            if time.monotonic() > until:
+                raise Refusal(f"TRYAGAIN {cell} is still busy with an earlier move")
+            time.sleep(PAUSE_S)
+
+    def _note(self, transfer: Transfer, refusal: Refusal) -> None:
+        is_too_much = str(refusal) in (TOO_BUSY, TOO_SLOW) and count(transfer.slots) > 1
+        if is_too_much:
+            self._most = count(transfer.slots) // 2
+        elif not refusal.is_transient:
+            raise CommandFailed(f"can't move {described(self._cluster, transfer)}: {refusal.reason}")
+        if refusal.reason != self._reason:
+            print(escape(f"trying again{' with fewer slots' * is_too_much}: {refusal.reason}"), file=sys.stderr)
+        self._reason = refusal.reason

@@ -1,0 +1,106 @@
+"""Brings restored, recovered and wiped cells back into service."""
+
+import time
+from collections.abc import Callable
+from contextlib import suppress
+
+from ...host._cluster.calls import Leave, Look, Refusal, Repair, View
+from ...host._cluster.plans import Repairs, may_repair, repairs
+from ...host._cluster.slots import UNKNOWN, Ranges, combined, count, owners, slots_text
+from ...spec.cluster import PHASE_IDLE
+from ..errors import CommandFailed
+from .cells import PAUSE_S, Cluster, Remote
+from .joining import await_map, equip, join
+
+LOOK_S = 3.0  # for a cell that may not be needed
+
+
+def _find_all(cluster: Cluster) -> set[int]:
+    # Returns the owners by the latest hints. An old map may name a cell that was removed, or has another id by now.
+    silent: dict[int, CommandFailed] = {}
+    while True:
+        maps = [cell.view.map for cell in cluster.cells.values() if cell.view.map]
+        latest: Ranges = UNKNOWN
+        for map in maps:
+            latest = combined(latest, map.ranges, lambda *two: max(two, key=lambda one: one.revision))
+        needed = owners(latest) - {map.own for map in maps}
+        missing = [cell for id, cell in cluster.named().items() if id not in cluster.cells and id not in silent]
+        if not missing:
+            break
+        try:
+            cluster.add(missing[0], LOOK_S)
+        except CommandFailed as error:
+            silent[missing[0].id] = error
+    for id in sorted(needed & silent.keys()):
+        raise CommandFailed(
+            f"{silent[id]}. It may have slots, so it must run: name its address, or start it with empty directories")
+    return needed
+
+
+def _read(cluster: Cluster, patience_s: float) -> list[View]:
+    # Returns the views of one moment: two readings agree. The first fences all hand-overs that a lost target has begun.
+    until, before = time.monotonic() + patience_s, None
+    cells = [cell for cell in cluster.cells.values() if cell.view.map]
+    while True:
+        try:
+            views = [cell.call(Look(cell.id, fences=before is None)) for cell in cells]
+            reading = [(view.map and view.map.ranges, view.phase, view.is_suspended) for view in views]
+            if reading == before and may_repair(views):
+                return views
+            before, reason = reading, "slots are still moving, or keys of other cells are being deleted"
+        except Refusal as refusal:
+            before, reason = None, refusal.reason
+            until = until if refusal.is_transient else 0
+        if time.monotonic() > until:
+            raise CommandFailed(f"nothing was repaired: {reason}")
+        time.sleep(PAUSE_S)
+
+
+def _check_loss(plan: Repairs, wiped: list[Remote], accepts_loss: bool) -> None:
+    if plan.lost and not accepts_loss:
+        cause = f"{wiped[0]} has lost its data" if wiped else "they moved after the backup was taken"
+        raise CommandFailed(
+            f"no cell has {count(plan.lost)} slots ({slots_text(plan.lost, 4)}): {cause}. "
+            "Restore a backup that has them, or add --accept-loss to go on without their keys")
+
+
+def repair(
+    cluster: Cluster, say: Callable[[str], None], *, accepts_loss: bool, is_dry: bool, patience_s: float
+) -> bool:
+    """Return whether there was something to repair. Raises CommandFailed."""
+    needed = _find_all(cluster)
+    wiped = [cell for id, cell in cluster.cells.items() if cell.view.map is None and id in needed]
+    if not wiped and not any(cell.view.is_suspended for cell in cluster.cells.values()):
+        return False
+    plan = repairs(views := _read(cluster, patience_s))
+    _check_loss(plan, wiped, accepts_loss)
+    model = next(cell for cell in cluster.cells.values() if cell.view.map)
+    for cell in () if is_dry else wiped:
+        equip(cell, model, say)
+        join(cluster, cell, is_suspended=True)
+    if wiped and not is_dry:
+        plan = repairs(views := _read(cluster, patience_s))
+    if plan.lost:
+        say(f"{count(plan.lost)} slots {'would begin' if is_dry else 'begin'} again without keys")
+    highest = max(view.stamp for view in views), max(view.epoch for view in views)  # so that no version goes back
+    for id, slots in plan.slots.items():
+        cell = cluster.cells[id]
+        if not is_dry:
+            request = Repair(id, cell.view.stamp, slots, plan.revision, tuple(view.cell for view in views), *highest)
+            with suppress(Refusal):
+                cell.call(request)
+            if cell.look().is_suspended:
+                raise CommandFailed(f"{cell} has changed meanwhile: run the command again")
+        say(f"{cell} {'would serve' if is_dry else 'serves'} {count(slots)} slots")
+    for id in () if is_dry else plan.slots:
+        await_map(cluster, cluster.cells[id])
+    return True
+
+
+def leave(cell: Remote, patience_s: float) -> None:
+    """Delete the map of a cell, once it has swept. Raises CommandFailed."""
+
+    def due(view: View) -> Leave | Look | None:
+        return None if view.map is None else Leave(cell.id) if view.phase == PHASE_IDLE else Look(cell.id)
+
+    cell.ensure(due, patience_s)

@@ -1,0 +1,55 @@
+# The parts of `_api._ReplicaCluster` that make Python objects.
+
+cdef object cluster_state(ReplicaState *replica):
+    cdef const Shared *shared = &replica.dbs.shared
+    cdef const ClusterRecord *record = &shared.cluster.record
+    cdef const Export *export = shared.cluster.export
+    return new_record(_api._ClusterState, (
+        record.steps, record.phase, bool(record.is_suspended), u64_max(record.epoch, shared.epoch), db_stamp(shared),
+        shared.time_ms, replica_master_ms(replica), export != NULL and not export.is_broken,
+        buf_size(&export.writes) if export != NULL else 0,
+        shared.kept_bytes if cluster_is_copying(&shared.cluster) else 0))
+
+
+cdef tuple cluster_step_export(Databases *all):
+    if not cluster_is_copying(&all.shared.cluster):
+        return SNAPSHOT_LAST, 0, 0, 0, b""
+    step = db_next_chunk(all)
+    if step[0] != SNAPSHOT_MORE:
+        db_end_copy(all)
+    return step
+
+
+cdef bytes cluster_take_writes(Export *export, uint64_t bytes_max):
+    cdef uint64_t size = 0, work = 0
+    cdef const char *first
+    cdef WriteRecord record
+    if export == NULL or not buf_size(&export.writes):
+        return b""
+    first = export.writes.data + export.writes.start
+    while size < buf_size(&export.writes) and size + work < bytes_max:
+        memcpy(&record, first + size, WRITE_BYTES)
+        size += WRITE_BYTES + db_op_size(first + size + WRITE_BYTES)
+        work += record.work
+    writes = first[:size]
+    buf_take(&export.writes, size)
+    return writes
+
+
+cdef tuple cluster_foreign_keys(Store *s, uint64_t cursor):
+    cdef Buf items
+    memset(&items, 0, sizeof(items))
+    cursor = db_foreign_keys(s, cursor, &items)
+    try:
+        return cursor, items.data[:items.end] if items.end else b""
+    finally:
+        buf_free(&items)
+
+
+cdef void cluster_publish(ReplicaState *replica, bytes channel, bytes message):
+    cdef Buf op
+    if replica_serving(replica):
+        memset(&op, 0, sizeof(op))
+        db_op_add(&op, OP_PUBLISH, PUBLISH_RELAYED, 0, channel, len(channel), message, len(message))
+        pushes_publish(replica, op.data)
+        buf_free(&op)

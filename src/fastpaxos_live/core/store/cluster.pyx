@@ -1,0 +1,72 @@
+# What a store knows of its cluster: who owns each slot, and the writes that another cell has yet to get.
+
+cdef const char *MAP_KEY = b"map"         # beside the table of users, ...
+cdef const char *RECORD_KEY = b"cluster"  # ... like this one
+
+# A copy of some slots for another cell: a snapshot of them, and then their writes. It is not replicated.
+cdef struct Export:
+    uint8_t slots[SLOTS_OF_CLUSTER]  # 0: that one stays
+    bint is_copying                  # the snapshot in progress is this one's
+    bint is_broken                   # the writes don't show all that has happened to the slots
+    Buf writes                       # each with its WriteRecord
+    uint64_t bytes_max               # of these
+
+# The two entries of the state as they were last read, and the export.
+cdef struct Cluster:
+    const uint8_t *owners  # the beginning of the map; NULL: the cell is in no cluster
+    Buf map                # see spec/cluster.py
+    ClusterRecord record   # "
+    bint has_news          # for the replica
+    uint64_t replayed      # the stamp that another cell gave to the present write; 0: it is this cell's own
+    Export *export         # NULL: none
+
+
+cdef void cluster_set_map(Cluster *cluster, const char *map, size_t size) noexcept nogil:
+    buf_free(&cluster.map)
+    cluster.owners = NULL
+    if size >= SLOTS_OF_CLUSTER:
+        buf_add(&cluster.map, map, size)
+        cluster.owners = <const uint8_t *>cluster.map.data
+
+
+cdef inline bint cluster_is_foreign(const Cluster *cluster, const char *key, size_t size) noexcept nogil:
+    # Whether a key in the store is one that a move has brought or left.
+    if cluster.record.phase == PHASE_IDLE or cluster.owners == NULL:
+        return False
+    return cluster.owners[key_slot(key, size)] != OWNER_SELF
+
+
+cdef inline uint64_t cluster_removable_ms(const Cluster *cluster, uint64_t time_ms) noexcept nogil:
+    # Return up to which time expired keys may be removed: a write that is yet to be loaded may renew later ones.
+    return u64_min(time_ms, cluster.record.horizon_ms) if cluster.record.phase == PHASE_LOADING else time_ms
+
+
+cdef Text cluster_address(const Cluster *cluster, uint32_t line) noexcept nogil:
+    # Return that line of the map's addresses, or nothing.
+    cdef const char *at = cluster.map.data + SLOTS_OF_CLUSTER
+    cdef const char *end = cluster.map.data + cluster.map.end
+    cdef const char *stop = <const char *>memchr(at, c'\n', <size_t>(end - at))
+    while line and stop != NULL:
+        at = stop + 1
+        stop = <const char *>memchr(at, c'\n', <size_t>(end - at))
+        line -= 1
+    return text_of(at, <size_t>(stop - at) if stop != NULL else 0)
+
+
+cdef void cluster_break_export(Cluster *cluster) noexcept nogil:
+    if cluster.export != NULL:
+        buf_free(&cluster.export.writes)
+        cluster.export.is_broken = cluster.has_news = True
+
+
+cdef inline bint cluster_is_copying(const Cluster *cluster) noexcept nogil:
+    # Whether the snapshot in progress is that of an export.
+    return cluster.export != NULL and cluster.export.is_copying
+
+
+cdef void cluster_drop_export(Cluster *cluster) noexcept nogil:
+    # Its snapshot must have ended.
+    if cluster.export != NULL:
+        buf_free(&cluster.export.writes)
+        free(cluster.export)
+        cluster.export = NULL

@@ -1,0 +1,177 @@
+"""A replica's part in its cluster. It has tasks only while it is the master of a cell with a map."""
+
+from collections.abc import Callable
+
+from msgspec.structs import replace
+
+from ...spec import cluster as spec
+from ...spec.operations import LEVELS, OP_CLUSTER
+from ..context import Context
+from . import calls
+from .calls import NOT_MASTER, Refusal, Send, View
+from .polls import Outbox, Polls
+from .reign import Applied, Reign, Step, step_to
+from .slots import ALL_SLOTS, UNKNOWN, are_runs, assigned, owned
+from .source import Source
+from .state import Cell, Map, Member, State, repaired
+from .target import Target
+
+
+class _Master:
+    """The parts of one mastership."""
+
+    def __init__(self, reign: Reign, lease_s: float) -> None:
+        self.reign, self.outbox, self.polls = reign, Outbox(reign), Polls(reign)
+        self.source, self.target = Source(reign, lease_s), Target(reign)
+        self._has_begun = False
+
+    def begin(self) -> None:
+        if not self._has_begun:
+            self._has_begun = True
+            for work in self.polls.run, self.target.run:
+                self.reign.spawn(work)
+
+    def end(self) -> None:
+        self.source.end()
+        self.reign.end()
+        self.outbox.wake()
+
+
+class Agent:
+    """Its driver calls `on_notice` and `on_message` for the core's notices, and `answer` for FPL.CLUSTER CALL."""
+
+    def __init__(self, context: Context, send: Send, lease_s: float) -> None:
+        self._context, self._replica, self._send, self._lease_s = context, context.replica, send, lease_s
+        self.applied = Applied(context.replica)
+        self.on_change: Callable[[], None] = lambda: None  # the map may have changed
+        self._master: _Master | None = None
+
+    def describe(self) -> Cell:
+        """Return this cell, with its master first, or else its last one."""
+        status, meta = self._replica.status(), self._context.data_dir.meta
+        first = status["master"] or status["last_master"] or meta.replica_id
+        seats = sorted(self._context.roster.seats.values(), key=lambda seat: (seat.id != first, seat.id))
+        members = tuple(Member(seat.id, seat.name, seat.client, seat.peer, seat.admin) for seat in seats)
+        return Cell(meta.cell_id, meta.cell, status["epoch"], members)
+
+    def silent(self) -> dict[int, str]:
+        """Return by id why other cells don't answer this replica, if it is the master."""
+        return dict(self._master.polls.silent) if self._master else {}
+
+    def is_moving(self) -> bool:
+        """Return whether this replica has a part in a move."""
+        return self._replica._cluster_state().phase != spec.PHASE_IDLE or bool(
+            self._master and self._master.source.is_streaming)
+
+    def _present(self) -> _Master | None:
+        if self._master is not None and self._master.reign.is_over():
+            self._master.end()
+            self._master = None
+        if self._master is None and self._replica.status()["serving"] and not self._context.stopping.is_set:
+            self._master = _Master(Reign(self._context, self.applied, self._send, self.describe), self._lease_s)
+        return self._master
+
+    def on_notice(self) -> None:
+        if self._master is None and self.applied.state() is None:
+            return self.on_change()
+        if master := self._present():
+            master.begin()
+            master.reign.wake()
+            master.outbox.wake()
+        self.on_change()
+
+    def on_message(self, channel: bytes, message: bytes) -> None:
+        if self._master is not None:
+            self._master.outbox.add(channel, message)
+
+    async def answer(self, data: bytes, is_cell: bool) -> bytes:
+        """Return the reply to a request; `is_cell`: it comes with the cluster's key, not a user. Raises Refusal."""
+        request = calls.request_of(data)
+        if is_cell and isinstance(request, calls.OF_TOOLS):
+            raise Refusal("NOPERM a cell may not ask that")
+        if request.cell not in (0, self._context.data_dir.meta.cell_id):
+            raise Refusal(calls.OTHER_CELL)
+        if (master := self._present()) is None:
+            raise Refusal(NOT_MASTER)
+        if isinstance(request, calls.OF_CELLS):
+            return calls.encode(await _answer_cell(master, request))
+        await self._answer_tool(master, request)
+        return calls.encode(self._view(master))
+
+    def _view(self, master: _Master) -> View:
+        replica, state = self._replica, self.applied.state()
+        core, memory = replica._cluster_state(), replica.memory()
+        return View(
+            self.describe(), state and state.map, core.phase, core.is_suspended, core.stamp, core.epoch,
+            replica.levels().current, replica.status()["keys"], memory["store"], memory["limit"],
+            master.target.progress, self.silent())
+
+    async def _answer_tool(self, master: _Master, request: calls.Request) -> None:
+        reign = master.reign
+        if isinstance(request, calls.Look) and not request.fences:
+            return
+        if self._replica.levels().current < LEVELS[OP_CLUSTER]:
+            raise Refusal(f"ERR a cluster needs level {LEVELS[OP_CLUSTER]}: see `fastpaxos-live upgrade status`")
+        if self._replica.status()["disk_full"]:
+            raise Refusal("ERR disk full, nothing was done")
+        if isinstance(request, calls.Pull):
+            return await master.target.open(request.slots)
+        state = await reign.settled()
+        if isinstance(request, calls.Create | calls.Join):
+            step = self._first_step(state, request)
+        elif isinstance(request, calls.Repair):
+            step = self._repair(state, request)
+        else:
+            step = _leave(state) if isinstance(request, calls.Leave) else Step()
+        await reign.make(step)
+
+    def _first_step(self, state: State | None, request: calls.Create | calls.Join) -> Step:
+        own, random_id = self._context.data_dir.meta.cell_id, self._context.runtime.random_id
+        if state is not None:
+            raise Refusal("ERR this cell is in a cluster already")
+        if isinstance(request, calls.Create):
+            key = "".join(f"{random_id():016x}" for _ in range(4))
+            return step_to(State(Map(f"{random_id():016x}", key, own, assigned(UNKNOWN, ALL_SLOTS, own, 1))))
+        if self._replica.status()["keys"]:
+            raise Refusal("ERR this cell has keys")
+        # Expired keys may be left, and a write may be under way.
+        map = Map(request.cluster, request.key, own, UNKNOWN, tuple(cell for cell in request.cells if cell.id != own))
+        return step_to(
+            State(map, spec.PHASE_SWEEPING, request.is_suspended), stamp=self._replica._cluster_state().stamp)
+
+    def _repair(self, state: State | None, request: calls.Repair) -> Step:
+        own = self._context.data_dir.meta.cell_id
+        if state is None or not request.stamp or not are_runs(request.slots):
+            raise Refusal("ERR this cell is in no cluster, or the request is invalid")
+        if state.map.own != own:  # it was restored from the backup of another cell
+            ranges = assigned(state.map.ranges, owned(state.map.ranges, state.map.own), own, 0)
+            state = state._replace(map=replace(state.map, own=own, ranges=ranges))
+        if (after := repaired(state, request.slots, request.revision, request.cells)) is None:
+            raise Refusal("TRYAGAIN this cell is not suspended, or is still deleting keys of other cells")
+        return step_to(after, stamp=request.stamp, least_stamp=request.least_stamp, epoch=request.epoch)
+
+
+async def _answer_cell(master: _Master, request: calls.Request) -> object:
+    match request:
+        case calls.Poll():
+            if request.caller is not None:
+                master.polls.meet(request.caller)
+            master.outbox.forget()
+            return await master.outbox.answer(request)
+        case calls.Begin():
+            return await master.source.begin(request)
+        case calls.Next():
+            return await master.source.next(request)
+        case calls.Give():
+            return await master.source.give(request)
+        case calls.Cancel():
+            master.source.end(request.move)
+    return None
+
+
+def _leave(state: State | None) -> Step:
+    if state is not None and state.phase != spec.PHASE_IDLE:
+        raise Refusal("TRYAGAIN this cell is busy with a move, or is still deleting keys of other cells")
+    if state is not None and not state.is_suspended and owned(state.map.ranges, state.map.own) != ALL_SLOTS:
+        raise Refusal("ERR other cells have slots")
+    return Step(spec.STEP_MAP, after=(spec.PHASE_IDLE, False))

@@ -1,0 +1,77 @@
+"""What the tools decide from the views of all cells: which slots move where, and who gets them after a restore."""
+
+from collections.abc import Collection, Mapping, Sequence
+from typing import NamedTuple
+
+from ...spec import cluster as spec
+from .calls import View
+from .slots import NOBODY, UNKNOWN, Range, Ranges, Slots, combined, each, owned, runs
+
+
+class Transfer(NamedTuple):
+    """Slots that have to move."""
+
+    source: int
+    target: int
+    slots: Slots
+
+
+def claims(view: View) -> Slots:
+    """Return the slots that a cell's own map gives it."""
+    return owned(view.map.ranges, view.map.own) if view.map else ()
+
+
+def balance(slots: Mapping[int, Slots], staying: Sequence[int]) -> list[Transfer]:
+    """Return the fewest moves after which these cells have equally many slots, and the others none."""
+    held = {id: [*each(own)] for id, own in slots.items()}
+    share, more = divmod(sum(map(len, held.values())), len(staying))
+    by_size = sorted(staying, key=lambda id: -len(held[id]))
+    wanted = dict.fromkeys(held, 0) | {id: share + (rank < more) for rank, id in enumerate(by_size)}
+    spare = [(id, slot) for id, own in held.items() for slot in own[wanted[id] :]]
+    transfers = []
+    for target in staying:
+        lacking = max(wanted[target] - len(held[target]), 0)
+        taken, spare = spare[:lacking], spare[lacking:]
+        for source in dict.fromkeys(id for id, _ in taken):
+            transfers.append(Transfer(source, target, runs(slot for id, slot in taken if id == source)))
+    return transfers
+
+
+def gather(slots: Mapping[int, Slots], wanted: Slots, target: int) -> list[Transfer]:
+    """Return the moves after which that cell has the wanted slots."""
+    moves = (Transfer(id, target, runs({*each(own)} & {*each(wanted)})) for id, own in slots.items() if id != target)
+    return [move for move in moves if move.slots]
+
+
+class Repairs(NamedTuple):
+    """What the suspended cells get."""
+
+    slots: dict[int, Slots]  # by cell
+    lost: Slots  # that no cell claims: they go to the suspended cell with the lowest id, without keys
+    revision: int  # above all others
+
+
+def may_repair(views: Collection[View]) -> bool:
+    """Return whether each slot is where these views say: no hand-over is under way, and no half-loaded key is left."""
+    return not any(
+        view.phase == spec.PHASE_READY or view.is_suspended and view.phase != spec.PHASE_IDLE for view in views)
+
+
+def repairs(views: Collection[View]) -> Repairs:
+    """Return them, given the views of one moment. A cell in service keeps its slots; else the last claim wins."""
+    maps = {view.cell.id: view.map for view in views if view.map}
+    suspended = sorted(view.cell.id for view in views if view.is_suspended)
+    revision = 1 + max(one.revision for map in maps.values() for one in map.ranges)
+    best: Ranges = UNKNOWN
+    for id, map in maps.items():
+
+        def choose(ours: Range, theirs: Range, id: int = id, own: int = map.own) -> Range:
+            rank = theirs.revision if id in suspended else revision
+            return Range(0, 0, id, rank) if theirs.owner == own and rank > ours.revision else ours
+
+        best = combined(best, map.ranges, choose)
+    lost = owned(best, NOBODY)
+    slots = {id: owned(best, id) for id in suspended}
+    if lost and suspended:
+        slots[suspended[0]] = runs([*each(slots[suspended[0]]), *each(lost)])
+    return Repairs(slots, lost, revision)

@@ -1,0 +1,148 @@
+"""The target of a move, which drives it, and the sweep that follows at either cell."""
+
+from contextlib import suppress
+
+from msgspec.structs import replace
+
+from ...spec import cluster as spec
+from ...spec.limits import DATABASES_MAX
+from ..runtime import sleep
+from .calls import Answer, Begin, Cancel, Give, Next, Part, Progress, Refusal
+from .reign import Reign, Step, step_to
+from .slots import Slots, are_runs, count, owners
+from .state import Move, abandoned, answered, ended, opened, swept
+
+RUNS_MAX = 1024  # of slots in one move: its requests must be short
+_LOADS = spec.STEP_KEYS, spec.STEP_WRITES
+
+
+class Target:
+    """That of one mastership. `run` takes whichever step is due, so a new master goes on where the last one was."""
+
+    def __init__(self, reign: Reign) -> None:
+        self._reign, self._replica, self._limits = reign, reign.replica, reign.limits
+        self.progress: Progress | None = None
+
+    async def open(self, slots: Slots) -> None:
+        """Open a move, which `run` then drives. Raises Refusal."""
+        reign = self._reign
+        state = await reign.state()
+        if not 0 < len(slots) <= RUNS_MAX or not are_runs(slots):
+            raise Refusal(f"ERR a move has 1 to {RUNS_MAX} runs of slots, in order")
+        source, *others = owners(state.map.ranges, slots)
+        if others or state.map.cell(source) is None:
+            raise Refusal("TRYAGAIN by the target's map, no single other cell has these slots")
+        move = Move(reign.context.runtime.random_id() >> 1, source, slots)
+        if (after := opened(state, move)) is None or reign.is_ending_stream:
+            raise Refusal("TRYAGAIN the target is busy with another move, or waits for `cluster repair`")
+        self.progress = Progress(move.id)
+        await reign.make(step_to(after))
+
+    async def run(self) -> None:
+        while True:
+            state = await self._reign.settled()
+            if state is None or state.phase == spec.PHASE_IDLE:
+                await self._reign.change()
+            elif state.phase == spec.PHASE_SWEEPING:
+                await self._sweep()
+            elif state.map.move is not None:
+                await (self._load if state.phase == spec.PHASE_LOADING else self._take)(state.map.move)
+
+    def _fail(self, move: Move, error: str) -> None:
+        self._reign.context.log.warning("a move of slots was dropped", reason=error.partition(" ")[2])
+        progress = self.progress if self.progress and self.progress.move == move.id else Progress(move.id)
+        self.progress = replace(progress, error=error)
+
+    # --- loading
+    async def _load(self, move: Move) -> None:
+        reign, address = self._reign, ""
+        try:
+            if self.progress is None or self.progress.move != move.id:  # a second stream would repeat writes
+                raise Refusal("TRYAGAIN the target's master has changed")
+            begin = Begin(move.source, move.id, move.slots)
+            address, stream = await reign.ask(begin, int, self._limits.cluster_call_s)
+            await self._copy(move, address, stream)
+        except Refusal as refusal:
+            state = await reign.state()
+            self._fail(move, str(refusal))
+            if after := abandoned(state):
+                await reign.make(step_to(after))
+            with suppress(Refusal):
+                if address:
+                    await reign.ask_at(address, Cancel(move.source, move.id), type(None), self._limits.cluster_call_s)
+
+    async def _copy(self, move: Move, address: str, stream: int) -> None:
+        reign, number = self._reign, 0
+        while True:
+            part = await reign.ask_at(address, Next(move.source, stream, number), Part, self._limits.move_silence_s)
+            await self._check(part)
+            state = await reign.state()
+            steps = [  # no version of a key may go back
+                Step(kind, value, database, keys, level=part.level, least_stamp=part.stamp, epoch=part.epoch)
+                for kind, database, keys, value in part.steps]
+            if part.is_last and (after := ended(state, part.stamp)):
+                steps.append(step_to(after, least_stamp=part.stamp, epoch=part.epoch))
+            if steps:
+                await reign.make(*steps)
+            if (await reign.state()).phase != (spec.PHASE_READY if part.is_last else spec.PHASE_LOADING):
+                raise Refusal("ERR a part had another effect at the target than at the source")
+            assert self.progress is not None
+            self.progress = replace(
+                self.progress, keys=self.progress.keys + sum(step.keys for step in steps),
+                bytes=self.progress.bytes + sum(len(value) for *_, value in part.steps))
+            if part.is_last:
+                return
+            number += 1
+
+    async def _check(self, part: Part) -> None:
+        if part.level != (level := self._replica.levels().current):
+            raise Refusal(f"ERR the source has level {part.level}, and the target {level}")
+        if any(kind not in _LOADS or not 0 <= database < DATABASES_MAX for kind, database, *_ in part.steps):
+            raise Refusal("ERR the source has sent an invalid part")
+        # A lock would end early by the difference, or the slots would wait that long for this cell's time.
+        if abs(apart_ms := part.clock_ms - self._replica._cluster_state().clock_ms) > self._limits.move_clocks_ms:
+            raise Refusal(f"TRYAGAIN the clocks of the two masters differ by {abs(apart_ms)} ms")
+        until = self._reign.context.now() + self._limits.cluster_call_s  # eviction may make room
+        while part.steps and 0 < (memory := self._replica.memory())["limit"] < memory["store"]:
+            if self._reign.context.now() > until:
+                raise Refusal("OOM the target has reached its memory limit")
+            await sleep(self._limits.hand_over_poll_s)
+
+    # --- the hand-over
+    async def _take(self, move: Move) -> None:
+        reign = self._reign
+        give = Give(move.source, move.id, move.slots, move.stamp, reign.describe())
+        try:
+            _, answer = await reign.ask(give, Answer, self._limits.cluster_call_s)
+        except Refusal:  # only the source's log can decide, however long that takes
+            await sleep(self._limits.cluster_retry_s)
+            return
+        # A key that has expired at the source must not be back.
+        while answer.revision and (early_ms := answer.time_ms - self._replica._cluster_state().clock_ms) > 0:
+            await sleep(min(early_ms / 1000, self._limits.cluster_poll_s))
+        if not answer.revision:
+            self._fail(move, "TRYAGAIN the source took a write after the end of the stream")
+        if after := answered(await reign.state(), move.id, answer.revision):
+            await reign.make(step_to(after, shown_ms=answer.time_ms if answer.revision else 0))
+        if answer.revision:
+            reign.context.log.info("slots have arrived", slots=count(move.slots))
+
+    # --- the sweep
+    async def _sweep(self) -> None:
+        # Places in the table depend on the cell's secret. So the log gets the names, and a new master begins anew.
+        reign = self._reign
+        for database in range(DATABASES_MAX):
+            cursor, found = 0, b""
+            while True:
+                cursor, keys = self._replica._foreign_keys(database, cursor)
+                found += keys
+                if found and (not cursor or len(found) >= self._limits.move_part_bytes // 8):
+                    await reign.settled()
+                    await reign.make(Step(spec.STEP_SWEEP, found, database))
+                    found = b""
+                if not cursor:
+                    break
+                await sleep(0)
+        state = await reign.settled()
+        if state and (after := swept(state)):
+            await reign.make(Step(after=(after.phase, after.is_suspended)))
