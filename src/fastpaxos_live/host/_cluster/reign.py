@@ -134,13 +134,16 @@ class Reign:
         return state
 
     async def make(self, *steps: Step) -> None:
-        """Log steps, right after `settled`, and wait until they are applied."""
+        """Log steps, right after `settled`, and wait until they are applied. Other steps may have followed."""
         core = self.replica._cluster_state()
         assert core.steps >= self._proposed, "a step must be computed from a settled state"
-        self._proposed = core.steps + len(steps)
+        last = self._proposed = core.steps + len(steps)
         self.replica._propose_steps(steps_encode(core, [*steps]))
         self.context.touch()
-        await self.settled()
+        while self.replica._cluster_state().steps < last:
+            await self.change()
+        if self.is_over():  # those may have been another master's
+            raise Refusal(NOT_MASTER)
 
     # --- calls
     async def ask_at(self, address: str, request: Request, kind: type[T], timeout_s: float) -> T:

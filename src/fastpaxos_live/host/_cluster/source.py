@@ -157,7 +157,8 @@ class Source:
             after = given(state, request.move, request.slots, request.target) if is_sound else None
             # Either step takes a stamp, so no copy of this request can succeed later.
             await reign.make(step_to(after, stamp=request.stamp) if after else Step())
-        gift = (await reign.state()).map.gift(request.target.id, request.move)
+            state = reign.applied.state() or state
+        gift = state.map.gift(request.target.id, request.move)
         if gift and self._stream and self._stream.move == request.move and (held_at := self._stream.held_at):
             paused_ms = round(1000 * (reign.context.now() - held_at), 1)
             reign.context.log.info("slots were given to another cell", cell=request.target.name, paused_ms=paused_ms)

@@ -134,6 +134,7 @@ class Target:
         for database in range(DATABASES_MAX):
             cursor, found = 0, b""
             while True:
+                await sleep(0)
                 cursor, keys = self._replica._foreign_keys(database, cursor)
                 found += keys
                 if found and (not cursor or len(found) >= self._limits.move_part_bytes // 8):
@@ -142,7 +143,6 @@ class Target:
                     found = b""
                 if not cursor:
                     break
-                await sleep(0)
         state = await reign.settled()
         if state and (after := swept(state)):
             await reign.make(Step(after=(after.phase, after.is_suspended)))
