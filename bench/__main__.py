@@ -20,6 +20,7 @@ from rich.console import Console
 
 from fastpaxos_live import _busy
 from fastpaxos_live.server.config import ConfigError
+from fastpaxos_live.spec.cluster import CELLS_MAX
 from fastpaxos_live.testing import HOST, Cell
 
 from .load.generator import Load
@@ -28,7 +29,7 @@ from .places import CHECKOUT, PROGRAM
 from .report import machine, markdown, paper
 from .report import report as report_run
 from .report.results import OUT, save
-from .runs import _failover_beside, recovery, sweep, table1, workloads
+from .runs import _cells, _failover_beside, _move, recovery, sweep, table1, workloads
 from .runs import against as against_run
 from .runs import catchup as catchup_run
 from .runs import churn as churn_run
@@ -356,6 +357,9 @@ def cost(
     require: Annotated[
         float | None, typer.Option(min=0, help="Fail if instructions are above this ratio, such as 1.02.")
     ] = None,
+    cells: Annotated[
+        int, typer.Option(min=1, max=CELLS_MAX, help="Count one of so many cells of a cluster, against a single cell.")
+    ] = 1,
 ) -> None:
     """Count what an operation costs: instructions, system calls, page faults, bytes copied, hashed and written."""
     try:
@@ -367,20 +371,20 @@ def cost(
             names = ", ".join(map(cost_run.name_of, in_core))
             _fail(f"{names}: HSET and ZADD are counted only in the core, which --only cell leaves out", 2)
         asked = [one for one in asked if one not in in_core]
-    if require is not None and (not against or only is Part.cell):
-        _fail("--require compares the instructions of two cores: give --against, and not --only cell", 2)
+    if require is not None and (not against and cells == 1 or only is Part.cell):
+        _fail("--require compares the instructions of two cores: give --against or --cells, and not --only cell", 2)
     if against and not cost_run.is_checkout(against):
         _need_checkout("--against with a commit")
     settings = cost_run.Settings(
         asked, [one.value for one in Part if only in (None, one)], [one.value for one in Role if at in (None, one)],
-        seconds, against,
+        seconds, against, cells,
     )  # fmt: skip
     result = _run(lambda console: cost_run.run(settings, console), cost_run.show, as_json, out, ())
     if require is not None:
         if why := result["settings"]["skipped"].get("instructions"):
             _fail(f"--require needs instructions: {why}", 1)
         if dear := cost_run.dearer(result, require):
-            _fail(f"instructions above {require:g} of {against}: {', '.join(dear)}", 1)
+            _fail(f"instructions above {require:g} of {against or 'a single cell'}: {', '.join(dear)}", 1)
 
 
 class _Beside(StrEnum):
@@ -617,12 +621,47 @@ def scale(
     quick: Annotated[bool, typer.Option("--quick", help="Fewer and smaller points, 1 round of 1 s each.")] = False,
     rounds: Rounds = None,
     seconds: Seconds = None,
+    cells: Annotated[
+        str | None, typer.Option(help="Instead count work and traffic in clusters, such as 1,2,8,32, for cells.json.")
+    ] = None,
 ) -> None:
-    """Measure speed, memory, starts and snapshots while keys, values, connections or replicas grow, each alone."""
+    """Measure speed, memory, starts and snapshots while keys, values, connections or replicas grow, each alone.
+
+    With --cells, count a master's work and the traffic between cells; --quick then leaves out instructions.
+    """
+    if cells is not None:
+        sizes = sorted({*_integers(cells)})
+        if not 1 <= sizes[0] <= sizes[-1] <= CELLS_MAX:
+            _fail(f"{cells!r}: a cluster has from 1 to {CELLS_MAX} cells", 2)
+        if rounds:
+            _fail("--cells counts once: leave out --rounds", 2)
+        length = seconds or (1.0 if quick else 2.0)
+        _run(lambda console: _cells.run(sizes, length, not quick, console), _cells.show, as_json, out, ())
+        return
     axes, centre = scale_run.QUICK if quick else scale_run.FULL, scale_run.Point()
     rounds = rounds or (1 if quick else 3)
     seconds = seconds or (1.0 if quick else 3.0)
     _run(lambda console: scale_run.run(axes, centre, rounds, seconds, console), scale_run.show, as_json, out, ())
+
+
+@app.command()
+def move(
+    as_json: AsJson = False,
+    out: Out = OUT,
+    times: Annotated[int, typer.Option(min=1, help="Moves, to and fro, for each kind of data.")] = 11,
+    data: Annotated[str, typer.Option(help="Kinds of data, separated by commas.")] = ",".join(_move.CASES),
+    members: Annotated[int, typer.Option(min=1, max=10**8, help="Members of the list.")] = 1_000_000,
+    mib: Annotated[int, typer.Option(min=1, max=4096, help="MiB of large values that are overwritten.")] = 200,
+    snapshots: Annotated[
+        bool, typer.Option("--snapshots", help="Keep automatic snapshots also while large values are overwritten.")
+    ] = False,
+) -> None:
+    """Measure how long writes pause when slots move to another cell, and the source's extra memory."""
+    try:
+        chosen = _move.cases([word.strip() for word in data.split(",")], members, mib, snapshots)
+    except ValueError as error:
+        _fail(str(error), 2)
+    _run(lambda console: _move.run(chosen, times, console), _move.show, as_json, out, ())
 
 
 @app.command()
@@ -730,7 +769,8 @@ def docs(
 
     failed = docs_run.run(lines, execute, Console(stderr=True))
     lacking = {line.split()[0] for line in failed}  # several commands may share a table
-    if found := [at / f"{line[0]}.json" for at, line in zip(places, lines, strict=True) if line[0] not in lacking]:
+    files = (at / f"{'cells' if '--cells' in line else line[0]}.json" for at, line in zip(places, lines, strict=True))
+    if found := [file for file, line in zip(files, lines, strict=True) if line[0] not in lacking]:
         try:
             tables(found, root / "docs", marked, allow_busy, allow_partial)
         except typer.Exit:

@@ -1,7 +1,7 @@
 """Three compiled cores in one process, without sockets, disk or a real clock: each run does exactly the same work.
 
 `python driven.py LOAD [LIBRARY]` takes a load as JSON, and prints what master and follower did for it as JSON. With the
-library of callgrind.c, it has callgrind write a profile of each.
+library of callgrind.c, it has callgrind write a profile of each. Standard input may list the numbers of the keys.
 
 The cores may be those of another commit. So this is a script that imports nothing of bench, and it asks before it uses
 what the releases lack.
@@ -10,6 +10,7 @@ what the releases lack.
 import ctypes
 import json
 import sys
+from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from random import Random
@@ -32,6 +33,7 @@ COUNTED_OPERATIONS = 25_000
 WARM, WARM_BYTES = 300, 48 << 20  # before the count, until buffers have their size and are used again
 FILL_BYTES = 256 << 10
 SCORES = 100_000
+COLLECTION = b"members:73"  # in a slot of the first cell, even of 32
 
 CELL = '[cell]\nname = "cost"\nid = 4711\n' + "".join(
     f'[[replica]]\nname = "r{i}"\ndata = "r{i}"\n'
@@ -99,6 +101,22 @@ class Cores:
         master = self._replicas[self.master]
         if hasattr(master, "levels") and master.levels().current != master.levels().supported:
             sys.exit(f"the cores stay at level {master.levels().current}")
+
+    def join(self, cells: int) -> None:
+        """Make this the first of so many cells with equally many slots, by a step in its log."""
+        from fastpaxos_live.host._cluster import reign, slots, state  # other commits may lack them
+
+        total = slots.count(slots.ALL_SLOTS)
+        ranges = tuple(slots.Range(total * n // cells, total * (n + 1) // cells - 1, n + 1, 1) for n in range(cells))
+        others = tuple(
+            state.Cell(n, f"c{n}", 1, (state.Member(1, "r1", f"127.0.0.{n}:7001"),)) for n in range(2, cells + 1))
+        step = reign.step_to(state.State(state.Map("cost", "", 1, ranges, others)))
+        master = self._replicas[self.master]
+        master._propose_steps(reign.steps_encode(master._cluster_state(), [step]))
+        for _ in range(SETTLE_STEPS):
+            self._step(START_STEP_US)
+        if any(replica._cluster_map() != step.value for replica in self._replicas.values()):
+            sys.exit("the cores have not taken the map of a cluster")
 
     def play(self, bursts: list[Burst]) -> None:
         """Send a burst on each connection, and take turns until all have their replies, which must be right."""
@@ -178,26 +196,31 @@ def _on_members(command: str, members: list[int], value: bytes, random: Random, 
     for number in members:
         member = b"m:%012d" % number
         last = (member, value) if command == "HSET" else (b"%012d" % random.randrange(SCORES), member)
-        words = (command.encode(), b"collection", *last)
+        words = (command.encode(), COLLECTION, *last)
         requests.append(b"*4\r\n" + b"".join(b"$%d\r\n%b\r\n" % (len(word), word) for word in words))
     return Burst(b"".join(requests), b":%d\r\n" % are_new * len(members))
 
 
 def run(
-    clients: int, depth: int, read_share: float, value_bytes: int, keys: int, callgrind: Any, command: str = ""
+    clients: int, depth: int, read_share: float, value_bytes: int, keys: int, callgrind: Any, command: str = "",
+    cells: int = 1, numbers: Sequence[int] = (),
 ) -> dict[str, Any]:
     """Fill the store, warm up, then count the same rounds at the master and at a follower.
 
-    With the `command` HSET or ZADD, the keys are the members of one collection.
+    With the `command` HSET or ZADD, the keys are the members of one collection. With several `cells`, the cell is in a
+    cluster, and must own the keys with these `numbers`.
     """
     give_back()
+    numbers = numbers or range(keys)
     random = Random(SEED)
     value = random.randbytes(value_bytes)
     cores = Cores(clients, callgrind)
     cores.check_level()
+    if cells > 1:
+        cores.join(cells)
     each = max(1, FILL_BYTES // (value_bytes + 50))
     for first in range(0, keys, each):
-        some = list(range(first, min(first + each, keys)))
+        some = list(numbers[first : first + each])
         reads = [False] * len(some)
         cores.play([_on_members(command, some, value, random, True) if command else burst(some, reads, value)])
 
@@ -205,7 +228,7 @@ def run(
         if command:
             return _on_members(command, [random.randrange(keys) for _ in range(depth)], value, random, False)
         reads = [random.random() < read_share for _ in range(depth)]
-        return burst([int(random.random() * keys) for _ in range(depth)], reads, value)
+        return burst([numbers[int(random.random() * keys)] for _ in range(depth)], reads, value)
 
     size = clients * depth * (value_bytes + 50)
     count = max(2, min(COUNTED, COUNTED_BYTES // size, COUNTED_OPERATIONS // (clients * depth)))
@@ -231,7 +254,8 @@ def run(
 
 if __name__ == "__main__":
     library = ctypes.PyDLL(sys.argv[2]) if sys.argv[2:] else None
+    asked = json.loads(sys.argv[1]) | {"numbers": [*map(int, sys.stdin.read().split())]}
     # glibc gives a new thread an empty arena. In the first thread's, malloc would search the holes that the imports
     # left, which differ with the path, the environment and the cached bytecode: 0.5 % of the count.
     with ThreadPoolExecutor(1) as thread:
-        print(json.dumps(thread.submit(run, **json.loads(sys.argv[1]), callgrind=library).result()))
+        print(json.dumps(thread.submit(run, **asked, callgrind=library).result()))

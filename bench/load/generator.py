@@ -5,17 +5,19 @@ protocol: see zookeeper.py.
 """
 
 import socket
+from binascii import crc_hqx
 from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, replace
 from functools import cache, cached_property
-from itertools import count
+from itertools import count, islice
 from threading import Event
 from typing import Any, Self
 
 import numpy as np
 
+from fastpaxos_live.spec.cluster import SLOTS_OF_CLUSTER
 from fastpaxos_live.testing import HOST, request
 
 from . import build
@@ -48,6 +50,7 @@ class Load:
     up to a second: a replica answers the master's question before it syncs, and is not asked again.
     With `transactions`, each burst is one: its requests are between MULTI and EXEC, which do not count.
     With `zipf`, the nth key has a probability in proportion to n ** -zipf; otherwise all have the same.
+    With several `cells`, and without `zipf`, the keys are those that the first cell of such a cluster owns.
     """
 
     shape: Shape
@@ -59,6 +62,7 @@ class Load:
     transactions: bool = False
     zipf: float = 0.0
     waits_for_disks: bool = False
+    cells: int = 1
 
     def requests(self) -> list[tuple[bytes, int]]:
         """Return the write and the read, each with the offset of its key's digits."""
@@ -172,6 +176,21 @@ def skewed(keys: int, zipf: float) -> bytes:
     return np.searchsorted(below, quantiles * below[-1]).astype(np.uint32).tobytes()
 
 
+@cache
+def _own_keys(keys: int, cells: int) -> Sequence[int]:
+    """Return the numbers of that many keys, all in the slots of the first of so many cells."""
+    if cells == 1:
+        return range(keys)
+    own = (number for number in count() if crc_hqx(KEY % number, 0) % SLOTS_OF_CLUSTER < SLOTS_OF_CLUSTER // cells)
+    return tuple(islice(own, keys))
+
+
+@cache
+def _own_table(keys: int, cells: int) -> bytes:
+    """Return them as an array of 32-bit keys; nothing for one cell, whose keys need no table."""
+    return np.array(_own_keys(keys, cells), np.uint32).tobytes() if cells > 1 else b""
+
+
 def drive(
     sockets: Sequence[socket.socket],
     requests: list[tuple[bytes, int]],
@@ -201,7 +220,7 @@ def drive(
         tail_min=load.wait_replicas,
         tail_passed=3 * load.waits_for_disks,  # the reply to WAIT, and the head and first number of an array
         zookeeper=zookeeper,
-        skewed=skewed(load.keys, load.zipf) if load.zipf else b"",
+        skewed=skewed(load.keys, load.zipf) if load.zipf else _own_table(load.keys, load.cells),
     )
     elapsed_ns = found.pop("elapsed_ns")
     measured = Measured(

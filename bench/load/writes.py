@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from fastpaxos_live.testing import HOST, Connection, request
 
 from . import redis_benchmark
+from .generator import _own_keys
 from .measuring import steady
 from .redis_benchmark import LIMIT_S, TIMEOUT_FACTOR, LoadError, Shape
 
@@ -77,14 +78,14 @@ class Writer:
         return redis_benchmark.requests_for(self.measure, self.shape, self.seconds)
 
 
-def fill(port: int, keys: int, value_bytes: int, prefix: str = "key:") -> None:
-    """Write each of the keys once. A key has 16 bytes, with a prefix of four. Raises LoadError."""
+def fill(port: int, keys: int, value_bytes: int, prefix: str = "key:", cells: int = 1) -> None:
+    """Write each of the keys once. A key has 16 bytes, with a prefix of four; `cells`: see Load. Raises LoadError."""
     digits = b"#" * KEY_DIGITS
     one = request(b"SET", prefix.encode() + digits, b"x" * value_bytes).replace(digits, b"%012d")
     each = max(1, min(FILL_REQUESTS, FILL_BYTES // len(one)))
     with Connection(port) as connection:
         for first in range(0, keys, each):
-            batch = range(first, min(first + each, keys))
+            batch = _own_keys(keys, cells)[first : first + each]
             # Formatted at once: a loop over the keys would be slower than the cell.
             connection.send(one * len(batch) % tuple(batch))
             for _ in batch:

@@ -472,6 +472,57 @@ def _scale_figures(runs: Sequence[Result]) -> list[list[Figure]]:
     return found
 
 
+# --- clusters
+def _cells_points(result: Result) -> dict[str, Number]:
+    return {
+        f"{row.get('cells')} cells: {name}": number(inner(row, "results", name, "processor_ns"))
+        for row in result["rows"]
+        for name in names_in([row], "results")
+    }
+
+
+def _cells_figures(runs: Sequence[Result]) -> list[list[Figure]]:
+    rows = runs[-1]["rows"]
+    work = {
+        key: {name: ("results", name, key) for name in names_in(rows, "results")}
+        for key in ("instructions", "processor_ns")
+    }  # fmt: skip
+    shown = (
+        ("instructions", "instructions an operation", work["instructions"]),
+        ("processor", "processor ns an operation", work["processor_ns"]),
+        ("idle", "bytes/s between idle cells", {"all cells": ("idle", "bytes")}),
+        ("publish", "bytes for a PUBLISH", {name: ("publish", name, "bytes") for name in names_in(rows, "publish")}),
+    )
+    x = [number(row.get("cells")) for row in rows]
+    curves: list[Figure] = [
+        Lines(
+            f"cells-{key}", f"{unit} against cells",
+            [Series(name, x, [number(inner(row, *place)) for row in rows]) for name, place in series.items()],
+            Axis("cells"), Axis(unit),
+        )
+        for key, unit, series in shown
+    ]  # fmt: skip
+    return [curves[:2], curves[2:]]
+
+
+def _move_points(result: Result) -> dict[str, Number]:
+    return {figure_text(row.get("data")): number(inner(row, "median", "pause_ms")) for row in result["rows"]}
+
+
+def _move_tables(result: Result) -> list[Table]:
+    moves = [{"data": row.get("data"), **move} for row in result["rows"] for move in row.get("moves", ())]
+    return plain_tables({"rows": moves}, "Each move")
+
+
+def _move_figures(runs: Sequence[Result]) -> list[list[Figure]]:
+    rows = runs[-1]["rows"]
+    waits = {"pause": "pause_ms", "longest wait": "longest_ms", "longest without a move": "control_longest_ms"}
+    values: dict[str, Sequence[Number]] = {
+        name: [number(inner(row, "median", key)) for row in rows] for name, key in waits.items()}
+    labels = [figure_text(row.get("data")) for row in rows]
+    return [[Dots("move-waits", "Waits for a write, median of the moves", labels, values, Axis("ms", log=True))]]
+
+
 # --- latency, recovery, and unknown kinds
 def plain_tables(result: Result, title: str = "Rows", folded: bool = False) -> list[Table]:
     """Return a table of all values in the rows."""
@@ -568,6 +619,14 @@ KINDS = {
     "scale": Kind(
         "Scale", "Keys, values, connections and replicas, each varied alone around one cell.",
         "requests/s", True, _scale_points, _scale_tables, _scale_figures,
+    ),
+    "cells": Kind(
+        "Cells", "The work of a master, and the traffic between cells, as a cluster grows.",
+        "processor ns an operation", False, _cells_points, plain_tables, _cells_figures,
+    ),
+    "move": Kind(
+        "Moves", "How long a client's writes pause when their slots move to another cell.",
+        "pause in ms", False, _move_points, _move_tables, _move_figures,
     ),
     "sweep": Kind(
         "Sweep", "Batch limit, window and fsync policy under many loads.",

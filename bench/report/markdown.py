@@ -179,7 +179,7 @@ def _tables(runs: Sequence[Result]) -> dict[str, str]:
         tables |= _marked(faults.values(), {"failover": _failover(faults)})
     if run := _newest(runs, "failover", lambda run: "beside" in run):
         tables |= _marked([run], {"sentinels": _sentinels(run)})
-    if run := _newest(runs, "cost", lambda run: len(run["settings"]["parts"]) > 1):
+    if run := _newest(runs, "cost", lambda run: len(run["settings"]["parts"]) > 1 and _is_single(run)):
         tables |= _marked([run], {"operation": _operation(run)})
     return tables
 
@@ -187,6 +187,10 @@ def _tables(runs: Sequence[Result]) -> dict[str, str]:
 def _newest(runs: Sequence[Result], kind: str, fits: Callable[[Result], bool]) -> Result | None:
     near = (run for run in reversed(runs) if run["kind"] == kind and run["rows"] and "distance" not in run)
     return next(filter(fits, near), None)
+
+
+def _is_single(run: Result) -> bool:
+    return bool(run["settings"].get("cells", 1) == 1)
 
 
 def _has_rivals(run: Result) -> bool:

@@ -5,7 +5,7 @@ import re
 from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
@@ -54,13 +54,18 @@ Job = tuple[Load, str]  # a load, and THIS or THAT
 
 @dataclass(frozen=True)
 class Settings:
-    """What to count. `parts` has CORE, CELL or both; `against` is a commit, a built checkout, or ""."""
+    """What to count. `parts` has CORE, CELL or both; `against` is a commit, a built checkout, or "".
+
+    With several `cells`, THIS is the first cell of such a cluster. THAT is then a single cell with the same keys, and
+    of the same program unless `against` names another one.
+    """
 
     loads: Sequence[Load]
     parts: Sequence[str] = (CORE, CELL)
     roles: Sequence[str] = ROLES
     seconds: float = SECONDS
     against: str = ""
+    cells: int = 1
 
 
 def asked(text: str, keys: int | None = None) -> Load:
@@ -96,26 +101,29 @@ def run(settings: Settings, console: Console) -> dict[str, Any]:
     A row is a load at a role. It has the counts an operation in `results`, by THIS and THAT, and this / that in
     `ratios`. What can't be counted is absent.
     """
-    for load in settings.loads:
+    loads = [replace(load, cells=settings.cells) for load in settings.loads]
+    for load in loads:
         generator.check(load)
     sources = {THIS: Path(fastpaxos_live.__file__).resolve().parents[1]}
     that = ""
     if settings.against:
         that, sources[THAT] = _other(settings.against, console)
+    elif settings.cells > 1:
+        that, sources[THAT] = "the same program", sources[THIS]
     with results.workspace() as (directory, facts):
         library, skipped = _tools(settings.parts, directory)
         print_notes(console, *_skipped_lines(skipped))
-        jobs = [(load, name) for load in settings.loads for name in sources]
+        jobs = [(load, name) for load in loads for name in sources]
         found: dict[Job, dict[str, Counts]] = {job: {role: {} for role in ROLES} for job in jobs}
 
         def in_core(job: Job) -> dict[str, Counts]:
-            return cost_core.measure(sources[job[1]], job[0], library, directory)
+            return cost_core.measure(sources[job[1]], job[0], library, directory, job[1] == THAT)
 
         def in_cell(job: Job) -> dict[str, Counts]:
             if isinstance(job[0], OnMembers):
                 return {}
             system_calls = "system_calls" not in skipped
-            return cost_cell.measure(sources[job[1]], job[0], settings.seconds, system_calls, directory)
+            return cost_cell.measure(sources[job[1]], job[0], settings.seconds, system_calls, directory, job[1] == THAT)
 
         with Steps(len(jobs) * len(settings.parts), console) as step, _pool() as pool:
             for part in settings.parts:
@@ -127,12 +135,12 @@ def run(settings: Settings, console: Console) -> dict[str, Any]:
                         found[load, name][role] |= counts
     rows = [
         row(load, role, {name: found[load, name][role] for name in sources})
-        for load in settings.loads
+        for load in loads
         for role in settings.roles
     ]
     described = {
         "replicas": REPLICAS, "fsync": "always", "seconds": settings.seconds, "parts": list(settings.parts),
-        THIS: facts.commit, THAT: that, "skipped": skipped,
+        THIS: facts.commit, THAT: that, "skipped": skipped, "cells": settings.cells,
     }  # fmt: skip
     return results.result("cost", facts, described, rows)
 
@@ -224,6 +232,8 @@ def show(result: dict[str, Any], console: Console) -> None:
         if table.row_count:
             console.print(table)
     that = [f"that: {settings[THAT]}"] if settings[THAT] else []
+    if (cells := settings.get("cells", 1)) > 1:
+        that = [f"this: one of {cells} cells of a cluster", f"{that[0]}, as a single cell with the same keys"]
     print_notes(console, *that, *notes, *_skipped_lines(settings["skipped"]), *machine.lines(result))
 
 

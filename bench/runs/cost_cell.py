@@ -13,6 +13,7 @@ from fastpaxos_live.testing import LONG_LEASE, Cell
 from ..load import generator, process_counts, writes
 from ..load.generator import Load
 from ..load.redis_benchmark import LoadError
+from ..systems import _clusters
 from ..systems.contestants import REPLICAS, SHIPPED
 from .cost_core import ROLES, Counts, search_path
 
@@ -31,8 +32,13 @@ class Reading:
     snapshot: int  # the instance of its newest one
 
 
-def measure(source: Path, load: Load, seconds: float, system_calls: bool, directory: Path) -> dict[str, Counts]:
-    """Return the counts an operation, by role, in a fresh cell of the package below `source`. Raises LoadError."""
+def measure(
+    source: Path, load: Load, seconds: float, system_calls: bool, directory: Path, is_single: bool = False
+) -> dict[str, Counts]:
+    """Return the counts an operation, by role, in a fresh cell of the package below `source`. Raises LoadError.
+
+    Unless `is_single`, it is in a cluster of the load's `cells`. The others are idle, and have one replica each.
+    """
     env = {i: {"PYTHONPATH": search_path(source)} for i in range(1, REPLICAS + 1)}
     with ExitStack() as stack:
         place = stack.enter_context(tempfile.TemporaryDirectory(dir=directory))
@@ -41,7 +47,8 @@ def measure(source: Path, load: Load, seconds: float, system_calls: bool, direct
         master = cell.master()
         if f"{source}/fastpaxos_live/_core." not in Path(f"/proc/{cell.pid(master)}/maps").read_text():
             raise LoadError(f"r{master} does not run the code in {source}")
-        writes.fill(cell.ports[master], load.keys, load.value_bytes)
+        stack.enter_context(_clusters.joined(cell, Path(place), 1 if is_single else load.cells))
+        writes.fill(cell.ports[master], load.keys, load.value_bytes, cells=load.cells)
         ids = (master, master % REPLICAS + 1)
         counters = {
             i: stack.enter_context(process_counts.system_call_counters(cell.pid(i))) if system_calls else []

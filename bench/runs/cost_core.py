@@ -11,7 +11,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from pathlib import Path
 
-from ..load.generator import Load
+from ..load.generator import Load, _own_keys
 from ..load.redis_benchmark import LoadError
 
 DRIVER = Path(__file__).parents[1] / "load/driven.py"
@@ -52,22 +52,28 @@ def client_requests(directory: Path) -> Path:
     return library
 
 
-def measure(source: Path, load: Load, library: Path | None, directory: Path) -> dict[str, Counts]:
+def measure(
+    source: Path, load: Load, library: Path | None, directory: Path, is_single: bool = False
+) -> dict[str, Counts]:
     """Return the counts an operation, by role, of the package below `source`. Raises LoadError.
 
-    Instructions are counted only with the `library` of `client_requests`.
+    Instructions are counted only with the `library` of `client_requests`. With `is_single` the cell is in no cluster,
+    whatever the load's keys are.
     """
     asked = {
         "clients": load.shape.clients, "depth": load.shape.depth, "read_share": load.read_share,
         "value_bytes": load.value_bytes, "keys": load.keys,
-        "command": load.command if isinstance(load, OnMembers) else "",
+        "command": load.command if isinstance(load, OnMembers) else "", "cells": 1 if is_single else load.cells,
     }  # fmt: skip
+    # Under callgrind, finding them would take minutes.
+    numbers = _own_keys(load.keys, load.cells) if load.cells > 1 and not asked["command"] else ()
     command = [sys.executable, "-P", str(DRIVER), json.dumps(asked)]
     if library:
         command = [*CALLGRIND, "--callgrind-out-file=profile", *command, str(library)]
     env = {**os.environ, "PYTHONPATH": search_path(source), "PYTHONHASHSEED": "0", "GLIBC_TUNABLES": TUNABLES}
     with tempfile.TemporaryDirectory(dir=directory) as place:
-        done = subprocess.run(command, cwd=place, env=env, stdin=subprocess.DEVNULL, capture_output=True, text=True)
+        done = subprocess.run(
+            command, cwd=place, env=env, input=" ".join(map(str, numbers)), capture_output=True, text=True)
         if done.returncode:
             said = done.stderr.strip().splitlines()[-1:] or [f"exit code {done.returncode}"]
             raise LoadError(f"the cores of {source} failed: {said[0][:SHOWN]}")

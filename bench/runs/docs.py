@@ -6,7 +6,7 @@ from rich.console import Console
 
 from ..report.kinds import Result
 from ..report.markdown import Show
-from . import catchup, collections, hotpath, reads, recovery, scale, snapshot, stages, table1, tls
+from . import _cells, _move, catchup, collections, hotpath, reads, recovery, scale, snapshot, stages, table1, tls
 
 COMMANDS = (
     "peers", "sweep --quick", *(f"latency --rounds 3 --seconds 1{more}" for more in ("", " --delay 1", " --delay 10")),
@@ -15,6 +15,7 @@ COMMANDS = (
     "collections", "tls", "reads", "recovery", "snapshot --pairs 5 --seconds 4", "catchup --seconds 5",
     "scale --rounds 1 --seconds 1", "table1 --quick --replicas 5 --no-snapshots", "hotpath --seconds 0.05", "stages",
     "cost --seconds 8 --loads SET:50x1,SET:50x64,GET:50x16,SET:16x1:64K,SET:4x1:1M,HSET:50x16,ZADD:50x16", "large",
+    "scale --cells 1,2,4,8,16,32", "move",
 )  # fmt: skip
 
 
@@ -28,7 +29,10 @@ def _show_large(result: Result, console: Console) -> None:
 SHOWS: dict[str, Show] = {
     module.__name__.rpartition(".")[2]: module.show
     for module in (catchup, collections, hotpath, reads, recovery, scale, snapshot, stages, tls)
-} | {"large": _show_large, "table1": lambda result, console: console.print(table1._throughput(result["rows"]))}
+} | {
+    "large": _show_large, "table1": lambda result, console: console.print(table1._throughput(result["rows"])),
+    "cells": _cells.show, "move": _move.show,
+}  # fmt: skip
 
 
 def chosen(only: Sequence[str]) -> list[list[str]]:

@@ -63,6 +63,11 @@ def rows_of(factor: float) -> dict[str, list[results.Row]]:
              "results": {"SET": {"rps": 7000 * factor, "p99_ms": 2}}, "start_seconds": 1, "snapshot_seconds": 2,
              "rss_per_key": 200} for axis, keys in (("centre", 1000), ("keys", 10_000))
         ],
+        "cells": [
+            {"cells": cells, "results": {"SET": {"instructions": 2000, "processor_ns": 1300 / factor}},
+             "idle": {"bytes": 150 * cells}, "publish": {"alone": {"bytes": 260 * cells}}} for cells in (1, 2)
+        ],
+        "move": [{"data": "a list", "moves": [{"pause_ms": 9}], "median": {"pause_ms": 9 / factor, "longest_ms": 12}}],
         "catchup": [{"source": "log", "seconds": 7.5 / factor, "ratio": 1.2}],
         "snapshot": [
             {**load, "megabytes": size, "results": {"with": {"p99_ms": 3}, "without": {"p99_ms": 2}},
