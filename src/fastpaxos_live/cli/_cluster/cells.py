@@ -99,7 +99,7 @@ class Remote:
             try:
                 if (due := request(self.call(calls.Look(self.id)))) is None:
                     return self.view
-                if not isinstance(due, calls.Look) and request(self.call(due)) is None:
+                if due != calls.Look(self.id) and request(self.call(due)) is None:
                     return self.view
             except Refusal as refusal:
                 reason = refusal.reason

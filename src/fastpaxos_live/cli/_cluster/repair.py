@@ -5,7 +5,7 @@ from collections.abc import Callable
 from contextlib import suppress
 
 from ...host._cluster.calls import Leave, Look, Refusal, Repair, View
-from ...host._cluster.plans import Repairs, may_repair, repairs
+from ...host._cluster.plans import Repairs, may_repair, repairs, strangers
 from ...host._cluster.slots import UNKNOWN, Ranges, combined, count, owners, slots_text
 from ...spec.cluster import PHASE_IDLE
 from ..errors import CommandFailed
@@ -56,6 +56,21 @@ def _read(cluster: Cluster, patience_s: float) -> list[View]:
         time.sleep(PAUSE_S)
 
 
+def _introduce(cluster: Cluster, say: Callable[[str], None], is_dry: bool, patience_s: float) -> bool:
+    # Returns whether any cell had only former addresses of another one.
+    present = [cell.view.cell for cell in cluster.cells.values() if cell.view.map]
+
+    def due(view: View) -> Look | None:
+        return Look(view.cell.id, cells=lost) if (lost := strangers(view, present)) else None
+
+    lost = [(cell, other) for cell in cluster.cells.values() for other in strangers(cell.view, present)]
+    for cell, other in lost:
+        if not is_dry:
+            cell.ensure(due, patience_s)
+        say(f"{cell} {'would get' if is_dry else 'has'} the new addresses of {cluster.cells[other.id]}")
+    return bool(lost)
+
+
 def _check_loss(plan: Repairs, wiped: list[Remote], accepts_loss: bool) -> None:
     if plan.lost and not accepts_loss:
         cause = f"{wiped[0]} has lost its data" if wiped else "they moved after the backup was taken"
@@ -69,9 +84,10 @@ def repair(
 ) -> bool:
     """Return whether there was something to repair. Raises CommandFailed."""
     needed = _find_all(cluster)
+    has_introduced = _introduce(cluster, say, is_dry, patience_s)
     wiped = [cell for id, cell in cluster.cells.items() if cell.view.map is None and id in needed]
     if not wiped and not any(cell.view.is_suspended for cell in cluster.cells.values()):
-        return False
+        return has_introduced
     plan = repairs(views := _read(cluster, patience_s))
     _check_loss(plan, wiped, accepts_loss)
     model = next(cell for cell in cluster.cells.values() if cell.view.map)

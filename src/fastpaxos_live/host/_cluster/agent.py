@@ -92,7 +92,8 @@ class Agent:
         if request.cell not in (0, self._context.data_dir.meta.cell_id):
             raise Refusal(calls.OTHER_CELL)
         if (master := self._present()) is None:
-            raise Refusal(NOT_MASTER)
+            seat = self._context.roster.seats.get(self._replica.status()["master"]) if is_cell else None
+            raise Refusal(calls.ASK_MASTER + seat.client if seat else NOT_MASTER)
         if isinstance(request, calls.OF_CELLS):
             return calls.encode(await _answer_cell(master, request))
         await self._answer_tool(master, request)
@@ -108,6 +109,8 @@ class Agent:
 
     async def _answer_tool(self, master: _Master, request: calls.Request) -> None:
         reign = master.reign
+        for cell in request.cells if isinstance(request, calls.Look) else ():
+            master.polls.meet(cell)
         if isinstance(request, calls.Look) and not request.fences:
             return
         if self._replica.levels().current < LEVELS[OP_CLUSTER]:

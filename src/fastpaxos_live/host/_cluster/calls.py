@@ -13,6 +13,7 @@ from .state import Cell, Map
 T = TypeVar("T")
 
 NOT_MASTER = "TRYAGAIN this replica is not the master"
+ASK_MASTER = f"{NOT_MASTER}: "  # and its address. The asking cell may not know that member yet
 OTHER_CELL = "TRYAGAIN another cell has that address"
 
 Send = Callable[[str, str, bytes, Callable[[bytes], None]], Callable[[], object]]
@@ -45,7 +46,7 @@ class Poll(Request, frozen=True):
     version: int  # of the last news; 0: there were none
     epoch: int  # of the master that has sent the last messages, or 0, ...
     serial: int  # ... and how many it had
-    caller: Cell | None = None  # with the first poll of a master
+    caller: Cell | None = None  # with the first poll, and when it has changed
 
 
 class News(Struct, frozen=True):
@@ -118,6 +119,7 @@ class Look(Request, frozen=True):
     """Only that. With `fences` it first logs a step, after which no Give that is under way succeeds."""
 
     fences: bool = False
+    cells: tuple[Cell, ...] = ()  # that it may have lost sight of, as they describe themselves now
 
 
 class Create(Request, frozen=True):

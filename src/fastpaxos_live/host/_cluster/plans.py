@@ -6,6 +6,7 @@ from typing import NamedTuple
 from ...spec import cluster as spec
 from .calls import View
 from .slots import NOBODY, UNKNOWN, Range, Ranges, Slots, combined, each, owned, runs
+from .state import Cell
 
 
 class Transfer(NamedTuple):
@@ -41,6 +42,13 @@ def gather(slots: Mapping[int, Slots], wanted: Slots, target: int) -> list[Trans
     """Return the moves after which that cell has the wanted slots."""
     moves = (Transfer(id, target, runs({*each(own)} & {*each(wanted)})) for id, own in slots.items() if id != target)
     return [move for move in moves if move.slots]
+
+
+def strangers(view: View, others: Collection[Cell]) -> tuple[Cell, ...]:
+    """Return the cells that this one can't find any more: all their members were replaced while it heard nothing."""
+    return tuple(
+        cell for cell in others if view.map and not view.is_suspended and (known := view.map.cell(cell.id))
+        and {member.client for member in known.members}.isdisjoint(member.client for member in cell.members))
 
 
 class Repairs(NamedTuple):

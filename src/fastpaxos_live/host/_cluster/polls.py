@@ -82,6 +82,7 @@ class Polls:
         self.silent: dict[int, str] = {}  # by cell: why it does not answer
         self._tasks: dict[int, Task] = {}
         self._positions: dict[int, tuple[int, int]] = {}  # by cell: epoch and serial of its messages
+        self._met: dict[int, Cell] = {}  # by cell: as it has last announced itself
         self._heard: dict[int, tuple[Cell, tuple[Cell, ...], Ranges | None]] = {}  # by cell, until it is logged
 
     async def run(self) -> None:
@@ -108,6 +109,7 @@ class Polls:
             self._tasks.pop(id).cancel()
             self.silent.pop(id, None)
             self._positions.pop(id, None)
+            self._met.pop(id, None)
         for id in sorted(ids - self._tasks.keys()):
             self._tasks[id] = self._reign.spawn(self._poll, id)
 
@@ -115,7 +117,9 @@ class Polls:
         """Take the word of a master that has begun to poll this cell. Its predecessor may hang, with our poll."""
         state = self._reign.applied.state()
         known = state and state.map.cell(caller.id)
-        if known and caller.members and caller.epoch > known.epoch and caller.id in self._tasks:
+        is_new = caller not in (known, self._met.get(caller.id))  # on a full disk it is never logged
+        if known and is_new and caller.members and caller.epoch >= known.epoch and caller.id in self._tasks:
+            self._met[caller.id] = caller
             self._heard.setdefault(caller.id, (caller, (), None))
             self._reign.note_master(caller)
             self._tasks[caller.id].cancel()
@@ -123,9 +127,10 @@ class Polls:
             self._reign.wake()
 
     async def _poll(self, id: int) -> None:
-        reign, limits, version = self._reign, self._limits, 0
+        reign, limits, version, own = self._reign, self._limits, 0, None
         while True:
-            poll = Poll(id, version, *self._positions.get(id, (0, 0)), None if version else reign.describe())
+            told, own = own if version else None, reign.describe()
+            poll = Poll(id, version, *self._positions.get(id, (0, 0)), None if own == told else own)
             try:
                 _, polled = await reign.ask(poll, Polled, limits.cluster_poll_s + limits.cluster_call_s)
             except Refusal as refusal:

@@ -10,7 +10,7 @@ from ...spec.formats import packing
 from ...spec.operations import OP_CLUSTER
 from ..context import Context
 from ..runtime import Event, Task
-from .calls import NOT_MASTER, Refusal, Request, Send, ask
+from .calls import ASK_MASTER, NOT_MASTER, Refusal, Request, Send, ask
 from .state import Cell, Map, State, map_decode, map_encode
 
 T = TypeVar("T")
@@ -156,13 +156,17 @@ class Reign:
         state = self.applied.state()
         cell = state and state.map.cell(request.cell)
         addresses = [member.client for member in cell.members] if cell else []
-        refusal = Refusal("TRYAGAIN no replica of that cell is known")
-        for address in sorted(addresses, key=lambda address: address != self._masters.get(request.cell)):
+        addresses[:0] = [self._masters[request.cell]] if request.cell in self._masters else []
+        refusal, tried = Refusal("TRYAGAIN no replica of that cell is known"), set[str]()
+        while address := next((one for one in addresses if one not in tried), ""):
+            tried.add(address)
             try:
                 reply = await self.ask_at(address, request, kind, timeout_s)
             except Refusal as error:
                 self._masters.pop(request.cell, None)
-                if str(error) != NOT_MASTER or address == addresses[0]:
+                if str(error).startswith(ASK_MASTER):
+                    addresses.insert(0, str(error).removeprefix(ASK_MASTER))
+                if not str(error).startswith(NOT_MASTER) or len(tried) == 1:
                     refusal = error
             else:
                 self._masters[request.cell] = address
