@@ -2,6 +2,7 @@
 
 from fastpaxos_live.mutants import (
     in_catchup,
+    in_cluster,
     in_collections,
     in_disk,
     in_failover,
@@ -84,7 +85,7 @@ RAISES = {"one promise is a majority": "IndexError"}
 AROUND = tuple(
     one for part in (
         in_log, in_catchup, in_store, in_replica, in_host, in_disk, in_levels, in_follower_reads, in_health, in_members,
-        in_scripts, in_feed, in_pushes, in_collections, in_slips, in_failover)
+        in_scripts, in_feed, in_pushes, in_collections, in_slips, in_failover, in_cluster)
     for one in part.MUTANTS)
 
 # Names that bugs had in a release: `sim --mutant` takes them, too.

@@ -18,6 +18,7 @@ from fastpaxos_live.check import run
 from fastpaxos_live.check.scopes import BEYOND, ONE_CONNECTION, PAPER, SCOPES, SNAPSHOT_MISTAKES, Scope
 from fastpaxos_live.cli import application as cli
 from fastpaxos_live.mutants import model_check as catching
+from fastpaxos_live.mutants.core_mutant import load_mutant
 from fastpaxos_live.mutants.spec_mutant import SpecMutant
 from fastpaxos_live.testing import wait_until
 
@@ -218,3 +219,30 @@ def test_a_mutant_that_escapes_is_a_failure(escaped: None, capsys: pytest.Captur
     out = capsys.readouterr()
     assert [one["caught_by"] for one in json.loads(out.out)["mutants"]] == ["static check", ""]
     assert "not found: two" in out.err
+
+
+@pytest.mark.parametrize("name, moves", [
+    ("moves", 3), ("moves and a restore", 1),
+    *(pytest.param(name, 0, marks=pytest.mark.long) for name in ("moves", "moves among three", "moves and a restore")),
+])  # fmt: skip
+def test_the_moves_of_a_cluster_are_safe_and_live(name, moves):
+    limits = scope(name).limits
+    found = run._explore_moves(Scope(name, "", limits | {"moves": moves or limits["moves"]}))
+    assert (found.violation, found.complete) == ("", True)
+    assert found.states > 200
+
+
+@pytest.mark.parametrize("module, right, wrong, violation", [
+    ("host/_cluster/plans", "view.phase == spec.PHASE_READY or ", "", "two cells serve the slot"),
+    ("spec/_move", 'def abandon(c: "loading"', 'def abandon(c: "loading | ready"', "no steps lead"),
+    ("spec/_move", 'Refused):\n        become("sweeping")', 'Refused):\n        become("idle")', "a write is lost"),
+], ids=["repair ignores a ready cell", "a ready cell gives up", "no sweep"])  # fmt: skip
+def test_a_wrong_move_is_found(module, right, wrong, violation):
+    with load_mutant(right, wrong, module).around():
+        found = run._explore_moves(Scope("", "", {"cells": 2, "moves": 2, "writes": 1, "restores": 1}))
+    assert found.violation.startswith(violation)
+
+
+def test_a_repair_needs_its_fence():
+    found = run._explore_moves(Scope("", "", {"cells": 2, "moves": 1, "writes": 0, "restores": 1, "fences": 0}))
+    assert found.violation.startswith("no steps lead") and "is asked to give" in found.chart.splitlines()[-1]

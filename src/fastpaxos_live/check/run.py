@@ -12,9 +12,10 @@ from typing import Any, TypeVar
 from ..smc.compile import compile_files
 from ..smc.ir import Unit
 from ..spec import CONNECTION
+from . import _moves
 from .chart import chart
 from .connection import Exploration
-from .scopes import ONE_CONNECTION, Scope
+from .scopes import _OF_CLUSTERS, ONE_CONNECTION, Scope
 
 SECONDS_MAX = 3600.0
 
@@ -45,6 +46,8 @@ def explore(scope: Scope, seconds: float = SECONDS_MAX, mutant: int = 0, forget:
     """Explore one scope in this process. `mutant` is a position in mutants.scopes.MUTANTS, from 1, or 0 for none."""
     if scope == ONE_CONNECTION:
         return explore_connection(compile_files(CONNECTION), seconds)
+    if scope in _OF_CLUSTERS:
+        return _explore_moves(scope, seconds)
     module: Any = import_module("..mutants._explore" if mutant else "._explore", __package__)
     explorer = module.Explorer({**scope.limits, "mutant": mutant, "sweep": int(forget)})
     begun = monotonic()
@@ -69,6 +72,14 @@ def explore_connection(unit: Unit, seconds: float = SECONDS_MAX) -> Found:
         ONE_CONNECTION.bounded, round(monotonic() - begun, 2), exploration.violation, exploration.chart,
         exploration.rows, exploration.complete,
     )  # fmt: skip
+
+
+def _explore_moves(scope: Scope, seconds: float = SECONDS_MAX) -> Found:
+    moves, begun = _moves.Exploration(scope.limits), monotonic()
+    moves.run(seconds)
+    return Found(
+        scope.name, len(moves.came), moves.transitions, moves.depth, moves.complete, scope.bounded,
+        round(monotonic() - begun, 2), moves.violation, moves.chart, finished=moves.complete)
 
 
 def in_workers(

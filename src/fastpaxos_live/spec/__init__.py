@@ -18,4 +18,4 @@ CONNECTION = [Path(__file__).parent / f"{name}.py" for name in ("replies", "conn
 
 def compiled_with(name: str) -> list[Path]:
     """Return the files that are compiled together with the one of this name."""
-    return CONNECTION if name in {path.stem for path in CONNECTION} else SPECS
+    return next((files for files in (CONNECTION, _MOVE) if name in {path.stem for path in files}), SPECS)

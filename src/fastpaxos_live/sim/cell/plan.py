@@ -139,6 +139,7 @@ class Plan:
     busy_us: int = field(default=0, repr=False)  # the longest time of one at each replica; 0: there are none
     step_cost_max: int = field(default=SCRIPT_COST_MAX, repr=False)  # a script that costs more needs one
     eviction: int = field(default=0, repr=False)  # the policy (spec/eviction.py)
+    cells: int = field(default=0, repr=False)  # of a cluster (`sim/_cluster/`), each with this plan; 0: no cluster
 
     @property
     def drift_bound_ppm(self) -> int:

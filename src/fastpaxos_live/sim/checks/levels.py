@@ -46,7 +46,7 @@ OPCODE_LEVELS = {36: 2, 53: 2, 54: 2, 55: 2, 56: 2, 58: 2, 57: 3, 60: 2, 61: 2}
 OPCODE_LEVELS |= dict.fromkeys(range(80, 211), 2)  # on collections
 OPCODE_LEVELS |= dict.fromkeys((*range(37, 44), *range(184, 188), 195, 196), 3)  # of Redis 8
 OPCODE_LEVELS |= dict.fromkeys((*range(102, 108), 206), 3)  # on the deadlines of fields
-OPCODE_LEVELS |= {59: 3, 208: 3}  # EVICT and FOLLOW
+OPCODE_LEVELS |= {59: 3, 62: 3, 208: 3}  # EVICT, CLUSTER and FOLLOW
 COMMAND_LEVELS = dict.fromkeys(
     b"DELIFEQ EVAL EVAL_RO EVALSHA EVALSHA_RO HSET HGET RPUSH BLPOP SADD ZADD BZPOPMIN XADD XGROUP XREAD".split(), 2)
 RELEASE_LEVEL = 2

@@ -14,15 +14,19 @@ from types import ModuleType
 from typing import cast
 
 from ..._api import Config, Replica
+from ...disk.startup import Started
 from ...reference.replica.clock import CLOCK_BOUND_MS
 from ...spec.levels import LEVEL_MAX
 from ...spec.limits import REPLICAS_MAX
+from .._cluster.cells import Cells
+from .._cluster.run import Run
 from ..cell.disk import kept_lease_us
 from ..cell.machine import Machine, founder_seat
 from ..cell.members import Members
 from ..cell.network import Network
 from ..cell.node import WALL_MS, Node
 from ..cell.plan import Plan
+from ..cell.replay import Replay
 from ..cell.runtime import PART_BYTES
 from ..cell.streams import Streams
 from ..cell.world import Backup, Restart
@@ -40,7 +44,7 @@ from ..checks.queues import Jobs
 from ..checks.requests import FOREVER, TYPED_DATABASE, Request
 from ..checks.restarted import RestartedCheck
 from ..checks.tolerance import ToleranceCheck
-from ..checks.trace import Trace
+from ..checks.trace import FAULT, Trace
 from ..faults._slips import Operator
 from ..faults.permanent import PERIODS, PERMANENT, draw_broken, pairs_cut, start_flapping
 from ..faults.runbook import check_backup, restore
@@ -225,6 +229,9 @@ class Simulation:
     def is_settled(self, since: int) -> bool:
         """Return whether the cell was healthy at `since` (us), and had been for a while, under the current master."""
         settled = self._settled_at()
+        # After lost frames, the time-outs of catch-up may be longer than the time to settle, and a majority may lag.
+        if self.plan.loss and all(node.served_at < self.heal_at for node in self.nodes[1:]):
+            return False
         return (
             not self.faulty and since > settled and not self.plan.doomed and not self.broken
             and not self.members.request and not self.members.possible()
@@ -263,7 +270,7 @@ class Simulation:
         outcome.trace_hash = self.trace.digest()
         return outcome
 
-    def _run(self) -> None:
+    def _start(self) -> ToleranceCheck:
         self._format_disks()
         for node in self.nodes[1:]:
             is_late = self.plan.always_new and self.random.random() < 0.3
@@ -275,6 +282,12 @@ class Simulation:
         self.faults.start()
         tolerance = ToleranceCheck(self)
         tolerance.start()
+        return tolerance
+
+    def _run(self) -> None:
+        if self.plan.cells:
+            return _Cluster(self).run()
+        tolerance = self._start()
         self._advance(self.heal_at)
         self._heal()
         if self.plan.steady_us:
@@ -568,3 +581,79 @@ class SecondPhase(Simulation):
         except Violation as violation:
             raise Violation(f"after {self._restart.cause}: {violation}") from None
         self._first.count("second_phase")
+
+
+class _ClusterNode(Node):
+    def _start_host(self) -> Started[Replay]:
+        started = super()._start_host()
+        cast(_InCluster, self.world).cells.attach(self)
+        return started
+
+
+class _InCluster(Simulation):
+    """A cell of a cluster. It has its own faults and checks, and no clients of its own."""
+
+    node_type = _ClusterNode
+
+    def __init__(self, whole: Simulation, cells: Cells, number: int) -> None:
+        self._whole, self.cells = whole, cells
+        random, show = Random(f"{whole.seed} cell {number}"), whole.trace._show
+        shift_ms = random.choice((0, 50, 400)) * random.choice((-1, 1))
+        plan = replace(whole.plan, clients=0, wall_offset_ms=tuple(ms + shift_ms for ms in whole.plan.wall_offset_ms))
+        super().__init__(
+            random.getrandbits(40), whole.core, whole.end / 1e6, show and (lambda line: show(f"c{number}{line}")),
+            lambda _: plan, whole.trace.with_rows, whole.faults.takes)
+
+    def _build(self, takes: Callable[[str], bool] | None) -> None:
+        whole = self._whole
+        self._events, self._sequence, self.happened = whole._events, whole._sequence, whole.happened
+        self.outcome, self.count = whole.outcome, whole.count
+        super()._build(takes)
+
+
+class _Cluster:
+    """Runs `Plan.cells` cells in place of a simulation's own, on its events."""
+
+    def __init__(self, whole: Simulation) -> None:
+        self._whole, self._cells = whole, Cells(whole.seed)
+        self._all = [_InCluster(whole, self._cells, number) for number in range(1, whole.plan.cells + 1)]
+        self._cells.all += self._all
+
+    def _advance(self, until: int) -> None:
+        events, worlds = self._whole._events, (self._whole, *self._all)
+        while events[0][0] <= until:
+            now, _, call, arguments = heappop(events)
+            for world in worlds:
+                world.now = now
+            call(*arguments)
+        for world in worlds:
+            world.now = until
+
+    def _has_right_clocks(self) -> bool:
+        return sum(cell._expiry_error_us() for cell in self._all) < 2_000_000
+
+    def run(self) -> None:
+        whole, cells = self._whole, self._all
+        try:
+            tolerances = [cell._start() for cell in cells]
+            run = Run(self._cells, whole.seed)
+            self._advance(whole.heal_at)
+            for cell in cells:
+                cell._heal()
+            self._advance(max(cell.end for cell in cells))
+            until = whole.now + 2 * LIVENESS_US + sum(len(cell.broken) for cell in cells) * BROKEN_US
+            while problem := (
+                run.missing(self._has_right_clocks) or next(filter(None, (cell._problem() for cell in cells)), None)
+                or next(filter(None, (tolerance.missing() for tolerance in tolerances)), None)
+            ):
+                if whole.now >= until:
+                    raise Violation(f"not live {(until - whole.heal_at) / 1e6:.0f} s after the last fault: {problem}")
+                self._advance(whole.now + STEP_US)
+            for cell in cells:
+                cell.levels.check_log(applied_values(cell.written, cell.check.values))
+        finally:
+            for cell in cells:
+                whole.completed += cell.completed
+                whole.trace.event(whole.now, 0, FAULT, 0, 0, cell.trace.digest().encode())
+                for node in cell.nodes[1:]:
+                    node.count_rows()
