@@ -1,4 +1,4 @@
-"""Clients of a cell: those of redis-py, but each write is executed exactly once, also when the master dies.
+"""Clients of a cell or cluster: those of redis-py, but each write is executed exactly once, also when a master dies.
 
     cell = Client("127.0.0.1:7001", "127.0.0.1:7002", "127.0.0.1:7003")
     cell.incr("visits")
@@ -23,6 +23,9 @@ element exactly once. It asks again every ten seconds, so that it notices a repl
 
 `watch` returns every change of the matching keys, in order, whichever replicas die meanwhile.
 
+In a cluster each request goes to the cell of its slot, with a session of that cell. So all keys of a request or a
+pipeline must be in one slot. Commands about all keys, such as `scan`, and `watch` cover all cells.
+
 There is no SELECT, since requests use many connections: the option `db` chooses the database. Without the options
 `username` and `password`, the variables of `fastpaxos_live.login` apply. TLS is on with a rediss:// address, with
 `ssl=True`, an option that gives a CA or a certificate, or those variables.
@@ -35,7 +38,7 @@ import socket
 import threading
 import time
 from collections import deque
-from collections.abc import Generator
+from collections.abc import Callable, Generator
 from contextlib import closing, suppress
 from ipaddress import ip_address
 from math import ceil, inf
@@ -45,6 +48,7 @@ from urllib.parse import urlencode
 import redis
 import redis.asyncio
 from redis.client import EMPTY_RESPONSE
+from redis.connection import Encoder
 from redis.connection import parse_url as parse_options
 from redis.exceptions import (
     AuthenticationError,
@@ -56,6 +60,7 @@ from redis.exceptions import (
     TryAgainError,
 )
 
+from . import _keys, _routing
 from .login import Login, Trust
 from .multiop import MultiOp, raise_first, split
 from .spec.commands import COMMANDS
@@ -74,6 +79,7 @@ FRESH_S = SESSION_MS / 2000  # a session that was not used for longer may expire
 UNREACHED_S = 10.0  # after a failed attempt at the master, other replicas forward requests to it for that long
 LISTED_S = 1.0  # after this time the members are listed again; a new one takes longer to start and catch up
 BLOCK_S = 10.0  # of one request of a blocking command
+_SERVED_S = 0.5  # if a cell of a cluster fails a request for this long, the others are asked whether it has left
 NODE = re.compile(r"\b([0-9a-f]{40}) (\S+)@")  # in CLUSTER NODES: a replica's id, and its address for clients
 TLS_AUTHORITIES = ("ssl_ca_certs", "ssl_ca_data", "ssl_ca_path")
 TLS_FILES = (*TLS_AUTHORITIES, "ssl_certfile", "ssl_keyfile")  # each of these options turns TLS on
@@ -210,10 +216,23 @@ def wait_of(words: list[Any]) -> Wait | None:
     return None
 
 
+def _waiting(words: list[Any], wait: Wait, ms: int) -> Callable[[], tuple[Any, ...]]:
+    # Returns what makes a request that waits that long from now. If its slot moves, the next cell gets the rest.
+    began = time.monotonic()
+
+    def request() -> tuple[Any, ...]:
+        left_ms = max(1, ms - int(1000 * (time.monotonic() - began)))
+        words[wait.at] = left_ms if wait.per_second > 1 else left_ms / 1000
+        return tuple(words)
+
+    return request
+
+
 class Following:
     """What both clients do: choose the replica for a request, and repeat the request. The generators yield attempts."""
 
     response_callbacks: Any
+    _served_s = inf  # a single cell is the only one to ask
 
     @classmethod
     def from_url(cls, url: str, **options: Any) -> Any:
@@ -237,17 +256,24 @@ class Following:
         raise redis.RedisError("a client of a cell has no single connection: use redis.Redis for one replica")
 
     def _follow(self, kind: Any, replicas: list[Address], retry_s: float, options: dict[str, Any]) -> None:
-        self._kind, self._addresses, self._retry_s, self._options = kind, tuple(map(str, replicas)), retry_s, options
+        self._kind, self._retry_s, self._options = kind, retry_s, options
+        self._places: dict[Any, Any] = {}  # see `_places_of`
+        self._replicas: dict[tuple[str, bool, bool], Any] = {}
+        self.response_callbacks["FPL.SESSION"] = self._parsed
+        self._begin(tuple(map(str, replicas)))
+        encoder = Encoder(options.get("encoding", "utf-8"), options.get("encoding_errors", "strict"), False)
+        self._router = _routing.Router(self, lambda addresses: _InCluster(self, addresses), encoder.encode)
+
+    def _begin(self, addresses: tuple[str, ...]) -> None:
+        # Sets what a client has for each cell.
+        self._addresses = addresses
         self._address = self._addresses[0]  # of the master, as far as known
         self._given = self._addresses
         self._spare: tuple[str, ...] = ()  # for when none of `_addresses` is reached
         self._nodes: dict[str, str] = {}  # by address, the ids of the members that were listed and not given
         self._listed = "", 0.0  # which replica was last asked for the members, and when
-        self._places: dict[Any, Any] = {}  # see `_places_of`
-        self._replicas: dict[tuple[str, bool, bool], Any] = {}
         self._unreached: dict[str, float] = {}  # when an attempt at an address failed last
         self._sessions: deque[Session] = deque()  # those that no request uses
-        self.response_callbacks["FPL.SESSION"] = self._parsed
 
     def _places_of(self, user: object, kind: type) -> Any:
         # Returns the semaphore for requests under way. One without a connection would only hold a session. The user is
@@ -291,19 +317,43 @@ class Following:
         else:
             self._address = usual[at % len(usual)]
 
+    def _is_listed(self, address: str) -> bool:
+        asked, asked_at = self._listed
+        return address == asked and time.monotonic() < asked_at + LISTED_S
+
+    def _listing(self, address: str, pause_s: float) -> Generator[Attempt, Any, str]:
+        return name_of((yield Attempt(self._replica(address), _routing.NODES, {}, pause_s)))
+
     def _list_members(self) -> Generator[Attempt, Any, None]:
-        # Learns the members from the replica that has just answered. If that has another address here than in the cell,
-        # there may be a NAT between, and each attempt at a listed address may cost a timeout: they are only spares.
-        address, (asked, asked_at) = self._address, self._listed
-        if address == asked and time.monotonic() < asked_at + LISTED_S:
+        # Learns the members from the replica that has just answered. In a cluster that precedes a request.
+        address = self._address
+        if self._router.is_active or self._is_listed(address):
             return
         self._listed = address, time.monotonic()
         with suppress(redis.RedisError, InputError):  # the request itself has succeeded
-            reply = yield Attempt(self._replica(address), ("CLUSTER", "NODES"), {}, 0.0)
-            nodes = {str(parse_address(place)): node for node, place in NODE.findall(name_of(reply))}
-            usual, others = ((*nodes,), self._given) if address in nodes else (self._given, (*nodes,))
-            self._nodes = {place: node for place, node in nodes.items() if place not in self._given}
-            self._addresses, self._spare = usual, tuple(place for place in others if place not in usual)
+            self._learn(address, (yield from self._listing(address, 0.0)))
+
+    def _learn(self, address: str, listing: str) -> None:
+        # If the replica has another address here than in its cell, there may be a NAT between, and each attempt at a
+        # listed address may cost a timeout: they are only spares.
+        if len(shards := _routing.shards_of(listing)) > 1:
+            self._router.learn(shards)
+            return
+        nodes = {str(parse_address(place)): node for node, place in NODE.findall(listing)}
+        usual, others = ((*nodes,), self._given) if address in nodes else (self._given, (*nodes,))
+        self._nodes = {place: node for place, node in nodes.items() if place not in self._given}
+        self._addresses, self._spare = usual, tuple(place for place in others if place not in usual)
+
+    def _meet(self, words: list[Any], deadline: float) -> Generator[Attempt, Any, None]:
+        # Lists the members before a request instead of after it, if it matters whether there is a cluster by now. That
+        # includes the first one: the given addresses may be of several cells.
+        if self._router.is_active or self._is_listed(self._address) or _keys.full_name(words) in OF_CONNECTION:
+            return
+        if not self._listed[0] or _routing.spans_cells(words):
+            with suppress(redis.ResponseError, InputError):  # as for a user who may not ask
+                listing = yield from self._repeated(_routing.NODES, {}, deadline)
+                self._learn(self._address, name_of(listing))
+            self._listed = self._address, time.monotonic()
 
     def _identify(self, address: str, pause_s: float) -> Generator[Attempt, Any, None]:
         # Behind a tunnel, another cell may have a listed address here. It must not get the request.
@@ -317,10 +367,11 @@ class Following:
     ) -> Generator[Attempt, Any, Any]:
         """Return the reply to a command."""
         words = list(split(args))
+        yield from self._meet(words, deadline)
         if wait := wait_of(words):
             reply = yield from self._awaited(words, wait, options, deadline)
         else:
-            reply = yield from self._executed(args, options, deadline)
+            reply = yield from self._router.ask(args, options, deadline)
         yield from self._list_members()
         return reply
 
@@ -332,13 +383,12 @@ class Following:
         for at in range(len(words) - wait.streams, len(words)):
             if bytes_of(words[at]) == b"$":  # a later request would skip the entries that come in between
                 request = "XREVRANGE", words[at - wait.streams], "+", "-", "COUNT", 1
-                last = yield from self._repeated(request, {}, deadline)
+                last = yield from self._router.ask(request, {}, deadline)
                 words[at] = last[0][0] if last else "0-0"
         while True:
             ms = ceil(1000 * min(left_s, BLOCK_S))
-            words[wait.at] = ms if wait.per_second > 1 else ms / 1000
             blocks = ms / 1000 > (self._options["socket_timeout"] or inf) / 2
-            reply = yield from self._executed(tuple(words), options, deadline + ms / 1000, blocks)
+            reply = yield from self._router.send(_waiting(words, wait, ms), options, deadline + ms / 1000, blocks)
             is_last, left_s = left_s <= BLOCK_S, ends_at - time.monotonic()
             if reply not in (None, [], {}) or is_last or left_s <= 0:
                 return reply
@@ -346,9 +396,17 @@ class Following:
             deadline = time.monotonic() + self._retry_s
 
     def _changes(self, args: tuple[Any, ...]) -> Generator[Attempt, Any, Any]:
-        """Return the reply to FPL.CHANGES. A replica that has restarted may have fewer changes than the others."""
+        """Return the reply to FPL.CHANGES."""
+        deadline = time.monotonic() + self._retry_s
+        yield from self._meet([*args], deadline)
+        reply = yield from self._router.changes(args, deadline)
+        yield from self._list_members()
+        return reply
+
+    def _changes_here(self, args: tuple[Any, ...], deadline: float) -> Generator[Attempt, Any, Any]:
+        # A replica that has restarted may have fewer changes than the others.
         try:
-            return (yield from self._asked(args, {}, time.monotonic() + self._retry_s))
+            return (yield from self._repeated(args, {}, deadline))
         except redis.ResponseError as error:
             if code_of(error) not in LOST:
                 raise
@@ -401,10 +459,13 @@ class Following:
         pause_s = 0.0
         forwards = False  # the next replica is asked to forward the request
         unknown: redis.RedisError | None = None  # an attempt may have been executed, although it has no reply
+        is_bound = False  # and it was a write, so only this cell can tell
+        leaves_at = time.monotonic() + self._served_s
         while True:
-            address = self._address
+            address, is_sent = self._address, False
             try:
                 yield from self._identify(address, pause_s)
+                is_sent = "inner" in options
                 return (yield Attempt(self._replica(address, forwards, blocks), args, options, pause_s))
             except (AuthenticationError, AuthorizationError) as error:  # for redis-py these are errors of connections
                 if unknown is not None:
@@ -423,9 +484,8 @@ class Following:
                     raise unknown from error
                 elif code not in NOT_DONE and (code not in NO_ROOM or unknown is None):
                     raise
-            pause_s = PAUSE_S
-            if code_of(last) == "MOVED":
-                master = str(parse_address(str(last).rpartition(" ")[2]))  # MOVED has IPv6 without brackets
+            pause_s, is_bound = PAUSE_S, is_bound or is_sent and unknown is last
+            if master := (yield from self._master_in(last, address)):
                 forwards = not forwards and self._is_unreached(master)
                 if forwards:
                     pause_s = 0.0
@@ -436,6 +496,28 @@ class Following:
                 self._leave(address)
             if time.monotonic() >= deadline:
                 raise unknown or last
+            if time.monotonic() >= leaves_at and not is_bound:
+                raise _routing.Unserved(last)
+
+    def _master_in(self, error: redis.RedisError, address: str) -> Generator[Attempt, Any, str]:
+        # Returns the master of this cell, if the error names it. Raises a redirection to another cell, which is never
+        # the reply to a write in a session: that gets GONE.
+        if code_of(error) != "MOVED":
+            return ""
+        master = str(parse_address(str(error).rpartition(" ")[2]))  # MOVED has IPv6 without brackets
+        if master in (*self._addresses, *self._spare) or master in self._unreached:
+            return master
+        try:
+            shards = _routing.shards_of((yield from self._listing(address, 0.0)))
+        except (redis.ResponseError, InputError):  # as for a user who may not ask
+            return master
+        except redis.RedisError:
+            return ""
+        if len(shards) < 2 or master in shards[0].nodes:
+            return master
+        if any(master in shard.nodes for shard in shards):
+            raise error
+        return ""
 
     def _is_unreached(self, address: str) -> bool:
         # Returns whether this client has lately failed to reach a replica. Others may reach it, e.g. within its NAT.
@@ -461,6 +543,38 @@ class Following:
                 reply = self._parsed(reply, args[0], **{name: one for name, one in options.items() if name != "keys"})
             results.append(reply)
         return results
+
+
+class _InCluster(Following):
+    """A client's part for one cell of a cluster. It has only listed addresses: a given one may lead to any cell."""
+
+    _served_s = _SERVED_S
+
+    def __init__(self, client: Following, addresses: tuple[str, ...]) -> None:
+        self._client, self._router = client, client._router
+        self._begin(addresses)
+        self._given = ()
+        self._is_asking = False  # a request is waiting for the list of members
+
+    def _replica(self, address: str, forwards: bool = False, blocks: bool = False) -> Any:
+        return self._client._replica(address, forwards, blocks)
+
+    def _identify(self, address: str, pause_s: float) -> Generator[Attempt, Any, None]:
+        # The list comes before the request. So no write is sent to a cell that was removed and stopped while this
+        # client was idle, which could never tell whether it has executed it.
+        now, (asked, listed_at) = time.monotonic(), self._listed
+        if address == asked and now < listed_at + LISTED_S * (2 if self._is_asking else 1):
+            return  # or all requests would ask at once
+        self._is_asking = True
+        try:
+            shards = _routing.shards_of((yield from self._listing(address, pause_s)))
+        finally:
+            self._is_asking = False
+        if not shards or {*self._nodes.values()}.isdisjoint(shards[0].nodes.values()):
+            raise redis.ConnectionError(f"{address} is not the replica that the cluster lists there")
+        self._listed = address, now
+        if shards[0].is_source:  # a follower may be far behind
+            self._router.learn(shards)
 
 
 def taken(pipeline: Any) -> Stack:
@@ -526,7 +640,7 @@ def ask_redirects(connection: Any) -> None:
 
 
 class Client(Following, redis.Redis):
-    """A client of the cell with replicas at these addresses; `options` are those of redis.Redis.
+    """A client of the cell or cluster with replicas at these addresses; `options` are those of redis.Redis.
 
     `socket_timeout` is the time for one attempt. A write that fails after `retry_timeout` seconds may have been
     executed if its error is that of an attempt without a reply, such as redis.TimeoutError. `patience` is an older
@@ -582,8 +696,9 @@ class Client(Following, redis.Redis):
 
     def close(self) -> None:
         """End the client's sessions, and close all connections."""
-        with suppress(redis.RedisError):
-            self._ending().execute(raise_on_error=False)
+        for cell in self._router.cells():
+            with suppress(redis.RedisError):
+                cell._ending().execute(raise_on_error=False)
         self._disconnect()
 
     def _disconnect(self) -> None:
@@ -718,8 +833,9 @@ class AsyncClient(Following, redis.asyncio.Redis):  # type: ignore[misc]  # redi
 
     async def aclose(self, close_connection_pool: bool | None = None) -> None:
         """End the client's sessions, and close all connections."""
-        with suppress(redis.RedisError):
-            await self._ending().execute(raise_on_error=False)
+        for cell in self._router.cells():
+            with suppress(redis.RedisError):
+                await cell._ending().execute(raise_on_error=False)
         for replica in self._replicas.values():
             await replica.aclose()
         self._places.clear()  # or it would keep each loop that has used it

@@ -37,6 +37,8 @@ import redis
 import redis.asyncio
 from redis.exceptions import MovedError, RedisClusterException
 
+from ._keys import first_key as _first_key
+
 REDIRECTS_MAX = 8  # attempts of a cluster client
 
 Word = bytes | str | int | float
@@ -201,12 +203,18 @@ class MultiOp:
         return Outcome(passed, tests, replies)
 
 
+def _key_of(request: list[Word]) -> Word:
+    key: Word | None = _first_key(request)
+    return "" if key is None else key
+
+
 def _send_to_master(client: Any, request: list[Word]) -> Any:
     # A cluster client finds no key to route the request by, and would repeat it after a lost connection. So it only
     # names the master here. Nothing was done after MOVED, and the next request finds the new master after a loss.
+    key = _key_of(request)
     for left in reversed(range(REDIRECTS_MAX)):
         try:
-            return client.get_redis_connection(client.get_node_from_key("")).execute_command(*request)
+            return client.get_redis_connection(client.get_node_from_key(key)).execute_command(*request)
         except (MovedError, redis.ConnectionError, redis.TimeoutError) as error:
             with suppress(RedisClusterException):
                 client.nodes_manager.initialize()
@@ -216,9 +224,10 @@ def _send_to_master(client: Any, request: list[Word]) -> Any:
 
 async def _send_to_master_async(client: Any, request: list[Word]) -> Any:
     await client.initialize()
+    key = _key_of(request)
     for left in reversed(range(REDIRECTS_MAX)):
         try:
-            return await client.get_node_from_key("").execute_command(*request)
+            return await client.get_node_from_key(key).execute_command(*request)
         except (MovedError, redis.ConnectionError, redis.TimeoutError) as error:
             with suppress(RedisClusterException):
                 await client.nodes_manager.initialize()

@@ -15,7 +15,7 @@ LOST = ("TRIMMED", "NOHISTORY")  # codes of a replica that lacks the changes aft
 class Change(NamedTuple):
     """One change of a key, or of the whole database."""
 
-    event: str  # as in Redis's keyspace notifications; or "flushdb", "flushall" or "swapdb"
+    event: str  # as in Redis's keyspace notifications; or "flushdb", "flushall", "swapdb" or "slots"
     key: Any  # bytes, or str with `decode_responses`; None: any key may have changed
     version: int  # of the key afterwards, as FPL.VERSION returns it; 0: it is gone
     cursor: str  # with which a watch goes on after this change
