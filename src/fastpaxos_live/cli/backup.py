@@ -1,34 +1,44 @@
-"""`fastpaxos-live backup`: a copy of all keys of a running cell, in one file."""
+"""`fastpaxos-live backup`: a copy of all keys of a running cell, in one file; for a cluster, one for each cell."""
 
 import json
+import re
 import shutil
 import sys
 import tempfile
 import time
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from http.client import HTTPException
 from pathlib import Path
-from typing import Annotated
+from typing import Annotated, Any
 
 import typer
 
+from ..disk.datadir import META
 from ..disk.files import EXHAUSTED, UNFINISHED
-from ..disk.snapshots import BadSnapshot, Handle, keys_in, snapshot_name
+from ..disk.snapshots import BadSnapshot, Handle, snapshot_name
+from ..disk.tools._slots import own_keys, share_of
 from ..disk.tools.backup import OtherCell, check_download
+from ..host._cluster.plans import claims
+from ..host._cluster.state import Map
 from ..login import Login, status_text
 from ..server.files import OsDirectory
 from ..text import STANDARD, Address, InputError, escape, parse_size
+from ._cell_files import SUFFIX, flaw_of, map_in, map_of, slots_in
+from ._cells import info_at, is_in_cluster, only_one, owners_in, remote_of, surveyed
+from ._cluster.cells import Remote
 from .choices import number_or
 from .errors import CommandFailed
-from .files import file_name, placed, read, unwinding
-from .query import ADDRESS_HELP, answering
+from .files import file_name, placed, read, refuse_existing, sync, unwinding
+from .query import ADDRESS_HELP, Info, answering
 from .replay import time_text
 from .snapshot import NotTaken, Taken, take
 from .terminal import progress
 
 PART_BYTES = 1 << 20
 TIMEOUT_S = 30.0
+_ROUNDS = 10  # in which the cells of a cluster are copied again, if slots have moved
+_JOINED = "the cell has just joined a cluster: run the command again"
 
 
 def megabytes(text: str) -> float:
@@ -46,42 +56,148 @@ def backup(
     address: Annotated[str, typer.Argument(metavar="HOST:PORT", help=ADDRESS_HELP)],
     file: Annotated[
         Path, typer.Argument(
-            metavar="FILE", parser=file_name, help="Where to write it; it must not exist. -: standard output.")
+            metavar="FILE", parser=file_name,
+            help="Where to write it; it must not exist. For a cluster it becomes a directory. -: standard output.")
     ],
     limit: Annotated[
         float | None,
         typer.Option(parser=megabytes, metavar="SIZE", help="Download at most this much a second: 20 (MB), or 500KB."),
     ] = None,
     as_json: Annotated[bool, typer.Option("--json", help="Print JSON.")] = False,
+    one_cell: Annotated[
+        bool, typer.Option("--one-cell", help="Copy only this cell of a cluster, to one file.")
+    ] = False,
 ) -> None:
     """Copy all keys of a running cell to a file, as they were at one instant.
 
     The file has each write that was acknowledged before the command began. It is read back before the command ends.
+    A cluster gets a directory with a file for each cell, and each slot is of one instant.
     """
     is_piped = str(file) in (STANDARD, "/dev/stdout")
     if is_piped and sys.stdout.isatty():
         raise CommandFailed("a backup is binary: send standard output to a file or a pipe, or use `export`")
     replica = answering(address)
+    if not one_cell and is_in_cluster(info := info_at(replica)):
+        if is_piped:
+            raise CommandFailed("the backup of a cluster is a directory: name one, or copy one cell with --one-cell")
+        return _of_cluster(replica, info, file, limit, as_json)
     if is_piped:
         with fetched(replica, limit) as (path, handle), path.open("rb") as copy:
+            _check_single(path, one_cell)
             said = summary(file, path, handle)
             shutil.copyfileobj(copy, sys.stdout.buffer)
             sys.stdout.flush()
     else:
         with placed(file) as directory:
             handle = fetch(take_for_copy(replica), directory, limit)
+            _check_single(Path(directory.path) / snapshot_name(handle.instance), one_cell)
         said = summary(file, file, handle)
-    line = (f"{'standard output' if is_piped else escape(str(file))}: {said['keys']} keys, {said['bytes']} bytes, "
-            f"everything up to instance {handle.instance}, at {said['time']}")
-    print(json.dumps(said, indent=2) if as_json else line, file=sys.stderr if is_piped else sys.stdout)
+    name = "standard output" if is_piped else escape(str(file))
+    print(json.dumps(said, indent=2) if as_json else _line(name, said), file=sys.stderr if is_piped else sys.stdout)
+
+
+def _line(name: str, said: dict[str, Any]) -> str:
+    return (f"{name}: {said['keys']} keys, {said['bytes']} bytes, everything up to instance {said['instance']}, "
+            f"at {said['time']}")
+
+
+def _check_single(path: Path, may_be_part: bool) -> None:
+    # Only the file can tell: the replica may have lagged when it was asked.
+    with read(path) as file:
+        share = share_of(file)
+    if share.map and not may_be_part:
+        raise CommandFailed(_JOINED)
+    if share.map:
+        print(only_one("the copy", share.slot_count), file=sys.stderr)
+
+
+def _of_cluster(replica: Address, info: Info, directory: Path, limit: float | None, as_json: bool) -> None:
+    refuse_existing(directory)
+    if (directory.parent / META).exists():
+        raise CommandFailed(f"{directory.parent} is a replica's directory, which must have no other files")
+    try:
+        with unwinding(), tempfile.TemporaryDirectory(prefix=f".{directory.name}.", dir=directory.parent) as name:
+            (draft := Path(name) / "cells").mkdir()
+            handles = _fetch_cells(replica, info, draft, limit)
+            cells: list[dict[str, Any]] = [
+                summary(directory / path.name, path, handle) for path, handle in handles.items()]
+            sync(draft)
+            refuse_existing(directory)
+            draft.rename(directory)
+        sync(directory.parent)
+    except (OSError, BadSnapshot) as error:
+        raise CommandFailed(f"{directory}: {getattr(error, 'strerror', None) or error}") from None
+    keys, size = (sum(said[name] for said in cells) for name in ("keys", "bytes"))
+    if as_json:
+        print(json.dumps({"directory": str(directory), "bytes": size, "keys": keys, "cells": cells}, indent=2))
+        return
+    print(*(_line(escape(said["file"]), said) for said in cells), sep="\n")
+    print(f"{escape(str(directory))}: {keys} keys, in all {len(cells)} cells of the cluster")
+
+
+def _fetch_cells(replica: Address, info: Info, folder: Path, limit: float | None = None) -> dict[Path, Handle]:
+    """Fill an empty folder with a backup of the cluster of a replica. Raises CommandFailed.
+
+    A file of any time has all earlier writes to the slots that its map gives it. So only those whose slots have changed
+    are taken again.
+    """
+    cells = [remote_of(info)]
+    handles: dict[Path, Handle] = {}
+    maps: dict[Path, Map] = {}
+    for _ in range(_ROUNDS):
+        with closing(surveyed(cells)) as cluster:
+            cells = owners_in(cluster)
+        paths = {folder / _file_of(cell, cells): cell for cell in cells}
+        for path in [path for path in maps if path not in paths or slots_in(maps[path]) != claims(paths[path].view)]:
+            path.unlink()
+            del maps[path]
+        for path, cell in paths.items():
+            if path not in maps:
+                handles[path] = _fetch_cell(cell, replica, path, limit)
+                maps[path] = map_in(path)
+        if not flaw_of(maps):
+            return {path: handles[path] for path in paths}
+        print("slots have moved meanwhile: copying their cells again", file=sys.stderr)
+    raise CommandFailed("slots keep moving between the cells: run the command again when that has ended")
+
+
+def _file_of(cell: Remote, cells: list[Remote]) -> str:
+    def stem(one: Remote) -> str:
+        return re.sub(r"[^\w-]", "_", one.name)
+
+    is_unique = [stem(one).lower() for one in cells].count(stem(cell).lower()) == 1
+    return f"{stem(cell)}{'' if is_unique else f'.{cell.id:016x}'}{SUFFIX}"
+
+
+def _fetch_cell(cell: Remote, named: Address, path: Path, limit: float | None) -> Handle:
+    # The replica that the user has named comes first, and the master last.
+    master, *followers = cell.addresses
+    failures = []
+    for address in sorted([*followers, master], key=lambda address: address != named):
+        try:
+            if (taken := take(address)).cell_id != cell.id:
+                raise CommandFailed(f"another cell answers at {address}")
+            with placed(path) as directory:
+                return fetch(taken, directory, limit)
+        except CommandFailed as error:
+            failures.append(str(error))
+    raise CommandFailed(f"no replica of {cell} gives a snapshot: {'; '.join(dict.fromkeys(failures))}")
+
+
+@contextmanager
+def _fetched_cells(replica: Address, info: Info) -> Iterator[list[Path]]:
+    """Yield temporary files with a new backup of the cluster of a replica. Raises CommandFailed."""
+    with unwinding(), tempfile.TemporaryDirectory(prefix="fastpaxos-") as name:
+        yield [*_fetch_cells(replica, info, Path(name))]
 
 
 def summary(name: Path, path: Path, handle: Handle) -> dict[str, object]:
     """Read the backup at `path` back, and return the JSON of the command. Raises CommandFailed."""
     with read(path) as copy:
+        map = map_of(share_of(copy))
         return {
-            "file": str(name), "bytes": copy.size, "keys": keys_in(copy, handle), "instance": handle.instance,
-            "time": time_text(handle.time_ms),
+            "file": str(name), "bytes": copy.size, "keys": own_keys(copy, handle), "instance": handle.instance,
+            "time": time_text(handle.time_ms), **({"cluster": map.cluster, "slots": slots_in(map)} if map else {}),
         }  # fmt: skip
 
 

@@ -55,7 +55,7 @@ def compare(
         typer.Option(metavar="FILE", help="The password for redis:// URLs. Default: the URL's, or REDISCLI_AUTH."),
     ] = None,
     one_node: Annotated[
-        bool, typer.Option("--one-node", help="Read only this node of a Redis Cluster, not all masters.")
+        bool, typer.Option("--one-node", help="Read only this node or cell of a cluster, not all of them.")
     ] = False,
     no_functions: Annotated[bool, typer.Option("--no-functions", help="Do not compare function libraries.")] = False,
     as_replica: Annotated[

@@ -2,20 +2,28 @@
 
 import os
 import sys
+from collections.abc import Iterator
+from contextlib import ExitStack
 from enum import StrEnum
+from functools import cache
 from itertools import chain
 from pathlib import Path
 from typing import Annotated
 
 import typer
 
+from ..disk.snapshots import Entry, cell_of, check_snapshot
+from ..disk.tools._slots import share_of
 from ..disk.tools._walk import time_of
-from ..server._rdb_file import _MAGIC_TIMED, Unportable, rdb_of
+from ..server._rdb_file import _MAGIC_TIMED, Unportable, _rdb_of_all
 from ..text import STANDARD, InputError, escape
-from .backup import fetched
+from ._cell_files import files_in, is_of_cluster
+from ._cells import info_at, is_in_cluster, only_one
+from .backup import _check_single, _fetched_cells, fetched
+from .compound import Compound
 from .entries import Format, found_of, lines_of
 from .errors import CommandFailed
-from .files import file_name, read
+from .files import ReadFile, file_name, read
 from .libraries import LEFT_OUT, keys_in
 from .query import answering
 
@@ -37,7 +45,8 @@ def export(
     source: Annotated[
         str, typer.Argument(
             metavar="HOST:PORT|FILE",
-            help="A replica's client address, or several with commas; or a backup (- for standard input).")
+            help="A replica's client address, or several with commas; or a backup (- for standard input), also "
+            "the directory with that of a cluster.")
     ],
     format: Annotated[
         _Output, typer.Option(
@@ -46,12 +55,15 @@ def export(
             "Valkey 9, not of Redis 7.4.")
     ] = _Output.JSON,
     as_json: Annotated[bool, typer.Option("--json", help="The same as --format json.")] = False,
+    one_cell: Annotated[bool, typer.Option("--one-cell", help="Read only this cell of a cluster.")] = False,
 ) -> None:
-    """Print all keys with their values and expiry times, as they were at one instant."""
+    """Print all keys with their values and expiry times, as they were at one instant; in a cluster, for each slot."""
     if as_json and format != _Output.JSON:
         raise typer.BadParameter(f"choose one of --json and --format {format}")
     if format in _DUMPS and sys.stdout.isatty():
         raise CommandFailed("a dump is binary: send standard output to a file or a pipe")
+    if source != STANDARD and os.path.isdir(source) and is_of_cluster(Path(source)):
+        return _write_all(files_in(Path(source)), format)
     if source == STANDARD or os.path.exists(source):
         write(file_name(source), format)
         return
@@ -59,23 +71,48 @@ def export(
         address = answering(source)
     except InputError as error:
         raise CommandFailed(f"there is no file {source}, and {error}") from None
+    if not one_cell and is_in_cluster(info := info_at(address)):
+        with _fetched_cells(address, info) as paths:
+            return _write_all(paths, format)
     with fetched(address) as (path, _):
-        write(path, format)
+        _check_single(path, one_cell)
+        _write_all([path], format)
 
 
 def write(path: Path, format: Format | _Output) -> None:
     """Print the keys of a snapshot. Raises CommandFailed."""
-    is_shown = sys.stdout.isatty()
     with read(path) as file:
-        if format in _DUMPS:
-            try:
-                parts = rdb_of(file, for_valkey=format == _Output.RDB_VALKEY)
-                if (first := next(parts)).startswith(_MAGIC_TIMED):
-                    print(_ONLY_REDIS, file=sys.stderr)
-                sys.stdout.buffer.writelines(chain([first], parts))
-            except Unportable as error:
-                raise CommandFailed(str(error)) from None
-            return
-        keys, time_ms = keys_in(file, lambda: print(LEFT_OUT, file=sys.stderr)), time_of(file)
-        for line in lines_of((found_of(entry, time_ms) for entry in keys), Format(format)):
-            sys.stdout.buffer.write(escape(line.replace(b"\r\n", b"\n"), keep="\n").encode() if is_shown else line)
+        if (share := share_of(file)).map:
+            print(only_one("the backup", share.slot_count), file=sys.stderr)
+        _print([file], format)
+
+
+def _write_all(paths: list[Path], format: _Output) -> None:
+    for path in paths if len(paths) > 1 else ():  # so that an error names the right one
+        with read(path) as file:
+            check_snapshot(file, cell_of(file))
+    with ExitStack() as stack:
+        _print([stack.enter_context(read(path)) for path in paths], format)
+
+
+def _print(files: list[ReadFile], format: Format | _Output) -> None:
+    if format in _DUMPS:
+        try:
+            parts = _rdb_of_all(files, for_valkey=format == _Output.RDB_VALKEY)
+            if (first := next(parts)).startswith(_MAGIC_TIMED):
+                print(_ONLY_REDIS, file=sys.stderr)
+            sys.stdout.buffer.writelines(chain([first], parts))
+        except Unportable as error:
+            raise CommandFailed(str(error)) from None
+        return
+    is_shown = sys.stdout.isatty()
+    for line in lines_of(_keys(files), Format(format)):
+        sys.stdout.buffer.write(escape(line.replace(b"\r\n", b"\n"), keep="\n").encode() if is_shown else line)
+
+
+def _keys(files: list[ReadFile]) -> Iterator[Entry | Compound]:
+    note_libraries = cache(lambda: print(LEFT_OUT, file=sys.stderr))  # once, though each cell has them
+    for file in files:
+        share, time_ms = share_of(file), time_of(file)
+        own = (entry for entry in keys_in(file, note_libraries) if share.has(entry.database, entry.key))
+        yield from (found_of(entry, time_ms) for entry in own)

@@ -1,8 +1,10 @@
-"""`fastpaxos-live import`: writes keys from a file or a redis-server to a running cell."""
+"""`fastpaxos-live import`: writes keys from a file or a redis-server to a running cell, or to its cluster."""
 
 import json
 import os
 import sys
+import time
+from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from functools import partial
 from itertools import groupby
@@ -19,10 +21,11 @@ from ..text import STANDARD, InputError, Url, escape, is_url, parse_addresses, p
 from ._copy_extras import copy_libraries, copy_users
 from ._follow import command
 from ._import_report import Report
+from ._spread import Spread, asking_all, spread_of
 from ._target import PAUSE_S as PAUSE_S
 from ._target import RETRY_S as RETRY_S
 from ._target import TIMEOUT_S as TIMEOUT_S
-from ._target import TRANSIENT, Packed, Single, Target, TryAgain, _ask, _once, longest_value, packed, repeated
+from ._target import TRANSIENT, Packed, Single, Target, TryAgain, _once, longest_value, packed, repeated
 from .choices import seconds_option
 from .compound import Compound
 from .entries import request_of
@@ -69,7 +72,7 @@ def import_(
         typer.Option(metavar="FILE", help="The redis-server's password. Default: the URL's, or REDISCLI_AUTH."),
     ] = None,
     one_node: Annotated[
-        bool, typer.Option("--one-node", help="Read only this node of a Redis Cluster, not all masters.")
+        bool, typer.Option("--one-node", help="Read only this node or cell of a cluster, not all of them.")
     ] = False,
     allow_partial: Annotated[
         bool, typer.Option("--allow-partial", help="Exit with 0 although keys, libraries or users are left out.")
@@ -83,7 +86,7 @@ def import_(
     pause: Annotated[float, seconds_option("The longest pause of the source's writes at a cutover.", 0.001, 3600)] = 30,
     abandon: Annotated[bool, _ABANDON] = False,
 ) -> None:
-    """Write keys from a file or a redis-server to a running cell.
+    """Write keys from a file or a redis-server to a running cell; in a cluster, each to the cell of its slot.
 
     Keys, function libraries and users of the same name are overwritten; all others stay. What can't be copied is named,
     and makes the command fail after it has written the rest. A file with an error writes nothing.
@@ -110,36 +113,43 @@ def import_(
     if address is not None and (address == STANDARD or os.path.exists(address)) and not _has_port(address):
         raise InputError(f"{address} is no address: the source comes first, as in `import FILE HOST:PORT`")
     target = None if address is None else _target_of(address, dry_run)
-    extras = Extras(None if no_functions else {}, None if no_users else {})
-    tally = Tally(VALUE_BYTES_MAX if target is None else longest_value(target.client), _extras=extras)
-    tally.takes_collections = target is None or target.takes_collections
-    tally._takes_timed = target is None or target._takes_timed
-    evictions = {} if target is None or dry_run else target._evictions()
+    cells, extras = _cells_of(target), Extras(None if no_functions else {}, None if no_users else {})
+    tally = Tally(min((longest_value(cell.client) for cell in cells), default=VALUE_BYTES_MAX), _extras=extras)
+    tally.takes_collections = all(cell.takes_collections for cell in cells)
+    tally._takes_timed = all(cell._takes_timed for cell in cells)
+    evictions = {} if dry_run else {cell: cell._evictions() for cell in cells}
     count = copy(entries_of(source, tally, password_file, one_node), tally, None if dry_run else target)
     report = _finish(count, tally, target, dry_run)
     print(json.dumps(report.fields(), indent=2) if as_json else "\n".join(report.lines()))
     failure = report.failure(strict)
-    if target is not None and evictions and (evicted := target._evicted_since(evictions)):
+    if evicted := sum(cell._evicted_since(before) for cell, before in evictions.items() if before):
         print(f"the cell has evicted {evicted} keys meanwhile, to stay within its memory limit", file=sys.stderr)
         failure = failure or "the cell may lack keys that were written; see --allow-partial"
     if failure and not allow_partial:
         raise CommandFailed(failure)
 
 
-def _target_of(address: str, dry_run: bool) -> Target:
-    target = Target(answering(address))
-    if target._info.get("import_following") and not dry_run:
+def _target_of(address: str, dry_run: bool) -> Target | Spread:
+    named = Target(answering(address))
+    target = spread_of(named) or named
+    if any(cell._info.get("import_following") for cell in _cells_of(target)) and not dry_run:
         raise CommandFailed("the cell has an unfinished copy, which this would spoil: see --cutover and --abandon")
     return target
 
 
-def _finish(count: int, tally: Tally, target: Target | None, dry_run: bool) -> Report:
+def _cells_of(target: Target | Spread | None) -> list[Target]:
+    return [] if target is None else target.targets if isinstance(target, Spread) else [target]
+
+
+def _finish(count: int, tally: Tally, target: Target | Spread | None, dry_run: bool) -> Report:
     # Copies libraries and users after that many keys. Raises CommandFailed.
     extras = tally._extras
-    ask = None if target is None or dry_run else partial(_ask, target)
     try:
+        if isinstance(target, Spread) and (extras.libraries or extras.users):
+            target.survey()  # a cell may have been added
+        ask = None if target is None or dry_run else asking_all(_cells_of(target))
         report = Report(count, copy_libraries(extras, tally, ask), copy_users(extras, tally, ask), tally, dry_run)
-    except redis.RedisError as error:
+    except (redis.RedisError, CommandFailed) as error:
         raise CommandFailed(f"{error}; {count} keys had been written, but not all libraries and users") from None
     for note in tally.notes:
         print(escape(note), file=sys.stderr)
@@ -176,7 +186,7 @@ def is_address(source: str) -> bool:
         return False
 
 
-def copy(entries: Iterable[Entry | Compound], tally: Tally, target: Target | None) -> int:
+def copy(entries: Iterable[Entry | Compound], tally: Tally, target: Target | Spread | None) -> int:
     """Write the entries that the tally admits, if there is a target; return their number. Raises CommandFailed."""
     count, has_begun = 0, False
     with progress() as bar:
@@ -189,6 +199,8 @@ def copy(entries: Iterable[Entry | Compound], tally: Tally, target: Target | Non
                     has_begun = True
                     if isinstance(batch, Compound):
                         write_large(target, batch, tally)
+                    elif isinstance(target, Spread):
+                        _write_by_slot(target, batch)
                     else:
                         write(target, batch)
                 count += 1 if isinstance(batch, Compound) else len(batch)
@@ -227,13 +239,43 @@ def write(target: Target, batch: list[Single]) -> None:
     repeated(target, lambda: write_once(target.client, batch))
 
 
-def write_large(target: Target, found: Compound, tally: Tally) -> None:
-    """Write a large collection. Raises as `write`."""
-    def once(*request: Any) -> Any:
-        _once(target, "SELECT", found.database)
-        return _once(target, *request)
+def _write_by_slot(spread: Spread, batch: list[Single]) -> None:
+    # Raises as `write`. A key may be written again, at whichever cell has it by then.
+    retry_until = 0.0
+    while True:
+        parts = defaultdict(list)
+        for entry in batch:
+            parts[spread.target_of(entry.key)].append(entry)
+        try:
+            for target, part in parts.items():
+                write_once(target.client, part)
+            return
+        except (redis.ConnectionError, redis.TimeoutError, TryAgain):
+            retry_until = retry_until or time.monotonic() + RETRY_S
+            if time.monotonic() > retry_until:
+                raise
+            time.sleep(PAUSE_S)
+            spread.survey()
 
-    write_in_pieces(lambda *request: repeated(target, partial(once, *request)), once, found, tally.longest, tally.show)
+
+def write_large(target: Target | Spread, found: Compound, tally: Tally) -> None:
+    """Write a large collection. Raises as `write`."""
+    cell = target.target_of(found.key) if isinstance(target, Spread) else target
+
+    def once(*request: Any) -> Any:
+        _once(cell, "SELECT", found.database)
+        return _once(cell, *request)
+
+    def follow_slot() -> None:
+        nonlocal cell
+        if not isinstance(target, Spread):
+            raise CommandFailed("the cell has joined a cluster meanwhile: run the command again")
+        target.survey()
+        cell = target.target_of(found.key)
+
+    write_in_pieces(
+        lambda *request: repeated(cell, partial(once, *request)), once, found, tally.longest, tally.show,
+        _follow_slot=follow_slot)
 
 
 def write_once(target: redis.Redis, batch: list[Single]) -> None:

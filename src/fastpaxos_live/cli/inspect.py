@@ -12,11 +12,16 @@ import typer
 from ..disk.datadir import DataDirError, read_meta
 from ..disk.files import LostState
 from ..disk.segments import BadSegment
+from ..disk.snapshots import cell_of, check_snapshot
+from ..disk.tools._slots import own_keys, share_of
 from ..disk.tools.inspect import Fields, log_groups, snapshot_fields
+from ..host._cluster.slots import slots_text
+from ..host._cluster.state import PHASES
 from ..server.files import ReadOnlyDirectory
 from ..text import escape
+from ._cell_files import map_of, slots_in
 from .errors import CommandFailed
-from .files import file_name, read
+from .files import ReadFile, file_name, read
 from .replay import time_text
 from .terminal import number_text
 
@@ -43,10 +48,22 @@ def inspect(
     if kind == Kind.SNAPSHOT:
         with read(file) as opened:
             found = snapshot_fields(opened)
+            found |= _of_cluster(opened, found["keys"])
     else:
         found = of_meta(file)
     lines = [escape(f"{name}: {said(name, value)}") for name, value in found.items()]
     print(json.dumps(found, indent=2) if as_json else "\n".join(lines))
+
+
+def _of_cluster(file: ReadFile, stored: int) -> Fields:
+    share = share_of(file)
+    if (map := map_of(share)) is None:
+        return {}
+    keys = own_keys(file, check_snapshot(file, cell_of(file)))
+    return {
+        "keys": keys, "cluster": map.cluster, "slots": slots_text(slots_in(map)), "phase": PHASES.get(share.phase),
+        "suspended": share.is_suspended, "foreign_keys": stored - keys,
+    }  # fmt: skip
 
 
 def of_meta(file: Path) -> Fields:

@@ -3,17 +3,22 @@
 Its pieces go to a temporary key, which gets the real name at the end: clients see the old value or all of the new one.
 Each piece is a request of a session, so the cell executes it once however often it is sent. The temporary key expires
 if the import dies, and a piece is not added after that.
+
+In a cluster the temporary key has the slot of the real one, and so moves with it. The next piece then goes to a new
+session at the slot's new cell.
 """
 
 import secrets
+from binascii import crc_hqx
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
-from itertools import chain
+from itertools import chain, count
 from typing import Any
 
 import redis
 
 from ..client import code_of
+from ..codec.slots import SLOTS_OF_CLUSTER, key_slot
 from ..multiop import MultiOp, absent, present
 from ..spec.limits import SESSION_MS
 from .compound import PIECE_BYTES, TEXT_BYTES, Compound
@@ -23,25 +28,53 @@ from .sources.tally import shown
 
 PIECE_REQUESTS = 1000  # a session keeps their replies, up to 64 KiB
 SUFFIX = b".importing."
+_ENDING_BYTES = 8  # at most, of the digits that give the temporary key its slot
 PAUSED = f"the import has paused for more than {SESSION_MS // 60_000} minutes, or its temporary key was removed"
 
 Ask = Callable[..., Any]  # sends a request, again if need be, and returns the reply
 
 
-def write_in_pieces(ask: Ask, once: Ask, found: Compound, longest: int, show: Callable[[str], None]) -> None:
-    """Write a key; `once` sends a request without repetitions. Raises RedisError, CommandFailed."""
+def _draft_of(key: bytes, suffix: bytes, longest: int) -> bytes:
+    stem = key[: max(0, longest - len(suffix) - _ENDING_BYTES)] + suffix  # patterns for the key's prefix match it
+    if key_slot(stem) == (slot := key_slot(key)):
+        return stem
+    # So it has no hash tag, and after a stray brace none could be added.
+    crc, endings = crc_hqx(stem, 0), (b"%x" % number for number in count())
+    return stem + next(ending for ending in endings if crc_hqx(ending, crc) % SLOTS_OF_CLUSTER == slot)
+
+
+def write_in_pieces(
+    ask: Ask, once: Ask, found: Compound, longest: int, show: Callable[[str], None], *,
+    _follow_slot: Callable[[], None] | None = None,
+) -> None:
+    """Write a key; `once` sends a request without repetitions. Raises RedisError, CommandFailed.
+
+    After `_follow_slot` both functions must reach the cell that has the key's slot now.
+    """
     suffix = SUFFIX + secrets.token_hex(8).encode()
-    draft = found.key[: max(0, longest - len(suffix))] + suffix  # patterns for the key's prefix match it
+    draft = _draft_of(found.key, suffix, longest)
     session = ask("FPL.SESSION", "OPEN")
     number = size = 0
 
+    def send(multiop: MultiOp) -> Any:
+        nonlocal session, number
+        while True:
+            number += 1
+            try:
+                return ask("FPL.SESSION", session, number, *multiop.request())
+            except redis.ResponseError as error:
+                if _follow_slot is None or code_of(error) != "GONE":  # that one was not executed, and never will be
+                    raise
+            with suppress(redis.RedisError):
+                once("FPL.SESSION", "CLOSE", session)
+            _follow_slot()
+            session, number = ask("FPL.SESSION", "OPEN"), 0
+
     def execute(requests: list[Request]) -> None:
-        nonlocal number
-        multiop = MultiOp(present(draft) if number else absent(draft))
+        multiop = MultiOp(present(draft) if size else absent(draft))
         for request in requests:
             multiop.then(*request)
-        number += 1
-        [passed], replies = ask("FPL.SESSION", session, number, *multiop.request())
+        [passed], replies = send(multiop)
         if not passed:
             raise CommandFailed(f"key {shown(found.key)}: {PAUSED}")
         for reply in replies:

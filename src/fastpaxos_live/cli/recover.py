@@ -66,6 +66,8 @@ def recover(
         print(escape(line))
     if yes:
         print("Start this replica first, then the others: they rebuild from this one.")
+        if chosen.has_map:
+            print("This is a cell of a cluster: it then serves no keys until `fastpaxos-live cluster repair` has run.")
     else:
         print("Compare this with the other replicas' directories: the best log has the highest rank, read from left to "
               "right (recoveries and restores, then epoch and instance of the last write). With --yes the cell "
@@ -163,4 +165,5 @@ def describe(log: FoundLog) -> dict[str, Any]:
     return {
         **said, "sequence_number": number_text(log.newest), "instances": log.instances, "time": written,
         "damage": log.damage, "rank": list(log.rank), "log": log_name(log.prefix),
+        **({"needs_repair": True} if log.has_map else {}),
     }  # fmt: skip

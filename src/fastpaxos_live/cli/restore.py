@@ -24,7 +24,7 @@ from .._select import load_core
 from ..disk.datadir import DataDirError
 from ..disk.files import Directory
 from ..disk.names import META, is_of_volume
-from ..disk.snapshots import keys_in
+from ..disk.tools._slots import own_keys, share_of
 from ..disk.tools.restore import Refused, Restore, lock_empty
 from ..peers.notes import RANDOM_BITS
 from ..server.access.secret import cell_secret, make_secret
@@ -39,7 +39,8 @@ from ..server.config import (
 )
 from ..server.environment import load_settings, named_replica, variable_of
 from ..server.files import OsDirectory
-from ..text import escape
+from ..text import STANDARD, escape
+from ._cell_files import is_of_cluster
 from .errors import CommandFailed
 from .files import file_name, of_redis, read, unwinding
 from .local import CONFIG, RESTORED, SECRET, cell_id_text, config_text, is_empty, lock_directory, remove_unused, write
@@ -49,6 +50,9 @@ from .serve_early import _cell_file
 from .terminal import progress
 
 GENERATION_MAX = 1 << 46
+_NEEDS_REPAIR = (
+    "This is a cell of a cluster, and serves no keys until `fastpaxos-live cluster repair` has run with an address of "
+    "each cell. `cluster repair --alone` makes it a single cell instead.")
 DATA = re.compile(r"""^([ \t]*data[ \t]*=[ \t]*)("([^"\\\n]|\\.)*"|'[^'\n]*')""", re.M)  # a comment may follow
 
 
@@ -91,6 +95,8 @@ def restore(
         raise CommandFailed(f"{file} is a replica's directory: `fastpaxos-live replay DIR --save FILE` makes a backup")
     if any(os.path.exists(file / inside) for inside in ("dump.rdb", "appendonlydir", "appendonly.aof")):
         raise of_redis(str(file), "directory")
+    if str(file) != STANDARD and is_of_cluster(file):
+        raise CommandFailed(f"{file} has the backups of several cells: restore each file in it to its own cell")
     with unwinding(), read(file) as source:
         job = Restore(source, time.time(), discard_newer=discard_newer, generation=generation)
         try:
@@ -100,11 +106,13 @@ def restore(
                 restore_one(job, source.size, cell, one, other_members)
         except Refused as error:
             raise CommandFailed(str(error)) from None
-        keys = keys_in(source, job.handle)
+        keys, needs_repair = own_keys(source, job.handle), bool(share_of(source).map)
     said = {
         "data": str(data), "keys": keys, "instance": job.handle.instance, "time": time_text(job.handle.time_ms),
-        "generation": job.generation >> RANDOM_BITS,
+        "generation": job.generation >> RANDOM_BITS, **({"needs_repair": True} if needs_repair else {}),
     }  # fmt: skip
+    if needs_repair:
+        print(_NEEDS_REPAIR, file=sys.stderr)
     if as_json:
         print(json.dumps(said, indent=2))
         return

@@ -3,7 +3,7 @@
 Only a snapshot with fields that expire needs a later format. Redis 7.4 and Valkey 9 each have their own.
 """
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 
 from ..codec.rdb import RDB_STRING, RDB_VALKEY, RDB_VERSION, packed_length, packed_string
 from ..codec.rdb_items import ID_HALF, Group, Item, Message, State
@@ -22,6 +22,7 @@ from ..codec.rdb_write import (
 from ..disk.files import Readable
 from ..disk.snapshots import BadSnapshot
 from ..disk.tools._crc64 import extend
+from ..disk.tools._slots import share_of
 from ..disk.tools._walk import Record, Stored, time_of, walk
 from ..reference.commands.dump_items import NAMES, _fields, items_in
 from ..reference.commands.streams_records import id_of
@@ -47,9 +48,14 @@ class Unportable(Exception):
 
 def rdb_of(snapshot: Readable, *, with_keys: bool = True, for_valkey: bool = False) -> Iterator[bytes]:
     """Yield the file in parts. Raises BadSnapshot, Unportable, OSError; it has no end then, so no server loads it."""
+    return _rdb_of_all([snapshot], with_keys=with_keys, for_valkey=for_valkey)
+
+
+def _rdb_of_all(snapshots: Sequence[Readable], *, with_keys: bool = True, for_valkey: bool = False) -> Iterator[bytes]:
+    """Do the same for the cells of a cluster."""
     crc, part = 0, bytearray()
     try:
-        for data in _content(snapshot, with_keys, for_valkey):
+        for data in _content(snapshots, with_keys, for_valkey):
             part += data
             if len(part) >= PART_BYTES:
                 crc = extend(crc, part)
@@ -60,14 +66,35 @@ def rdb_of(snapshot: Readable, *, with_keys: bool = True, for_valkey: bool = Fal
     yield bytes(part) + extend(crc, part).to_bytes(8, "little")
 
 
-def _content(snapshot: Readable, with_keys: bool, for_valkey: bool) -> Iterator[bytes]:
-    is_timed = with_keys and any(map(_has_deadlines, walk(snapshot, only_large=True)))  # such a hash is never packed
+def _own(snapshots: Sequence[Readable], *, only_large: bool = False) -> Iterator[tuple[Stored, int]]:
+    # Yields the entries without the keys of other cells, each with the log time of its snapshot.
+    for snapshot in snapshots:
+        share, time_ms = share_of(snapshot), time_of(snapshot)
+        for stored in walk(snapshot, only_large=only_large):
+            if share.has(stored.database, stored.entry.key):
+                yield stored, time_ms
+
+
+def _new_libraries(known: dict[bytes, bytes], found: dict[bytes, bytes]) -> Iterator[bytes]:
+    for name, code in found.items():
+        if name not in known:
+            yield LIBRARY + packed_string(code)
+        if known.setdefault(name, code) != code:
+            raise Unportable(
+                f"the cells have different versions of the library {quoted(name.decode(errors='replace'))}: "
+                "load one in all cells, or use `export --format resp`")
+
+
+def _content(snapshots: Sequence[Readable], with_keys: bool, for_valkey: bool) -> Iterator[bytes]:
+    large = (stored for stored, _ in _own(snapshots, only_large=True))
+    is_timed = with_keys and any(map(_has_deadlines, large))  # such a hash is never packed
     yield (_MAGIC_VALKEY if for_valkey else _MAGIC_TIMED) if is_timed else b"REDIS%04d" % RDB_VERSION
-    selected, time_ms = None, time_of(snapshot)
-    for stored in walk(snapshot):
+    selected = None
+    libraries: dict[bytes, bytes] = {}
+    for stored, time_ms in _own(snapshots):
         database, entry, records = stored
         if holds_libraries(database, entry.key):
-            yield from (LIBRARY + packed_string(code) for code in _unpack(entry.value).values())
+            yield from _new_libraries(libraries, _unpack(entry.value))
         if database >= DATABASES_MAX or not with_keys:
             continue
         if database != selected:

@@ -8,16 +8,17 @@ from typing import NamedTuple
 import redis
 
 from ...text import InputError, Url
+from .._spread import targets_around
 from .._target import Target
 from ..errors import CommandFailed
 from ..sources.server import _reason
 from .cell import TAKEN, Destination
-from .copy import ABANDON, Copy
+from .cells import ABANDON, Destinations
+from .copy import Copy
 from .cutover import cut_over
 from .extras import bring_users
 from .progress import Progress
 from .source import Source
-from .steps import Step
 
 SWITCH_S = 0.0005  # between threads: TLS gives a link only 16 KiB at each turn
 HELD = f"The cell has an unfinished copy, and expires no key. Run the command again, or {ABANDON}."
@@ -38,15 +39,15 @@ def follow(url: Url, target: Target, options: Options) -> None:
     """Follow a source until the cutover, or for ever. Raises InputError, CommandFailed."""
     if url.database is not None:
         raise InputError("--follow copies all databases: name none in the URL")
-    cell = Destination(target)
     with ExitStack() as stack:
+        cells = stack.enter_context(closing(Destinations(target)))
         stack.callback(sys.setswitchinterval, sys.getswitchinterval())
         sys.setswitchinterval(SWITCH_S)
         for number in (signal.SIGTERM, signal.SIGHUP) if options.cuts_over else ():  # it has changes to undo
             if signal.getsignal(number) != signal.SIG_IGN:  # as under nohup
                 stack.callback(signal.signal, number, signal.signal(number, signal.default_int_handler))
         source, progress = stack.enter_context(closing(Source(url))), stack.enter_context(closing(Progress()))
-        copy = stack.enter_context(closing(Copy(source, cell, progress, with_libraries=options.with_libraries)))
+        copy = stack.enter_context(closing(Copy(source, cells, progress, with_libraries=options.with_libraries)))
         try:
             _run(copy, options)
         except redis.RedisError as error:
@@ -63,8 +64,8 @@ def _run(copy: Copy, options: Options) -> None:
     except (redis.RedisError, ValueError, TypeError) as error:  # TypeError: an option in the URL that no client has
         raise CommandFailed(f"{copy.source.url}: {_reason(copy.source.url, error)}") from None
     if options.with_users:  # a loss should not first show at the cutover
-        bring_users(copy.source, copy.cell, is_dry=True)
-    if policy := copy.cell.target._policy:
+        bring_users(copy.source, copy.cells, is_dry=True)
+    if policy := max(cell.target._policy for cell in copy.cells.all):
         if not options.compares:
             raise CommandFailed(f"the cell evicts by {policy}, and with --no-compare a lost key would go unnoticed")
         copy.progress.warn(
@@ -81,16 +82,16 @@ def _run(copy: Copy, options: Options) -> None:
 
 
 def _with_state(copy: Copy, error: CommandFailed) -> CommandFailed:
-    cell, is_held = copy.cell, str(error) != TAKEN
+    cells, is_held = copy.cells, str(error) != TAKEN
     if copy.has_only_held:  # the cell is as it was, so its keys must not pass for a copy
         with suppress(CommandFailed):
-            cell.apply(Step(), None)
+            cells.end()
     with suppress(redis.RedisError):  # one attempt: the cell may be the cause
-        is_held = is_held and bool(cell.target.client.execute_command("FPL.FOLLOW", "", ""))
+        is_held = is_held and any(cell.target.client.execute_command("FPL.FOLLOW", "", "") for cell in cells.all)
     return CommandFailed(str(error), "\n".join(filter(None, [error.more, HELD * is_held])))
 
 
 def abandon(target: Target) -> None:
-    """Remove the position of a copy. Raises CommandFailed."""
-    had_one = Destination(target).abandon()
+    """Remove the position of a copy, in a cluster from each cell. Raises CommandFailed."""
+    had_one = sum(Destination(cell).abandon() for cell in targets_around(target))
     print("the copy has ended: its keys stay, and expire again" if had_one else "the cell has no unfinished copy")

@@ -11,7 +11,8 @@ from ...text import InputError
 from ..errors import CommandFailed
 from ..sources.tally import Tally
 from . import load
-from .cell import Destination, Position, Refused
+from .cell import Position, Refused
+from .cells import ABANDON, Destinations
 from .extras import check_whole, libraries_at, mirror_libraries
 from .link import PART_BYTES, Link
 from .progress import Progress
@@ -26,7 +27,6 @@ PAUSE_S = 0.5  # between two attempts
 LAYOUT_S = 5.0  # between two looks at a cluster's slots
 BEHIND_MS_MAX = 10_000  # of the source's clock
 COMMAND_BYTES_MAX = 64 << 20  # no cell takes a longer request
-ABANDON = "`fastpaxos-live import --abandon CELL`"
 
 
 class Anew(Exception):
@@ -72,14 +72,14 @@ class Stream:
 
 
 class Copy:
-    """The one process that moves the cell's position. Each method raises CommandFailed."""
+    """The one process that moves the cells' positions. Each method raises CommandFailed."""
 
-    def __init__(self, source: Source, cell: Destination, progress: Progress, *, with_libraries: bool) -> None:
-        self.source, self.cell, self.progress, self.with_libraries = source, cell, progress, with_libraries
+    def __init__(self, source: Source, cells: Destinations, progress: Progress, *, with_libraries: bool) -> None:
+        self.source, self.cells, self.progress, self.with_libraries = source, cells, progress, with_libraries
         self.streams: list[Stream] = []
         self.may_begin_anew = True
         self.has_only_held = False  # it has set the cell's first position, and changed no key yet
-        self._position = Position("", [])  # as the cell has it
+        self._position = Position("", [])  # that all cells have reached
         self._links: list[Link] = []
         self._arrived = threading.Event()
         self._commands_max = COMMANDS_MAX
@@ -88,10 +88,11 @@ class Copy:
 
     def start(self, may_replace: bool) -> None:
         """Resume the cell's copy, or load a new one. The source must have been surveyed. Raises RedisError, too."""
-        position = self.cell.position()
-        if position is not None and not may_replace:
-            self._check_kinship(position)  # before the claim, which ends a process that follows the right source
-        if (position := self.cell.claim()) is None:  # only the claim tells: a cutover may just have ended the copy
+        self.cells.look()
+        if not may_replace:
+            self._check_kinship()  # before the claim, which ends a process that follows the right source
+        self.cells.claim()
+        if (position := self.cells.least()) is None:  # only the claim tells: a cutover may just have ended the copy
             self._check_own_keys()
         self._position = position or self._position
         try:
@@ -101,11 +102,17 @@ class Copy:
 
     def _check_own_keys(self) -> None:
         # No option deletes these: a command that is repeated after the cutover would carry it.
-        keys, libraries = self.cell.count_keys(), len(libraries_at(self.cell)) * self.with_libraries
-        if keys or libraries:
+        keys = sum(cell.count_keys() for cell in self.cells.all)
+        libraries = len({name for cell in self.cells.all for name in libraries_at(cell)}) * self.with_libraries
+        if (keys or libraries) and self.cells.is_partly_ended:
             raise CommandFailed(
-                f"the cell has {keys} keys and {libraries} libraries of its own, and after a cutover these are the "
-                "only current ones. A copy needs an empty cell")
+                "only some cells have an unfinished copy: its cutover or --abandon was interrupted, or a cell was "
+                f"added. {ABANDON} ends it in all cells and keeps the keys, which `compare` can check")
+        if keys or libraries:
+            what = "cell" if len(self.cells.all) == 1 else "cluster"
+            raise CommandFailed(
+                f"the {what} has {keys} keys and {libraries} libraries of its own, and after a cutover these are the "
+                f"only current ones. A copy needs an empty {what}")
 
     def close(self) -> None:
         """Close the links."""
@@ -152,7 +159,7 @@ class Copy:
                 self.progress.warn(f"{self.source.url}: {(said := str(cause))}; trying again")
             try:
                 self.source.survey()
-                self._check_kinship(self._position)
+                self._check_kinship()
                 self._open(cause if isinstance(cause, Anew) else None)
                 return
             except redis.RedisError as error:
@@ -162,7 +169,11 @@ class Copy:
                 cause = cause if isinstance(cause, Anew) else error
                 time.sleep(PAUSE_S)
 
-    def _check_kinship(self, position: Position) -> None:
+    def _check_kinship(self) -> None:
+        for position in filter(None, self.cells.positions):
+            self._check_kinship_of(position)
+
+    def _check_kinship_of(self, position: Position) -> None:
         # After a restart without its data, say, the cell may have the only copy.
         known = [any(shard.knows(mark) for shard in self.source.shards) for mark in position.marks]
         if known and not (all(known) if position.layout == self.source.layout else any(known)):
@@ -197,15 +208,21 @@ class Copy:
                 link.check()
             self.progress.show(f"receiving: {sum(link.dump.written for link in self._links) >> 20} MiB")
             self.wait()
-        self.streams = [Stream(link, link.start, self.cell.longest) for link in self._links if link.start]
+        self.streams = [Stream(link, link.start, self.cells.longest) for link in self._links if link.start]
 
     def _resume(self) -> None:
         layout, marks = self._position
         if layout != self.source.layout:
             raise Anew("the cluster has moved slots")
-        if any(shard.has_lost(mark) for shard, mark in zip(self.source.shards, marks, strict=True)):
+        if self.cells.has_moved:  # a key may have come from a cell with another position
+            raise Anew("slots have moved between the cells")
+        # A cell that is ahead of the others may have writes that the source has lost.
+        held = [
+            pair for position in filter(None, self.cells.positions)
+            for pair in zip(self.source.shards, position.marks, strict=True)]
+        if any(shard.has_lost(mark) for shard, mark in held):
             raise Anew("the source has lost its last writes, as in a failover; the cell drops them, too")
-        if all(shard.may_resume(mark) for shard, mark in zip(self.source.shards, marks, strict=True)):
+        if all(shard.may_resume(mark) for shard, mark in held):
             self._link(marks)
         if len(self.streams) < len(marks):
             raise Anew("the source no longer has the writes since the cell's position; raise its repl-backlog-size")
@@ -224,7 +241,7 @@ class Copy:
         flush.add([b"FLUSHALL"])  # only now, when the source has shown that it can replace the keys
         self.has_only_held = False
         self._apply(flush, void)
-        tally = Tally(self.cell.longest, takes_collections=True, _is_verbatim=True)
+        tally = Tally(self.cells.longest, takes_collections=True, _is_verbatim=True)
         count = 0
 
         def counted(keys: Iterable[T]) -> Iterator[T]:
@@ -236,7 +253,7 @@ class Copy:
         try:
             for link in self._links:
                 keys = counted(load.keys_in(link.dump, f"the dump of {link.url}", tally))
-                for step in load.steps_of(keys, self.cell.longest):
+                for step in load.steps_of(keys, self.cells.longest):
                     self._apply(step, void)
                     self.progress.show(f"loading: {count} keys")
                 link.dump.close()
@@ -249,7 +266,7 @@ class Copy:
 
     def _wait_for_clocks(self) -> None:
         # The cell drops a key whose deadline is before its own time, so the source must have done that, too.
-        held_ms = self.cell.time_ms()
+        held_ms = max(cell.time_ms() for cell in self.cells.all)
         for shard in self.source.shards:
             while (behind_ms := held_ms - shard.time_ms()) >= 0:
                 if behind_ms > BEHIND_MS_MAX:
@@ -258,13 +275,16 @@ class Copy:
 
     def _mirror_libraries(self) -> None:
         if self.with_libraries:
-            tally = mirror_libraries(self.source, self.cell)
+            tally = mirror_libraries(self.source, self.cells)
             if len(self.source.shards) == 1:  # a cluster's masters get a change one by one; the cutover checks
                 check_whole(tally)
 
     # --- the streams
-    def _apply(self, step: Step, position: Position) -> None:
-        self.cell.apply(step, position)
+    def _apply(self, step: Step, position: Position, stream: Stream | None = None) -> None:
+        if stream is None:
+            self.cells.apply(step, position)
+        else:
+            self.cells.advance(step, position, self.streams.index(stream))
         self._position = position
         for link, mark in zip(self._links, position.marks, strict=False):
             link.acknowledged = mark.offset
@@ -273,6 +293,7 @@ class Copy:
         if time.monotonic() > self._looked_at + LAYOUT_S:
             self._looked_at = time.monotonic()
             self.source.check_layout()
+            self.cells.check_layout()
         steps = [self._follow(stream) for stream in self.streams]
         self.progress.follow(sum(len(step.commands) for step in steps if step), self._waiting_bytes())
         if not any(steps):
@@ -290,7 +311,7 @@ class Copy:
                 raise Anew("a master of the cluster has flushed its keys")
             marks = [stream.after(step) if each is stream else each.mark for each in self.streams]
             try:
-                self._apply(step, Position(self.source.layout, marks))
+                self._apply(step, Position(self.source.layout, marks), stream)
             except Refused:
                 if len(step.commands) < 2:
                     raise

@@ -10,10 +10,12 @@ import redis
 
 from ...text import escape
 from ..errors import CommandFailed
+from .cell import TAKEN
+from .cells import ABANDON
 from .copy import Copy
 from .extras import bring_users, check_whole, mirror_libraries
 from .source import Shard
-from .steps import Step, described
+from .steps import described
 from .verify import Verifier, differing
 
 CLOSE_S = 0.25  # the pause begins when catching up takes no longer than this, ...
@@ -33,7 +35,7 @@ def cut_over(copy: Copy, pause_s: float, *, compares: bool, with_users: bool) ->
         try:
             verifier = Verifier(copy, stack)
             suspects = verifier.suspects() if compares else []
-            if with_users and (users := bring_users(source, copy.cell, is_dry=False)):
+            if with_users and (users := bring_users(source, copy.cells, is_dry=False)):
                 say(f"{len(users)} users were written: {escape(b', '.join(users))}")
             _come_close(copy)
             until = time.monotonic() + pause_s
@@ -45,10 +47,11 @@ def cut_over(copy: Copy, pause_s: float, *, compares: bool, with_users: bool) ->
             if suspects := verifier.still(suspects, until):
                 raise differing(suspects) if time.monotonic() < until else TimeoutError
             if copy.with_libraries:
-                check_whole(mirror_libraries(source, copy.cell))
+                check_whole(mirror_libraries(source, copy.cells))
             refusals = [_fence(shard, changed[shard]) for shard in source.shards]
             source.check_layout()
             copy.catch_up(until)
+            copy.cells.check_layout()
             if time.monotonic() > until:
                 raise TimeoutError
         except TimeoutError:
@@ -74,10 +77,17 @@ def cut_over(copy: Copy, pause_s: float, *, compares: bool, with_users: bool) ->
 
 def _end_copy(copy: Copy) -> None:
     try:
-        copy.cell.apply(Step(), None)
-    except KeyboardInterrupt:  # the request may still take effect
-        copy.progress.warn("it is too late to stop the cutover: waiting for the cell's last reply")
-        copy.cell.apply(Step(), None)
+        try:
+            copy.cells.end()
+        except KeyboardInterrupt:  # the request may still take effect
+            copy.progress.warn("it is too late to stop the cutover: waiting for the cell's last reply")
+            copy.cells.end()
+    except CommandFailed as error:
+        if not copy.cells.is_partly_ended or str(error) == TAKEN:
+            raise
+        raise CommandFailed(
+            f"{error}. All cells have all writes, but the copy has ended only in some: {ABANDON} ends it in the "
+            "others") from None
 
 
 def _try(request: Callable[..., Any], *words: str) -> None:
@@ -98,7 +108,8 @@ def _reopen(copy: Copy, changed: dict[Shard, dict[str, str]]) -> None:
     # Undoes the pause and the fence, unless the cell may serve by now.
     warn = copy.progress.warn
     try:
-        keeps = "another `import` has taken over or ended this copy" * copy.cell.is_taken()
+        keeps = "the copy has ended in some cells" * copy.cells.is_partly_ended
+        keeps = keeps or TAKEN * any(cell.is_taken() for cell in copy.cells.all)
     except KeyboardInterrupt:
         keeps = "it is not known whether the copy has ended"
     except redis.RedisError as error:

@@ -6,11 +6,13 @@ from functools import partial
 from ...text import escape
 from .._copy_extras import copy_libraries, copy_users
 from .._import_report import Report
+from .._spread import asking_all
 from .._target import _ask
 from ..errors import CommandFailed
 from ..sources._extras import Extras
 from ..sources.tally import Tally
 from .cell import Destination
+from .cells import Destinations
 from .source import Source
 
 
@@ -30,34 +32,35 @@ def libraries_at(cell: Destination) -> dict[bytes, bytes]:
     return {row[b"library_name"]: row[b"library_code"] for row in rows}
 
 
-def mirror_libraries(source: Source, cell: Destination) -> Tally:
-    """Give the cell the libraries of the source, and no others; the tally has those that it can't get.
+def mirror_libraries(source: Source, cells: Destinations) -> Tally:
+    """Give each cell the libraries of the source, and no others; the tally has those that it can't get.
 
     Raises RedisError, CommandFailed.
     """
     extras = Extras(libraries={})
     for shard in source.shards:
         extras.read_libraries(shard.client)
-    tally = Tally(cell.longest, _extras=extras)
+    tally = Tally(cells.longest, _extras=extras)
     assert extras.libraries is not None
-    if not any(loss.name is None for loss in extras.losses):
+    for cell in () if any(loss.name is None for loss in extras.losses) else cells.all:
         cell.check_owner()  # FUNCTION can't run in the script that tests the position
+        missing = dict(extras.libraries)
         for name, code in libraries_at(cell).items():
-            if extras.libraries.get(name) == code:
-                del extras.libraries[name]
+            if missing.get(name) == code:
+                del missing[name]
             else:  # before any is loaded, since a function may have moved to another library
                 cell.ask("FUNCTION", "DELETE", name)
-        copy_libraries(extras, tally, partial(_ask, cell.target))
+        copy_libraries(Extras(missing, losses=extras.losses), tally, partial(_ask, cell.target))
     return tally
 
 
-def bring_users(source: Source, cell: Destination, *, is_dry: bool) -> list[bytes]:
+def bring_users(source: Source, cells: Destinations, *, is_dry: bool) -> list[bytes]:
     """Copy the users, and return their names. Raises RedisError, and CommandFailed if one is left out."""
     extras = Extras(users={})
     for shard in source.shards:
         extras.read_users(shard.client)
-    tally = Tally(cell.longest, _extras=extras)
-    names = copy_users(extras, tally, None if is_dry else partial(_ask, cell.target))
+    tally = Tally(cells.longest, _extras=extras)
+    names = copy_users(extras, tally, None if is_dry else asking_all([cell.target for cell in cells.all]))
     check_whole(tally)
     for note in () if is_dry else tally.notes:
         print(escape(note), file=sys.stderr)

@@ -51,6 +51,7 @@ class Step:
     size: int = 0  # the bytes of the stream that they stand for
     selected: int = 0  # the database after them
     notes: set[bytes] = field(default_factory=set)  # those of NOTED that were among them, and IDEMPOTENT
+    ends: list[int] = field(default_factory=list)  # in a stream: the bytes of it up to the end of each command
 
     def add(self, words: Words) -> None:
         """Add a command."""
@@ -135,7 +136,7 @@ def cut(data: bytes, at: int, database: int, commands_max: int, bytes_max: int) 
     It ends between two transactions, unless one exceeds the limits, or has a command that is too wide for a script.
     """
     step = Step(database)
-    commands, is_open = step.commands, False
+    commands, ends, is_open = step.commands, step.ends, False
     whole = reached = 0, at, database  # the commands, the place and the database after the last transaction, or command
     enough, enough_at, limit_at = commands_max // SHARE, at + bytes_max // SHARE, at + bytes_max
     try:
@@ -145,9 +146,11 @@ def cut(data: bytes, at: int, database: int, commands_max: int, bytes_max: int) 
                 break
             if name not in SPECIAL:
                 commands.append((count, data[first:end]))
+                ends.append(end - at)
             else:
                 is_open = name == b"multi" or is_open and name != b"exec"
                 database = _special(step, name, _words_in(data[first:end]), database)
+                ends += [end - at] * (len(commands) - len(ends))
             reached = len(commands), end, database
             if not is_open or count > SCRIPT_WORDS_MAX or end > limit_at:
                 whole = reached
@@ -155,7 +158,7 @@ def cut(data: bytes, at: int, database: int, commands_max: int, bytes_max: int) 
                     break
     except (ValueError, IndexError) as error:
         raise CommandFailed(f"the source's stream is malformed: {error}") from None
-    del commands[whole[0] :]
+    del commands[whole[0] :], ends[whole[0] :]
     step.size, step.selected = whole[1] - at, whole[2]
     return step
 

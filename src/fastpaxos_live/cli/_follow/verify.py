@@ -8,7 +8,7 @@ import math
 from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from contextlib import ExitStack, closing
-from itertools import islice
+from itertools import islice, product
 from typing import Any
 
 import redis
@@ -35,7 +35,7 @@ class Verifier:
     def __init__(self, copy: Copy, stack: ExitStack) -> None:
         """Leave the closing of its connections to the stack."""
         self._copy, self._stack = copy, stack
-        self._cell = _CellUrl.of(str(copy.cell.target._address))
+        self._urls = {cell: _CellUrl.of(str(cell.target._address)) for cell in copy.cells.all}
         self._tally = Tally(BULK_BYTES_MAX, takes_collections=True, _databases=math.inf, _is_verbatim=True)
         self._clients: dict[tuple[str, int], tuple[redis.Redis, _Reader]] = {}
         self.count = 0  # keys of the source that it has read
@@ -71,8 +71,8 @@ class Verifier:
                     self.count += len(keys)
                     self._copy.progress.task = f"compared {self.count} keys"
                     yield self._differing(database, keys, math.inf)
-        for database in range(DATABASES_MAX):  # for the keys that only the cell has
-            for keys in self._pages(self._cell, database):
+        for cell, database in product(self._urls.values(), range(DATABASES_MAX)):  # for the keys that only a cell has
+            for keys in self._pages(cell, database):
                 self._copy.catch_up()
                 for url, some in self._by_master(keys):
                     replies = ask_each(self._of(url, database)[0], [("EXISTS", key) for key in some])
@@ -83,7 +83,8 @@ class Verifier:
             for url, some in self._by_master(keys):
                 comparison.add("a", self._of(url, database)[1].read(some))
             self._copy.catch_up(until)
-            comparison.add("b", self._of(self._cell, database)[1].read(keys))
+            for cell, some in self._copy.cells.by_cell(keys):
+                comparison.add("b", self._of(self._urls[cell], database)[1].read(some))
             return [(database, each.key) for each in comparison.differences(self._now_ms(), 0)]
 
     def _now_ms(self) -> int:

@@ -13,12 +13,16 @@ from typing import IO, Any
 
 from ...disk.datadir import META
 from ...disk.snapshots import BadSnapshot, Entry
+from ...disk.tools._slots import share_of
 from ...text import STANDARD, InputError, Stream, open_bytes
+from .._cell_files import files_in, is_of_cluster
+from .._cells import only_one
 from ..compound import Compound, Items
 from ..entries import found_of
-from ..files import is_ours, lack_of_room, spooled
+from ..files import ReadFile, is_ours, lack_of_room, read, spooled
 from ..libraries import _keys_in
 from . import records
+from ._extras import LIBRARY
 from .keyspace import Keyspace, is_command
 from .rdb import MAGIC, Rdb
 from .requests import of_lines, of_resp, parts_of
@@ -71,9 +75,15 @@ def _keys(name: str, tally: Tally) -> Iterator[Found]:
     if name == STANDARD and sys.stdin.isatty():
         print("reading keys from the terminal; Ctrl-D ends them", file=sys.stderr)
     try:
-        manifest = None if name == STANDARD else _manifest(Path(name), tally)
+        cells = files_in(Path(name)) if name != STANDARD and is_of_cluster(Path(name)) else []
+        manifest = None if name == STANDARD or cells else _manifest(Path(name), tally)
     except OSError as error:
         raise InputError(f"{name}: {error.strerror}") from None
+    if cells:
+        for path in cells:
+            with read(path) as file:
+                yield from _own_keys(file, tally)
+        return
     if manifest is None:
         with open_bytes(name) as stream:
             yield from _of_stream(stream, tally)
@@ -123,9 +133,22 @@ def _of_stream(stream: Stream, tally: Tally) -> Iterator[Found]:
 def _of_backup(stream: Stream, tally: Tally) -> Iterator[Found]:
     try:
         with closing(spooled(stream)) as file:
-            yield from map(found_of, _keys_in(file, tally._take_libraries))
+            if (share := share_of(file)).map:
+                tally.notes.append(only_one(stream.label, share.slot_count))
+            yield from _own_keys(file, tally)
     except BadSnapshot as error:
         raise InputError(f"{stream.label}: {error}") from None
+
+
+def _own_keys(file: ReadFile, tally: Tally) -> Iterator[Found]:
+    def take(libraries: dict[bytes, bytes]) -> None:
+        if tally._extras.libraries is None:
+            tally._take_libraries(libraries)
+        else:  # another cell may have had other versions
+            tally._extras._merge(LIBRARY, tally._extras.libraries, libraries)
+
+    share = share_of(file)
+    return (found_of(entry) for entry in _keys_in(file, take) if share.has(entry.database, entry.key))
 
 
 def _of_dump(stream: Stream, tally: Tally) -> Iterator[Found]:

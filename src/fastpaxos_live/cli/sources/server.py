@@ -1,4 +1,4 @@
-"""The keys of a running redis-server, or of all masters of a Redis Cluster.
+"""The keys of a running redis-server, of all masters of a Redis Cluster, or of all cells of a cluster.
 
 SCAN returns each key that a server holds from its first step to its last. That says nothing about a server that was
 restarted meanwhile, or that holds only some of the keys. So each step also checks which server answers, and its role.
@@ -8,6 +8,7 @@ import os
 import re
 from collections.abc import Iterator
 from contextlib import closing, suppress
+from dataclasses import dataclass, field
 from io import BytesIO
 from typing import Any, NamedTuple
 from urllib.parse import urlencode
@@ -27,8 +28,11 @@ from ...login import Login, refusal_of
 from ...spec.collections import FIELD_DEADLINE_MAX
 from ...spec.limits import DATABASES_MAX
 from ...text import Address, InputError, Url, parse_address
+from .._cells import check_has_map, is_in_cluster, layout_of, only_one, owners_in, remote_of, surveyed
+from .._cluster.cells import REPAIR
 from ..compound import Compound, Items
 from ..errors import CommandFailed
+from ..query import Info, parse_info
 from . import paging
 from ._pipeline import ask_each
 from .rdb import UNREAD, Rdb
@@ -74,6 +78,16 @@ class _CellUrl(Url):
         return ",".join(map(str, self.addresses))
 
 
+@dataclass(frozen=True)
+class _UrlLogin(Login):
+    """Reaches the cells of a cluster with the user and the TLS of a URL."""
+
+    url: Url = field(kw_only=True, repr=False)
+
+    def connect(self, address: Address, **options: Any) -> redis.Redis:
+        return _connect(self.url._replace(addresses=(address,)), timeout_s=options["socket_timeout"])
+
+
 def entries(url: Url, tally: Tally, one_node: bool = False) -> Iterator[Entry | Compound]:
     """Yield the keys that fit the cell, and count the other keys. Raises CommandFailed."""
     for found in _keys(url, tally, one_node):
@@ -86,6 +100,9 @@ def _keys(url: Url, tally: Tally, one_node: bool) -> Iterator[Found]:
     place = url
     try:
         url = _reachable(url)
+        if (info := _cell_in_cluster(url)) is not None:
+            yield from _of_cells(url, info, tally, one_node)
+            return
         masters = None if one_node else _masters(url)
         for master in masters or (None,):
             place = url._replace(addresses=(master.address,)) if master and master.address else url
@@ -99,6 +116,45 @@ def _keys(url: Url, tally: Tally, one_node: bool) -> Iterator[Found]:
             tally.notes.append(f"{url} is a cluster: read all {len(masters)} of its masters")
     except (redis.RedisError, ValueError, TypeError) as error:  # TypeError: an option in the URL that no client has
         raise CommandFailed(f"{place}: {_reason(url, error)}") from None
+
+
+def _cell_in_cluster(url: Url) -> Info | None:
+    # Returns INFO of a replica whose cell is in a cluster. Raises CommandFailed for one that waits for its cluster.
+    with closing(_connect(url)) as server:
+        server.set_response_callback("INFO", parse_info)
+        info: Any = server.info()
+        if _is_replica_of_cell(info):
+            check_has_map(server, info)
+    return info if _is_replica_of_cell(info) and is_in_cluster(info) else None
+
+
+def _of_cells(url: Url, info: Info, tally: Tally, one_node: bool) -> Iterator[Found]:
+    if info["cluster_suspended"]:
+        raise Incomplete(f"the cell was restored or recovered, and shows no keys until {REPAIR} has run")
+    if one_node:
+        yield from _of_server(url, tally, None)
+        tally.notes.append(only_one(url, info["cluster_slots_owned"]))
+        return
+    url = url._replace(scheme=url.scheme.replace("unix", "redis"), path="")
+    with closing(surveyed([remote_of(info, _UrlLogin(url=url))])) as cluster:
+        cells = owners_in(cluster)
+        layout = layout_of(cells)
+
+        def check_layout() -> None:
+            for cell in cells:
+                cell.look()
+            if layout_of(cells) != layout:
+                raise Incomplete(f"the cluster has moved slots meanwhile, {AGAIN}")
+
+        for cell in cells:
+            cell.look()
+            try:
+                yield from _of_server(url._replace(addresses=(cell.addresses[0],)), tally, None)
+            except redis.RedisError as error:
+                check_layout()  # the better reason
+                raise CommandFailed(f"{cell}: {_reason(url, error)}") from None
+        check_layout()
+    tally.notes.append(f"{url} is in a cluster: read all {len(cells)} of its cells")
 
 
 def _reason(url: Url, error: Exception) -> str:
@@ -188,7 +244,7 @@ def _is_replica_of_cell(info: dict[str, Any]) -> bool:
 def _identity(info: dict[str, Any]) -> object:
     # Returns a value that stays the same as long as a cursor of SCAN is valid. Raises Incomplete.
     if _is_replica_of_cell(info):
-        return info["cell_id"]
+        return info["cell_id"], is_in_cluster(info)
     if "sentinel" in (info.get("redis_mode"), info.get("server_mode")):
         raise Incomplete("this is a Sentinel, which has no keys: name the master")
     if info.get("loading") or info.get("async_loading"):
@@ -398,8 +454,8 @@ class _Reader:
         if not (self._skew_ms and isinstance(found, Compound) and found.items._timed):
             return found
         return found._replace(items=Items(
-            (field, value, *(max(1, min(time - self._skew_ms, FIELD_DEADLINE_MAX)) for time in deadline))
-            for field, value, *deadline in found.items))
+            (name, value, *(max(1, min(time - self._skew_ms, FIELD_DEADLINE_MAX)) for time in deadline))
+            for name, value, *deadline in found.items))
 
     def _shown(self, key: bytes, items: Iterator[Item]) -> Iterator[Item]:
         for count, item in enumerate(items, 1):

@@ -13,13 +13,14 @@ from typing import NamedTuple
 from ..._api import Config, LogMember, Replica
 from ...codec.frames import members_decode, value_header
 from ...spec.formats import ACCEPT, ENTRIES_VERSION, MEMBERS, OPERATIONS, SECTION_ENTRIES, SNAPSHOT_MORE
-from ...spec.limits import INSTANCE_MAX
+from ...spec.limits import INSTANCE_MAX, USERS_AT
 from ..compaction import TIME_MAX
 from ..datadir import Meta, read_meta
 from ..files import Directory, LostState
 from ..groups import CHUNK_BYTES, Progress, group_header, learned_group, reader_of, records
 from ..reconstruct import Damage, LogFiles, LogReader, Reconstruction, foreign_log, reconstruct, replay_config, restore
 from ..snapshots import BadSnapshot, Entry, Handle, SnapshotWriter, check_named, living_in, load_snapshot, read_handle
+from ._slots import MAP_KEY, Share
 from .survey import logs_by_disk
 
 RECENT = 2  # chunks of the log that are searched for entries which may not have been chosen
@@ -202,12 +203,14 @@ class _Feeder:
 def entries(replica: Replica, time_ms: int, *, sessions: bool = False) -> Iterator[Entry]:
     """Yield all keys that have not expired by then, in an order that depends on the cell's id only.
 
-    With `sessions` these come, too. This takes a snapshot, as `write_snapshot` does; a replica that only replays its
-    log can take one.
+    With `sessions` all of the state comes, also the keys that a cell of a cluster stores for a move. This takes a
+    snapshot, as `write_snapshot` does; a replica that only replays its log can take one.
     """
+    share = Share() if sessions else Share(replica.get(MAP_KEY, USERS_AT) or b"")
     with _snapshot(replica) as (_, chunks):
         parts = ((*chunk[1:], ENTRIES_VERSION) for chunk in chunks if chunk[0] == SECTION_ENTRIES)
-        yield from living_in(parts, time_ms, sessions=sessions)
+        found = living_in(parts, time_ms, sessions=sessions)
+        yield from (entry for entry in found if share.has(entry.database, entry.key))
 
 
 def write_snapshot(point: PointInTime, directory: Directory) -> Handle:

@@ -8,7 +8,7 @@ import msgspec
 
 from ..._api import Config, Replica
 from ...codec.frames import group_encode
-from ...spec.limits import GROUP_ALIGN, SEGMENT_BYTES
+from ...spec.limits import GROUP_ALIGN, SEGMENT_BYTES, USERS_AT
 from ..compaction import Beginning
 from ..datadir import FORMAT, DataDirError, Identity, Meta, UnknownOwner, check_owner, format_of, log_headers, read_meta
 from ..files import Directory, LostState
@@ -18,6 +18,7 @@ from ..reconstruct import Damage, LogFiles, foreign_log, log_files, reconstruct,
 from ..removal import log_sets
 from ..segments import SEGMENT_HEADER_BYTES
 from ..snapshots import load_snapshot
+from ._slots import MAP_KEY
 
 EPOCHS = 1 << 20  # by which the epoch jumps: more masterships than can have been lost
 
@@ -44,6 +45,7 @@ class FoundLog(NamedTuple):
     is_abandoned: bool = False  # it was set aside, and its replica went on in another generation
     last_write: tuple[int, int] = (0, 0)  # its epoch and instance, or those of a later entry that is chosen
     members: bytes = b""  # the members entry in force once all its entries are chosen
+    has_map: bool = False  # its cell is in a cluster
 
     @property
     def rank(self) -> tuple[int, int, int]:
@@ -115,7 +117,8 @@ def _read_log(directory: Directory, files: LogFiles, make: MakeReplica) -> Found
         replica.status()["time_ms"], max(progress.promised, newest), progress.epoch,
         max(incarnation, replica.incarnation()),
         known[snapshot] + snapshot_name(snapshot) if snapshot else "", best.missing, files.prefix,
-        () if best.missing else tuple(best.damages), last_write=last_write, members=replica.members())
+        () if best.missing else tuple(best.damages), last_write=last_write, members=replica.members(),
+        has_map=bool(replica.get(MAP_KEY, USERS_AT)))
 
 
 def _commit_all(replica: Replica, meta: Meta, position: int) -> tuple[int, int]:
