@@ -651,7 +651,7 @@ def move(
     times: Annotated[int, typer.Option(min=1, help="Moves, to and fro, for each kind of data.")] = 11,
     data: Annotated[str, typer.Option(help="Kinds of data, separated by commas.")] = ",".join(_move.CASES),
     members: Annotated[int, typer.Option(min=1, max=10**8, help="Members of the list.")] = 1_000_000,
-    mib: Annotated[int, typer.Option(min=1, max=4096, help="MiB of large values that are overwritten.")] = 200,
+    mib: Annotated[int, typer.Option(min=1, max=4096, help="MiB of large values that are overwritten.")] = 64,
     snapshots: Annotated[
         bool, typer.Option("--snapshots", help="Keep automatic snapshots also while large values are overwritten.")
     ] = False,

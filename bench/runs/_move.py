@@ -34,6 +34,7 @@ MEMBER = b"m" * 14
 FILL_MEMBERS = 1000  # in a request
 LARGE_BYTES = 64 << 10
 WARM_S = 0.5
+CONTROL_S_MAX = 5.0  # without snapshots, the log of large values would fill a disk
 REDIRECTIONS_MAX = 3  # as many as the least patient clients follow
 CASES = ("strings", "list", "overwritten")
 
@@ -154,7 +155,7 @@ def _moves(directory: Path, case: Case, times: int, step: Callable[[str], None])
 
 
 def _move(writer: Writer, source: Cell, target: Cell) -> dict[str, float]:
-    """Move the slots under load. Then, as a control, go on writing for as long."""
+    """Move the slots under load. Then, as a control, go on writing for as long, up to CONTROL_S_MAX."""
     extra, master = _growth(source), source.master()
     begin = time.monotonic()
     with _clusters.tool("move", target.addresses(), SLOTS) as tool:
@@ -165,7 +166,7 @@ def _move(writer: Writer, source: Cell, target: Cell) -> dict[str, float]:
     with source.client(master) as client:
         wait_until(lambda: not client.dbsize(), "the source to delete its copies")
     extra = _growth(target)
-    control = writer.run(_after(seconds))
+    control = writer.run(_after(min(seconds, CONTROL_S_MAX)))
     return {
         "pause_ms": during["redirected_ms"], "longest_ms": during["longest_ms"], "seconds": seconds,
         "extra_bytes": extra_bytes, "control_longest_ms": control["longest_ms"], "control_p50_ms": control["p50_ms"],
@@ -205,7 +206,8 @@ def show(result: dict[str, Any], console: Console) -> None:
     console.print(table)
     print_notes(
         console, "pause: from sending the write that is redirected until the new owner has answered it",
-        "longest wait: of any write while `cluster move` runs; without a move: in as long a time afterwards",
+        "longest wait: of any write while `cluster move` runs",
+        f"without a move: in as long a time afterwards, but at most {CONTROL_S_MAX:g} s",
         "extra: the peak of the resident memory of the source's master, above that before the move",
         *(f"{row['data']}: without automatic snapshots" for row in result["rows"] if not row["has_snapshots"]),
         *machine.lines(result),
