@@ -5,7 +5,9 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
+from tests.kit import clusters
 from tests.kit.browser import Browser, chromium
+from tests.kit.waiting_cells import waiting_cells
 
 from fastpaxos_live.testing import HOST, LONG_LEASE, Cell, wait_until
 
@@ -115,4 +117,26 @@ def test_a_follower_with_the_python_core_and_texts_that_look_like_markup(browser
             show(reading);
             return [document.body.innerText.split(text).length - 1, document.querySelector("#markup")];""", MARKUP)
         assert shown == [7, None]
+        assert browser.errors() == []
+
+
+def test_the_page_of_a_cell_in_a_cluster(browser: Browser, tmp_path: Path) -> None:
+    with waiting_cells(tmp_path, 3) as made:
+        browser.open(f"http://{HOST}:{made[0].admin_ports[1]}/")
+        wait_for(browser, "#verdict", "Waiting for its cluster .* cluster add")
+        clusters.tool("add", *made)
+        wait_for(browser, "#cells li", "c3 5,461 slots 10923–16383 master ?r1")
+        links = browser.run("return [...document.querySelectorAll('#cells b a')].map((each) => each.href)")
+        assert links == [f"http://{HOST}:{cell.admin_ports[1]}/" for cell in made[1:]]
+        made[1].kill(1)
+        wait_for(browser, "#cells li", "c2 .* does not answer")
+        wait_for(browser, "#headline", "concern")
+        check_layouts(browser, tmp_path, "cluster")
+        shown = browser.run(
+            """const [reading, text] = [structuredClone(last), arguments[0]];
+            const cell = reading.status.cluster.cells[1];
+            cell.name = cell.silent = cell.master = cell.members[0].name = text;
+            drawCluster(reading);
+            return [document.body.innerText.split(text).length - 1, document.querySelector("#markup")];""", MARKUP)
+        assert shown == [4, None]
         assert browser.errors() == []

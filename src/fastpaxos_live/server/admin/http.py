@@ -36,6 +36,7 @@ from ..sockets import Binding, Listener, is_ip_address
 from ..tls.certificates import Certificates
 from ..tls.stream import Stream
 from . import metrics, page
+from ._cluster import cluster_status
 from .rights import CHALLENGE, PUBLIC, refusal
 
 log = structlog.get_logger()
@@ -389,6 +390,8 @@ class Admin(HttpServer):
             "uptime_in_seconds": int(time.monotonic() - self._began),
             "log_lines_dropped": lines_dropped(),
         }
+        if self._view is not None and (self.cell.cluster or self.replica._cluster_map()):
+            fields["cluster"] = cluster_status(self._view())
         return fields | {name: fields[alias] for name, alias in ALIASES.items() if alias in fields}
 
 

@@ -7,6 +7,7 @@ const WINDOW_MS = 120_000; // of the charts
 const GAP_MS = 5000; // readings that are further apart are not joined by a line
 const WAITING = ["idle"]; // stages in which the loop does not work
 const TONES = {problem: "bad", warning: "warn", note: "plain", error: "bad", critical: "bad"};
+const RUNS_SHOWN = 4; // of a cell's slots
 const AWAY = ["missing", "silent", "never_heard", "misspelled", "refused"]; // kinds of causes
 
 let last = null; // the latest reading
@@ -109,12 +110,20 @@ function verdictOf(status) {
     return ["bad", "No majority", `${replica} reaches too few replicas, so it can serve neither reads nor writes.`];
   }
   if (!master) return ["bad", "No master", `${replica} knows of none. Requests wait for an election.`];
+  if (status.cluster === null) {
+    const advice = "It serves no keys until `cluster add`, or `cluster repair` if it has lost its data.";
+    return ["warn", "Waiting for its cluster", ...withCode(advice)];
+  }
+  if (status.cluster?.suspended) {
+    return ["bad", "Suspended", ...withCode("It was restored or recovered, and serves no keys until `cluster repair`.")];
+  }
   if (!status.ready) return ["warn", `${replica} is not ready`, `${status.not_ready_reason}. The master is ${master}.`];
   if (tolerated === null) return ["plain", "Serving", `Only the master ${master} knows how many replicas may fail.`];
   const margin = tolerated ? `${counted(tolerated, "replica")} may fail` : "the next failure may stop the cell";
   const detail = `${master} is the master, and ${margin}.`;
   if (tolerated < configured) return ["warn", "Serving, with less tolerance", detail];
-  const concerns = status.causes.filter((cause) => cause.severity !== "note").length;
+  const concerns = status.causes.filter((cause) => cause.severity !== "note").length +
+    (status.cluster?.cells.filter((cell) => cell.silent).length ?? 0);
   return concerns ? ["warn", `Serving, with ${counted(concerns, "concern")}`, detail] : ["good", "Healthy", detail];
 }
 
@@ -166,6 +175,42 @@ function drawReplicas({status, follower_lag}) {
       element(
         "div", "", element("span", "", element("span", "state", state), element("small", "", lag)),
         element("small", "", member.client)));
+  }));
+}
+
+// --- the cluster
+
+function activityOf({phase, suspended, move, cells}) {
+  if (suspended) return "suspended";
+  if (!move) return phase === "sweeping" ? "deletes keys of other cells" : "";
+  const source = cells.find((cell) => cell.id === move.source)?.name ?? move.source;
+  return `${phase === "loading" ? "copies" : "takes"} ${counted(move.slot_count, "slot")} from ${source}`;
+}
+
+function drawCluster({status: {cluster, cell_id, serving}}) {
+  $("#cluster").hidden = !cluster;
+  if (!cluster) return;
+  const unknown = cluster.unknown_slot_count ? `no owner is known for ${counted(cluster.unknown_slot_count, "slot")}` : "";
+  const notes = ["as this cell knows it", unknown, serving ? "" : "the master's page shows which cells answer"];
+  fill("#cluster-note", notes.filter(Boolean).join(" · "));
+  fill("#cells", ...cluster.cells.map((cell) => {
+    const isOwn = cell.id === cell_id;
+    const master = cell.members.find((member) => member.name === cell.master);
+    const runs = cell.slots.map(([first, last]) => (first === last ? first : `${first}–${last}`));
+    const state = isOwn ? activityOf(cluster) : cell.silent && `does not answer: ${cell.silent}`;
+    return element(
+      "li", cell.silent || (isOwn && cluster.suspended) ? "bad" : "plain",
+      element(
+        "div", "",
+        element(
+          "b", "", isOwn || !master ? cell.name : linkTo({...master, name: cell.name}),
+          element("small", "", isOwn ? " here" : "")),
+        element("span", "tag plain", counted(cell.slot_count, "slot"))),
+      element(
+        "div", "", element("small", "", runs.slice(0, RUNS_SHOWN).join(", "), runs.length > RUNS_SHOWN ? ", …" : ""),
+        element("small", "", master ? "master" : "no master", ...(master ? [linkTo(master)] : []))),
+      element("div", "", state ? element("span", "state", state) : ""),
+      element("small", "", ...(cell.silent ? ["Its replicas:", ...cell.members.map(linkTo)] : [])));
   }));
 }
 
@@ -269,7 +314,7 @@ function show(reading) {
   fill("#about", `fastpaxos-live ${status.version} · level ${status.level} · fsync ${status.fsync} · ` +
     `up ${age(status.uptime_in_seconds)}`);
   say(...verdictOf(status));
-  for (const draw of [drawFigures, drawReplicas, drawCharts, drawStages, drawEvents]) draw(reading);
+  for (const draw of [drawFigures, drawReplicas, drawCluster, drawCharts, drawStages, drawEvents]) draw(reading);
   drawCauses(status);
 }
 

@@ -9,7 +9,7 @@ import platform
 import resource
 import sys
 import time
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from functools import cache, cached_property
@@ -19,13 +19,13 @@ from typing import NamedTuple
 from ... import __version__
 from ..._api import Checks, Levels, Memory, Status, Waiting
 from ..._api import Counts as CoreCounts
-from ...host._cluster.slots import count, owned
+from ...host._cluster.slots import Range, Slots, count, owned, slots_text
 from ...host._cluster.state import PHASES, State
 from ...host.pushes.hub import NO_PUSHES, PushCounts
 from ...host.saving import Saving
 from ...host.tolerance import Assessment
 from ...scripts import catalog
-from ...spec.cluster import PHASE_IDLE
+from ...spec.cluster import PHASE_IDLE, PHASE_LOADING, PHASE_READY
 from ...spec.commands import COMMANDS
 from ...spec.formats import LEARNER, RETURNING, VOTER
 from ...spec.limits import USERS_AT
@@ -114,7 +114,16 @@ class View:
     _denied: Mapping[str, int] | None = None  # refusals, by their reason in ACL LOG
     _is_copying: bool = False  # FPL.FOLLOW has set a position
     _cluster: State | None = None
-    _silent_cells: int = 0
+    _silent_cells: Mapping[int, str] | None = None  # by id: why another cell does not answer
+    _is_moving: bool = False  # as target or as source
+
+    @cached_property
+    def _slots(self) -> defaultdict[int, Slots]:
+        # By owner. One pass, since a map may have thousands of ranges.
+        ranges: defaultdict[int, list[Range]] = defaultdict(list)
+        for one in self._cluster.map.ranges if self._cluster else ():
+            ranges[one.owner].append(one)
+        return defaultdict(tuple, {owner: owned(tuple(some), owner) for owner, some in ranges.items()})
 
     @cached_property
     def assessment(self) -> Assessment:
@@ -155,7 +164,8 @@ def view_of(context: Context) -> View:
         waiting=replica.waiting(), blocked=_blocked_clients(context),
         generation=context.roster.generation if context.roster else 0, _denied=context.gate._denied,
         _policy=context.settings.values["maxmemory-policy"], _is_copying=bool(replica.get(b"position", USERS_AT)),
-        _cluster=context._cluster(), _silent_cells=len(context._agent.silent()) if context._agent else 0,
+        _cluster=context._cluster(), _silent_cells=context._agent.silent() if context._agent else None,
+        _is_moving=bool(context._agent and context._agent.is_moving()),
     )  # fmt: skip
 
 
@@ -334,6 +344,31 @@ def _members(view: View) -> Fields:
             f"standing={STANDINGS[member.standing]}")
         for number, member in enumerate(view.cell.replicas, 1)
     }
+
+
+def _spaced(slots: Slots) -> str:
+    return slots_text(slots).replace(",", " ")
+
+
+def _other_cells(view: View) -> Fields:
+    return {
+        f"cluster_cell{number}": (
+            f"id={cell.id:#018x},name={cell.name},slots={_spaced(view._slots[cell.id])},"
+            f"clients={' '.join(member.client for member in cell.members)},"
+            f"silent={int(cell.id in (view._silent_cells or ()))}")
+        for number, cell in enumerate(view._cluster.map.cells if view._cluster else (), 1)
+    }
+
+
+def _move(view: View) -> str | None:
+    if view._cluster and view._cluster.phase in (PHASE_LOADING, PHASE_READY) and (move := view._cluster.map.move):
+        return f"source={move.source:#018x},slots={_spaced(move.slots)}"
+    return None
+
+
+def _preferred(view: View) -> str | None:
+    standing = next((STANDINGS[each.standing] for each in view.cell.replicas if each.name == view.cell.prefer), "none")
+    return view.cell.prefer and f"name={view.cell.prefer},standing={standing}"
 
 
 def _causes(view: View) -> Fields:
@@ -593,18 +628,29 @@ errorstats_section = Section(
 cluster_section = Section(
     "Cluster",
     Field("cluster_enabled", lambda v: int(not v.cell.is_standalone), AS_IN_REDIS),
+    Field("cluster_awaited", lambda v: int(v._cluster is None) if v.cell.cluster else None,
+          "Only with `[cell] cluster = true`. 1 while the cell is in no cluster, and so serves no keys.",
+          metric="fastpaxos_cluster_awaited"),
     Field("cluster_id", lambda v: v._cluster and v._cluster.map.cluster,
           "The id of the cell's [cluster](cluster.md). A single cell lacks this field and the next ones."),
     Field("cluster_cells", lambda v: v._cluster and 1 + len(v._cluster.map.cells),
           "This cell, and the others that it knows.", metric="fastpaxos_cluster_cells"),
-    Field("cluster_cells_silent", lambda v: v._cluster and v._silent_cells,
+    Field("cluster_cells_silent", lambda v: v._cluster and len(v._silent_cells or ()),
           "At the master: the other cells that don't answer it.", metric="fastpaxos_cluster_cells_silent"),
-    Field("cluster_slots_owned", lambda v: v._cluster and count(owned(v._cluster.map.ranges, v._cluster.map.own)),
+    Field("cluster_slots_owned", lambda v: v._cluster and count(v._slots[v._cluster.map.own]),
           "The slots of this cell.", metric="fastpaxos_cluster_slots"),
+    Field("cluster_slot_ranges", lambda v: v._cluster and _spaced(v._slots[v._cluster.map.own]),
+          "The same as ranges, with spaces between them."),
+    Field("cluster_cellN", _other_cells,
+          "Each other cell as this one knows it: `id`, `name`, `slots`, the addresses for `clients` with its last "
+          "master's first, and at the master whether it is `silent`."),
     Field("cluster_phase", lambda v: v._cluster and PHASES[v._cluster.phase],
           "`idle`; `loading`, then `ready`, as the target of a move; `sweeping` while it deletes foreign keys."),
     Field("cluster_moving", lambda v: v._cluster and int(v._cluster.phase != PHASE_IDLE),
           "1 in any phase but `idle`.", metric="fastpaxos_cluster_moving"),
+    Field("cluster_move", _move, "At the target of a move: the id of its `source`, and its `slots`."),
+    Field("cluster_sending", lambda v: v._cluster and int(v._is_moving and v._cluster.phase == PHASE_IDLE),
+          "1 at the master of a cell while another one copies keys from it.", metric="fastpaxos_cluster_sending"),
     Field("cluster_suspended", lambda v: v._cluster and int(v._cluster.is_suspended),
           "1 from a restore or recovery until `cluster repair`: it serves no keys.",
           metric="fastpaxos_cluster_suspended"),
@@ -620,6 +666,8 @@ cell_section = Section(
     Field("cell_id", lambda v: f"{v.cell.id:#018x}", "The cell's id."),
     Field("generation", lambda v: v.generation, "It rises with each `recover` and `restore`; 0 before the first."),
     Field("master", lambda v: v.master.name if v.master else "", "The master's name; empty while none is known."),
+    Field("preferred_master", _preferred,
+          "Only with `[cell] prefer`: that `name`, and its `standing`, which is `none` if no member has it."),
     Field("level", lambda v: v.levels.current, "The cell's level, at the last instance that this replica has applied.",
           metric="fastpaxos_level"),
     Field("level_needed", lambda v: v.levels.needed,
