@@ -8,7 +8,7 @@ import pytest
 from rich.console import Console
 from tests.kit import ROOT
 
-from fastpaxos_live.cli.doctor import CHECK_OF, CHECKS, NEED_ALL, diagnosis
+from fastpaxos_live.cli.doctor import _OF_CLUSTER, CHECK_OF, CHECKS, NEED_ALL, diagnosis
 from fastpaxos_live.cli.health import confirmed
 from fastpaxos_live.cli.query import Asker, Info, Member, Survey, info_of, members_of, parse_info
 from fastpaxos_live.cli.status import cell_table, look, report
@@ -303,9 +303,12 @@ def test_a_learner_is_listed_and_neither_counts_nor_degrades() -> None:
 
 
 def test_each_documented_cause_belongs_to_a_check_of_the_doctor() -> None:
-    table = (ROOT / "docs/health.md").read_text().partition("| severity | kind |")[2].partition("\n\n")[0]
-    kinds = {kind for row in table.splitlines()[2:] for kind in re.findall("`(.*?)`", row.split("|")[2])}
-    assert kinds == CHECK_OF.keys() - {"no_master", "replica", "secret", "import"}  # which only show from outside
+    of_cell, of_cluster = (
+        {kind for row in table.partition("\n\n")[0].splitlines()[2:]
+         for kind in re.findall("`(.*?)`", row.split("|")[2])}
+        for table in (ROOT / "docs/health.md").read_text().split("| severity | kind |")[1:])
+    assert of_cell == CHECK_OF.keys() - {"no_master", "replica", "secret", "import"}  # which only show from outside
+    assert of_cluster == {kind for _, kinds in _OF_CLUSTER.values() for kind in kinds.split()}
 
 
 class Answers(Asker):

@@ -13,8 +13,21 @@ from ..host.tolerance import NOTE, PROBLEM, WARNING
 from ..spec.levels import LEVEL_FACTS
 from . import health
 from .errors import CommandFailed
-from .query import Asker, Survey
-from .status import _COPYING, _SHOWN_DOWN, ADDRESS, DEFAULT, NO_MASTER, TOLERATES, TWO_SECRETS, look, text, title
+from .query import Asker
+from .status import (
+    _COPYING,
+    _SHOWN_DOWN,
+    ADDRESS,
+    DEFAULT,
+    NO_MASTER,
+    TOLERATES,
+    TWO_SECRETS,
+    _cluster_table,
+    _Survey,
+    look,
+    text,
+    title,
+)
 from .terminal import output
 
 OK, FAILED, UNKNOWN = "ok", "failed", "unknown"
@@ -42,6 +55,16 @@ CHECK_OF = {kind: name for name, (_, kinds) in CHECKS.items() for kind in kinds.
 NEED_ALL = ("links", "hosts", "disks", "clocks", "versions", "secret", "state")  # can't pass if a voter is silent ...
 NEED_FACTS = ("hosts", "clocks")  # ... or unless a master has the facts of all
 
+_OF_CLUSTER = {
+    "cells": ("each cell of the cluster answers, and has its full tolerance",
+              "cell_silent cell_no_master cell_degraded cell_unreachable"),
+    "slots": ("each slot has a cell that is in service", "no_map suspended wiped foreign unowned"),
+    "functions": ("the cells have the same functions", "functions"),
+    "users": ("the cells have the same users", "users"),
+    "settings": ("each cell has `cluster = true`, and prefers only a member", "unguarded prefer"),
+    "masters": ("the masters are spread over the machines", "crowded"),
+}  # fmt: skip
+
 Finding = dict[str, Any]
 
 
@@ -52,10 +75,12 @@ def doctor(
     """Check everything that a cell's fault tolerance rests on, and say what to do.
 
     Exit code 1 means that something is wrong, even if the cell serves with its full tolerance: an even number of
-    voters, a shared host, a lease shorter than six syncs, a wrong clock. It changes nothing.
+    voters, a shared host, a lease shorter than six syncs, a wrong clock. For a cell in a cluster it checks that,
+    too. It changes nothing.
     """
     with closing(Asker()) as asker:
-        report = health.check(partial(look, Survey(asker, address)))
+        cell = _Survey(asker, address)
+        report = cell.with_cluster(health.check(partial(look, cell)))
     result = diagnosis(report)
     if as_json:
         print(json.dumps(result, indent=2))
@@ -86,9 +111,22 @@ def diagnosis(report: health.Report) -> dict[str, Any]:
         {"name": name, "asks": asks, "result": result(name), "findings": found[name]}
         for name, (asks, _) in CHECKS.items()
     ]  # fmt: skip
-    same = ("cell", "master", "failures_tolerated", "failures_configured", "host_failures_tolerated")
-    return {key: report[key] for key in same} | {
+    same = ("cell", "master", "failures_tolerated", "failures_configured", "host_failures_tolerated", "cluster")
+    checks += _cluster_checks(report["cluster"]) if "cluster" in report else []
+    return {key: report[key] for key in same if key in report} | {
         "ok": all(check["result"] != FAILED for check in checks), "checks": checks}
+
+
+def _cluster_checks(cluster: dict[str, Any]) -> list[dict[str, Any]]:
+    checks = []
+    has_all = cluster["id"] and all(cell["master"] for cell in cluster["cells"])
+    for name, (asks, kinds) in _OF_CLUSTER.items():
+        found = [cause for cause in cluster["causes"] if cause["kind"] in kinds.split()]
+        is_known = name in cluster["compared"] if name in ("functions", "users") else has_all
+        has_failed = any(cause["severity"] != NOTE for cause in found)
+        result = FAILED if has_failed else NOTE if found else OK if is_known else UNKNOWN
+        checks.append({"name": name, "asks": asks, "result": result, "findings": found})
+    return checks
 
 
 def findings(report: health.Report) -> list[Finding]:
@@ -126,4 +164,6 @@ def listing(result: dict[str, Any]) -> Group:
             lines.append(Text(text(head + finding["text"]), "" if is_note else "yellow"))
             if finding["remedy"]:
                 lines.append(Text(text(f"{' ' * INDENT}-> {finding['remedy']}")))
+    if "cluster" in result:
+        return Group(*lines, "", _cluster_table(result["cluster"], has_causes=False))
     return Group(*lines)

@@ -6,7 +6,10 @@ import re
 import shlex
 import shutil
 import sys
+from collections import Counter
+from collections.abc import Mapping
 from contextlib import ExitStack, suppress
+from dataclasses import replace
 from pathlib import Path
 from typing import Annotated, Any
 
@@ -16,19 +19,21 @@ import typer
 from ..server.access.password import read_password
 from ..server.access.secret import make_secret, read_secret
 from ..server.config import CellConfig, ConfigError, parse_cell_id, parse_config, parse_fsync, parse_listen
-from ..server.layout import PORT, Place, parse_places
+from ..server.layout import _NUMBER, PORT, Place, _places_of_cells, parse_places
 from ..server.settings import _SENTINEL_NAME, NAME
-from ..text import escape, quoted
+from ..spec.cluster import CELLS_MAX
+from ..text import escape, parse_address, quoted
 from ..text.hosts import is_loopback
 from ..text.passwords import PASSWORD
 from ..text.tls import CA, CA_FILE
 from .errors import CommandFailed
 from .files import sync
-from .local import CONFIG, DRAFT, RESTORED, SECRET, cell_id_text, lock_directory, write
+from .local import _CLUSTER, _CLUSTER_DRAFT, CONFIG, DRAFT, RESTORED, SECRET, cell_id_text, lock_directory, write
 
 PASSWORD_FILE = "password"
 TLS_DIR = "tls"
 _MACHINES = "machines"  # with TLS: it has a directory for each replica, without the keys of others
+_FIRST_OF_CLUSTER = "cell-1.toml"
 PRIVILEGED_BELOW = 1024  # ports that Linux lets only root bind, by default
 HEAD = "# Written by `fastpaxos-live init`, and the same on every machine. docs/configuration.md has all settings.\n"
 COMMENTS = {
@@ -38,6 +43,9 @@ COMMENTS = {
     "tls_dir": "the certificates; all ports demand TLS",
     "bootstrap": "only all replicas together found the cell, so `serve --new` is safe at every start",
     "insecure": "no passwords: whoever reaches the ports can read and write all data",
+    "cluster": "it serves no keys until it is in its cluster",
+    "prefer": "its usual master, so that the masters are spread over the machines",
+    "cells_per_machine": "divides the default memory limits",
 }
 
 
@@ -58,12 +66,23 @@ def init(
         "--no-password", help="Let whoever reaches the ports read and write all data.")] = False,
     as_json: Annotated[bool, typer.Option("--json", help="Print JSON.")] = False,
     tls: Annotated[bool, typer.Option("--tls", help="Encrypt all connections: make a CA, and certificates.")] = False,
+    cells: Annotated[int | None, typer.Option(
+        min=1, max=CELLS_MAX, help="Write cell-1.toml and so on, for a cluster of this many cells.")] = None,
 ) -> None:
     """Write the configuration, the secret and the password of a new cell, and print how to start it.
 
     PORT is for clients: 7001 by default, or the next free one for more replicas on a host. Peer ports are 1000 higher
     and admin ports 2000. No file is overwritten.
+
+    With --cells, each cell has a replica at each HOST, on the next free ports. In NAME, HOST and --data, `{cell}`
+    stands for the cell's number.
     """
+    if cells is not None:
+        if cell_id is not None:
+            raise ConfigError("--id is for one cell: with --cells, put each cell's id into its file afterwards")
+        said, lines = _init_cluster(
+            " ".join(replicas), cells, out, cell, data, fsync, listen, no_password=no_password, tls=tls)
+        return _print(said, lines, as_json)
     places = parse_places(" ".join(replicas))
     check_hosts(places)
     rows = [place.row() | {"data": data_of(place, places, data)} for place in places]
@@ -72,13 +91,17 @@ def init(
     config = parse_config(text, out / CONFIG)
     warnings = warnings_of(config, kept=create(out, text, config))
     said = describe(config, out, warnings, [row["data"] for row in rows])
+    _print(said, instructions(said, places, out), as_json)
+
+
+def _print(said: dict[str, Any], lines: list[str], as_json: bool) -> None:
     if as_json:
         print(json.dumps(said, indent=2))
         return
-    for line in instructions(said, places, out):
+    for line in lines:
         print(escape(line))
     sys.stdout.flush()
-    for warning in warnings:
+    for warning in said["warnings"]:
         print(escape(f"Warning: {warning}"), file=sys.stderr)
 
 
@@ -144,12 +167,19 @@ def create(out: Path, text: str, config: CellConfig) -> list[str]:
 
     The configuration comes last: after a crash there are at most the others, which the next attempt uses.
     """
+    return _create(out, {CONFIG: (text, config)})
+
+
+def _create(out: Path, files: Mapping[str, tuple[str, CellConfig]]) -> list[str]:
+    # The cells of these files share all others.
+    configs = [config for _, config in files.values()]
+    config = replace(configs[0], replicas=tuple(replica for each in configs for replica in each.replicas))
     if out.exists() and not out.is_dir():
         raise CommandFailed(f"{out} is not a directory: --out names the one for {CONFIG} and {SECRET}")
     is_new = not os.path.lexists(out)
     with ExitStack() as lock, ExitStack() as undo:
         lock.callback(os.close, lock_directory(out))
-        for name in (CONFIG, DRAFT, RESTORED):
+        for name in (*files, CONFIG, DRAFT, RESTORED, _FIRST_OF_CLUSTER, _CLUSTER, _CLUSTER_DRAFT):
             if os.path.lexists(out / name):
                 raise CommandFailed(f"{out / name} exists, and is never overwritten: choose another --out")
         if is_new:
@@ -165,15 +195,17 @@ def create(out: Path, text: str, config: CellConfig) -> list[str]:
         read_password(config)
         if config.tls_dir is not None:
             make_certificates(out / TLS_DIR, config, undo)
-        undo.callback(remove, out / CONFIG)
+        name = next(iter(files))
         try:
             if _has_machines(config):
-                _make_machines(out, text, config, undo)
-            write(out / CONFIG, text)
+                _make_machines(out, files, undo)
+            for name, (text, _) in files.items():
+                undo.callback(remove, out / name)
+                write(out / name, text)
             if is_new:
                 sync(out.absolute().parent)
         except OSError as error:
-            raise CommandFailed(f"{out / CONFIG}: {error.strerror}") from None
+            raise CommandFailed(f"{out / name}: {error.strerror}") from None
         undo.pop_all()
     return kept
 
@@ -187,29 +219,31 @@ def make_certificates(directory: Path, config: CellConfig, undo: ExitStack) -> N
     undo.callback(shutil.rmtree, directory, ignore_errors=True)
     authority = new_authority()
     authority.save(directory, "ca")
-    for replica in config.replicas:
-        for_replica(authority, replica.name, [replica.client.host]).save(directory, f"replica-{replica.name}")
+    for name in dict.fromkeys(replica.name for replica in config.replicas):  # the cells of a cluster may share names
+        hosts = [replica.client.host for replica in config.replicas if replica.name == name]
+        for_replica(authority, name, hosts).save(directory, f"replica-{name}")
 
 
 def _has_machines(config: CellConfig) -> bool:
     return config.tls_dir is not None and not all(is_loopback(each.client.host) for each in config.replicas)
 
 
-def _make_machines(out: Path, text: str, config: CellConfig, undo: ExitStack) -> None:
+def _make_machines(out: Path, files: Mapping[str, tuple[str, CellConfig]], undo: ExitStack) -> None:
     # Raises CommandFailed, OSError.
     if os.path.lexists(machines := out / _MACHINES):
         raise CommandFailed(f"{machines} exists, and is never overwritten: move it away, or choose another --out")
     machines.mkdir()
     undo.callback(shutil.rmtree, machines, ignore_errors=True)
-    for replica in config.replicas:
-        own = machines / replica.name
-        (own / TLS_DIR).mkdir(parents=True)
-        names = [SECRET, PASSWORD_FILE] if config.password_file else [SECRET]
-        names += [f"{TLS_DIR}/{name}" for name in (CA, f"replica-{replica.name}.crt", f"replica-{replica.name}.key")]
-        for name in names:
-            (own / name).touch(0o600)  # or others could open the copy before it has its mode
-            shutil.copy(out / name, own / name)
-        write(own / CONFIG, text)
+    for file, (text, config) in files.items():
+        for replica in config.replicas:
+            own, stem = machines / replica.name, f"replica-{replica.name}"
+            (own / TLS_DIR).mkdir(parents=True, exist_ok=True)
+            names = [SECRET, PASSWORD_FILE] if config.password_file else [SECRET]
+            names += [f"{TLS_DIR}/{name}" for name in (CA, f"{stem}.crt", f"{stem}.key")]
+            for name in names:
+                (own / name).touch(0o600)  # or others could open the copy before it has its mode
+                shutil.copy(out / name, own / name)
+            write(own / file, text)
 
 
 def remove(path: Path) -> None:
@@ -240,7 +274,7 @@ def warnings_of(config: CellConfig, *, kept: list[str]) -> list[str]:
 
 def describe(config: CellConfig, out: Path, warnings: list[str], data: list[str]) -> dict[str, Any]:
     """Return the result, as --json prints it."""
-    serve = ["fastpaxos-live", "serve", "--config", str(out / CONFIG), "--name"]
+    serve = ["fastpaxos-live", "serve", "--config", str(out / config.path.name), "--name"]
     replicas = [
         {
             "name": each.name, "client": str(each.client), "peer": str(each.peer), "admin": str(each.admin),
@@ -250,9 +284,9 @@ def describe(config: CellConfig, out: Path, warnings: list[str], data: list[str]
         for each, directory in zip(config.replicas, data, strict=True)
     ]  # fmt: skip
     return {
-        "config": str(out / CONFIG), "secret": str(out / SECRET), "cell": config.name, "id": cell_id_text(config.id),
-        "insecure": config.insecure, "failures_tolerated": len(replicas) - config.quorum, "warnings": warnings,
-        "password_file": config.password_file and str(out / PASSWORD_FILE), "replicas": replicas,
+        "config": str(out / config.path.name), "secret": str(out / SECRET), "cell": config.name,
+        "id": cell_id_text(config.id), "insecure": config.insecure, "failures_tolerated": len(replicas) - config.quorum,
+        "warnings": warnings, "password_file": config.password_file and str(out / PASSWORD_FILE), "replicas": replicas,
         "ca_file": config.tls_dir and str(out / TLS_DIR / CA),
     }  # fmt: skip
 
@@ -287,3 +321,77 @@ def instructions(said: dict[str, Any], places: list[Place], out: Path) -> list[s
     clients = ",".join(replica["client"] for replica in said["replicas"])
     lines += ["", f"Clients that survive a failover take {clients} as Sentinels, for the master {_SENTINEL_NAME}."]
     return [*lines, "", f"The cell begins once all its replicas run. `{status}` shows it."]
+
+
+# --- --cells: a configuration for each cell, with one secret, one password and one CA
+def _init_cluster(
+    replicas: str, count: int, out: Path, name: str, data: str | None, fsync: str, listen: str, *, no_password: bool,
+    tls: bool,
+) -> tuple[dict[str, Any], list[str]]:
+    """Write the files; return what --json prints, and the lines that say what to do next. Raises as `create` does."""
+    cells = _places_of_cells(replicas, count)
+    sharing = Counter(machine for places in cells for machine in {place.machine for place in places})
+    files, directories = {}, []
+    for number, places in enumerate(cells, 1):
+        check_hosts(places)
+        table = cell_table(places, f"{name}-{number}", None, fsync, listen, no_password=no_password)
+        table |= {"tls_dir": TLS_DIR} if tls else {}
+        table |= {
+            "cluster": True, "prefer": places[(number - 1) % len(places)].name,
+            "cells_per_machine": max(sharing[place.machine] for place in places)}
+        directories.append([_data_in_cluster(place, places, data, number) for place in places])
+        text = commented(table, [one.row() | {"data": path} for one, path in zip(places, directories[-1], strict=True)])
+        file = f"cell-{number}.toml"
+        files[file] = text, parse_config(text, out / file)
+    kept = _create(out, files)
+    described: list[dict[str, Any]] = [
+        describe(config, out, warnings_of(config, kept=kept), paths) | {"prefer": config.prefer}
+        for (_, config), paths in zip(files.values(), directories, strict=True)]
+    said = {key: described[0][key] for key in ("secret", "password_file", "ca_file", "insecure", "warnings")} | {
+        "cells": described,
+        "command": ["fastpaxos-live", "cluster", "add", *(cell["replicas"][0]["client"] for cell in described)]}
+    return said, _cluster_instructions(said, out)
+
+
+def _data_in_cluster(place: Place, places: list[Place], data: str | None, number: int) -> str:
+    if data is None:
+        return f"data-{number}-{place.name}"
+    if _NUMBER in data or not data.strip():
+        return data_of(place, places, data.replace(_NUMBER, str(number)))
+    return data_of(place, places, os.path.join(data, f"cell-{number}"))
+
+
+def _cluster_instructions(said: dict[str, Any], out: Path) -> list[str]:
+    cells = said["cells"]
+    configs = " to ".join(dict.fromkeys((cells[0]["config"], cells[-1]["config"])))
+    certificates = said["ca_file"] and f"the certificates in {out / TLS_DIR}"
+    *names, last = filter(None, (configs, said["secret"], said["password_file"], certificates))
+    lines = [f"Wrote {', '.join(names)} and {last}.", ""]
+    runs, copies = [], []
+    for cell in cells:
+        for replica in cell["replicas"]:
+            host, command = parse_address(replica["client"]).host, replica["command"]
+            if replica["directory"]:
+                target = f"[{host}]:" if ":" in host else f"{host}:"
+                copies.append(shlex.join(["scp", "-rp", replica["directory"], target]))
+                there = f"{replica['name']}/{Path(cell['config']).name}"
+                command = [there if word == cell["config"] else word for word in command]
+            runs.append((host, shlex.join(command)))
+    if copies:
+        lines += ["Copy to each machine only its own directory:", *(f"  {copy}" for copy in dict.fromkeys(copies))]
+        lines.append("Run there, at every start:")
+    elif all(is_loopback(host) for host, _ in runs):
+        lines.append("Run each replica, with the same line at every start:")
+    else:
+        lines.append(f"Copy the directory {out} to each machine (scp -rp), and run there, at every start:")
+    width = max(len(line) for _, line in runs)
+    lines += [f"  {line:<{width}}   # on {host}" for host, line in sorted(runs, key=lambda run: run[0])]
+    if said["ca_file"]:
+        lines += ["", f"A client needs only {said['ca_file']}. Keep {out / TLS_DIR / 'ca.key'} off the replicas' "
+                  "machines: it issues certificates."]
+    variables = {f"{PASSWORD}_FILE": said["password_file"], CA_FILE: said["ca_file"]}
+    return [
+        *lines, "", "The cells serve no keys until you join them, once all replicas run:",
+        *(f"  export {name}={shlex.quote(path)}" for name, path in variables.items() if path),
+        f"  {shlex.join(said['command'])}", "",
+        f"`fastpaxos-live status {said['command'][3]}` shows the cluster. Clients must be in cluster mode."]

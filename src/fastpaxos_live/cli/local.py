@@ -12,6 +12,7 @@ import shutil
 import sys
 from contextlib import ExitStack, closing
 from pathlib import Path
+from typing import Any
 
 import tomli_w
 
@@ -45,6 +46,8 @@ DRAFT = "cell.toml.new"
 RESTORED = "cell.toml.restored"  # during a `restore` the configuration to come, and then the one before
 SECRET = "secret"
 HOST = "127.0.0.1"
+_CLUSTER = "cluster.toml"  # in place of all these: the directory has one for each cell of a cluster
+_CLUSTER_DRAFT = "cluster.toml.new"
 
 
 def lock_directory(directory: Path) -> int:
@@ -182,6 +185,10 @@ def state_of(path: Path) -> str:
 
 def create_cell(directory: Path, replicas: int, port: int, fsync: FsyncPolicy) -> None:
     """Write the configuration, and format each replica's directory. Raises CommandFailed."""
+    _create_cell(directory, config_text(replicas, port, fsync))
+
+
+def _create_cell(directory: Path, text: str) -> None:
     try:
         draft = directory / DRAFT
         if not draft.exists():
@@ -189,7 +196,7 @@ def create_cell(directory: Path, replicas: int, port: int, fsync: FsyncPolicy) -
                 raise CommandFailed(f"a `restore` of {directory} was interrupted: repeat it")
             if not is_empty(directory, f"{DRAFT}.part"):
                 raise CommandFailed(f"{directory} is neither empty nor the directory of a cell")
-            write(draft, config_text(replicas, port, fsync))
+            write(draft, text)
         cell = load_config(draft)
         if cell.secret is not None:
             make_secret(cell.secret)
@@ -209,7 +216,11 @@ def create_cell(directory: Path, replicas: int, port: int, fsync: FsyncPolicy) -
 
 def config_text(replicas: int, port: int, fsync: FsyncPolicy, cell_id: int = 0) -> str:
     """Return the configuration of a new cell, with a random id if none is given."""
-    cell = {"name": "local", "id": cell_id_text(cell_id), "fsync": str(fsync), "secret": SECRET}
+    return _config_text(replicas, port, {"name": "local", "id": cell_id_text(cell_id), "fsync": str(fsync)})
+
+
+def _config_text(replicas: int, port: int, settings: dict[str, Any]) -> str:
+    cell = settings | {"secret": SECRET}
     members = [Place(f"r{i + 1}", HOST, port + i).row() | {"data": f"r{i + 1}"} for i in range(replicas)]
     comment = "# A local cell, created by `fastpaxos-live up`. docs/configuration.md explains each key.\n"
     return comment + tomli_w.dumps({"cell": cell, "replica": members})

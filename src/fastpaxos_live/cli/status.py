@@ -10,14 +10,19 @@ from typing import Annotated, Any
 import typer
 from rich.cells import cell_len
 from rich.console import Console, ConsoleOptions, Group, RenderResult
+from rich.filesize import decimal
 from rich.table import Table
 from rich.text import Text
 
+from ..host._cluster.slots import count, slots_text
 from ..host.tolerance import NOTE, PROBLEM, survived
 from ..server.readiness import WAITS
+from ..spec.cluster import SLOTS_OF_CLUSTER
 from ..spec.levels import LEVEL_FACTS
 from ..text import escape
 from . import health
+from ._cluster.overview import SERVING, overview
+from ._cluster.survey import Reading
 from .choices import seconds_option
 from .errors import CommandFailed
 from .query import FIRST_VERSION, LEVELS, Asker, Info, Member, Survey, causes_of, find_master
@@ -42,8 +47,9 @@ _COPYING = (
     "a copy from Redis is unfinished, so no key expires: `fastpaxos-live import` ends it with --cutover or --abandon")
 
 ROLE_STYLES = {"master": "bold green", "candidate": "yellow", "down": "bold red"}
-AT_LEFT = ("name", "client", "role", "voting", "version")
-OPTIONAL = ("seqno", "lease", "epoch", "committed", "voting", "applied")  # a narrow terminal drops them in order
+AT_LEFT = ("name", "client", "role", "voting", "version", "cell", "state", "ranges", "master")
+# A narrow terminal drops them in order.
+OPTIONAL = ("seqno", "lease", "epoch", "committed", "voting", "applied", "ranges", "memory", "keys")
 GAP = 2  # between two columns
 
 
@@ -59,20 +65,46 @@ def status(
 
     Exit code 1 means that no replica answered. With --check or --wait, 0 means that the cell serves and has no problem,
     3 that it serves but has one, and 1 that it does not serve. A narrow terminal gets fewer columns.
+
+    For a cell in a cluster it also shows all cells. The exit code is still that of the one cell.
     """
     is_checked = check or wait is not None
     with closing(Asker()) as asker:
-        cell = Survey(asker, address)
+        cell = _Survey(asker, address)
         result = health.check(partial(look, cell), wait or 0) if is_checked else _surveyed(cell)
+    result = cell.with_cluster(result)
     if as_json:
         print(json.dumps(result, indent=2))
     elif result["replicas"]:
         console = output()
         console.print(cell_table(result), soft_wrap=not console.is_terminal)
+        if "cluster" in result:
+            console.print("", _cluster_table(result["cluster"]), soft_wrap=not console.is_terminal)
     else:
         raise CommandFailed(result["problems"][0])
     if is_checked:
         raise typer.Exit(health.EXIT_CODES[result["health"]])
+
+
+class _Survey(Survey):
+    """Keeps its last answers, from which the other cells of a cluster are found."""
+
+    _last: tuple[str, list[Member], list[Info | None]]
+
+    def ask(self) -> tuple[str, list[Member], list[Info | None]]:
+        self._last = super().ask()
+        return self._last
+
+    def with_cluster(self, result: dict[str, Any]) -> dict[str, Any]:
+        """Return the last report, with the key `cluster` if the cell is in one or waits for one."""
+        if not result["replicas"] or self._first is None:
+            return result
+        name, members, infos = self._last
+        own = [info for info in infos if info and info["cell_id"] == self._first["cell_id"]]
+        if not any("cluster_id" in info or "cluster_awaited" in info for info in own):
+            return result
+        reading = Reading(self._first["cell_id"], name, members, infos)
+        return result | {"cluster": overview([reading], self._asker._login, report)}
 
 
 def look(cell: Survey) -> dict[str, Any]:
@@ -387,3 +419,41 @@ def _values(row: dict[str, Any], rates: dict[str, float] | None) -> dict[str, ob
 def text(value: object) -> str:
     """Return a value for a terminal. It may be anything that the other end of a connection sent."""
     return "-" if value is None else escape(str(value))
+
+
+def _cluster_table(cluster: dict[str, Any], *, has_causes: bool = True) -> Group:
+    """Return the result of `overview` as a table."""
+    columns: dict[str, list[Text]] = {}
+    for row in cluster["cells"]:
+        for heading, value in _cell_values(row).items():
+            style = "bold red" if heading == "state" and value != SERVING else ""
+            columns.setdefault(heading, []).append(Text(text(value), style))
+    lines = [Text(text(line)) for row in cluster["cells"] if (line := _activity(row))]
+    for cause in cluster["causes"] if has_causes else ():
+        is_problem = cause["severity"] == PROBLEM
+        head, style = ("! ", "yellow") if is_problem else (f"{cause['severity']}: ", "")
+        lines += [Text(text(head + cause["text"]), style), Text(text(f"-> {cause['remedy']}"))]
+    cells = f"{len(cluster['cells'])} cell{'s' * (len(cluster['cells']) != 1)}"
+    title = f"cluster {cluster['id'] or 'none'}: {cells}, {cluster['slots_served']} of {SLOTS_OF_CLUSTER} slots served"
+    return Group(Text(text(title)), Columns(columns), *lines)
+
+
+def _cell_values(row: dict[str, Any]) -> dict[str, object]:
+    is_up = row["keys"] is not None
+    return {
+        "cell": row["name"], "state": row["state"], "slots": row["slot_count"], "ranges": slots_text(row["slots"], 2),
+        "keys": f"{row['keys']:,}" if is_up else None, "memory": decimal(row["used_memory"]) if is_up else None,
+        "master": row["master"], "client": row["address"],
+        "tolerates": f"{row['failures_tolerated']} of {row['failures_configured']}" if row["master"] else None,
+    }  # fmt: skip
+
+
+def _activity(row: dict[str, Any]) -> str:
+    if move := row["move"]:
+        verb = "copies" if row["phase"] == "loading" else "has copied, and waits for,"
+        done = f": {move['keys']:,} keys and {decimal(move['bytes'])} so far" if move["keys"] is not None else ""
+        slots = f"{count(move['slots'])} slots ({slots_text(move['slots'], 4)})"
+        return f"{row['name']} {verb} {slots} from {move['source']}{done}"
+    if row["phase"] == "sweeping":
+        return f"{row['name']} deletes keys of other cells"
+    return f"{row['name']} sends keys to another cell" if row["sending"] else ""

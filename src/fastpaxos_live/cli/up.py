@@ -8,14 +8,16 @@ import signal
 import subprocess
 import sys
 import time
-from collections.abc import Iterator
-from contextlib import contextmanager
+from collections.abc import Iterator, Sequence
+from contextlib import closing, contextmanager
 from dataclasses import replace
 from pathlib import Path
 from typing import Annotated, Any
 
 import typer
+from rich.console import Group
 from rich.live import Live
+from rich.text import Text
 
 from ..host.exits import AGAIN, STAY_DOWN
 from ..login import Login, Trust
@@ -23,14 +25,19 @@ from ..server.access.password import read_password
 from ..server.config import CellConfig, parse_fsync
 from ..server.environment import ignored_by_up, local_environment
 from ..server.members import on_this_machine
+from ..spec.cluster import CELLS_MAX
 from ..spec.levels import LEVEL_MAX
 from ..text import escape
+from ._cluster.local import open_cells
+from ._cluster.overview import overview
+from ._cluster.survey import Reading
 from .choices import Core
 from .errors import CommandFailed
-from .local import CONFIG, lock_directory, open_cell
-from .query import Asker, Member
+from .files import sync
+from .local import _CLUSTER, _CLUSTER_DRAFT, CONFIG, cell_id_text, lock_directory, open_cell
+from .query import Asker, Info, Member
 from .serve import choose_core
-from .status import cell_table, report
+from .status import _cluster_table, cell_table, report
 from .terminal import output
 
 POLL_S = 0.1  # until the cell is ready
@@ -45,6 +52,7 @@ BACKOFF_S = 0.1  # ... which begins with this, and doubles each time ...
 BACKOFF_MAX_S = 5.0  # ... up to this
 REFUSED_S = 10.0  # the pause after a process that could not start: the reason may be gone by then
 TAIL_BYTES = 4096
+_ADD_LOG = "cluster.log"  # of the last `cluster add`
 FATAL = re.compile(r""" event=(['"])(?:FATAL )?(?P<message>(?:\\.|(?!\1).)*)\1$""")  # also an end that is expected
 
 STOPS = frozenset({signal.SIGINT, signal.SIGTERM, signal.SIGHUP})
@@ -73,26 +81,39 @@ def up(
     no_restart: Annotated[
         bool, typer.Option("--no-restart", help="Don't restart a replica that dies.")
     ] = False,
+    cells: Annotated[
+        int | None, typer.Option(min=1, max=CELLS_MAX, help="Run a cluster of this many cells, in DATA/cell-N.")
+    ] = None,
 ) -> None:
     """Run a local cell until Ctrl-C. The next start on the same directory continues with its data.
 
-    The first start writes DATA/cell.toml and DATA/secret. If --replicas, --port or --fsync are given later, they must
-    match that file. DATA/rN.log has the output of replica N. A replica that dies is restarted, with a back-off of up to
+    The first start writes DATA/cell.toml and DATA/secret. If --replicas, --port, --fsync or --cells are given later,
+    they must match. DATA/rN.log has the output of replica N. A replica that dies is restarted, with a back-off of up to
     5 s if it keeps dying. After a change of members, `up` runs those of the file that are left, and shows all.
     """
     policy = parse_fsync(fsync) if fsync is not None else None
     lock_directory(data)
+    live = sys.stdout.isatty() and not plain
+    if cells is not None or any((data / name).exists() for name in (_CLUSTER, _CLUSTER_DRAFT)):
+        configs = open_cells(data, cells, replicas, port, policy)
+        _check_environment(core, configs[0])
+        with closing(_ClusterSupervisor(data, configs, core, restart=not no_restart, live=live)) as cluster:
+            return cluster.run()
     is_new = not (data / CONFIG).exists()
     cell = open_cell(data, replicas, port, policy)
-    choose_core(core, cell)  # checks the environment, which the replicas will use
-    for warning in ignored_by_up():
-        print(f"fastpaxos-live: {escape(warning)}", file=sys.stderr)
-    live = sys.stdout.isatty() and not plain
+    _check_environment(core, cell)
     supervisor = Supervisor(cell, data, core, restart=not no_restart, signals=Signals(), live=live, is_new=is_new)
     try:
         supervisor.run()
     finally:
         supervisor.close()
+
+
+def _check_environment(core: Core | None, cell: CellConfig) -> None:
+    # The replicas will use it.
+    choose_core(core, cell)
+    for warning in ignored_by_up():
+        print(f"fastpaxos-live: {escape(warning)}", file=sys.stderr)
 
 
 def takes_output() -> bool:
@@ -300,6 +321,7 @@ class Supervisor:
         self.ready = False
         self.printed: set[str] = set()  # the facts printed so far that still hold
         self.rates = Rates()
+        self._infos: list[Info | None] = []  # of the members, at the last poll
 
     def follow(self) -> None:
         """Take the members that the replicas have recorded. A removed one is not started again."""
@@ -380,7 +402,7 @@ class Supervisor:
         asked.add_done_callback(lambda _: self.signals.wake())
         while not asked.done() and not self.signals.wait(self.pause(ASK_TIMEOUT_S)):
             self.supervise()
-        infos = asked.result()
+        infos = self._infos = asked.result()
         by_name = {member.name: info for member, info in zip(self.members, infos, strict=True)}
         for child in self.children:
             if (info := by_name.get(child.name)) is not None and info["process_id"] == child.pid:
@@ -447,3 +469,143 @@ class Rates:
                 rates[row["name"]] = max(0, row["operations"] - before[2]) / (now - before[0])
             self._seen[row["name"]] = (now, row["pid"], row["operations"])
         return rates
+
+
+class _ClusterSupervisor:
+    """Starts, joins, watches, shows and stops the cells."""
+
+    def __init__(
+        self, directory: Path, cells: Sequence[CellConfig], core: str | None, *, restart: bool, live: bool
+    ) -> None:
+        self._directory, self._signals = directory, Signals()
+        self._is_joined = (directory / _CLUSTER).exists()
+        self._cells = [
+            Supervisor(
+                cell, directory / f"cell-{number}", core, restart=restart, signals=self._signals, live=live,
+                is_new=not self._is_joined)
+            for number, cell in enumerate(cells, 1)]
+        self._first = self._cells[0]  # it prints for all
+        self._adding: subprocess.Popen[bytes] | None = None
+        self._add_at = 0.0  # monotonic
+
+    def run(self) -> None:
+        """Run until a stop is requested. Raises CommandFailed if a cell can't start."""
+        for cell in self._cells:
+            self._first.print_line(f"{cell.cell.name}: clients {_clients(cell)}, page {_page(cell)}")
+        for child in (child for cell in self._cells for child in cell.children[:1]):
+            child.start()
+        if any(cell.children[1:] for cell in self._cells) and self._signals.wait(HEAD_START_S):
+            return
+        for child in (child for cell in self._cells for child in cell.children[1:]):
+            child.start()
+        if not self._get_ready():
+            return
+        for cell in self._cells:
+            cell.ready = True
+        self._first.print_line(f"ready: {','.join(map(_clients, self._cells))}")
+        with self._first.screen() as screen:
+            while (reports := self._poll(REFRESH_S)) is not None:
+                if takes_output():
+                    self._show(reports, screen)
+
+    def _get_ready(self) -> bool:
+        # Returns False if a stop is requested.
+        quiet_until, give_up_at = time.monotonic() + READY_S, math.inf
+        while (reports := self._poll(POLL_S)) is not None:
+            now = time.monotonic()
+            if all(map(_has_master, self._cells, reports)):
+                give_up_at = min(give_up_at, now + READY_S)
+                is_whole = all(child.answered for cell in self._cells for child in cell.children)
+                has_level = self._is_joined or all(one["level"] == LEVEL_MAX for one in reports)
+                if (now >= give_up_at or is_whole and has_level) and self._join():
+                    return True
+            if now > quiet_until and takes_output():
+                self._print(self._problems(reports))
+        return False
+
+    def _poll(self, pause_s: float) -> list[dict[str, Any]] | None:
+        # Returns the report of each cell after a pause, or None if a stop is requested.
+        reports: list[dict[str, Any]] = []
+        pause_s = min(cell.pause(pause_s) for cell in self._cells)
+        for cell in self._cells:
+            if self._signals.wait(0 if reports else pause_s):
+                return None
+            try:
+                reports.append(cell.poll())
+            except CommandFailed as error:
+                # With --no-restart, the others go on without a cell that has ended.
+                if not cell.ready or not any(child.is_running() for one in self._cells for child in one.children):
+                    raise CommandFailed(f"{cell.cell.name}: {error}") from None
+                reports.append(cell.poll())
+        return reports
+
+    def _join(self) -> bool:
+        # Returns whether the cells are joined. That takes a process, so that replicas are restarted meanwhile.
+        log = self._directory / _ADD_LOG
+        try:
+            if self._is_joined or time.monotonic() < self._add_at:
+                pass
+            elif self._adding is None:
+                with log.open("wb") as file:
+                    self._adding = subprocess.Popen(
+                        [sys.executable, "-m", "fastpaxos_live", "cluster", "add", *map(_clients, self._cells)],
+                        stdin=subprocess.DEVNULL, stdout=file, stderr=file, env=local_environment(),
+                        start_new_session=True)
+            elif self._adding.poll() == 0:
+                (self._directory / _CLUSTER_DRAFT).rename(self._directory / _CLUSTER)
+                sync(self._directory)
+                self._is_joined = True
+            elif self._adding.returncode is not None:  # the remedy may need the cells, so they go on
+                *_, last = "no output", *log.read_text(errors="replace").splitlines()
+                self._first.print_line(f"`cluster add` has failed, and will be repeated: {message_of(last)}")
+                self._adding, self._add_at = None, time.monotonic() + REFUSED_S
+        except OSError as error:
+            raise CommandFailed(f"{error.filename or log}: {error.strerror}") from None
+        return self._is_joined
+
+    def _problems(self, reports: Sequence[dict[str, Any]]) -> list[str]:
+        return [
+            f"{one['cell']}: {line}" for one in reports
+            for line in (*one["problems"], *one["hints"] * self._first.ready)]
+
+    def _show(self, reports: Sequence[dict[str, Any]], screen: Live | None) -> None:
+        readings = [Reading(cell_id_text(one.cell.id), one.cell.name, one.members, one._infos) for one in self._cells]
+        cluster = overview(readings, self._first.asker._login, report, has_details=False)
+        problems = self._problems(reports)
+        if screen:
+            lines = (Text(f"! {escape(problem)}", "yellow") for problem in problems)
+            screen.update(Group(_cluster_table(cluster), *lines), refresh=True)
+        else:
+            problems += [
+                f"{cause['text']} -> {cause['remedy']}" for cause in cluster["causes"]
+                if cause["kind"] not in ("cell_no_master", "cell_unreachable")]  # the cells' own lines tell that
+            self._print(problems, [f"master: {one['master']} of {one['cell']}" for one in reports if one["master"]])
+
+    def _print(self, problems: list[str], masters: Sequence[str] = ()) -> None:
+        self._first.print_changes({"problems": [*problems, *masters], "master": None, "hints": []})
+
+    def close(self) -> None:
+        """Stop all cells at once."""
+        if self._adding is not None:
+            self._adding.kill()
+            self._adding.wait()
+        for child in (child for cell in self._cells for child in cell.children):
+            child.terminate()
+        deadline = time.monotonic() + STOP_S
+        for cell in self._cells:
+            for child in cell.children:
+                child.wait(deadline)
+            cell.asker.close()
+
+
+def _has_master(cell: Supervisor, result: dict[str, Any]) -> bool:
+    # Another process may have the port of a replica that is about to fail for that reason.
+    return bool(result["master"]) and all(child.answered for child in cell.children if child.name == result["master"])
+
+
+def _clients(cell: Supervisor) -> str:
+    return ",".join(str(replica.client) for replica in cell.cell.replicas)
+
+
+def _page(cell: Supervisor) -> str:
+    return f"{'https' if cell.cell.tls_dir else 'http'}://{cell.cell.replicas[0].admin}/"

@@ -14,6 +14,7 @@ PORT = 7001  # for clients, by default
 PEER_OFFSET = 1000  # from a replica's port for clients to that for peers,
 ADMIN_OFFSET = 2000  # and to that for admin HTTP
 PORT_MAX = 65_535 - ADMIN_OFFSET
+_NUMBER = "{cell}"  # stands for the number of each cell of a cluster
 
 
 class Place(NamedTuple):
@@ -62,6 +63,24 @@ def parse_places(text: str) -> list[Place]:
                 raise InputError(f"{Address(host, number)} would be {other} and {use}")
         places[name] = Place(name, host, port)
     return [places[name] for name in names]
+
+
+def _places_of_cells(text: str, cells: int) -> list[list[Place]]:
+    """Parse the list for each cell of a cluster. A cell gets the next ports that the earlier ones have left free.
+
+    Raises InputError.
+    """
+    found: list[list[Place]] = []
+    taken: set[tuple[str, int]] = set()
+    for number in range(1, cells + 1):
+        places = parse_places(text.replace(_NUMBER, str(number)))
+        wanted = [(place.machine, port) for place in places for port in _ports(place.port)]
+        shift = next(n for n in count() if taken.isdisjoint((machine, port + n) for machine, port in wanted))
+        if (highest := max(place.port for place in places) + shift) > PORT_MAX:
+            raise InputError(f"cell {number} would need the port {highest}, and {PORT_MAX} is the highest for clients")
+        taken.update((machine, port + shift) for machine, port in wanted)
+        found.append([place._replace(port=place.port + shift) for place in places])
+    return found
 
 
 def _ports(first: int) -> Sequence[int]:
