@@ -40,6 +40,41 @@ groups:
           summary: "1 % of the commits of {{ $labels.job }} take more than {{ $value | humanizeDuration }}"
           description: "A commit waits for the disks and the links of a majority."
 
+  # A single cell has none of these metrics.
+  - name: fastpaxos-cluster
+    rules:
+      - alert: FastpaxosCellSuspended
+        expr: max by (job) (fastpaxos_cluster_suspended) == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.job }} was restored or recovered, and serves no keys"
+          description: "Run `fastpaxos-live cluster repair`: see docs/cluster.md#after-a-restore."
+      - alert: FastpaxosCellWithoutCluster
+        # The minimum, since a replica that rebuilds has no map either.
+        expr: min by (job) (fastpaxos_cluster_awaited) == 1
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.job }} is in no cluster, and serves no keys"
+          description: "A new cell needs `fastpaxos-live cluster add`, and one that lost its data `cluster repair`."
+      - alert: FastpaxosCellsSilent
+        expr: max by (job) (fastpaxos_cluster_cells_silent) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} other cells don't answer the master of {{ $labels.job }}"
+          description: "It misses their messages and their changes of master. `fastpaxos-live doctor` names them."
+      - alert: FastpaxosMoveStuck
+        # A long series of moves changes the number of slots all the time.
+        expr: max by (job) (fastpaxos_cluster_moving) == 1
+          unless max by (job) (changes(fastpaxos_cluster_slots[15m])) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "A move of slots at {{ $labels.job }} does not end"
+          description: "It needs a master in both cells. `fastpaxos-live status` shows it."
+
   - name: fastpaxos-replica
     rules:
       - alert: FastpaxosReplicaDown

@@ -2,6 +2,7 @@
 
 import base64
 import json
+import re
 import ssl
 import subprocess
 from contextlib import closing
@@ -37,7 +38,8 @@ SERVERS = f"""
 """
 CONTROLLERS = f"""
     kube-controller-manager --kubeconfig {HOME}/.kube/config --secure-port 0 --leader-elect=false \
-        --controllers statefulset,disruption,serviceaccount,endpointslice > /run/kube-controller-manager.log 2>&1
+        --controllers statefulset,job,disruption,serviceaccount,endpointslice \
+        > /run/kube-controller-manager.log 2>&1
 """
 
 
@@ -104,6 +106,8 @@ class Cluster:
                 self.api("DELETE", f"{PODS}/{name}?gracePeriodSeconds=0")
             elif name not in self.pods:
                 self._start(name, said)
+            elif said["spec"]["restartPolicy"] == "Never":
+                self._note_end(name)
             else:
                 self._probe(name, said["spec"])
                 service = said["spec"]["subdomain"]
@@ -124,14 +128,23 @@ class Cluster:
         for mount in container["volumeMounts"]:
             self._mount(machine, volumes[mount["name"]], mount["mountPath"], security["fsGroup"])
         assert container["securityContext"]["readOnlyRootFilesystem"] and "command" not in container
+        fields = {f"metadata.labels['{key}']": value for key, value in said["metadata"]["labels"].items()}
+        fields["metadata.name"] = name
         env = {
-            one["name"]: one.get("value") or {"metadata.name": name}[one["valueFrom"]["fieldRef"]["fieldPath"]]
+            one["name"]: one.get("value") or fields[one["valueFrom"]["fieldRef"]["fieldPath"]]
             for one in container["env"]
         }  # fmt: skip
+        arguments = [re.sub(r"\$\((\w+)\)", lambda found: env[found[1]], word) for word in container.get("args", ())]
+        if spec["restartPolicy"] == "Never":  # it gets no second look before it needs the names
+            machine.know({f"{pod}.peers.fastpaxos.svc": address for pod, address in self.endpoints("peers").items()})
         made = Container(
             machine, env, [mount["mountPath"] for mount in container["volumeMounts"] if not mount.get("readOnly")],
             "{runAsUser}:{runAsGroup}:{fsGroup}".format(**security))
-        self.pods[name] = Pod(made, made.start(container.get("args")))
+        self.pods[name] = Pod(made, made.start(arguments))
+
+    def _note_end(self, name: str) -> None:
+        if (code := self.pods[name].process.poll()) is not None:
+            self.api("PATCH", f"{PODS}/{name}/status", {"status": {"phase": "Failed" if code else "Succeeded"}})
 
     def _mount(self, machine: Machine, volume: dict[str, Any], path: str, group: int) -> None:
         """Lay out a volume as a kubelet does."""

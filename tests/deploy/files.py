@@ -87,5 +87,5 @@ def is_ignored(path: str) -> bool:
     return verdict
 
 
-def manifests() -> list[dict[str, Any]]:
-    return list(yaml.safe_load_all((DEPLOY / "kubernetes.yaml").read_text()))
+def manifests(file: str = "kubernetes.yaml") -> list[dict[str, Any]]:
+    return [one for found in yaml.safe_load_all((DEPLOY / file).read_text()) for one in found.get("items", [found])]

@@ -50,6 +50,7 @@ class Site:
         self.machines = {name: network.add(name, readable) for name in ("db1", "db2", "db3")}
         self.outsider = network.add("outsider")
         self.services = {name: Service(machine) for name, machine in self.machines.items()}
+        self._ending = network.ending
         self.foreground: dict[str, subprocess.Popen] = {}
         self.written: list[str] = []  # keys whose writes were acknowledged
         addresses = {name: machine.address for name, machine in self.machines.items()}
@@ -57,7 +58,7 @@ class Site:
             network.ending.callback(self.services[name].close)
             machine.know(addresses | {name: "127.0.1.1"})  # as Debian's installer leaves it
             add_operator(machine)
-            type_line(machine, f"cp {DEPLOY}/fastpaxos.service .")
+            type_line(machine, f"cp {DEPLOY}/*.service .")
         # The steps before the link take minutes: test_image.py runs them.
         self.install(__version__, ROOT / "src")
         self.follow(steps("deploy.md", "On several machines")[0][-1:])
@@ -86,6 +87,11 @@ class Site:
     def type(self, name: str, step: Step) -> str:
         machine, output = self.machines[name], ""
         match shlex.split(step.line, comments=True):
+            case ["sudo", "systemctl", "enable", "--now", *units] if "@" in units[0]:
+                for unit in units:
+                    service = self.services[f"{name} {unit}"] = Service(machine, unit.partition("@")[2])
+                    self._ending.callback(service.close)
+                    service.start()
             case ["sudo", "systemctl", *words]:
                 self.services[name].systemctl(*words)
             case ["scp", source, target] | ["scp", "-rp", source, target]:

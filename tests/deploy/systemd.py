@@ -12,14 +12,16 @@ from tests.deploy.machines import Machine, Sandbox, stop
 from fastpaxos_live.testing import wait_until
 
 UNIT = "/etc/systemd/system/fastpaxos.service"
+TEMPLATE = "/etc/systemd/system/fastpaxos@.service"
 NOTIFY = "/run/notify"
 
 
 class Service:
-    """The service `fastpaxos`."""
+    """The service `fastpaxos`, or an instance of its template."""
 
-    def __init__(self, machine: Machine) -> None:
+    def __init__(self, machine: Machine, instance: str = "") -> None:
         self.machine = machine
+        self._instance, self._notify = instance, NOTIFY + instance
         self.wrapper: list[str] = []  # words before those of ExecStart
         self.notes: list[str] = []  # the notifications since the last start
         self.exits: list[int] = []  # the codes of all exits that nobody asked for
@@ -27,9 +29,9 @@ class Service:
         self._lock = threading.Lock()  # for _process
         self._is_closed = False
         self._socket = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
-        self._socket.bind(str(machine.path(NOTIFY)))
+        self._socket.bind(str(machine.path(self._notify)))
         self._socket.settimeout(0.2)
-        machine.path(NOTIFY).chmod(0o777)
+        machine.path(self._notify).chmod(0o777)
         self._thread = threading.Thread(target=self._supervise, daemon=True)
         self._thread.start()
 
@@ -68,7 +70,8 @@ class Service:
             assert how != signal.SIGTERM or code in (0, -signal.SIGTERM), f"{self.machine.name} stopped with {code}"
 
     def _launch(self) -> None:
-        unit = self._unit = Unit(self.machine.path(UNIT).read_text().replace("%l", self.machine.name))
+        text = self.machine.path(TEMPLATE if self._instance else UNIT).read_text()
+        unit = self._unit = Unit(text.replace("%l", self.machine.name).replace("%i", self._instance))
         user = unit.get("User")
         state = f"/var/lib/{unit.get('StateDirectory')}"
         self.machine.run(f"""
@@ -76,7 +79,7 @@ class Service:
             [ $(stat -c %U {state}) = {user} ] || chown -R {user}: {state}""")
         env = dict(word.split("=", 1) for word in unit.all("Environment"))
         if unit.get("Type") == "notify":
-            env |= {"NOTIFY_SOCKET": NOTIFY, "WATCHDOG_USEC": unit.get("WatchdogSec") + "000000"}
+            env |= {"NOTIFY_SOCKET": self._notify, "WATCHDOG_USEC": unit.get("WatchdogSec") + "000000"}
         writable = [state, *["/tmp"] * (unit.get("PrivateTmp") == "yes")]
         prelude = f'umask {unit.get("UMask", "022")}; export WATCHDOG_PID=$$; exec "$@"'
         self.notes = []

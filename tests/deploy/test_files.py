@@ -1,5 +1,6 @@
 """The files of deploy/ agree with the code, the manual and each other."""
 
+import json
 import re
 import subprocess
 import sys
@@ -14,15 +15,17 @@ from tests.kit.programs import require_tool
 from fastpaxos_live import __version__
 
 UNIT = (DEPLOY / "fastpaxos.service").read_text()
+TEMPLATE = (DEPLOY / "fastpaxos@.service").read_text()
 IMAGE = stages()[-1]
 COMPOSE = yaml.safe_load((DEPLOY / "compose.yaml").read_text())
 (STATEFUL_SET,) = [one["spec"] for one in manifests() if one["kind"] == "StatefulSet"]
 POD = STATEFUL_SET["template"]["spec"]
 
 
-def test_systemd_finds_nothing_in_the_unit(tmp_path: Path) -> None:
-    analyze, copy = require_tool("systemd-analyze"), tmp_path / "fastpaxos.service"
-    copy.write_text(UNIT.replace("/usr/local/bin/fastpaxos-live", sys.executable))  # it must exist
+@pytest.mark.parametrize(("name", "text"), [("fastpaxos", UNIT), ("fastpaxos@2", TEMPLATE)], ids=["unit", "template"])
+def test_systemd_finds_nothing_in_the_unit(name: str, text: str, tmp_path: Path) -> None:
+    analyze, copy = require_tool("systemd-analyze"), tmp_path / f"{name}.service"
+    copy.write_text(text.replace("/usr/local/bin/fastpaxos-live", sys.executable))  # it must exist
     copy.chmod(0o644)
     done = subprocess.run([analyze, "verify", copy], capture_output=True, text=True)
     assert (done.returncode, [line for line in done.stderr.splitlines() if "fastpaxos" in line]) == (0, [])
@@ -33,6 +36,24 @@ def test_systemd_rates_the_unit_as_confined() -> None:
     words = [require_tool("systemd-analyze"), "security", "--offline=true", "--threshold=20"]  # of 100
     done = subprocess.run([*words, DEPLOY / "fastpaxos.service"], capture_output=True, text=True)
     assert done.returncode == 0, done.stdout + done.stderr
+
+
+def test_the_template_is_the_unit_with_a_number() -> None:
+    assert Unit(TEMPLATE.replace("-%i", "")).lines == Unit(UNIT).lines
+
+
+def test_each_cell_of_a_cluster_is_the_single_one_with_a_number() -> None:
+    found = manifests("kubernetes-cluster.yaml")
+    for kind in ("StatefulSet", "PodDisruptionBudget"):
+        (single,) = [one["spec"] for one in manifests() if one["kind"] == kind]
+        cells = {one["metadata"]["name"]: json.dumps(one["spec"]) for one in found if one["kind"] == kind}
+        assert list(cells) == ["cell-1", "cell-2", "cell-3"]
+        for name, text in cells.items():
+            assert text.count(f'"app.kubernetes.io/instance": "{name}"') == text.count('"app.kubernetes.io/name"')
+            spec = json.loads(text.replace(f', "app.kubernetes.io/instance": "{name}"', ""))
+            for container in spec["template"]["spec"]["containers"] if kind == "StatefulSet" else ():
+                del container["args"], container["env"][0]  # these choose the cell's file
+            assert spec == single
 
 
 def test_images_and_directories_have_this_version() -> None:

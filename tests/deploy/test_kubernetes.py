@@ -1,5 +1,6 @@
 """The manifests, applied by the commands of docs/containers.md, run a cell and upgrade it."""
 
+import json
 import shlex
 import time
 from collections.abc import Callable
@@ -31,7 +32,7 @@ def follow(cluster: Cluster, block: list[Step]) -> None:
         match shlex.split(step.line):
             case ["kubectl", "-n", "fastpaxos", "exec", pod, "--", *words]:
                 cluster.pods[pod].container.type(words, cluster.control, HOME)
-            case ["kubectl", "-n", "fastpaxos", "rollout", *_]:
+            case ["kubectl", "-n", "fastpaxos", "rollout" | "wait", *_]:
                 waiting = cluster.control.start(["sh", "-c", step.line], **AS_OPERATOR)
                 run_until(cluster, lambda waiting=waiting: waiting.poll() is not None, step.line)
                 assert waiting.returncode == 0
@@ -73,3 +74,17 @@ def test_the_commands_of_the_page(network: Network) -> None:
     run_until(cluster, lambda: evict(cluster, NAMES[2]) == 201, "the next eviction")
     cluster.step()
     assert wait_until(lambda: control.ask(network.machines[NAMES[1]], "GET", "key"), "a read") == b"value"
+
+
+def test_a_job_joins_the_cells_of_a_cluster(network: Network) -> None:
+    cluster = Cluster(network)
+    (block,) = steps("containers.md", "A cluster in Kubernetes")
+    type_line(cluster.control, f"cp -r {DEPLOY} .")
+    follow(cluster, block)
+    assert len(cluster.endpoints("client")) == len(cluster.endpoints("peers")) == 9
+    done = cluster.pods["cell-3-1"].container.execute(["fastpaxos-live", "status", "--json", "localhost:7001"])
+    assert sorted(cell["slot_count"] for cell in json.loads(done.stdout)["cluster"]["cells"]) == [5461, 5461, 5462]
+    # Each cell has its own budget.
+    for name in ("cell-1-0", "cell-2-0"):
+        wait_until(lambda name=name: evict(cluster, name) == 201, "an eviction")
+    assert evict(cluster, "cell-1-1") == 429

@@ -71,6 +71,15 @@ def test_two_commands_make_a_cell_and_the_same_line_replaces_a_disk(network: Net
     assert [stop(process) for process in site.foreground.values()] == [0, 0, 0]
 
 
+def test_a_cluster_under_the_template_unit(network: Network) -> None:
+    site = Site(network)
+    follow(site, "deploy.md", "A cluster with systemd")
+    cluster = json.loads(type_line(site.machines["db1"], "fastpaxos-live status --json db2:7002"))["cluster"]
+    assert [(cell["slot_count"], cell["failures_tolerated"]) for cell in cluster["cells"]] == [(8192, 1)] * 2
+    assert cluster["problems"] == []
+    check_no_exits(site)
+
+
 def test_a_lost_disk(site: Site) -> None:
     with site.load():
         lose_disk(site, "db2")

@@ -14,7 +14,9 @@ from urllib.parse import urlencode
 import pytest
 import yaml
 from tests.deploy.files import DEPLOY
+from tests.kit import clusters
 from tests.kit.programs import require_tool
+from tests.kit.waiting_cells import waiting_cells
 
 from fastpaxos_live.login import Login, Trust
 from fastpaxos_live.testing import HOST, LONG_LEASE, WAIT_S, Cell, free_ports, listens, wait_until
@@ -50,16 +52,23 @@ class Prometheus:
 
 
 @contextmanager
-def prometheus_for(cell: Cell, directory: Path) -> Iterator[Prometheus]:
+def prometheus_for(cell: Cell, directory: Path, *others: Cell) -> Iterator[Prometheus]:
     """Run it with the files of deploy/; only the targets and the times differ."""
     config = yaml.safe_load(re.sub(r"# (?=\w+: )", "", (DEPLOY / "prometheus.yaml").read_text()))  # with TLS
     config["global"] = {"scrape_interval": "1s", "evaluation_interval": "1s"}
     (job,) = config["scrape_configs"]
-    job["static_configs"] = [{"targets": [f"{HOST}:{port}" for port in cell.admin_ports.values()]}]
+    config["scrape_configs"] = [
+        job | {"job_name": job["job_name"] + "+" * at,
+               "static_configs": [{"targets": [f"{HOST}:{port}" for port in one.admin_ports.values()]}]}
+        for at, one in enumerate((cell, *others))]
+    if is_plain := not (cell.directory / "tls").exists():
+        for one in config["scrape_configs"]:
+            del one["scheme"], one["tls_config"], one["basic_auth"]
     (directory / "prometheus.yaml").write_text(yaml.safe_dump(config))
     (directory / "alerts.yaml").write_text(re.sub(r"for: \d+[sm]\n", "for: 2s\n", (DEPLOY / "alerts.yaml").read_text()))
     (directory / job["basic_auth"]["password_file"]).write_text(PASSWORD + "\n")
-    shutil.copy(cell.directory / "tls/ca.crt", directory)
+    if not is_plain:
+        shutil.copy(cell.directory / "tls/ca.crt", directory)
     (port,) = free_ports(1)
     command = [require_tool("prometheus"), "--config.file=prometheus.yaml", "--storage.tsdb.path=series"]
     with subprocess.Popen([*command, f"--web.listen-address={HOST}:{port}"], cwd=directory) as process:
@@ -119,3 +128,24 @@ def test_a_cell_is_scraped_and_its_failures_fire_alerts(tmp_path: Path) -> None:
             wait_until(lambda: prometheus.firing() >= {down[second], ("NoMaster", "")}, "the alert of the outage")
             cell.start(first, second)
             wait_until(lambda: not prometheus.firing(), "the end of the alerts")
+
+
+def test_the_alerts_and_the_dashboard_of_a_cluster(tmp_path: Path) -> None:
+    with (
+        waiting_cells(tmp_path, 2) as (first, second),
+        prometheus_for(first, tmp_path, second) as prometheus,
+    ):
+        wait_until(lambda: prometheus.firing() == {("CellWithoutCluster", "")}, "the alert of new cells")
+        clusters.tool("add", first, second)
+        first.client(1).set(clusters.key_in(clusters.slots_of(first)), "v")
+        wait_until(lambda: not prometheus.firing(), "its end")
+        queries = {
+            panel["title"]: panel["targets"][0]["expr"].replace("$job", ".*").replace("$__rate_interval", "1m")
+            for panel in json.loads((DEPLOY / "grafana-cluster.json").read_text())["panels"]}
+        for query in queries.values():
+            wait_until(lambda query=query: prometheus.query(query), f"data for {query}")
+        served = queries["Slots served, of 16384"]
+        wait_until(lambda: prometheus.query(served)[0]["value"][1] == "16384", "all slots")
+        second.kill(1)
+        wait_until(lambda: ("CellsSilent", "") in prometheus.firing(), "the alert of the other cell")
+        assert prometheus.query(served)[0]["value"][1] == "8192"
