@@ -7,6 +7,8 @@ import pytest
 from tests.cell import test_failover as failover
 from tests.core.log import test_tokens as tokens
 from tests.core.replica import test_blocking as blocking
+from tests.core.replica import test_cluster as cluster
+from tests.core.replica import test_moves as moves
 from tests.core.replica import test_resuming as resuming
 from tests.kit import cells, hand
 from tests.pushes import test_pushes as pushes
@@ -15,6 +17,7 @@ from fastpaxos_live.mutants.core_mutant import PACKAGE, load_mutant
 from fastpaxos_live.mutants.spec_mutant import changed_source
 
 RESUMING = "reference/replica/_resuming"
+STEPS = "reference/commands/_steps"
 
 # By name: the file, the right text, the wrong one, and the scenario.
 MISTAKES = {
@@ -58,6 +61,20 @@ MISTAKES = {
     "a message overtakes the change of users before it": (
         "reference/replica/pushes", "if not self._held and revision <= self._users_revision():", "if True:",
         lambda core: pushes.test_a_message_waits_for_the_users_that_its_master_had(pushes.with_clients(core))),
+    "a stream outlives a gift": (
+        STEPS, "shared.cluster.break_export()", "pass",
+        lambda core: moves.test_an_export_ends_with_a_change_that_its_writes_do_not_show(core, "gift")),
+    "a restored cell serves at once": (
+        "reference/store/databases", "record.epoch, PHASE_SWEEPING, 1)", "record.epoch, PHASE_SWEEPING, 0)",
+        cluster.test_a_restored_cell_serves_no_keys_until_a_step_says_so),
+    "a sweep skips expired keys": (
+        "reference/store/store", "if which != _FOREIGN_KEYS and store.visible(key)", "if store.visible(key)",
+        cluster.test_a_sweep_also_takes_expired_keys_that_are_not_removed_yet),
+    "a sweep deletes in any phase": (
+        STEPS, "while cluster.record.phase == spec.PHASE_SWEEPING and at", "while at",
+        cluster.test_a_sweep_takes_only_foreign_keys_and_only_in_its_phase),
+    "a step ignores how many came before": (
+        STEPS, "if step.steps != record.steps:", "if False:", cluster.test_a_step_counts_only_in_its_place),
 }  # fmt: skip
 
 # The same for the code around the core, with scenarios on real processes.

@@ -70,10 +70,10 @@ cdef void db_replace_map(Databases *all, Text new) noexcept nogil:
     cluster_set_map(cluster, new.at, new.size)
     if gains:   # a watched key may have come and gone elsewhere
         created_begin(&all.shared.created, db_stamp(&all.shared))
-    if gains or loses:
+    if gains or loses or not new.size:   # a cell without a map keeps no writes
         cluster_break_export(cluster)
-        if all.shared.feed.is_on:
-            feed_add(&all.shared.feed, EVENT_SLOTS, 0, b"", 0, 0)
+    if (gains or loses) and all.shared.feed.is_on:
+        feed_add(&all.shared.feed, EVENT_SLOTS, 0, b"", 0, 0)
 
 
 cdef void db_sweep_keys(Store *s, Text items) noexcept nogil:
@@ -97,6 +97,7 @@ cdef bint db_load_keys(DbCall *call, Text chunk) noexcept nogil:
     cdef int64_t left = call.arg
     cdef EntryRecord record
     cdef Text key, value
+    cdef bint is_piece
     cdef int form
     while at != end:
         key.at = at + ENTRY_BYTES
@@ -105,7 +106,12 @@ cdef bint db_load_keys(DbCall *call, Text chunk) noexcept nogil:
             return False
         key.size, value = record.key_size, text_of(key.at + record.key_size, record.value_size)
         form = <int>(record.changed >> ENTRY_FORM_AT)
-        left -= not (form == FORM_COLLECTION and value.size and not value.at[0])
+        is_piece = form == FORM_COLLECTION and value.size > 0 and not value.at[0]
+        left -= not is_piece
+        if record.deadline > <uint64_t>INTEGER_MAX:
+            return False
+        if is_piece and (record.deadline or record.changed << 64 - ENTRY_FORM_AT):
+            return False
         if left < 0 or not db_is_awaited(&call.all.shared.cluster, key_slot(key.at, key.size)):
             return False
         if not db_take_moved(call.store, key, value, record.deadline, form):
@@ -125,6 +131,8 @@ cdef bint db_replay(Databases *all, Text writes, uint64_t own_ms) noexcept nogil
         if not size or not db_is_awaited(cluster, db_slot_of_op(write)):
             return False
         memcpy(&record, writes.at + at, WRITE_BYTES)
+        if record.time_ms > <uint64_t>FIELD_DEADLINE_MAX:   # the commands compute with it in signed numbers
+            return False
         all.shared.time_ms, cluster.replayed = record.time_ms, u64_max(record.stamp, 1)
         db_run(all, write, record.time_ms, 2, NULL)
         cluster.replayed = 0

@@ -113,8 +113,8 @@ cdef void db_set_key_deadline(Store *s, Slot *slot, Text key, uint64_t hash, uin
         db_close_hash(s, slot, key, hash, &c, deadline, s.shared.forest.copied)
 
 
-cdef void db_remove_fields(Store *s, Text key, Removal *left) noexcept nogil:
-    # Remove the first hidden fields of a key, or the key if it is hidden.
+cdef void db_remove_fields(Store *s, Text key, uint64_t due, Removal *left) noexcept nogil:
+    # Remove the first hidden fields of a key, or the key if it is hidden. `due`: that of its record in `by_field`.
     cdef uint64_t hash = db_hash(s, key.at, key.size), copied = s.shared.forest.copied
     cdef Slot *slot = db_slot_of(s, key.at, key.size, hash)
     cdef const Entry *entry = slot_entry(slot[0])
@@ -125,7 +125,7 @@ cdef void db_remove_fields(Store *s, Text key, Removal *left) noexcept nogil:
         return
     if entry != NULL:
         db_verify_short(s, entry, hash)
-    if entry == NULL or s.shared.fault != NULL or entry_due(entry) != s.next_field:
+    if entry == NULL or s.shared.fault != NULL or entry_due(entry) != due:
         db_blame(s.shared, FAULT_DEADLINE, s, entry, -1)
         return
     if not db_open_hash(s, entry, hash, &c):
@@ -141,6 +141,32 @@ cdef void db_remove_fields(Store *s, Text key, Removal *left) noexcept nogil:
     db_close_hash(s, slot, key, hash, &c, fields_key_deadline(&c), copied)
 
 
+cdef void db_remove_fields_of(Store *s, Text record, uint64_t due, Removal *left) noexcept nogil:
+    # Do the same for a record of `by_field`.
+    cdef Buf key
+    memset(&key, 0, sizeof(key))   # for a copy, which outlives the change
+    db_remove_fields(s, fields_name_in(fields_by_time(&key, 0, fields_name_in(record))), due, left)
+    buf_free(&key)
+
+
+cdef void db_remove_own_fields(Store *s, Removal *left) noexcept nogil:
+    # Remove hidden fields in a cell that loads keys, since WATCH waits for it. The hashes of the move stay at the front
+    # of the order, so it looks only at the latest ones.
+    cdef uint64_t after = big_endian(s.shared.time_ms + 1), rank, first
+    cdef Cursor cur
+    cdef Text key
+    if not 0 < s.next_field <= s.shared.time_ms:
+        return
+    cur.tree = db_by_field(s)
+    rank = tree_rank(&cur.tree, pack_key(s.shared.time_ms + 1, text_of(<const char *>&after, FIELD_TIME_BYTES)))
+    first = rank - u64_min(rank, REMOVED_FIELDS)
+    while rank > first and left.keys and left.bytes > 0 and s.shared.fault == NULL and cursor_seek(&cur, rank - 1):
+        key = fields_name_in(cur.member)
+        if not cluster_is_foreign(&s.shared.cluster, key.at, key.size):
+            db_remove_fields_of(s, cur.member, prefix_of_member(cur.member), left)
+        rank -= 1
+
+
 cdef void db_expire_fields(Databases *all) noexcept nogil:
     # End a log entry: remove the first hidden fields. That takes versions, so it must not come before the operations,
     # which the master may have run on its copies.
@@ -148,14 +174,14 @@ cdef void db_expire_fields(Databases *all) noexcept nogil:
     cdef uint32_t numbers = all.used
     cdef Removal left
     cdef Store *s
-    cdef Buf key
     left.keys, left.bytes, all.shared.timed = most, REMOVED_BYTES, 0
     all.shared.time_ms = cluster_removable_ms(&all.shared.cluster, time_ms)
     while numbers:
         s = db_next(all, &numbers)
         while 0 < s.next_field <= all.shared.time_ms and left.keys and left.bytes > 0 and all.shared.fault == NULL:
-            memset(&key, 0, sizeof(key))   # for a copy, which outlives the change
-            db_remove_fields(s, fields_name_in(fields_by_time(&key, 0, fields_name_in(db_first_by_field(s)))), &left)
-            buf_free(&key)
+            db_remove_fields_of(s, db_first_by_field(s), s.next_field, &left)
     all.shared.time_ms = time_ms
+    numbers = all.used if db_unlikely(all.shared.cluster.record.phase == PHASE_LOADING) else 0
+    while numbers:
+        db_remove_own_fields(db_next(all, &numbers), &left)
     all.handled += HANDLED_CHANGE * (most - left.keys)

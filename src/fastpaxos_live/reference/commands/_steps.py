@@ -9,11 +9,11 @@ from xxhash import xxh64_intdigest
 
 from ...codec.check import sound_size
 from ...codec.chunks import entries_of
-from ...codec.ops import Operation, op_database, op_decode, op_encode
+from ...codec.ops import DEADLINE_MAX, Operation, op_database, op_decode, op_encode
 from ...codec.reply import OK
 from ...codec.slots import key_slot
 from ...spec import cluster as spec
-from ...spec.collections import TYPE_HASH, TYPE_NONE
+from ...spec.collections import FIELD_DEADLINE_MAX, TYPE_HASH, TYPE_NONE
 from ...spec.events import EVENT_SLOTS
 from ...spec.formats import ITEM_BYTES, packing
 from ...spec.limits import SHOWN_AHEAD_MS, USERS_AT
@@ -97,10 +97,10 @@ def _replace_map(all: Databases, new: bytes) -> None:
     shared.cluster.map = new
     if after - before:  # a watched key may have come and gone elsewhere
         shared.created.begin(shared.stamp)
-    if after != before:
+    if after != before or not new:  # a cell without a map keeps no writes
         shared.cluster.break_export()
-        if shared.feed.is_on:
-            shared.feed.add(EVENT_SLOTS, 0)
+    if after != before and shared.feed.is_on:
+        shared.feed.add(EVENT_SLOTS, 0)
 
 
 def _sweep(store: Store, items: bytes) -> None:
@@ -120,6 +120,8 @@ def _is_awaited(cluster: Cluster, slot: int) -> bool:
 def _load_keys(call: Call, chunk: bytes) -> bool:
     try:
         for entry in entries_of(chunk, call.arg):
+            if entry.deadline > DEADLINE_MAX or entry.is_piece and (entry.deadline or entry.version):
+                return False
             if not _is_awaited(call.all.shared.cluster, key_slot(entry.key)) or not call.store._take_moved(entry):
                 return False
             call.changed()
@@ -137,6 +139,8 @@ def _replay(call: Call, writes: bytes, own_ms: int) -> bool:
         if not size or not _is_awaited(cluster, slot_of(write)):
             return False
         time_ms, stamp, digest, _ = _WRITE.unpack_from(writes, at)
+        if time_ms > FIELD_DEADLINE_MAX:  # the commands compute with it in signed numbers
+            return False
         shared.time_ms, cluster.replayed = time_ms, max(stamp, 1)
         call.engine.execute(call.all, write, 0, time_ms, 2, False)
         cluster.replayed = 0

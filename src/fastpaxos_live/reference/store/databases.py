@@ -10,7 +10,7 @@ from collections.abc import Callable
 from xxhash import xxh64_intdigest
 
 from ...codec.chunks import state_decode, state_encode
-from ...spec.cluster import PHASE_SWEEPING, SLOTS_OF_CLUSTER, ClusterRecord
+from ...spec.cluster import PHASE_LOADING, PHASE_SWEEPING, SLOTS_OF_CLUSTER, ClusterRecord
 from ...spec.events import EVENT_FLUSHALL, EVENT_FLUSHDB, EVENT_SWAPDB
 from ...spec.formats import SECTION_END, SECTION_ENTRIES, SECTION_STATE, SNAPSHOT_GIVEN_UP, STATE_BYTES, packing
 from ...spec.limits import (
@@ -220,6 +220,8 @@ class Databases:
         for _, store in self._used() if any(store._by_field for store in self._stores.values()) else ():
             fields, room = store._remove_expired_fields(fields, room)
         self.shared.time_ms = time_ms
+        for _, store in self._used() if self.shared.cluster.record.phase == PHASE_LOADING else ():
+            fields, room = store._remove_own_fields(fields, room)
         self.handled += HANDLED_CHANGE * (most - fields)
 
     def is_untidy(self) -> bool:

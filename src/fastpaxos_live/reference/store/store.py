@@ -44,6 +44,7 @@ from ...spec.limits import (
     DUE_BYTES,
     MOVED_SLOTS,
     REMOVED_BYTES,
+    REMOVED_FIELDS,
     REMOVED_KEYS_EACH,
     SLOTS_OF_STORE_MIN,
     SWEPT_SLOTS,
@@ -512,19 +513,34 @@ class Store(Tables):
         # Removes up to that many hidden fields, until `room` bytes are removed. Returns the rest of both.
         shared = self._shared
         while fields and room > 0 and 0 < self._next_field <= shared.time_ms and not shared.fault:
-            key = self._by_field[0][1]
-            if self.visible(key) is None:
-                fields, room = fields - 1, room - self._drop_expired(key, self._entries[key])
-            elif (c := self.collection(key, writes=True)) is not None:
-                end = c.total_bytes - room
-                while fields and c.total_bytes > end and 0 < _fields.first_deadline(c) <= shared.time_ms:
-                    _fields.delete(c, _fields.at_rank(c, 0)[1])
-                    fields -= 1
-                    shared._expired_fields += 1
-                room = c.total_bytes - end - len(key)
-                shared.stamp += shared.stamp > 0  # this is a write, for WATCH and for snapshots
-                self.put_collection(key, c, self.deadline(key), EVENT_HEXPIRED)
-                shared.check_used()
+            fields, room = self._remove_fields(self._by_field[0][1], fields, room)
+        return fields, room
+
+    def _remove_own_fields(self, fields: int, room: int) -> tuple[int, int]:
+        # Does the same in a cell that loads keys, since WATCH waits for it. The hashes of the move stay at the front
+        # of the order, so it looks only at the latest ones.
+        shared = self._shared
+        end = bisect_left(self._by_field, (shared.time_ms + 1, b""))
+        for _, key in reversed(self._by_field[max(end - REMOVED_FIELDS, 0) : end]):
+            if fields and room > 0 and not shared.fault and not shared.cluster.is_foreign(key):
+                fields, room = self._remove_fields(key, fields, room)
+        return fields, room
+
+    def _remove_fields(self, key: bytes, fields: int, room: int) -> tuple[int, int]:
+        # Does the same for one hash, or removes it if it is hidden.
+        shared = self._shared
+        if self.visible(key) is None:
+            return fields - 1, room - self._drop_expired(key, self._entries[key])
+        if (c := self.collection(key, writes=True)) is not None:
+            end = c.total_bytes - room
+            while fields and c.total_bytes > end and 0 < _fields.first_deadline(c) <= shared.time_ms:
+                _fields.delete(c, _fields.at_rank(c, 0)[1])
+                fields -= 1
+                shared._expired_fields += 1
+            room = c.total_bytes - end - len(key)
+            shared.stamp += shared.stamp > 0  # this is a write, for WATCH and for snapshots
+            self.put_collection(key, c, self.deadline(key), EVENT_HEXPIRED)
+            shared.check_used()
         return fields, room
 
     # --- snapshots
