@@ -142,7 +142,7 @@ def extension(name: str) -> Extension:
         flags += ["-O3", "-g" if is_set("FPL_SYMBOLS") else "-g0"]
         if name == EXTENSIONS["core"]:
             # The core is one large unit: with GCC's default budget, new code anywhere costs the hot path its inlining.
-            flags.append("--param=inline-unit-growth=80")
+            flags.append("--param=inline-unit-growth=90")
     if is_set("FPL_NATIVE"):
         flags.append("-march=native")
     return Extension(

@@ -49,7 +49,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.job }} was restored or recovered, and serves no keys"
-          description: "Run `fastpaxos-live cluster repair`: see docs/cluster.md#after-a-restore."
+          description: "Run `fastpaxos-live cluster repair`: see docs/cluster.md#backup-import-and-repair."
       - alert: FastpaxosCellWithoutCluster
         # The minimum, since a replica that rebuilds has no map either.
         expr: min by (job) (fastpaxos_cluster_awaited) == 1

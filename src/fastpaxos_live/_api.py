@@ -462,6 +462,7 @@ class _ClusterState(NamedTuple):
     is_exporting: bool  # and no write was missed
     queued_bytes: int  # of the export's writes
     kept_bytes: int  # by its snapshot
+    is_following: bool  # a running Redis, so its log time stands still
 
 
 class LogInterface(Protocol):

@@ -463,6 +463,8 @@ class Cell:
         def serves() -> int:
             master = self._find_master()
             if master and all(listens(self.ports[i]) for i in self.running()):
+                if {"cluster_id", "cluster_awaited"} & self.info(master).keys():
+                    return master  # it may not have the key's slot
                 with self.client(master, timeout=5.0) as client:
                     client.set("fastpaxos:ready", "1")
                     client.delete("fastpaxos:ready")

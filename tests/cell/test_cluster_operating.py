@@ -13,9 +13,9 @@ import pytest
 import redis
 from tests.cell.test_up import Up, ports_of_up
 from tests.kit import clusters
+from tests.kit.clusters import waiting_cells
 from tests.kit.programs import assert_one_line, command
 from tests.kit.programs import run as run_process
-from tests.kit.waiting_cells import waiting_cells
 
 from fastpaxos_live.cli._cluster.overview import _of_masters
 from fastpaxos_live.cli._cluster.survey import Reading

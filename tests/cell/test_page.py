@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 from tests.kit import clusters
 from tests.kit.browser import Browser, chromium
-from tests.kit.waiting_cells import waiting_cells
+from tests.kit.clusters import waiting_cells
 
 from fastpaxos_live.testing import HOST, LONG_LEASE, Cell, wait_until
 

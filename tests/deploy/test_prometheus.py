@@ -15,8 +15,8 @@ import pytest
 import yaml
 from tests.deploy.files import DEPLOY
 from tests.kit import clusters
+from tests.kit.clusters import waiting_cells
 from tests.kit.programs import require_tool
-from tests.kit.waiting_cells import waiting_cells
 
 from fastpaxos_live.login import Login, Trust
 from fastpaxos_live.testing import HOST, LONG_LEASE, WAIT_S, Cell, free_ports, listens, wait_until

@@ -22,6 +22,11 @@ def cells(folder, count, replicas=1, settings=None, **options):
         yield made
 
 
+def waiting_cells(folder, count, replicas=1, **settings):
+    """Do the same with `cluster = true`: they serve no keys until they are in a cluster."""
+    return cells(folder, count, replicas, {"cluster": True, **settings})
+
+
 def tool(action, *words, code=0):
     """Run `fastpaxos-live cluster`; a cell among the words stands for its addresses."""
     words = [word.addresses() if isinstance(word, Cell) else str(word) for word in words]

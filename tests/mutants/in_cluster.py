@@ -78,7 +78,6 @@ MUTANTS = (
     mutant(
         "the target does not wait for the source's time", TARGET, "while answer.revision and (early_ms",
         "while False and (early_ms"),
-    mutant("a time to live may rise with a move", STEPS, "if step.shown_ms:", "if False:"),
     mutant("WATCH misses a key that came and went elsewhere", STEPS, "if after - before:", "if False:"),
     mutant(
         "ownership is tested before the session", "reference/commands/_ownership",

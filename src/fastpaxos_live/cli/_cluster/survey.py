@@ -109,7 +109,7 @@ def _read(cell: dict[str, str], login: Login) -> Reading:
 
 
 def _add_details(reading: Reading, login: Login) -> None:
-    readers: dict[str, Callable[[redis.Redis], dict[bytes, bytes]]] = {"users": _users, "functions": _libraries}
+    readers: dict[str, Callable[[redis.Redis], dict[bytes, bytes]]] = {"users": _users, "functions": libraries_of}
     client = login.connect(reading.address, socket_timeout=TIMEOUT_S, socket_connect_timeout=TIMEOUT_S)
     with client, suppress(redis.RedisError, calls.Refusal):
         for kind, read in readers.items():
@@ -126,7 +126,7 @@ def _users(client: redis.Redis) -> dict[bytes, bytes]:
     return {name: rules for _, name, rules in lines if name != b"default"}
 
 
-def _libraries(client: redis.Redis) -> dict[bytes, bytes]:
+def libraries_of(client: redis.Redis) -> dict[bytes, bytes]:
     replies: Iterable[Any] = client.execute_command("FUNCTION", "LIST", "WITHCODE")
     rows = (one if isinstance(one, dict) else dict(zip(one[::2], one[1::2], strict=True)) for one in replies)
     return {row[b"library_name"]: row[b"library_code"] for row in rows}

@@ -36,12 +36,9 @@ class Extras:
         """Add the libraries of a server. Raises RedisError if the connection fails."""
         assert self.libraries is not None
         try:
-            replies = server.execute_command("FUNCTION", "LIST", "WITHCODE")
+            self._merge(LIBRARY, self.libraries, libraries_of(server))
         except redis.ResponseError as error:
             self.lose(LIBRARY, None, f"the source refuses FUNCTION LIST: {error}")
-            return
-        rows = (dict(zip(reply[::2], reply[1::2], strict=True)) for reply in replies)
-        self._merge(LIBRARY, self.libraries, {row[b"library_name"]: row[b"library_code"] for row in rows})
 
     def read_users(self, server: redis.Redis) -> None:
         """Add the users of a server. Raises RedisError if the connection fails."""
@@ -57,6 +54,13 @@ class Extras:
             if not any(loss[:2] == (kind, name) for loss in self.losses) and known.setdefault(name, text) != text:
                 del known[name]
                 self.lose(kind, name, "the cluster's masters have different versions of it")
+
+
+def libraries_of(server: redis.Redis) -> dict[bytes, bytes]:
+    """Return the code of each library. Raises RedisError."""
+    replies = server.execute_command("FUNCTION", "LIST", "WITHCODE")
+    rows = (one if isinstance(one, dict) else dict(zip(one[::2], one[1::2], strict=True)) for one in replies)
+    return {row[b"library_name"]: row[b"library_code"] for row in rows}
 
 
 def users_of(server: redis.Redis) -> dict[bytes, bytes]:

@@ -8,7 +8,7 @@ cdef object cluster_state(ReplicaState *replica):
         record.steps, record.phase, bool(record.is_suspended), u64_max(record.epoch, shared.epoch), db_stamp(shared),
         shared.time_ms, replica_master_ms(replica), export != NULL and not export.is_broken,
         buf_size(&export.writes) if export != NULL else 0,
-        shared.kept_bytes if cluster_is_copying(&shared.cluster) else 0))
+        shared.kept_bytes if cluster_is_copying(&shared.cluster) else 0, bool(shared.is_time_held)))
 
 
 cdef tuple cluster_step_export(Databases *all):

@@ -1,6 +1,6 @@
 # The cluster slot of a key: the CRC16 (XMODEM) of the key, or of the text in its first {braces}.
 
-cdef uint16_t CRC16_OF[8][256]  # by the number of bytes that follow, and a byte
+cdef uint32_t CRC16_OF[8][256]  # by the number of bytes that follow, and a byte
 
 
 cdef void crc16_fill() noexcept nogil:
@@ -10,7 +10,7 @@ cdef void crc16_fill() noexcept nogil:
         for following in range(8):
             for _ in range(8):
                 crc = ((crc << 1) ^ (0x1021 if crc & 0x8000 else 0)) & 0xFFFF
-            CRC16_OF[following][byte] = <uint16_t>crc
+            CRC16_OF[following][byte] = crc
 
 
 crc16_fill()
@@ -23,22 +23,43 @@ cdef inline uint32_t crc16_word(const uint8_t *at, uint32_t crc) noexcept nogil:
         ^ CRC16_OF[3][at[4]] ^ CRC16_OF[2][at[5]] ^ CRC16_OF[1][at[6]] ^ CRC16_OF[0][at[7]])
 
 
-cdef uint32_t key_slot(const char *key, size_t size) noexcept nogil:
+cdef inline uint32_t crc16_byte(uint8_t byte, uint32_t crc) noexcept nogil:
+    return CRC16_OF[0][byte ^ (crc >> 8)] ^ (crc << 8 & 0xFFFF)
+
+
+cdef uint32_t slot_with_brace(const char *key, size_t size) noexcept nogil:
     cdef const char *opening = <const char *>memchr(key, c'{', size)
-    cdef const char *closing
+    cdef const char *closing = <const char *>memchr(opening, c'}', <size_t>(key + size - opening))
     cdef uint32_t crc = 0
-    if opening != NULL:
-        closing = <const char *>memchr(opening, c'}', <size_t>(key + size - opening))
-        if closing != NULL and closing != opening + 1:
-            key, size = opening + 1, <size_t>(closing - opening - 1)
-    while size >= 8:
-        crc = crc16_word(<const uint8_t *>key, crc)
-        key += 8
-        size -= 8
-    while size:
-        crc = CRC16_OF[0][<uint8_t>key[0] ^ (crc >> 8)] ^ (crc << 8 & 0xFFFF)
-        key += 1
-        size -= 1
+    cdef size_t at = 0
+    if closing != NULL and closing != opening + 1:
+        key, size = opening + 1, <size_t>(closing - opening - 1)
+    while at + 8 <= size:
+        crc = crc16_word(<const uint8_t *>key + at, crc)
+        at += 8
+    while at < size:
+        crc = crc16_byte(<uint8_t>key[at], crc)
+        at += 1
+    return crc % SLOTS_OF_CLUSTER
+
+
+cdef inline uint32_t key_slot(const char *key, size_t size) noexcept nogil:
+    # Most keys are short and have no tag, so this looks for a brace as it goes, without a call.
+    cdef const uint8_t *at = <const uint8_t *>key
+    cdef const uint8_t *words_end = at + (size & ~<size_t>7)
+    cdef uint32_t crc = 0
+    cdef uint64_t word
+    while at != words_end:
+        word = xx_u64(<const char *>at) ^ 0x7B7B7B7B7B7B7B7BULL
+        if db_unlikely((word - 0x0101010101010101ULL) & ~word & 0x8080808080808080ULL != 0):   # a byte is zero
+            return slot_with_brace(key, size)
+        crc = crc16_word(at, crc)
+        at += 8
+    while at != <const uint8_t *>key + size:
+        if db_unlikely(at[0] == c'{'):
+            return slot_with_brace(key, size)
+        crc = crc16_byte(at[0], crc)
+        at += 1
     return crc % SLOTS_OF_CLUSTER
 
 

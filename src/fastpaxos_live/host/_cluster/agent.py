@@ -117,6 +117,8 @@ class Agent:
             raise Refusal(f"ERR a cluster needs level {LEVELS[OP_CLUSTER]}: see `fastpaxos-live upgrade status`")
         if self._replica.status()["disk_full"]:
             raise Refusal("ERR disk full, nothing was done")
+        if isinstance(request, calls.Pull | calls.Create | calls.Join) and self._replica._cluster_state().is_following:
+            raise Refusal(calls.FOLLOWING)
         if isinstance(request, calls.Pull):
             return await master.target.open(request.slots)
         state = await reign.settled()

@@ -14,6 +14,7 @@ T = TypeVar("T")
 
 NOT_MASTER = "TRYAGAIN this replica is not the master"
 ASK_MASTER = f"{NOT_MASTER}: "  # and its address. The asking cell may not know that member yet
+FOLLOWING = "ERR a cell is being filled by `import --follow`, so its clock stands still: cut over first"
 OTHER_CELL = "TRYAGAIN another cell has that address"
 
 Send = Callable[[str, str, bytes, Callable[[bytes], None]], Callable[[], object]]

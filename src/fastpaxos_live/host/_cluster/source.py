@@ -3,7 +3,7 @@
 from ...spec import cluster as spec
 from ...spec.formats import SNAPSHOT_GIVEN_UP, SNAPSHOT_MORE
 from ..runtime import sleep
-from .calls import Answer, Begin, Give, Next, Part, Refusal
+from .calls import FOLLOWING, Answer, Begin, Give, Next, Part, Refusal
 from .reign import Reign, Step, step_to
 from .slots import are_runs, owners
 from .state import given
@@ -61,6 +61,8 @@ class _Stream:
     def _check(self) -> None:
         if not self._replica._cluster_state().is_exporting or self._replica.levels().current != self._level:
             self.end("TRYAGAIN the source was flushed, changed its slots or its level, or has too many writes to keep")
+        if self._replica._cluster_state().is_following:
+            self.end(FOLLOWING)
         if self.error:
             raise Refusal(self.error)
 
@@ -139,7 +141,9 @@ class Source:
         limit = reign.replica.memory()["limit"]
         budget = min(limits.move_bytes, max(limit // 8, limits.move_bytes // 16) if limit else limits.move_bytes)
         if not reign.replica._begin_export(bytes(wanted), 2 * budget):
+            reign.context._move_waits_until = reign.context.now() + limits.move_silence_s / 2
             raise Refusal("TRYAGAIN the source is writing a snapshot")
+        reign.context._move_waits_until = 0.0
         self._stream = _Stream(reign, request.move, budget, self._lease_s)
         reign.spawn(self._stream.watch)
         return self._stream.id

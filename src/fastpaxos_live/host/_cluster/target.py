@@ -7,12 +7,13 @@ from msgspec.structs import replace
 from ...spec import cluster as spec
 from ...spec.limits import DATABASES_MAX
 from ..runtime import sleep
-from .calls import Answer, Begin, Cancel, Give, Next, Part, Progress, Refusal
+from .calls import FOLLOWING, Answer, Begin, Cancel, Give, Next, Part, Progress, Refusal
 from .reign import Reign, Step, step_to
 from .slots import Slots, are_runs, count, owners
 from .state import Move, abandoned, answered, ended, opened, swept
 
 RUNS_MAX = 1024  # of slots in one move: its requests must be short
+_STAMPS = 1 << 52  # an entry has that many versions
 _LOADS = spec.STEP_KEYS, spec.STEP_WRITES
 
 
@@ -97,8 +98,11 @@ class Target:
     async def _check(self, part: Part) -> None:
         if part.level != (level := self._replica.levels().current):
             raise Refusal(f"ERR the source has level {part.level}, and the target {level}")
-        if any(kind not in _LOADS or not 0 <= database < DATABASES_MAX for kind, database, *_ in part.steps):
+        has_bad_step = any(kind not in _LOADS or not 0 <= at < DATABASES_MAX for kind, at, *_ in part.steps)
+        if has_bad_step or not 0 <= part.stamp < _STAMPS or not 0 <= part.epoch < _STAMPS:
             raise Refusal("ERR the source has sent an invalid part")
+        if self._replica._cluster_state().is_following:
+            raise Refusal(FOLLOWING)
         # A lock would end early by the difference, or the slots would wait that long for this cell's time.
         if abs(apart_ms := part.clock_ms - self._replica._cluster_state().clock_ms) > self._limits.move_clocks_ms:
             raise Refusal(f"TRYAGAIN the clocks of the two masters differ by {abs(apart_ms)} ms")

@@ -22,7 +22,7 @@ class ReplicaCluster(ReplicaState):
         return _ClusterState(
             record.steps, record.phase, bool(record.is_suspended), max(record.epoch, shared.epoch), shared.stamp,
             shared.time_ms, self.times.master_ms(), export is not None and not export.is_broken,
-            export.bytes if export else 0, kept)
+            export.bytes if export else 0, kept, shared._is_time_held)
 
     def _cluster_map(self) -> bytes:
         return self.dbs.shared.cluster.map

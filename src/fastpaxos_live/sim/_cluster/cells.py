@@ -12,6 +12,8 @@ from ...host._cluster.agent import Agent
 from ...host._cluster.slots import owned, owners
 from ...host._cluster.state import State
 from ...host.runtime import Runtime, Task
+from ...spec.cluster import PHASE_LOADING
+from ...spec.limits import DATABASES_MAX
 from ..cell.node import Node
 from ..cell.world import World
 from ..checks.invariants import Violation
@@ -52,6 +54,7 @@ class Cells:
         self.states: dict[int, State] = {}  # by cell: the latest one that any replica has applied, ...
         self._steps: dict[int, int] = {}  # ... after so many steps
         self._tenures: dict[tuple[int, int], list[list[int]]] = {}  # by cell and slot: when it came and went
+        self._streams: dict[int, int] = {}  # by move
         self._aim = self.random.choice((0.0, 1.0, 1.0, 2.0))
 
     @property
@@ -80,7 +83,10 @@ class Cells:
             return
         if (state := self.agents[node].applied.state()) is None:
             return
+        before = self.states.get(id)
         self._steps[id], self.states[id] = steps, state
+        if state.phase == PHASE_LOADING and before and before.map.move != state.map.move and _has_foreign_keys(node):
+            raise Violation(f"cell {id:x} opens a move while it has keys of other cells, which may return with it")
         for other, theirs in self.states.items():
             if other != id and other in owners(theirs.map.ranges, owned(state.map.ranges, id)):
                 raise Violation(f"cells {state.map.own:x} and {other:x} own the same slot")
@@ -110,6 +116,10 @@ class Cells:
         """Implement `calls.Send`, for a replica or for a tool."""
         request = calls.request_of(data)
         cell = next(cell for cell in self.all if cell.cell_id == request.cell)  # all have the same addresses
+        if isinstance(request, calls.Next) and caller and (state := self.agents[caller].applied.state()):
+            move = state.map.move
+            if move and self._streams.setdefault(move.id, request.stream) != request.stream:
+                raise Violation(f"move {move.id:x} loads a second stream, so keys deleted since the first may return")
         timer, runtime = _Timer(None), caller.runtime if caller else self
 
         def take(reply: bytes) -> None:
@@ -162,6 +172,16 @@ class Cells:
             reply(result)
 
         node.host.context.spawn(answer)
+
+
+def _has_foreign_keys(node: Node) -> bool:
+    for database in range(DATABASES_MAX):
+        cursor, keys = node.replica._foreign_keys(database, 0)
+        while cursor and not keys:
+            cursor, keys = node.replica._foreign_keys(database, cursor)
+        if keys:
+            return True
+    return False
 
 
 def running(nodes: Sequence[Node]) -> list[Node]:

@@ -9,6 +9,7 @@ from random import Random
 from ...codec.ops import is_read, op_code
 from ...host.runtime import sleep
 from ...reference.commands.dispatch import encode
+from ...spec.cluster import PHASE_READY
 from ..cell.link import Error
 from ..checks.invariants import Violation
 from ..checks.requests import FOREVER
@@ -284,7 +285,11 @@ class Flusher(Client):
         if self._set_at is None:
             self._set_at = self.cells.now
             await self.router.write(b"SET", self.key, b"1")
-        cell, asked = self.random.choice(self.cells.joined), self.cells.now
+        cell = self.random.choice(self.cells.joined)
+        for _ in range(self.random.choice((0, 100))):  # for the moment at which it has loaded all, and owns nothing
+            if (state := self.cells.states.get(cell.cell_id)) and state.phase != PHASE_READY:
+                await sleep(self.lease_ms / 5e4)
+        asked = self.cells.now
         if not self.cells.owns(cell.cell_id, SLOTS[self.tag]) or self.random.random() < 0.02:
             replies = await self.router.connections[cell.cell_id].call((b"FLUSHDB",))
             is_known = replies is not None and not has_failed(replies[0])
@@ -302,6 +307,6 @@ class Flusher(Client):
 def draw_clients(cells: Cells, random: Random) -> list[Client]:
     """Return two for one counter, and some others."""
     count, tag = Count(), random.choice(TAGS)
-    kinds = random.choices((Collector, Holder, Watcher, Worker, Flusher), (8, 6, 2, 2, 1), k=random.randint(2, 5))
+    kinds = random.choices((Collector, Holder, Watcher, Worker, Flusher), (8, 6, 3, 2, 2), k=random.randint(2, 5))
     others = (kind(cells, id, random.choice(TAGS)) for id, kind in enumerate(kinds, 3))
     return [Counter(cells, 1, tag, count), Counter(cells, 2, tag, count), *others]

@@ -872,31 +872,34 @@ def changes_plan(random: Random) -> Plan:
     )  # fmt: skip
 
 
-def cluster_plan(random: Random) -> Plan:
-    """Draw a plan in which slots move between cells, each of which has any mix of faults."""
-    plan = _draw_mix(random, {1: 3, 3: 6, 5: 1}, DRAWN)
-    lease_s, faults = plan.lease_us / 1e6, {kind: 2 * mean for kind, mean in plan.faults.items()}
-    if random.random() < HAND_OVER_SHARE:
-        faults["failover"] = 8 * plan.lease_us
-    plan = replace(
-        plan, cells=random.choice((2, 3, 3)), faults=faults, redirect=0, fsync="always", segment_bytes=1 << 20,
+def _as_cluster(random: Random, plan: Plan) -> Plan:
+    lease_s = plan.lease_us / 1e6
+    return replace(
+        plan, cells=random.choice((2, 3, 3)), redirect=0, fsync="always", segment_bytes=1 << 20,
         think_us=plan.lease_us // 2, scripts=random.choice((0.0, 0.5)), snapshot_us=random.choice((0, 0, 1_000_000)),
         fill_bytes=random.choice((0, 0, 0, 20_000, 5 * SNAPSHOT_CHUNK_BYTES // 4)), loss=min(plan.loss, 0.05),
         snapshot_step_us=random.choice((100, 2000, 20_000)),
         wall_offset_ms=tuple(max(-100, min(ms, 100)) for ms in plan.wall_offset_ms),
         limits={
             "cluster_poll_s": 2 * lease_s, "cluster_call_s": 2 * lease_s, "cluster_retry_s": lease_s / 4,
-            "move_silence_s": 4 * lease_s, "move_part_bytes": random.choice((100, 1000, 256 << 10)),
+            "move_silence_s": random.choice((1, 4)) * lease_s, "move_part_bytes": random.choice((100, 1000, 256 << 10)),
             "move_bytes": random.choice((20_000, 256 << 20, 256 << 20)), "part_bytes": 16 << 10},
     )  # fmt: skip
+
+
+def cluster_plan(random: Random) -> Plan:
+    """Draw a plan in which slots move between cells, each of which has any mix of faults."""
+    plan = _as_cluster(random, _draw_mix(random, {1: 3, 3: 6, 5: 1}, DRAWN))
+    plan = replace(plan, faults={kind: 2 * mean for kind, mean in plan.faults.items()})
+    if random.random() < HAND_OVER_SHARE:
+        plan.faults["failover"] = 8 * plan.lease_us
     return _with_changes(random, plan) if random.random() < MEMBERS_SHARE / 2 else plan
 
 
 def moves_plan(random: Random) -> Plan:
     """Draw a plan like `cluster` with many moves: cells have one replica, and only the calls between them fail."""
-    return replace(
-        cluster_plan(random), replicas=1, faults={}, drift_ppm=(0,), wall_offset_ms=(0,), disk_us=(200, 4000),
-        lease_us=120_000, lease_master_us=100_000, beat_us=15_000, election_us=50_000, think_us=20_000, fill_bytes=0)
+    plan = replace(failover_plan(random), replicas=1, faults={}, drift_ppm=(0,), wall_offset_ms=(0,))
+    return replace(_as_cluster(random, plan), think_us=30_000, fill_bytes=0)
 
 
 # Names that plans had in a release.
