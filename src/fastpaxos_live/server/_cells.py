@@ -51,7 +51,7 @@ class Lines:
         try:
             reply = await _exchange(line, b"FPL.CLUSTER", b"CALL", request)
         except _Refused as error:
-            if str(error) == NOT_MASTER:
+            if str(error).startswith(NOT_MASTER):
                 self._keep(place, line)
             else:
                 line[1].close()

@@ -1,6 +1,8 @@
 # The cluster slot of a key: the CRC16 (XMODEM) of the key, or of the text in its first {braces}.
 
-cdef uint32_t CRC16_OF[8][256]  # by the number of bytes that follow, and a byte
+# By the number of bytes that follow, and a byte. In rows 0 to 7, `{` also has a bit above the CRC, in each another one.
+# Rows 8 and 9 are rows 6 and 7 without it.
+cdef uint32_t CRC16_OF[10][256]
 
 
 cdef void crc16_fill() noexcept nogil:
@@ -10,21 +12,23 @@ cdef void crc16_fill() noexcept nogil:
         for following in range(8):
             for _ in range(8):
                 crc = ((crc << 1) ^ (0x1021 if crc & 0x8000 else 0)) & 0xFFFF
-            CRC16_OF[following][byte] = crc
+            CRC16_OF[following][byte] = crc | (0x10000 << following if byte == c'{' else 0)
+            if following >= 6:
+                CRC16_OF[following + 2][byte] = crc
 
 
 crc16_fill()
 
 
 cdef inline uint32_t crc16_word(const uint8_t *at, uint32_t crc) noexcept nogil:
-    # Continue with the next 8 bytes.
+    # Continue with the next 8 bytes. The result is above 0xFFFF if one of them is a brace.
     return (
-        CRC16_OF[7][at[0] ^ (crc >> 8)] ^ CRC16_OF[6][at[1] ^ (crc & 0xFF)] ^ CRC16_OF[5][at[2]] ^ CRC16_OF[4][at[3]]
-        ^ CRC16_OF[3][at[4]] ^ CRC16_OF[2][at[5]] ^ CRC16_OF[1][at[6]] ^ CRC16_OF[0][at[7]])
+        CRC16_OF[9][crc >> 8] ^ CRC16_OF[8][crc & 0xFF] ^ CRC16_OF[7][at[0]] ^ CRC16_OF[6][at[1]] ^ CRC16_OF[5][at[2]]
+        ^ CRC16_OF[4][at[3]] ^ CRC16_OF[3][at[4]] ^ CRC16_OF[2][at[5]] ^ CRC16_OF[1][at[6]] ^ CRC16_OF[0][at[7]])
 
 
 cdef inline uint32_t crc16_byte(uint8_t byte, uint32_t crc) noexcept nogil:
-    return CRC16_OF[0][byte ^ (crc >> 8)] ^ (crc << 8 & 0xFFFF)
+    return (CRC16_OF[0][byte ^ (crc >> 8)] ^ crc << 8) & 0xFFFF
 
 
 cdef uint32_t slot_with_brace(const char *key, size_t size) noexcept nogil:
@@ -35,7 +39,7 @@ cdef uint32_t slot_with_brace(const char *key, size_t size) noexcept nogil:
     if closing != NULL and closing != opening + 1:
         key, size = opening + 1, <size_t>(closing - opening - 1)
     while at + 8 <= size:
-        crc = crc16_word(<const uint8_t *>key + at, crc)
+        crc = crc16_word(<const uint8_t *>key + at, crc) & 0xFFFF
         at += 8
     while at < size:
         crc = crc16_byte(<uint8_t>key[at], crc)
@@ -48,12 +52,10 @@ cdef inline uint32_t key_slot(const char *key, size_t size) noexcept nogil:
     cdef const uint8_t *at = <const uint8_t *>key
     cdef const uint8_t *words_end = at + (size & ~<size_t>7)
     cdef uint32_t crc = 0
-    cdef uint64_t word
     while at != words_end:
-        word = xx_u64(<const char *>at) ^ 0x7B7B7B7B7B7B7B7BULL
-        if db_unlikely((word - 0x0101010101010101ULL) & ~word & 0x8080808080808080ULL != 0):   # a byte is zero
-            return slot_with_brace(key, size)
         crc = crc16_word(at, crc)
+        if db_unlikely(crc > 0xFFFF):
+            return slot_with_brace(key, size)
         at += 8
     while at != <const uint8_t *>key + size:
         if db_unlikely(at[0] == c'{'):

@@ -135,6 +135,7 @@ class Target:
     async def _sweep(self) -> None:
         # Places in the table depend on the cell's secret. So the log gets the names, and a new master begins anew.
         reign = self._reign
+        await sleep(self._limits.cluster_retry_s)  # the clients of a hand-over come first
         for database in range(DATABASES_MAX):
             cursor, found = 0, b""
             while True:
