@@ -404,7 +404,7 @@ server_section = Section(
                          ("role", "redis_version", "redis_mode", "tcp_port", "run_id", "maxmemory_policy"),
                          _instance),)),
     Field("redis_build_id", lambda _: __version__, "This program's version."),
-    Field("redis_mode", _mode, "`cluster`, also in a single cell; or [`standalone`](clients.md#looking-like-one-server)."),
+    Field("redis_mode", _mode, "`cluster`, even if single; or [`standalone`](clients.md#looking-like-one-server)."),
     Field("fastpaxos_version", lambda _: __version__, "This program's version."),
     Field("level_supported", lambda v: v.levels.supported, "The highest level that this program supports.",
           metric="fastpaxos_level_supported"),
