@@ -34,6 +34,7 @@ TURN_MS = 50  # for which a watch waits at one cell, before it asks the others a
 NAME_DIGITS = 10  # of a node's id, which stand for its cell in a cursor
 SCAN_BITS = 64  # of one cell's cursor. Above them are the number of the cell, and a checksum of who has which slots
 NODES = "CLUSTER", "NODES"
+NEEDS_NODES = "the cell is in a cluster, so this client needs CLUSTER NODES"
 
 _LINE = re.compile(r"^([0-9a-f]{40}) (\S+)@\S+ (\S+) (\S+)(?: \S+){4}(.*)$", re.MULTILINE)
 _REDIRECTION = re.compile(r"(?:GONE|MOVED) (\d+) ?(\S*)")
@@ -112,6 +113,11 @@ def shards_of(listing: str) -> list[Shard]:
     return shards
 
 
+def lacks_map(shards: list[Shard]) -> bool:
+    """Return whether a list is from a cell that waits for its cluster: it is new, or has lost its data."""
+    return len(shards) == 1 and not shards[0].slots
+
+
 def spans_cells(words: Sequence[Any]) -> bool:
     """Return whether a single cell's reply to this request would be wrong in a cluster."""
     names = {full_name(part) for part in parts(words)}
@@ -137,7 +143,7 @@ class Router:
 
     def learn(self, shards: list[Shard]) -> None:
         """Take the members and the slots from a list."""
-        if len(shards) < (1 if self.is_active else 2):
+        if len(shards) < (1 if self.is_active else 2) or lacks_map(shards):
             return
         cells = [self._known(shard) for shard in shards]
         owners: list[Cell | None] = [None] * SLOTS
@@ -176,7 +182,7 @@ class Router:
         try:
             self.learn(shards_of((yield from self._single._listing(address, min(setbacks * PAUSE_S, PAUSE_S_MAX)))))
         except NoPermissionError as denied:
-            raise NoPermissionError(f"the cell is in a cluster, so this client needs CLUSTER NODES: {denied}") from None
+            raise NoPermissionError(f"{NEEDS_NODES}: {denied}") from None
         except (redis.RedisError, InputError):
             pass
 

@@ -81,6 +81,7 @@ LISTED_S = 1.0  # after this time the members are listed again; a new one takes 
 BLOCK_S = 10.0  # of one request of a blocking command
 _SERVED_S = 0.5  # if a cell of a cluster fails a request for this long, the others are asked whether it has left
 NODE = re.compile(r"\b([0-9a-f]{40}) (\S+)@")  # in CLUSTER NODES: a replica's id, and its address for clients
+_SEVERAL_CELLS = re.compile(r"^cluster_cells:(?!1\b)", re.MULTILINE)  # in INFO
 TLS_AUTHORITIES = ("ssl_ca_certs", "ssl_ca_data", "ssl_ca_path")
 TLS_FILES = (*TLS_AUTHORITIES, "ssl_certfile", "ssl_keyfile")  # each of these options turns TLS on
 CODES: dict[type, str] = {MovedError: "MOVED", ClusterDownError: "CLUSTERDOWN", TryAgainError: "TRYAGAIN"}
@@ -272,6 +273,8 @@ class Following:
         self._spare: tuple[str, ...] = ()  # for when none of `_addresses` is reached
         self._nodes: dict[str, str] = {}  # by address, the ids of the members that were listed and not given
         self._listed = "", 0.0  # which replica was last asked for the members, and when
+        self._is_waiting = False  # its cell is meant for a cluster, and is in none
+        self._denial = ""  # why it has refused, if its cell is in a cluster
         self._unreached: dict[str, float] = {}  # when an attempt at an address failed last
         self._sessions: deque[Session] = deque()  # those that no request uses
 
@@ -331,12 +334,23 @@ class Following:
             return
         self._listed = address, time.monotonic()
         with suppress(redis.RedisError, InputError):  # the request itself has succeeded
-            self._learn(address, (yield from self._listing(address, 0.0)))
+            try:
+                self._learn(address, (yield from self._listing(address, 0.0)))
+            except NoPermissionError as denied:
+                yield from self._note_denial(denied)
+
+    def _note_denial(self, denied: NoPermissionError) -> Generator[Attempt, Any, None]:
+        # A single cell needs no list. In a cluster, the keys of one cell would pass for all.
+        with suppress(redis.RedisError):
+            info = yield Attempt(self._replica(self._address), ("INFO CLUSTER",), {}, 0.0)  # this name has no parser
+            self._denial = str(denied) if _SEVERAL_CELLS.search(name_of(info)) else ""
 
     def _learn(self, address: str, listing: str) -> None:
         # If the replica has another address here than in its cell, there may be a NAT between, and each attempt at a
         # listed address may cost a timeout: they are only spares.
-        if len(shards := _routing.shards_of(listing)) > 1:
+        shards = _routing.shards_of(listing)
+        self._is_waiting, self._denial = _routing.lacks_map(shards), ""
+        if len(shards) > 1 or self._is_waiting:
             self._router.learn(shards)
             return
         nodes = {str(parse_address(place)): node for node, place in NODE.findall(listing)}
@@ -347,13 +361,27 @@ class Following:
     def _meet(self, words: list[Any], deadline: float) -> Generator[Attempt, Any, None]:
         # Lists the members before a request instead of after it, if it matters whether there is a cluster by now. That
         # includes the first one: the given addresses may be of several cells.
-        if self._router.is_active or self._is_listed(self._address) or _keys.full_name(words) in OF_CONNECTION:
+        is_due = not self._listed[0] or self._is_waiting or self._denial
+        if self._router.is_active or not is_due and (self._is_listed(self._address) or not _routing.spans_cells(words)):
             return
-        if not self._listed[0] or _routing.spans_cells(words):
-            with suppress(redis.ResponseError, InputError):  # as for a user who may not ask
+        if _keys.full_name(words) in OF_CONNECTION:
+            return
+        for _ in self._addresses:
+            try:
                 listing = yield from self._repeated(_routing.NODES, {}, deadline)
                 self._learn(self._address, name_of(listing))
-            self._listed = self._address, time.monotonic()
+            except NoPermissionError as denied:
+                yield from self._note_denial(denied)
+            except (redis.ResponseError, InputError):
+                pass
+            if not self._is_waiting:
+                break
+            self._leave(self._address)  # another address may be of a cell that knows the cluster
+        self._listed = self._address, time.monotonic()
+        if self._denial:
+            raise NoPermissionError(f"{_routing.NEEDS_NODES}: {self._denial}")
+        if self._is_waiting and _keys.full_name(words) in (*_routing.OF_ALL_KEYS, "scan"):
+            raise ClusterDownError("the cell is meant for a cluster, and is in none")
 
     def _identify(self, address: str, pause_s: float) -> Generator[Attempt, Any, None]:
         # Behind a tunnel, another cell may have a listed address here. It must not get the request.

@@ -11,7 +11,7 @@ import pytest
 import redis
 from redis.crc import key_slot
 from tests.kit import clusters
-from tests.kit.clusters import cells, cluster, key_in, slots_of, tool
+from tests.kit.clusters import cells, cluster, key_in, slots_of, tool, waiting_cells
 
 from fastpaxos_live._keys import first_key
 from fastpaxos_live.client import AsyncClient, Client, CursorLost
@@ -246,8 +246,40 @@ def test_a_write_whose_reply_is_lost_is_not_repeated_at_the_next_owner(pair, cli
 def test_a_user_who_may_not_list_the_cells_is_told_so(pair):
     direct(pair[0]).execute_command("ACL", "SETUSER", "blind", "on", ">secret", "~*", "+@all", "-cluster")
     with Client(pair[0].addresses(), username="blind", password="secret") as client:
-        with pytest.raises(redis.exceptions.NoPermissionError, match="needs CLUSTER NODES"):
-            client.incr(HIGH)
+        for request in client.keys, client.flushall, client.watch, lambda: client.get(HIGH), lambda: client.incr(HIGH):
+            with pytest.raises(redis.exceptions.NoPermissionError, match="needs CLUSTER NODES"):
+                request()
+        for cell in pair:
+            direct(cell).execute_command("ACL", "SETUSER", "blind", "on", ">secret", "~*", "+@all")
+        assert client.incr(HIGH) == client.dbsize() == 1
+
+
+def test_such_a_user_is_told_when_its_cell_has_become_a_cluster(tmp_path):
+    def is_told():
+        try:
+            client.get(LOW)
+        except redis.exceptions.NoPermissionError:
+            return True
+
+    with cells(tmp_path, 2) as (old, new):
+        direct(old).execute_command("ACL", "SETUSER", "blind", "on", ">secret", "~*", "+@all", "-cluster")
+        with Client(old.addresses(), username="blind", password="secret") as client:
+            assert client.keys() == []
+            tool("add", old, new, "--yes")
+            wait_until(is_told, "the next list of members")
+
+
+def test_a_cell_that_waits_for_its_cluster_is_passed_over(pair, client, tmp_path):
+    client.set(HIGH, 1)
+    with waiting_cells(tmp_path, 1, id=99) as (waiting,):
+        with Client(waiting.addresses(), pair[0].addresses()) as other:
+            assert other.keys() == [HIGH.encode()]
+        with Client(waiting.addresses()) as alone:
+            assert alone.ping()
+            with pytest.raises(redis.exceptions.ClusterDownError):
+                alone.keys()
+            tool("add", waiting)
+            assert alone.keys() == []
 
 
 @contextmanager
