@@ -1,6 +1,8 @@
 """`backup`, `restore`, `export`, `compare` and `import` with a cluster of cells."""
 
+import errno
 import json
+import os
 import shutil
 import signal
 import subprocess
@@ -14,7 +16,7 @@ from tests.cell.test_following import AT_ONCE, after_the_load
 from tests.cell.test_moving_in import LIBRARY, asker
 from tests.compat.redis_server.witness import redis_server
 from tests.kit import following
-from tests.kit.clusters import cells, client, cluster, key_in, slots_of, tool
+from tests.kit.clusters import cells, client, cluster, key_in, slots_of, tool, waiting_cells
 from tests.kit.following import CAUGHT_UP, Follower, fill, writing
 from tests.kit.servers import server_of
 
@@ -26,6 +28,7 @@ from fastpaxos_live.cli._follow.steps import COMMANDS_MAX, cut, encoded
 from fastpaxos_live.cli.application import run
 from fastpaxos_live.cli.errors import CommandFailed
 from fastpaxos_live.cli.sources import server
+from fastpaxos_live.client import Client
 from fastpaxos_live.disk.snapshots import Entry
 from fastpaxos_live.testing import HOST, LONG_LEASE, PROGRAM, Cell, connect, wait_until
 
@@ -129,6 +132,39 @@ def test_a_backup_has_a_file_for_each_cell(pair, said, tmp_path):
     assert "none of its files has 8192 slots" in said("import", folder, pair[0], code=1)
 
 
+def test_verify_checks_all_files_of_a_backup_and_their_slots(pair, said, tmp_path):
+    put(pair[0])
+    size = json.loads(said("backup", pair[0], folder := tmp_path / "all", "--json"))["bytes"]
+    assert f"2 files, {size} bytes" in said("verify", folder)
+    assert json.loads(said("verify", folder, "--json"))["complete"]
+    os.truncate(folder / "c2.fpl", 3000)
+    for command in "verify", "export":
+        assert "c2.fpl" in (text := said(command, folder, code=1)) and "it ends at byte 3000" in text
+    (folder / "c2.fpl").unlink()
+    result = json.loads(said("verify", folder, "--json", code=1, both=False))
+    assert not result["complete"] and "none of its files has 8192 slots" in result["damages"][0]["what"]
+
+
+def test_a_full_disk_is_not_blamed_on_the_cell(pair, said, tmp_path, monkeypatch):
+    def fail(*_):
+        raise OSError(errno.ENOSPC, "No space left on device")
+
+    monkeypatch.setattr(backup, "check_download", fail)
+    assert said("backup", pair[0], tmp_path / "all", code=1) == (
+        f"fastpaxos-live: {tmp_path / 'all'}: No space left on device\n")
+    assert "TMPDIR" in said("export", pair[0], code=1) and not os.listdir(tmp_path)
+
+
+def test_a_cell_that_waits_for_its_cluster_does_not_pass_for_an_empty_one(tmp_path, said, monkeypatch):
+    monkeypatch.setattr(import_, "entries_of", lambda *_: iter(()))
+    with waiting_cells(tmp_path, 1) as (cell,):
+        for words in ["backup", cell, tmp_path / "x", "--one-cell"], ["export", cell, "--one-cell"]:
+            assert "is in none" in said(*words, code=1)
+        assert "is in none" in said("import", "-", cell, code=1)
+        ask(cell, "ACL", "SETUSER", "default", "-cluster")
+        assert "is in none" in said("export", cell, code=1)
+
+
 def test_one_cell_does_not_pass_for_the_cluster(pair, said, tmp_path):
     put(pair[0])
     assert "--one-cell" in said("backup", pair[0], "-", code=1)
@@ -195,6 +231,7 @@ def test_files_of_a_move_show_only_their_own_slots(tmp_path, said):
         assert exported(said, tmp_path / "new.fpl") == within(HIGH)
         assert f"A has {own} keys, and B has {own}" in said("compare", tmp_path / "new.fpl", tmp_path / "new.rdb")
         assert len(said("replay", tmp_path / "stopped", "--dump", both=False).splitlines()) == own
+        assert f": {own} keys; saved" in said("replay", tmp_path / "stopped", "--save", tmp_path / "saved.fpl")
 
 
 @pytest.mark.long
@@ -279,6 +316,16 @@ def test_a_wiped_cell_begins_again_and_gets_its_backup(tmp_path, said):
         assert exported(said, first) == within(LOW)
         said("import", tmp_path / "all" / "c2.fpl", first)
         assert exported(said, first) == KEYS
+
+
+@pytest.mark.long
+def test_a_wiped_cell_does_not_make_a_client_forget_the_others(tmp_path):
+    with cluster(tmp_path, 2) as (first, second), Client(second.addresses(), retry_timeout=2) as running:
+        running.set(key_in(LOW), 1)
+        wipe(second)
+        with pytest.raises(redis.exceptions.ClusterDownError):
+            running.get(key_in(HIGH))
+        assert running.get(key_in(LOW)) == b"1"
 
 
 @pytest.mark.long

@@ -93,6 +93,11 @@ def test_init_gives_each_machine_only_its_own_key(ask, tmp_path):
         "cell-1.toml", "cell-2.toml", "tls/ca.crt", "tls/replica-b.crt", "tls/replica-b.key"]
 
 
+def test_the_directory_of_a_cluster_stands_for_no_cell(ask, tmp_path):
+    ask("init", "--cells", 2, "--out", tmp_path, f"a={HOST}:{ports_of_up(2)}")
+    assert f"such as {tmp_path / 'cell-1.toml'}" in ask("status", "--config", tmp_path, code=2, text=True)
+
+
 @pytest.mark.long
 def test_the_commands_of_init_make_a_cluster_with_tls(ask, tmp_path, monkeypatch):
     port = ports_of_up(2)

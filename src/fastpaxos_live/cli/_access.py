@@ -48,6 +48,8 @@ def _with_access(name: str, command: Callable[..., None]) -> Callable[..., None]
         config = _cell_file(options["config"] if "config" in options else given["config"])
         if "config" in own:
             given["config"] = config
+        if config and (first := next(filter(os.path.exists, (config / "cell-1.toml", config / "cell-1")), None)):
+            raise InputError(f"{config} is the directory of a cluster: give --config one cell, such as {first}")
         tables = read_tables(config) if config else None
         if given[place] is None or tables is not None and _shift(name, given):
             given[place] = _addresses_in(tables, config) if tables is not None else own[place].default

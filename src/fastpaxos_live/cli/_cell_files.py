@@ -6,7 +6,7 @@ from pathlib import Path
 
 import msgspec
 
-from ..disk.snapshots import BadSnapshot
+from ..disk.snapshots import BadSnapshot, cell_of, check_snapshot
 from ..disk.tools._slots import Share, share_of
 from ..host._cluster.slots import ALL_SLOTS, Slots, count, each, owned, runs, slots_text
 from ..host._cluster.state import Map, map_decode
@@ -33,6 +33,7 @@ def map_in(path: Path) -> Map:
     """Return the map in the backup of a cluster's cell. Raises CommandFailed."""
     with read(path) as file:
         if (map := map_of(share_of(file))) is None:
+            check_snapshot(file, cell_of(file))  # damage may hide the map
             raise CommandFailed(f"{path} is the backup of a single cell, not of a cell in a cluster")
     return map
 

@@ -2,9 +2,6 @@
 
 from collections.abc import Iterable
 from contextlib import closing, suppress
-from typing import Any
-
-import redis
 
 from ..host._cluster.calls import Look, Refusal
 from ..host._cluster.plans import claims
@@ -30,19 +27,16 @@ def info_at(address: Address) -> Info:
     with closing(Asker()) as asker:
         if (info := asker.ask(address)) is None:
             raise CommandFailed(asker.no_answer(address))
-        check_has_map(asker.connection(address), info)
+    check_has_map(info)
     return info
 
 
-def check_has_map(replica: redis.Redis, info: Info) -> None:
+def check_has_map(info: Info) -> None:
     """Fail for a cell that waits for its cluster. It must not pass for one without keys."""
-    if info.get("cluster_enabled") and not is_in_cluster(info) and not any(name.startswith("db") for name in info):
-        with suppress(redis.RedisError):
-            state: Any = replica.execute_command("CLUSTER", "INFO")
-            if b"cluster_slots_assigned:0" in state:
-                raise CommandFailed(
-                    f"cell {info['cell']} is meant for a cluster, and is in none: it is new, or has lost its data and "
-                    f"needs {REPAIR}. Name another cell")
+    if info.get("cluster_awaited") and not any(name.startswith("db") for name in info):
+        raise CommandFailed(
+            f"cell {info['cell']} is meant for a cluster, and is in none: it is new, or has lost its data and needs "
+            f"{REPAIR}. Name another cell")
 
 
 def remote_of(info: Info, login: Login | None = None) -> Remote:

@@ -7,7 +7,7 @@ from typing import Any
 from ..codec.slots import key_slot
 from ..host._cluster.plans import claims
 from ..host._cluster.slots import each
-from ._cells import is_in_cluster, layout_of, owners_in, remote_of, surveyed
+from ._cells import check_has_map, is_in_cluster, layout_of, owners_in, remote_of, surveyed
 from ._cluster.cells import Cluster, Remote
 from ._target import Target, _ask
 from .errors import CommandFailed
@@ -44,6 +44,7 @@ def _target_of(cell: Remote) -> Target:
 
 def spread_of(named: Target) -> Spread | None:
     """Return the cluster of a cell, if it is in one. Raises CommandFailed."""
+    check_has_map(named._info)
     return Spread(named) if is_in_cluster(named._info) else None
 
 

@@ -8,6 +8,7 @@ import tempfile
 import time
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
+from errno import EFBIG
 from http.client import HTTPException
 from pathlib import Path
 from typing import Annotated, Any
@@ -29,7 +30,7 @@ from ._cells import info_at, is_in_cluster, only_one, owners_in, remote_of, surv
 from ._cluster.cells import Remote
 from .choices import number_or
 from .errors import CommandFailed
-from .files import file_name, placed, read, refuse_existing, sync, unwinding
+from .files import file_name, lack_of_room, placed, read, refuse_existing, sync, unwinding
 from .query import ADDRESS_HELP, Info, answering
 from .replay import time_text
 from .snapshot import NotTaken, Taken, take
@@ -77,7 +78,7 @@ def backup(
     if is_piped and sys.stdout.isatty():
         raise CommandFailed("a backup is binary: send standard output to a file or a pipe, or use `export`")
     replica = answering(address)
-    if not one_cell and is_in_cluster(info := info_at(replica)):
+    if is_in_cluster(info := info_at(replica)) and not one_cell:
         if is_piped:
             raise CommandFailed("the backup of a cluster is a directory: name one, or copy one cell with --one-cell")
         return _of_cluster(replica, info, file, limit, as_json)
@@ -136,7 +137,7 @@ def _of_cluster(replica: Address, info: Info, directory: Path, limit: float | No
 
 
 def _fetch_cells(replica: Address, info: Info, folder: Path, limit: float | None = None) -> dict[Path, Handle]:
-    """Fill an empty folder with a backup of the cluster of a replica. Raises CommandFailed.
+    """Fill an empty folder with a backup of the cluster of a replica. Raises CommandFailed, OSError.
 
     A file of any time has all earlier writes to the slots that its map gives it. So only those whose slots have changed
     are taken again.
@@ -177,10 +178,17 @@ def _fetch_cell(cell: Remote, named: Address, path: Path, limit: float | None) -
         try:
             if (taken := take(address)).cell_id != cell.id:
                 raise CommandFailed(f"another cell answers at {address}")
-            with placed(path) as directory:
-                return fetch(taken, directory, limit)
+            with tempfile.TemporaryDirectory(dir=path.parent) as name, closing(OsDirectory(Path(name))) as directory:
+                directory.enter(make=False)
+                handle = fetch(taken, directory, limit)
+                (Path(name) / snapshot_name(handle.instance)).rename(path)
+                return handle
         except CommandFailed as error:
             failures.append(str(error))
+        except (BadSnapshot, OSError) as error:
+            if isinstance(error, OSError) and error.errno in (*EXHAUSTED, EFBIG):  # no other replica would help
+                raise
+            failures.append(f"{address}: {getattr(error, 'strerror', None) or error}")
     raise CommandFailed(f"no replica of {cell} gives a snapshot: {'; '.join(dict.fromkeys(failures))}")
 
 
@@ -188,7 +196,11 @@ def _fetch_cell(cell: Remote, named: Address, path: Path, limit: float | None) -
 def _fetched_cells(replica: Address, info: Info) -> Iterator[list[Path]]:
     """Yield temporary files with a new backup of the cluster of a replica. Raises CommandFailed."""
     with unwinding(), tempfile.TemporaryDirectory(prefix="fastpaxos-") as name:
-        yield [*_fetch_cells(replica, info, Path(name))]
+        try:
+            paths = [*_fetch_cells(replica, info, Path(name))]
+        except OSError as error:
+            raise lack_of_room(error) from None
+        yield paths
 
 
 def summary(name: Path, path: Path, handle: Handle) -> dict[str, object]:

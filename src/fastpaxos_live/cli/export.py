@@ -71,7 +71,7 @@ def export(
         address = answering(source)
     except InputError as error:
         raise CommandFailed(f"there is no file {source}, and {error}") from None
-    if not one_cell and is_in_cluster(info := info_at(address)):
+    if is_in_cluster(info := info_at(address)) and not one_cell:
         with _fetched_cells(address, info) as paths:
             return _write_all(paths, format)
     with fetched(address) as (path, _):

@@ -13,6 +13,7 @@ import typer
 from .._select import load_core
 from ..disk.datadir import read_meta
 from ..disk.snapshots import Entry, entries_in
+from ..disk.tools._slots import share_of
 from ..disk.tools.replay import Moment, PointInTime, TooEarly, differences, entries, replay_until, write_snapshot
 from ..spec.limits import DATABASES_MAX, INSTANCE_MAX, SCRIPTS_AT, SESSIONS_AT, USERS_AT
 from ..text import InputError, escape, parse_duration
@@ -122,7 +123,9 @@ def summarize(point: PointInTime, save: Path | None, as_json: bool) -> None:
         with placed(save) as files:
             write_snapshot(point, files)
         with read(save.absolute()) as file:  # "-" is a file here
-            keys = sum(not 0 < entry.deadline <= point.time_ms for entry in entries_in(file, point.meta.cell_id))
+            share = share_of(file)
+            own = (entry for entry in entries_in(file, point.meta.cell_id) if share.has(entry.database, entry.key))
+            keys = sum(not 0 < entry.deadline <= point.time_ms for entry in own)
     else:
         keys = sum(1 for _ in entries(point.replica, point.time_ms))
     when = time_text(point.time_ms)

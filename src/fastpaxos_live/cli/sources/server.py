@@ -123,8 +123,7 @@ def _cell_in_cluster(url: Url) -> Info | None:
     with closing(_connect(url)) as server:
         server.set_response_callback("INFO", parse_info)
         info: Any = server.info()
-        if _is_replica_of_cell(info):
-            check_has_map(server, info)
+    check_has_map(info)
     return info if _is_replica_of_cell(info) and is_in_cluster(info) else None
 
 
