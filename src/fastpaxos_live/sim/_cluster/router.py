@@ -14,6 +14,7 @@ Words = tuple[bytes, ...]
 
 _ELSEWHERE = (b"TRYAGAIN", b"CLUSTERDOWN", b"UNKNOWN", b"ERR disk full")  # another replica may do better
 _PASSING = (*_ELSEWHERE, b"MOVED", b"EXECABORT")
+_OVERDUE_S = 0.04  # between two tries, long after the load
 _REPEATED = 0.1  # probability that the last request of some session is sent again before a write
 
 
@@ -99,7 +100,7 @@ class Router:
         """Try another cell. MOVED does not say which, since the simulated cells have the same addresses."""
         self.cell = self._random.choice([cell for cell in self._cells.joined if cell is not self.cell] or [self.cell])
         is_overdue = self._cells.now > self.cell.load_until + 10 * self.cell.plan.lease_us  # a stuck run stays cheap
-        await sleep(self.cell.plan.lease_us / (1e6 if is_overdue else 5e7))
+        await sleep(_OVERDUE_S if is_overdue else self.cell.plan.lease_us / 5e7)
 
     async def read(self, *commands: Words) -> list[object]:
         """Return the replies to these reads, which are of one moment."""
