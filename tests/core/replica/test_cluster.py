@@ -153,6 +153,19 @@ def test_held_writes_wait_and_reads_go_on(core):
     assert cell.answers(2, 9) == [MOVED, 1]
 
 
+@pytest.mark.parametrize(("read", "reply"), [("GET a", None), ("HGET h f", None), ("WATCH h", "OK")])
+def test_a_field_that_expires_while_writes_are_held_does_not_void_the_gift(core, read, reply):
+    cell = Owner(core)
+    cell.say("HSET h f v g v", "HPEXPIRE h 20 FIELDS 1 f")
+    cell.replica._hold_writes(True)
+    stamp = cell.state.stamp
+    cell.run(30_000)
+    cell.post(read)
+    cell.run(30_000)
+    assert cell.give(stamp=stamp) == PHASE_SWEEPING
+    assert cell.answers(1) == [reply]
+
+
 def test_only_plain_messages_of_own_clients_are_relayed(core):
     cell = Owner(core)
     cell.replica.set_audience(lambda channel, flags: (1, 0), True)

@@ -414,7 +414,7 @@ cdef bint replica_wait_for_successor(ReplicaState *replica, Client *c) noexcept 
 
 cdef bint replica_wait_for_expiry(ReplicaState *replica, Client *c) noexcept nogil:
     # Retry the request after a log entry has advanced the log time.
-    replica.open.force = True
+    replica.open.force |= not clustering_holds_time(replica)
     return replica_wait(replica, c)
 
 

@@ -161,7 +161,7 @@ cdef bint replica_seal(ReplicaState *replica) noexcept nogil:
 cdef void replica_force_expiry(ReplicaState *replica) noexcept nogil:
     # Let an idle master advance the log time, so that expired keys disappear on every replica.
     cdef uint64_t due = db_next_deadline(&replica.dbs)
-    if log_full(&replica.log, VALUE_BYTES):
+    if log_full(&replica.log, VALUE_BYTES) or (due and clustering_holds_time(replica)):
         return
     if replica_serving(replica) and replica.now >= replica.expire_at and 0 < due and due <= replica_master_ms(replica):
         debug_expect(replica.dbs.shared.epoch > 0, b"a serving master must have an epoch")

@@ -41,6 +41,11 @@ cdef int clustering_admit(ReplicaState *replica, Client *c) noexcept nogil:
     return replica_wait(replica, c) if replica.clustering.holds_writes and c.request.kind == RESP_WRITE else GOES_ON
 
 
+cdef bint clustering_holds_time(ReplicaState *replica) noexcept nogil:
+    # Whether no entry may be made just to advance the log time: it would remove fields, which is a write.
+    return replica.clustering.holds_writes and db_has_due_fields(&replica.dbs, replica_master_ms(replica))
+
+
 cdef int clustering_test(ReplicaState *replica, Client *c) noexcept nogil:
     # Take a request that the log will not have as it is.
     cdef const Cluster *cluster = &replica.dbs.shared.cluster

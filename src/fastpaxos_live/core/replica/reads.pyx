@@ -66,7 +66,7 @@ cdef bint replica_read_through_log(ReplicaState *replica, Client *c) noexcept no
     debug_expect(replica_serving(replica), b"only the master advances the log time")
     if log_full(&replica.log, batch_size(replica.open)):
         return replica_refuse(replica, c, ERR_DISK_FULL)
-    if not admit_deferred_read(replica, c, replica.open, READ_HOOK):
+    if clustering_holds_time(replica) or not admit_deferred_read(replica, c, replica.open, READ_HOOK):
         if DUE_TAKES_LONG[db_op_code(request_op(c))]:   # db_reads_expired has listed its keys
             replica_charge(replica, db_reply_bound(&replica.dbs, request_op(c), &NO_GROWTHS))
         return False if c.pending else replica_wait(replica, c)

@@ -432,6 +432,16 @@ cdef inline bint db_frees_soon(Databases *all) noexcept nogil:
     return 0 < db_next_deadline(all) <= cluster_removable_ms(&all.shared.cluster, all.shared.time_ms)
 
 
+cdef bint db_has_due_fields(Databases *all, uint64_t time_ms) noexcept nogil:
+    cdef uint32_t left = all.used
+    cdef const Store *s
+    while left:
+        s = db_next(all, &left)
+        if 0 < s.next_field <= time_ms:
+            return True
+    return False
+
+
 cdef uint64_t db_next_deadline(Databases *all) noexcept nogil:
     # Return the earliest deadline of a key or a field, or 0.
     cdef uint64_t before = <uint64_t>-1   # less 1, so that 0 is the latest

@@ -21,7 +21,7 @@ class Clustering:
     """That of one replica."""
 
     def __init__(self, config: dict, log: PaxosLog, dbs: Databases) -> None:
-        self._log, self._cluster = log, dbs.shared.cluster
+        self._log, self._dbs, self._cluster = log, dbs, dbs.shared.cluster
         self._needs_map = config.get("needs_map", False)
         self.holds_writes = False  # for the end of a move
         self._steps = b""  # for the next batch
@@ -46,6 +46,10 @@ class Clustering:
         # Its owner may send it here already, and some clients follow only three redirections.
         is_early = is_ready and cluster.map[slot] & spec.OWNER_AWAITED > 0
         return is_early or self.holds_writes and client.kind == WRITE
+
+    def holds_time(self, time_ms: int) -> bool:
+        """Return whether no entry may be made just to reach that time: it would remove fields, which is a write."""
+        return self.holds_writes and self._dbs._has_due_fields(time_ms)
 
     def refusal(self, operation: bytes) -> bytes:
         """Return the error that an operation would get if it were applied now, or nothing."""

@@ -387,7 +387,7 @@ class Admission:
 
     def wait_for_expiry(self, client: Client) -> bool:
         """Retry the request after a log entry has advanced the log time."""
-        self.batches.open.force = True
+        self.batches.open.force |= not self.batches._holds_time()
         return self.wait(client)
 
 

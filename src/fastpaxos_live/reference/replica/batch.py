@@ -93,9 +93,12 @@ class Batches:
         """Let an idle master advance the log time, so that expired keys disappear on every replica."""
         if self.clock.now < self.expire_at or not self.log.serving() or self.log.full():
             return
-        if 0 < self.dbs.next_deadline <= self.clock.master_ms():
+        if 0 < self.dbs.next_deadline <= self.clock.master_ms() and not self._holds_time():
             self.expire_at = self.clock.now + self.config["beat_us"]
             self.open.force = True
+
+    def _holds_time(self) -> bool:
+        return self._clustering.holds_time(self.clock.master_ms())
 
     def gap_value(self, before: bytes) -> bytes:
         """Return a no-op for a gap in the log, with the time of the entry before it."""

@@ -79,7 +79,7 @@ class Reads:
         # Answers the read after a log entry that advances the log time.
         if self.batches.is_disk_full():
             return self.admission.refuse(client, ERR_DISK_FULL)
-        if not self.admission.admit_deferred_read(client, self.batches.open, READ_HOOK):
+        if self.batches._holds_time() or not self.admission.admit_deferred_read(client, self.batches.open, READ_HOOK):
             if op_code(client.data, 0) in DUE_TAKES_LONG:  # `reads_expired` has listed its keys
                 self.scheduler.charge(reply_bound(self.dbs, client.data))
             return False if client.pending else self.admission.wait(client)

@@ -258,6 +258,9 @@ class Databases:
         """Return whether the snapshot in progress is that of an export."""
         return self.shared.cluster.export is not None and self.shared.cluster.export.is_copying
 
+    def _has_due_fields(self, time_ms: int) -> bool:
+        return any(0 < store._next_field <= time_ms for store in self._stores.values())
+
     def _frees_soon(self) -> bool:
         """Return whether there are expired keys or fields that the next log entries remove."""
         return 0 < self.next_deadline <= self.shared.cluster.removable_ms(self.shared.time_ms)
