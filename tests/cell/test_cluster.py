@@ -1,15 +1,21 @@
 """`fastpaxos-live cluster`, and what the cells of a cluster do for each other, on real processes."""
 
+import errno
+import os
+import shutil
+import time
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, contextmanager, suppress
 
 import pytest
 import redis
+from bench.systems.disks import LOGS, NEW_LOGS, Call, Disks, Fault
 from redis.crc import key_slot
 from tests.kit.clusters import cells, client, cluster, key_in, slots_of, tool
 
 from fastpaxos_live.host._cluster import calls
 from fastpaxos_live.spec.rights import CELL_USER
-from fastpaxos_live.testing import HOST, WAIT_S, Connection, free_ports, wait_until
+from fastpaxos_live.testing import HOST, WAIT_S, Cell, Connection, free_ports, wait_until
 
 
 def master_of(cell, **options):
@@ -80,6 +86,23 @@ def test_no_slot_moves_while_a_clock_stands_still(two, capsys):
     tool("move", other, min(slots_of(one)))
 
 
+def test_a_call_shows_maps_and_the_codes_of_errors(two, capsys):
+    one, _ = two
+    tool("call", one, "CONFIG", "GET", "maxmemory-policy")
+    assert capsys.readouterr().out.count('"noeviction"') == 2
+    tool("call", one, "GET", key_in(slots_of(one)), code=1)
+    assert "(error) MOVED " in capsys.readouterr().out
+
+
+def test_a_cache_takes_slots_with_more_than_it_can_keep(tmp_path):
+    with cells(tmp_path, 2) as (one, other):
+        master_of(one).mset({f"k{n}": "v" * 1000 for n in range(8000)})
+        master_of(other).config_set("maxmemory", "2mb")
+        master_of(one).config_set("maxmemory-policy", "allkeys-lru")
+        tool("add", one, other, "--yes")
+        assert len(slots_of(other)) == 8192 and master_of(other).dbsize() > 500
+
+
 def test_a_new_cell_gets_users_and_functions(tmp_path):
     with cells(tmp_path, 2) as (one, other):
         master_of(one).function_load("#!lua name=lib\nredis.register_function('f', function() return 7 end)")
@@ -116,6 +139,115 @@ def test_repair_introduces_cells_that_have_lost_each_other(tmp_path, capsys):
         with pytest.raises(redis.ResponseError, match=f":{one.ports[new]}"):
             master_of(other).get("k")
         tool("move", other, "0-9")
+
+
+@contextmanager
+def with_disks(folder):
+    """Yield two cells of a cluster, each with the `Disks` of its one replica."""
+    with ExitStack() as stack:
+        made = []
+        for n in 1, 2:
+            (folder / f"d{n}").mkdir()
+            disks = Disks(folder / f"d{n}", 1)
+            cell = Cell(folder / f"c{n}", 1, limits={"segment_bytes": 1 << 17}, env=disks.env, settings={"id": n})
+            made.append((stack.enter_context(cell), disks))
+        tool("add", *(cell for cell, _ in made))
+        yield made
+
+
+def fill_slot(cell, count):
+    """Give a slot of the cell that many keys, and return it."""
+    tag = key_in(slots_of(cell))
+    master_of(cell).mset({f"{{{tag}}}{n}": os.urandom(3000) for n in range(count)})
+    return key_slot(tag.encode())
+
+
+def ask(cell, request):
+    return calls.reply_of(master_of(cell).execute_command("FPL.CLUSTER", "CALL", calls.encode(request)), calls.View)
+
+
+def pull_until(target, slots, is_reached):
+    """Move these slots one after the other, until a move is seen at some point. A source may refuse at first."""
+
+    def look():
+        if is_reached():
+            return True
+        if target.info(1)["cluster_phase"] == "idle":
+            slot = min({*slots} - slots_of(target))
+            ask(target, calls.Pull(0, ((slot, slot),)))
+        return False
+
+    wait_until(look, "that point of a move")
+
+
+@pytest.mark.long
+def test_a_full_disk_at_either_cell_is_named_and_the_move_can_be_repeated(tmp_path, capsys):
+    with with_disks(tmp_path) as ((source, source_disks), (target, target_disks)):
+        slot = fill_slot(source, 700)
+        target_disks.strike(Fault(NEW_LOGS, Call.WRITE, errno.ENOSPC))  # so it fills up during the copy
+        tool("move", target, slot, "--wait=0.5", code=1)
+        assert f":{target.ports[1]}) is full" in capsys.readouterr().err
+        target_disks.release()
+        tool("move", target, slot)
+
+        source_disks.strike(Fault(NEW_LOGS, Call.WRITE, errno.ENOSPC))
+        key = key_in(slots_of(source))
+        with suppress(redis.ResponseError):
+            for _ in range(1000):
+                master_of(source).set(key, os.urandom(5000))
+        tool("move", target, key_slot(key.encode()), "--wait=0.5", code=1)
+        assert f":{source.ports[1]}) is full" in capsys.readouterr().err
+        give = calls.Give(0, 1, ((0, 0),), 1, ask(target, calls.Look(0)).cell)
+        for request in calls.Begin(0, 1, ((0, 0),)), give:  # each repetition would leave a task that waits
+            with pytest.raises(redis.ResponseError, match="disk is full"):
+                ask(source, request)
+        source_disks.release()
+        tool("move", target, key_slot(key.encode()))
+        assert master_of(target).dbsize() == 701
+
+
+@pytest.mark.long
+def test_a_late_part_is_not_taken_for_one_of_another_clock(tmp_path):
+    with with_disks(tmp_path) as ((source, disks), (target, _)):
+        disks.strike(Fault(LOGS, Call.WRITE, delay_ms=150))  # the last part waits for a step, ...
+        pull_until(target, range(99), lambda: source.info(1)["cluster_sending"])
+        time.sleep(0.05)
+        target.pause(1)  # ... and then in the target's socket
+        time.sleep(1.5)
+        target.resume(1)
+        wait_until(lambda: target.info(1)["cluster_phase"] == "idle", "the end of the move")
+        assert "clocks" not in target.log(1).read_text()
+
+
+@pytest.mark.long
+def test_a_new_master_of_the_target_ends_the_stream_of_the_last_one(tmp_path):
+    with with_disks(tmp_path) as ((source, _), (target, disks)):
+        slot = fill_slot(source, 2000)
+        disks.strike(Fault(LOGS, Call.WRITE, delay_ms=50))
+        pull_until(target, range(slot, 8192), lambda: source.info(1)["cluster_sending"])
+        target.kill(1)
+        disks.release()
+        target.start(1)
+        target.wait_ready()
+        wait_until(lambda: not source.info(1)["cluster_sending"], "its end", 3)
+
+
+@pytest.mark.long
+def test_repair_of_a_source_that_lost_its_data_during_the_hand_over(tmp_path, capsys):
+    with with_disks(tmp_path) as ((source, disks), (target, _)):
+        disks.strike(Fault(LOGS, Call.WRITE, delay_ms=150))
+        pull_until(target, range(99), lambda: target.info(1)["cluster_phase"] == "ready")
+        source.kill(1)
+        disks.release()
+        shutil.rmtree(source.data(1))
+        source._begun.clear()
+        source.start(1)
+        source.wait_ready()
+        tool("repair", target, source, "--wait=5", code=1)
+        assert "has lost its data" in capsys.readouterr().err
+        tool("repair", target, source, "--wait=5", "--accept-loss")
+        assert slots_of(source) == {*range(16384)} - slots_of(target)
+        tool("move", target, "0-99")
 
 
 @pytest.mark.long

@@ -23,8 +23,8 @@ MUTANTS = (
         "            answer = Answer(0, 0)\n"),
     mutant(
         "slots are given before the target has logged the end", TARGET,
-        "            await self._check(part)\n",
-        "            await self._check(part)\n"
+        "            await self._check(part, asked_ms)\n",
+        "            await self._check(part, asked_ms)\n"
         "            if part.is_last:\n"
         "                give = Give(move.source, move.id, move.slots, part.stamp, reign.describe())\n"
         "                await reign.ask(give, Answer, self._limits.cluster_call_s)\n"),

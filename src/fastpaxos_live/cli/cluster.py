@@ -10,6 +10,7 @@ from typing import Annotated, Any, NamedTuple
 import redis
 import typer
 
+from ..client import code_of
 from ..host._cluster.calls import Look
 from ..host._cluster.plans import Transfer, balance, claims, gather
 from ..host._cluster.slots import ALL_SLOTS, Slots, count, runs
@@ -186,7 +187,7 @@ def _call(cells: Cluster, words: Sequence[str], as_json: bool) -> None:
         try:
             reply, error = _plain(_raw(cell, words)), None
         except redis.RedisError as failure:
-            reply, error = None, str(failure)
+            reply, error = None, _error_text(failure)
         rows.append({"cell": cell.name, "address": str(cell.addresses[0]), "reply": reply, "error": error})
         if not as_json:
             text = f"(error) {error}" if error else reply if isinstance(reply, str) else json.dumps(reply)
@@ -195,6 +196,12 @@ def _call(cells: Cluster, words: Sequence[str], as_json: bool) -> None:
         print(json.dumps(rows, indent=2))
     if failed := sum(row["error"] is not None for row in rows):
         raise CommandFailed(f"the command failed at {failed} of {len(rows)} cells")
+
+
+def _error_text(error: redis.RedisError) -> str:
+    # redis-py takes the codes that it knows out of the text.
+    code = code_of(error) if isinstance(error, redis.ResponseError) else ""
+    return str(error) if str(error).startswith(code) else f"{code} {error}"
 
 
 def _raw(cell: Remote, words: Sequence[str]) -> Any:
@@ -206,7 +213,9 @@ def _raw(cell: Remote, words: Sequence[str]) -> Any:
 
 
 def _plain(reply: Any) -> Any:
-    if isinstance(reply, list):
+    if isinstance(reply, dict):
+        return {str(_plain(name)): _plain(value) for name, value in reply.items()}
+    if isinstance(reply, list | set):
         return [*map(_plain, reply)]
     return reply.decode(errors="backslashreplace") if isinstance(reply, bytes) else reply if (
         reply is None or isinstance(reply, int)) else str(reply)

@@ -17,7 +17,7 @@ from ...spec.cluster import PHASE_IDLE, PHASE_LOADING, PHASE_READY
 from ...text import escape
 from ..errors import CommandFailed
 from ..terminal import progress
-from .cells import PAUSE_S, Cluster, Remote
+from .cells import PATIENCE_S, PAUSE_S, Cluster, Remote
 
 MOVE_BYTES = 256 << 20  # of the store in one move, by the average slot: a few seconds, which a failure would waste
 RETRY_S_MAX = 2.0
@@ -41,6 +41,11 @@ def described(cluster: Cluster, transfer: Transfer) -> str:
     keys, size = estimate(source.view, transfer.slots)
     about = f", about {keys:,} keys and {decimal(size)}" * bool(keys)
     return f"{count(transfer.slots)} slots ({slots_text(transfer.slots, 4)}) from {source} to {target}{about}"
+
+
+def _check_disk(cell: Remote) -> None:
+    if cell.view.is_disk_full:
+        raise Refusal(f"TRYAGAIN the disk of {cell} is full")
 
 
 class Mover:
@@ -72,7 +77,9 @@ class Mover:
 
     def _first_part(self, transfer: Transfer) -> Transfer:
         _, size = estimate(self._cluster.cells[transfer.source].view, transfer.slots)
-        most = min(self._most, max(count(transfer.slots) * MOVE_BYTES // max(size, 1), 1))
+        # A cache can't evict keys while they arrive: it would give up all its own ones, and still fail.
+        room = min(MOVE_BYTES, self._cluster.cells[transfer.target].view.memory_max // 2 or MOVE_BYTES)
+        most = min(self._most, max(count(transfer.slots) * room // max(size, 1), 1))
         return transfer._replace(slots=runs(islice(each(transfer.slots), min(most, count(transfer.slots))))[:RUNS_MAX])
 
     def _attempt(self, transfer: Transfer, bar: Progress) -> bool:
@@ -84,11 +91,18 @@ class Mover:
             for cell in source, target:
                 self._await_idle(cell)
             opened = target.call(Pull(target.id, transfer.slots)).progress
+            last, until = opened, time.monotonic() + max(self._patience_s, PATIENCE_S)
             while (view := target.look()).phase in (PHASE_LOADING, PHASE_READY):
+                _check_disk(target)
+                if view.progress != last:
+                    last, until = view.progress, time.monotonic() + max(self._patience_s, PATIENCE_S)
+                elif time.monotonic() > until:
+                    raise Refusal(f"TRYAGAIN the move makes no progress: {view.silent.get(source.id, 'see the logs')}")
                 share = min(view.progress.keys / max(keys, 1), 1) if view.progress else 0
                 bar.update(bar.task_ids[0], completed=before + share * count(transfer.slots))
                 if view.phase == PHASE_READY:
                     source.look()  # it alone can decide, so its silence is the failure
+                    _check_disk(source)
                 time.sleep(PAUSE_S / 2)
             if {*each(transfer.slots)} <= {*each(claims(view))}:
                 return True
@@ -100,10 +114,11 @@ class Mover:
 
     def _await_idle(self, cell: Remote) -> None:
         until = time.monotonic() + self._patience_s
-        while cell.look().phase != PHASE_IDLE:
+        while cell.look().phase != PHASE_IDLE and not cell.view.is_disk_full:
             if time.monotonic() > until:
                 raise Refusal(f"TRYAGAIN {cell} is still busy with an earlier move")
             time.sleep(PAUSE_S)
+        _check_disk(cell)
 
     def _note(self, transfer: Transfer, refusal: Refusal) -> None:
         is_too_much = str(refusal) in (TOO_BUSY, TOO_SLOW) and count(transfer.slots) > 1

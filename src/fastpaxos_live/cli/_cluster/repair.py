@@ -37,7 +37,7 @@ def _find_all(cluster: Cluster) -> set[int]:
     return needed
 
 
-def _read(cluster: Cluster, patience_s: float) -> list[View]:
+def _read(cluster: Cluster, patience_s: float, *, may_be_busy: bool = False) -> list[View]:
     # Returns the views of one moment: two readings agree. The first fences all hand-overs that a lost target has begun.
     until, before = time.monotonic() + patience_s, None
     cells = [cell for cell in cluster.cells.values() if cell.view.map]
@@ -45,7 +45,7 @@ def _read(cluster: Cluster, patience_s: float) -> list[View]:
         try:
             views = [cell.call(Look(cell.id, fences=before is None)) for cell in cells]
             reading = [(view.map and view.map.ranges, view.phase, view.is_suspended) for view in views]
-            if reading == before and may_repair(views):
+            if reading == before and (may_be_busy or may_repair(views)):
                 return views
             before, reason = reading, "slots are still moving, or keys of other cells are being deleted"
         except Refusal as refusal:
@@ -88,7 +88,8 @@ def repair(
     wiped = [cell for id, cell in cluster.cells.items() if cell.view.map is None and id in needed]
     if not wiped and not any(cell.view.is_suspended for cell in cluster.cells.values()):
         return has_introduced
-    plan = repairs(views := _read(cluster, patience_s))
+    # A hand-over from a wiped cell ends only when that has joined again, and can refuse it.
+    plan = repairs(views := _read(cluster, patience_s, may_be_busy=bool(wiped)))
     _check_loss(plan, wiped, accepts_loss)
     model = next(cell for cell in cluster.cells.values() if cell.view.map)
     for cell in () if is_dry else wiped:
@@ -96,6 +97,7 @@ def repair(
         join(cluster, cell, is_suspended=True)
     if wiped and not is_dry:
         plan = repairs(views := _read(cluster, patience_s))
+        _check_loss(plan, wiped, accepts_loss)
     if plan.lost:
         say(f"{count(plan.lost)} slots {'would begin' if is_dry else 'begin'} again without keys")
     highest = max(view.stamp for view in views), max(view.epoch for view in views)  # so that no version goes back

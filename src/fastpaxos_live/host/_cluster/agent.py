@@ -105,7 +105,7 @@ class Agent:
         return View(
             self.describe(), state and state.map, core.phase, core.is_suspended, core.stamp, core.epoch,
             replica.levels().current, replica.status()["keys"], memory["store"], memory["limit"],
-            master.target.progress, self.silent())
+            master.target.progress, self.silent(), bool(replica.status()["disk_full"]))
 
     async def _answer_tool(self, master: _Master, request: calls.Request) -> None:
         reign = master.reign

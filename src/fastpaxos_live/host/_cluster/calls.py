@@ -181,6 +181,7 @@ class View(Struct, frozen=True):
     memory_max: int  # ... and its limit; 0: none
     progress: Progress | None
     silent: dict[int, str]  # by id: why another cell does not answer its polls
+    is_disk_full: bool = False  # so its steps wait
 
 
 OF_CELLS = Poll | Begin | Next | Cancel | Give

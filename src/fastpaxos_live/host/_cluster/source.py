@@ -128,8 +128,14 @@ class Source:
         if self._stream is not None and move in (None, self._stream.move):
             self._stream.end("TRYAGAIN the stream has ended")
 
+    def _check_disk(self) -> None:
+        # A step would wait for room, and so would each repetition of the request.
+        if self._reign.replica.status()["disk_full"]:
+            raise Refusal("TRYAGAIN the source's disk is full")
+
     async def begin(self, request: Begin) -> int:
         reign, limits = self._reign, self._reign.limits
+        self._check_disk()
         state = await reign.state()
         if not are_runs(request.slots) or owners(state.map.ranges, request.slots) != {state.map.own}:
             raise Refusal("TRYAGAIN the source does not own these slots")
@@ -154,8 +160,10 @@ class Source:
         return await self._stream.next(request.number)
 
     async def give(self, request: Give) -> Answer:
-        reign = self._reign
-        state = await reign.state()
+        reign, state = self._reign, self._reign.applied.state()
+        if state is None or state.map.gift(request.target.id, request.move) is None:  # a gift waits for no later step
+            self._check_disk()
+            state = await reign.state()
         if state.map.gift(request.target.id, request.move) is None:
             is_sound = request.stamp and request.slots and are_runs(request.slots) and request.target.members
             after = given(state, request.move, request.slots, request.target) if is_sound else None

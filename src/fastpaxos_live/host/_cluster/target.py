@@ -1,6 +1,7 @@
 """The target of a move, which drives it, and the sweep that follows at either cell."""
 
 from contextlib import suppress
+from functools import partial
 
 from msgspec.structs import replace
 
@@ -68,15 +69,16 @@ class Target:
             self._fail(move, str(refusal))
             if after := abandoned(state):
                 await reign.make(step_to(after))
+            ask = partial(reign.ask_at, address) if address else reign.ask  # an earlier master may have left a stream
             with suppress(Refusal):
-                if address:
-                    await reign.ask_at(address, Cancel(move.source, move.id), type(None), self._limits.cluster_call_s)
+                await ask(Cancel(move.source, move.id), type(None), self._limits.cluster_call_s)
 
     async def _copy(self, move: Move, address: str, stream: int) -> None:
         reign, number = self._reign, 0
         while True:
+            asked_ms = self._replica._cluster_state().clock_ms
             part = await reign.ask_at(address, Next(move.source, stream, number), Part, self._limits.move_silence_s)
-            await self._check(part)
+            await self._check(part, asked_ms)
             state = await reign.state()
             steps = [  # no version of a key may go back
                 Step(kind, value, database, keys, level=part.level, least_stamp=part.stamp, epoch=part.epoch)
@@ -95,7 +97,7 @@ class Target:
                 return
             number += 1
 
-    async def _check(self, part: Part) -> None:
+    async def _check(self, part: Part, asked_ms: int) -> None:
         if part.level != (level := self._replica.levels().current):
             raise Refusal(f"ERR the source has level {part.level}, and the target {level}")
         has_bad_step = any(kind not in _LOADS or not 0 <= at < DATABASES_MAX for kind, at, *_ in part.steps)
@@ -104,8 +106,10 @@ class Target:
         if self._replica._cluster_state().is_following:
             raise Refusal(FOLLOWING)
         # A lock would end early by the difference, or the slots would wait that long for this cell's time.
-        if abs(apart_ms := part.clock_ms - self._replica._cluster_state().clock_ms) > self._limits.move_clocks_ms:
-            raise Refusal(f"TRYAGAIN the clocks of the two masters differ by {abs(apart_ms)} ms")
+        # The source has read its clock at some time since it was asked.
+        apart_ms = max(part.clock_ms - self._replica._cluster_state().clock_ms, asked_ms - part.clock_ms)
+        if apart_ms > self._limits.move_clocks_ms:
+            raise Refusal(f"TRYAGAIN the clocks of the two masters differ by {apart_ms} ms")
         until = self._reign.context.now() + self._limits.cluster_call_s  # eviction may make room
         while part.steps and 0 < (memory := self._replica.memory())["limit"] < memory["store"]:
             if self._reign.context.now() > until:
