@@ -23,7 +23,7 @@ from fastpaxos_live.text import InputError, parse_duration
 ASKING = {
     "status": [None], "snapshot": [None], "backup": [None, "copy"], "export": [None], "import": ["keys", None],
     "profile": [None, "--seconds", "100ms"], "upgrade": ["status", None], "doctor": [None],
-    "member": ["list", None],
+    "member": ["list", None], "cluster": ["add", None, "--dry-run", "--yes"],
 }  # fmt: skip
 
 
