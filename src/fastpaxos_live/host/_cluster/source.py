@@ -10,6 +10,7 @@ from .state import given
 
 TOO_BUSY = "ERR the slots are written faster than they can be copied"
 TOO_SLOW = "TRYAGAIN the last writes and the hand-over took longer than two leases"
+_LAST_SHARE = 16  # the pause begins when the queue is this much smaller than a part, since it includes their replay
 _HOLDS = {0.5: 2, 0.75: 8}  # above this share of the budget, writers get one round of the copy in so many
 
 
@@ -97,7 +98,7 @@ class _Stream:
 
     async def _writes(self) -> list[tuple[int, int, int, bytes]]:
         reign, part_bytes = self._reign, self._limits.move_part_bytes
-        if not reign.is_ending_stream and self._replica._cluster_state().queued_bytes <= part_bytes:
+        if not reign.is_ending_stream and self._replica._cluster_state().queued_bytes <= part_bytes // _LAST_SHARE:
             await reign.settled()
             self._check()
             self._hold(False)  # so that the pause has all its time

@@ -186,6 +186,7 @@ def learned(state: State, ranges: Ranges | None, cells: tuple[Cell, ...]) -> Sta
 
 
 # --- as the cores have it (spec/cluster.py)
+_AWAITED = bytes(code | spec.OWNER_AWAITED for code in range(256))
 _TEXT_AT = b"\n\n"  # after the addresses, of which none is empty
 
 
@@ -194,9 +195,10 @@ def map_encode(state: State) -> bytes:
     cells = [cell for cell in map.cells if cell.members][: spec.OWNER_AWAITED - spec.OWNER_FIRST]
     codes = {cell.id: spec.OWNER_FIRST + line for line, cell in enumerate(cells)} | {map.own: spec.OWNER_SELF}
     for one in map.ranges:
-        table[one.first : one.last + 1] = [codes.get(one.owner, spec.OWNER_UNKNOWN)] * (one.last + 1 - one.first)
+        table[one.first : one.last + 1] = bytes([codes.get(one.owner, spec.OWNER_UNKNOWN)]) * (
+            one.last + 1 - one.first)
     for first, last in map.move.slots if map.move and state.phase in (spec.PHASE_LOADING, spec.PHASE_READY) else ():
-        table[first : last + 1] = (code | spec.OWNER_AWAITED for code in table[first : last + 1])
+        table[first : last + 1] = table[first : last + 1].translate(_AWAITED)
     # As Redis writes addresses in MOVED: an IPv6 address has no brackets.
     lines = "\n".join("".join(cell.members[0].client.split()).replace("[", "").replace("]", "") for cell in cells)
     return bytes(table) + lines.encode() + _TEXT_AT + msgspec.json.encode(map)
