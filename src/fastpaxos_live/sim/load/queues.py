@@ -75,6 +75,11 @@ class Consumer(TypedClient):
         self._lacks_group = False
         self._waited: Request | None = None  # the blocking request that it has sent last
 
+    def start(self) -> None:
+        # A connection that ends during a pause starts it a second time, and a request behind a wait can't time out.
+        if not self.asked:
+            super().start()
+
     def _batch(self) -> list[Request]:
         if self._lacks_group:
             self._lacks_group = False
