@@ -229,3 +229,10 @@ def test_every_row_is_taken(campaign: Run) -> None:
     for plan in SPECIAL:
         taken += campaign(SEEDS_OF.get(plan, PLANNED), "cython", plan).rows
     assert [row for row in machines.ROWS if not taken[row]] == []
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("seed", [650000110, 650000382])
+def test_moved_slots_do_not_wait_for_a_clock_that_has_jumped(seed: int) -> None:
+    outcome = run_seed(seed, "cython", 6.0, "cluster")
+    assert outcome.violation is None and outcome.faults["wall_jump"]

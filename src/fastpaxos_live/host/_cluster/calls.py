@@ -106,6 +106,7 @@ class Give(Request, frozen=True):
     slots: Slots
     stamp: int
     target: Cell
+    clock_ms: int = 0  # of the target's master, which would have to wait for the source's time; 0: unknown
 
 
 class Answer(Struct, frozen=True):

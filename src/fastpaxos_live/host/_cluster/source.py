@@ -167,7 +167,9 @@ class Source:
             state = await reign.state()
         if state.map.gift(request.target.id, request.move) is None:
             is_sound = request.stamp and request.slots and are_runs(request.slots) and request.target.members
-            after = given(state, request.move, request.slots, request.target) if is_sound else None
+            ahead_ms = reign.replica._cluster_state().clock_ms - request.clock_ms if request.clock_ms else 0
+            is_wanted = is_sound and ahead_ms <= 2 * reign.limits.move_clocks_ms  # a clock may have jumped since
+            after = given(state, request.move, request.slots, request.target) if is_wanted else None
             # Either step takes a stamp, so no copy of this request can succeed later.
             await reign.make(step_to(after, stamp=request.stamp) if after else Step())
             state = reign.applied.state() or state

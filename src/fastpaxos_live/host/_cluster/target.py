@@ -118,20 +118,22 @@ class Target:
 
     # --- the hand-over
     async def _take(self, move: Move) -> None:
-        reign = self._reign
-        give = Give(move.source, move.id, move.slots, move.stamp, reign.describe())
+        reign, clock_ms = self._reign, self._replica._cluster_state().clock_ms
+        give = Give(move.source, move.id, move.slots, move.stamp, reign.describe(), clock_ms)
         try:
             _, answer = await reign.ask(give, Answer, self._limits.cluster_call_s)
         except Refusal:  # only the source's log can decide, however long that takes
             await sleep(self._limits.cluster_retry_s)
             return
-        # A key that has expired at the source must not be back.
-        while answer.revision and (early_ms := answer.time_ms - self._replica._cluster_state().clock_ms) > 0:
+        # A key that has expired at the source must not be back. It was no further ahead than this when it gave the
+        # slots, whatever its clock has done since.
+        given_ms = min(answer.time_ms, self._replica._cluster_state().clock_ms + 2 * self._limits.move_clocks_ms)
+        while answer.revision and (early_ms := given_ms - self._replica._cluster_state().clock_ms) > 0:
             await sleep(min(early_ms / 1000, self._limits.cluster_poll_s))
         if not answer.revision:
-            self._fail(move, "TRYAGAIN the source took a write after the end of the stream")
+            self._fail(move, "TRYAGAIN the source took a write after the end of the stream, or a clock jumped")
         if after := answered(await reign.state(), move.id, answer.revision):
-            await reign.make(step_to(after, shown_ms=answer.time_ms if answer.revision else 0))
+            await reign.make(step_to(after, shown_ms=given_ms if answer.revision else 0))
         if answer.revision:
             reign.context.log.info("slots have arrived", slots=count(move.slots))
 
