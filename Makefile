@@ -8,13 +8,15 @@ SOURCES := $(shell find src -name '*.pyx' -o -name '*.pxd' -o -name '*.pxi' ! -p
 	$(wildcard src/fastpaxos_live/spec/*.py src/fastpaxos_live/smc/*.py src/fastpaxos_live/_generate.py \
 	src/fastpaxos_live/mutants/*.py) tests/mutants/scopes.py tests/mutants/specification.py
 PIP := $(BIN)/pip install --quiet --disable-pip-version-check
-# $(call install,EXPRESSION): install a list of requirements from pyproject.toml (p), without the project itself.
+# $(call install,EXPRESSION[,OPTIONS]): install a list of requirements from pyproject.toml (p), without the project itself.
 install = $(PYTHON) -c 'import tomllib; p = tomllib.load(open("pyproject.toml", "rb")); print(*$(1), sep="\n")' > $@.txt \
-	&& $(PIP) -r $@.txt
+	&& $(PIP) $(2) -r $@.txt
 # The variables of setup.py that change the libraries.
 VARIANT := $(strip $(foreach name,FPL_SYMBOLS FPL_NATIVE FPL_DEBUG,$(if $(filter-out 0,$($(name))),$(name))))
 # For two jobs that need nothing of each other, such as pip and the compiler.
 TOGETHER = --no-print-directory --jobs=2
+# With bytecode, a worker of pytest need not rewrite the assertions of a file that another one has collected.
+unexport PYTHONDONTWRITEBYTECODE
 
 .PHONY: build run test test-long soak pauses memory masterships compat manners fuzz asan lint docs site wheels bench annotate trace clean
 
@@ -36,8 +38,9 @@ $(VENV)/dependencies: $(VENV)/compiler
 	FPL_EXTENSIONS=none $(PIP) --no-build-isolation --no-deps -e .
 	touch $@
 
+# Most modules of these packages are never imported, and their bytecode would take longer than all else.
 $(VENV)/installed: $(VENV)/dependencies
-	$(call install,sum((v for k, v in p["project"]["optional-dependencies"].items() if k not in ("fuzz", "site", "wheels")), []))
+	$(call install,sum((v for k, v in p["project"]["optional-dependencies"].items() if k not in ("fuzz", "site", "wheels")), []),--no-compile)
 	touch $@
 
 # Apart from the other extras: Atheris has wheels only for x86-64, and needs clang elsewhere.
@@ -74,13 +77,12 @@ $(VENV)/built: $(VENV)/extensions $(VENV)/installed
 	$(BIN)/python -m compileall -q -j0 -x tests/data src bench tests
 	touch $@
 
-# One worker more than there are processors, since tests with real cells often wait. With bytecode, a worker need not
-# rewrite the assertions of a file that another one has collected.
+# One worker more than there are processors, since tests with real cells often wait.
 test: build
 ifdef ARGS
 	$(BIN)/python -m pytest $(ARGS)
 else
-	PYTHONDONTWRITEBYTECODE= $(BIN)/python -m pytest --durations=10 --numprocesses $$(($$(nproc) + 1)) --dist worksteal
+	$(BIN)/python -m pytest --durations=10 --numprocesses $$(($$(nproc) + 1)) --dist worksteal
 endif
 
 # The long tests: packages built from scratch, every scope and mutant of the model check, sanitizers, many inputs, a

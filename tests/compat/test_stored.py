@@ -59,6 +59,7 @@ def listed(lines):
     return found
 
 
+@pytest.mark.sample(2)
 @having("three")
 @pytest.mark.parametrize(("name", "replicas"), [("one", 1), ("three", 3)], ids=["stopped", "killed"])
 def test_a_cell_serves_all_keys_and_goes_on(stored, name, replicas):
