@@ -1,10 +1,14 @@
 """Planted bugs (PML 6.3): each is found within a stated number of seeds, and the real core passes the same ones."""
 
+import builtins
 import json
+import re
 import shutil
 import subprocess
 import sys
+from importlib import import_module
 from pathlib import Path
+from symtable import symtable
 from types import ModuleType
 
 import pytest
@@ -13,7 +17,7 @@ from fastpaxos_live.mutants.scopes import MUTANTS, NOTHING_FORGOTTEN, SCOPE_OF, 
 
 from fastpaxos_live._select import load_core
 from fastpaxos_live.mutants import specification, sub_leases
-from fastpaxos_live.mutants.core_mutant import PACKAGE, Mutant
+from fastpaxos_live.mutants.core_mutant import PACKAGE, SPEC, Mutant
 from fastpaxos_live.mutants.score import SECONDS, SEEDS, SEEDS_FILE, catch
 from fastpaxos_live.sim.runs.plans import PLANS
 from fastpaxos_live.sim.runs.simulation import Simulation
@@ -36,12 +40,32 @@ def test_a_planted_bug_is_found(mutant: Mutant) -> None:
     assert violation(load_core("cython"), caught.seed, mutant) is None
 
 
+def unknown_names(source, planted, known):
+    """Return the global names that the planted text uses, and that are neither known nor defined in the source."""
+    doubtful = set(re.findall(r"(?<![.\w])[A-Za-z_]\w*", planted)) - known
+    top = symtable(source, "", "exec")
+    doubtful -= {one.get_name() for one in top.get_symbols() if one.is_assigned() or one.is_imported()}
+    tables = [top]
+    for table in tables:
+        tables += table.get_children()
+    return {name for table in tables for name in doubtful & table.get_identifiers() if table.lookup(name).is_global()}
+
+
+def test_a_planted_text_with_an_unknown_name_is_noticed():
+    source = "import os\ndef f(a):\n    return os.sep + a + gone + len(a)\n"
+    assert unknown_names(source, "os.sep + a + gone + len(a)", {"len"}) == {"gone"}
+
+
 def test_every_bug_can_be_planted() -> None:
     """Also those that only the long tests look for: their texts follow the code."""
     for mutant in AROUND:
         source = (PACKAGE / f"{mutant.module}.py").read_text()
         assert source.count(mutant.old) == 1, mutant.name
-        compile(source.replace(mutant.old, mutant.new), mutant.name, "exec")
+        changed = source.replace(mutant.old, mutant.new)
+        compile(changed, mutant.name, "exec")
+        if not mutant.module.startswith(SPEC):  # a specification is no module of Python
+            module = import_module(f"fastpaxos_live.{mutant.module.replace('/', '.')}")
+            assert not unknown_names(changed, mutant.new, {*vars(module), *vars(builtins)}), mutant.name
 
 
 def test_both_checks_look_for_every_mistake_of_the_specification() -> None:
