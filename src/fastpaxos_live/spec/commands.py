@@ -367,7 +367,7 @@ GROUPS["server"] = [
         help_since="6.2.0"),
     Command(
         "failover", "[target=TO host port:integer [FORCE]] [ABORT] [TIMEOUT milliseconds]", "admin noscript stale",
-        "6.2.0", "Begins to hand the mastership over to another replica, at the master.", acl="@dangerous"),
+        "6.2.0", "At the master, begins to hand over to another replica; FORCE is refused.", acl="@dangerous"),
     container(
         "fpl.member", "0.2.0", "Shows and changes the members of the cell; `fastpaxos-live member` sends it.",
         Command("cell", "", ADMIN, "0.2.0", "Returns what `serve --join` must know of the cell, as JSON."),

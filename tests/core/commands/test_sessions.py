@@ -54,8 +54,8 @@ TALKS = {
 }  # fmt: skip
 WITHIN = "this command is not allowed in FPL.SESSION"
 VARIES = (
-    "TTL, PTTL, OBJECT, MEMORY, SCAN, KEYS, RANDOMKEY, reads of random members or idle times, and PUBLISH are not "
-    "allowed in a write of FPL.SESSION"
+    "TTL, PTTL, HTTL, HPTTL, OBJECT, MEMORY, SCAN, KEYS, RANDOMKEY, reads of random members or idle times, and PUBLISH "
+    "are not allowed in a write of FPL.SESSION"
 )
 NUMBER = "the number of a request must be an integer above 0"
 REFUSED = {

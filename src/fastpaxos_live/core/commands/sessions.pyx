@@ -38,7 +38,7 @@ cdef int resp_session(const RespRequest *q, const RespCommand *row) noexcept nog
         q.op.end = q.op.start + before
         return resp_error(
             q,
-            b"TTL, PTTL, OBJECT, MEMORY, SCAN, KEYS, RANDOMKEY, reads of random members or idle times, "
+            b"TTL, PTTL, HTTL, HPTTL, OBJECT, MEMORY, SCAN, KEYS, RANDOMKEY, reads of random members or idle times, "
             b"and PUBLISH are not allowed in a write of FPL.SESSION")
     resp_enclose(q, before, number)
     return RESP_NEWER   # the operation in it decides

@@ -51,7 +51,7 @@ def encode_session(request: Request) -> Encoded:
         return inner
     if not is_repeatable(inner.data):
         raise Refused(
-            b"TTL, PTTL, OBJECT, MEMORY, SCAN, KEYS, RANDOMKEY, reads of random members or idle times, "
+            b"TTL, PTTL, HTTL, HPTTL, OBJECT, MEMORY, SCAN, KEYS, RANDOMKEY, reads of random members or idle times, "
             b"and PUBLISH are not allowed in a write of FPL.SESSION")
     return request.single(OP_SESSION, SESSION_RESP3 if request.resp == 3 else 0, number, inner.data)
 

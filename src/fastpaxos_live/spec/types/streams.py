@@ -185,7 +185,7 @@ COMMANDS: list[Command] = [
             Core("xgroup"), key_flags="RW insert"),
         Command(
             "delconsumer", "key groupname consumername", "write", "5.0.0",
-            "Deletes a consumer and its pending entries.", Core("xgroup"), key_flags="RW delete"),
+            "Deletes a consumer and its pending entries.", Core("xgroup"), "O(M log N)", key_flags="RW delete"),
         Command(
             "destroy", "key groupname", "write", "5.0.0", "Deletes a group.", Core("xgroup"), key_flags="RW delete"),
         Command(
