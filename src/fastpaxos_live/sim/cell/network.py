@@ -289,7 +289,7 @@ class Network:
             return True  # it must find a recovery by its own call
         if node.machine.was_removed or other.machine.was_removed:
             return True
-        if conn.dialled != conn.ids[conn.high]:
+        if conn.dialled != conn.ids[conn.high] and self.world.members.changes:
             return True  # the caller had missed that this member was added again, with another id
         if min(conn.programs.values()) < self.world.levels.allowed:
             return True

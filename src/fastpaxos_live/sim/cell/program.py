@@ -1,11 +1,11 @@
 """The program of a replica: its release, and what the checks of levels see of its processes."""
 
 from ...disk.names import LOCK
-from ...spec.formats import GONE, RELEASE
+from ...spec.formats import RELEASE
 from ...spec.levels import LEVEL_MAX
 from ..checks.history import applied_values
 from ..checks.invariants import Violation
-from ..checks.levels import COMMAND_LEVELS, check_files, is_data, level_of_frames, stated_level
+from ..checks.levels import COMMAND_LEVELS, RELEASE_LEVEL, check_files, is_data, level_of_frames, stated_level
 from .disk import Disk
 from .environment import Environment, Process
 
@@ -97,8 +97,8 @@ class Program:
         """Check frames that leave for a program of that release."""
         if self.needed == LEVEL_MAX:
             return
-        # A replica that lags may pass these on. Their first sender had the level, and so has the cell.
-        relayed = (RELEASE, GONE) if self._world.levels.is_in_force(level_of_frames(frames)) else ()
+        # A replica that lags may pass on a RELEASE. Its first sender had the level, and so has the cell.
+        relayed = (RELEASE,) if release >= RELEASE_LEVEL and self._world.levels.is_in_force(RELEASE_LEVEL) else ()
         if (level := level_of_frames(frames, relayed)) > self.needed:
             raise Violation(f"replica {self._node.id} sends a frame of level {level} at level {self.needed}")
         for command, level in COMMAND_LEVELS.items():

@@ -485,7 +485,7 @@ def disk_hang(ctx: FaultContext) -> str:
     for node in nodes:
         node.hang_disk(until)
     if len(nodes) > plan.replicas // 2 and master is not None and calm and set(plan.faults) == {"disk_hang"}:
-        world.at(until, _must_stay, ctx, master, world.check.views[master.id].reigns)
+        world.at(until, _must_stay, ctx, master, world.check.views[master.id].reigns, _boosts_ended(master))
     if who == "one" and nodes[0].serving and plan.replicas > 2 and set(plan.faults) == {"disk_hang"}:
         world.at(world.now, _must_move, ctx, nodes[0], until)
     return f"of {sorted(node.id for node in nodes)} until {until} us"
@@ -507,11 +507,16 @@ def _must_move(ctx: FaultContext, node: "Node", until: int) -> None:
     world.after(node.lease_us, _must_move, ctx, node, until)
 
 
-def _must_stay(ctx: FaultContext, node: "Node", epoch: int | None) -> None:
+def _boosts_ended(node: "Node") -> int:
+    status = node.replica.status()
+    is_boosting = status["promised"] > status["sequence_number"]
+    return int(node.replica.rows()["boost.drained"] - is_boosting)
+
+
+def _must_stay(ctx: FaultContext, node: "Node", epoch: int | None, boosts: int) -> None:
     # No majority can write without this disk, so no other replica could do better, and reads go on.
     # Only a boost that has begun can't be given up: it needs a majority of disks, or ends the mastership.
-    rows = node.replica.rows()
-    if rows["boost.drained"] > rows["boost.boosted"]:
+    if node.replica.rows()["boost.drained"] > boosts:
         return
     if ctx.world.happened[-1].name == ctx.name and ctx.world.check.views[node.id].reigns != epoch:
         raise Violation(f"replica {node.id} left the mastership of epoch {epoch}, though no majority could write")
