@@ -398,6 +398,12 @@ def test_a_rebuilding_replica_is_one_problem_and_lost_data_is_the_verdict() -> N
     assert sum("r2 is rebuilding" in line for line in lines) == 1
 
 
+def test_a_survivor_that_is_down_is_started_before_anything_is_given_up() -> None:
+    result = report("test", MEMBERS, [None, *(info(i, **NEW, voting=0, incarnation=0) for i in (2, 3))])
+    assert "too few" not in _verdict(result)
+    assert [hint for hint in result["hints"] if "recover" in hint][0].index("start those that are down") > 0
+
+
 def test_a_master_that_does_not_answer_is_not_said_to_be_gone() -> None:
     busy = report("test", MEMBERS, [None, info(2, master="r1"), info(3, master="r1")])
     assert _verdict(busy) == "2 of 3 replicas are up; the master r1 does not answer"

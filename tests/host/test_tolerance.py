@@ -206,6 +206,9 @@ def test_waiting_is_advised_only_for_a_rebuild_that_can_end() -> None:
     lost = remedies(Known(3).set(2, 3, is_rebuilding=True))
     assert len(lost) == 3 and all("fastpaxos-live recover" in remedy and "bring back" not in remedy for remedy in lost)
     assert any(remedy.startswith("wait:") for remedy in remedies(Known(3).lose(3).set(2, is_rebuilding=True)))
+    survivor_is_down = remedies(Known(3).lose(1).set(2, 3, is_rebuilding=True))
+    assert any(remedy.startswith("bring back") for remedy in survivor_is_down)
+    assert not any("won't help" in remedy or "restore" in remedy for remedy in survivor_is_down)
 
 
 def test_a_replacement_is_advised_only_while_a_master_can_make_it() -> None:

@@ -34,6 +34,10 @@ TWO_SECRETS = "the old secret still works, since its change is unfinished"  # ho
 _SHOWN_DOWN = "down from here"  # how the hints about such a member begin
 _CERTIFICATE = "the certificate of"  # how the hints about one that expires begin
 _DATA_LOST = "too few replicas have kept their data to elect a master: see `fastpaxos-live recover --help`, or restore"
+_DATA_DOUBTED = (  # one that is down may have been recovered, and then needs no majority
+    "most replicas have lost their data: start those that are down; if still no master is elected, see "
+    "`fastpaxos-live recover --help`, or restore"
+)
 # The causes that a replica knows of itself, also at a level at which it can't tell its peers.
 FIRST_HAND = {
     "stopping", "disk_stalled", "disk_full", "disk_overdue", "rebuilding", "slow_disk", "diverged", "volatile",
@@ -305,7 +309,7 @@ def loss_hints(infos: Sequence[Info | None], master: Info | None) -> list[str]:
     rebuilding = sum(not info.get("incarnation", 1) for info in infos if info)
     if master is not None or not infos or len(infos) - rebuilding > len(infos) // 2:
         return []
-    return [_DATA_LOST]
+    return [_DATA_LOST if all(info is not None for info in infos) else _DATA_DOUBTED]
 
 
 def replica_problems(member: Member, info: Info, master: Info | None) -> list[str]:

@@ -181,7 +181,9 @@ class _Judge:
         return len({*reign.active} & {*reign.voters}) > len(reign.voters) // 2
 
     def _has_lost_majority(self) -> bool:
-        # Even with all that are missing, too few have their data to elect the master that a rebuild needs.
+        # Too few have their data to elect the master that a rebuild needs. One that is missing may have been recovered.
+        if not all(map(self._is_present, self.meant)):
+            return False
         kept = [id for id in self.meant if id not in self.facts or not self.facts[id].is_rebuilding]
         return len(kept) <= len(self.meant) // 2 and not self._has_master() and not self.evidence.awaited
 
