@@ -407,7 +407,7 @@ def test_a_survivor_that_is_down_is_started_before_anything_is_given_up() -> Non
 def test_a_master_that_does_not_answer_is_not_said_to_be_gone() -> None:
     busy = report("test", MEMBERS, [None, info(2, master="r1"), info(3, master="r1")])
     assert _verdict(busy) == "2 of 3 replicas are up; the master r1 does not answer"
-    assert shown(busy, 200)[0].startswith("cell test: master r1 (no answer),")
+    assert shown(busy, 200)[0].startswith("cell test: master none,") and "no master" in busy["problems"]
     assert (busy["health"], busy["master"], failed(busy)["majority"]) == ("unavailable", None, "failed")
     assert _verdict(report("test", MEMBERS, [None] * 3)) == "no replica answers"
     assert _verdict(report("test", MEMBERS, [None, info(2, master=""), info(3, master="")])).endswith("has no master")
@@ -470,6 +470,31 @@ def test_up_tells_a_restart_in_three_lines() -> None:
     assert news(changes, 4, told()) == [healthy]
     assert news(changes, 99, told()) == []
     assert news(changes, 100, without_r3(), "r3 was killed")[0] == "problem: r3 was killed"
+
+
+def test_up_calls_no_replica_resolved_that_has_died_meanwhile() -> None:
+    changes, silent = Changes(), _finding("silent", "problem", "r3 is silent", ["r3"])
+    for now in (0, LASTING_S):
+        changes.lines(now, "degraded", "2 are up", {}, [silent])
+    killed = [_finding(ENDED, "problem", "r3 was killed", ["r3"])]
+    said = [line.plain for now in (10, 20, 30) for line in changes.lines(now, "degraded", "2 are up", {}, killed)]
+    assert said == ["problem: r3 was killed"]
+
+
+def test_up_tells_of_a_return_while_another_problem_lasts() -> None:
+    changes, silent = Changes(), _finding("silent", "problem", "r5 is silent", ["r5"])
+    for now in (0, LASTING_S):
+        changes.lines(now, "degraded", "4 are up", {}, [silent])
+    changes.lines(10, "degraded", "3 are up", {}, [silent, _finding(ENDED, "problem", "r4 was killed", ["r4"])])
+    said = [line.plain for line in changes.lines(11, "degraded", "4 are up", {}, [silent])]
+    assert said == ["degraded: 4 are up", "resolved: r4 was killed"]
+
+
+def test_the_links_to_a_dead_replica_are_not_the_state_of_the_others() -> None:
+    result = without_r3()
+    result["causes"] = [_finding("no_link", "problem", "r1 and r3 are not connected", ["r1", "r3"])]
+    table = "\n".join(shown(result, 200)[:5])
+    assert "no link" not in table and "no answer" in table
 
 
 def test_up_tells_a_problem_that_lasts_once_however_its_figures_change() -> None:

@@ -43,22 +43,33 @@ class Changes:
             if key not in self.told and (key in lasting or one["kind"] in (ENDED, HINT))}
         ends = [labelled(PROBLEM, one["text"]) for one in new.values() if one["kind"] == ENDED]
         lines = ends + [labelled("master", said) for cell, said in masters.items() if said != self._masters.get(cell)]
+        resolved = self._forget(found, lasting, health)
         gist = _PROGRESS.sub("", verdict)
-        is_worse = any(one["severity"] == PROBLEM for one in new.values()) and gist != self._verdict
-        if health and (health != self._health or is_worse):
+        has_cause = any(one["severity"] == PROBLEM for one in (*new.values(), *resolved))
+        if health and (health != self._health or has_cause and gist != self._verdict):
             lines.append(labelled(health, verdict))
             self._health, self._verdict = health, gist
         self._masters = dict(masters)
         details = [
             line for one in new.values() if one["kind"] != ENDED
             for line in (labelled(one["severity"], one["text"]), *remedy(one["remedy"]))]
-        for key, one in [*self.told.items()]:
-            if key in found:
-                continue
-            if one["kind"] in (ENDED, HINT) or one["severity"] == PROBLEM and health == HEALTHY:
-                del self.told[key]  # the verdict says enough
-            elif key in lasting:
-                details.append(labelled("resolved", self.told.pop(key)["text"]))
+        details += [labelled("resolved", one["text"]) for one in resolved]
         self.told |= new
         self._differs_at = {key: at for key, at in self._differs_at.items() if (key in found) != (key in self.told)}
         return lines if self.has_table else lines + details
+
+    def _forget(self, found: Mapping[str, Finding], lasting: set[str], health: str) -> list[Finding]:
+        """Forget the told findings that are over, and return those whose end is news."""
+        problems = {key: one for key, one in found.items() if one["severity"] == PROBLEM}
+        troubled = {name for one in problems.values() for name in one.get("replicas", ())}
+        has_others = not problems.keys().isdisjoint(self.told)  # so no `healthy` will follow
+        resolved = []
+        for key, one in [(key, one) for key, one in self.told.items() if key not in found]:
+            is_replaced = not troubled.isdisjoint(one.get("replicas", ()))
+            if one["kind"] == HINT or one["severity"] == PROBLEM and (health == HEALTHY or is_replaced):
+                del self.told[key]
+            elif one["kind"] == ENDED:
+                resolved += [self.told.pop(key)] * has_others
+            elif key in lasting:
+                resolved.append(self.told.pop(key))
+        return resolved

@@ -29,7 +29,7 @@ from ._style import Lines, bare_table, labelled
 from .choices import seconds_option
 from .errors import CommandFailed
 from .query import Asker, fetch, members_of
-from .status import DEFAULT, report
+from .status import DEFAULT, _role, report
 from .terminal import output
 
 MEASURES = {  # histograms of the edge, with labels for people
@@ -100,16 +100,18 @@ def profile(
 
 
 def _show(result: dict[str, Any]) -> None:
-    console, replicas = output(), result["replicas"]
+    console, replicas, roles = output(), result["replicas"], result.get("roles", {})
     measured = f"measured for {replicas[0]['seconds']:.1f} s"
     console.print(escape(f"cell {result['cell']}: master {result['master'] or 'none'}, {measured}"))
     for replica in replicas:
-        console.print(heading(replica, result["master"]))
+        console.print(heading(replica, result["master"], roles.get(replica["replica"], "")))
         console.print(table(replica))
         if (batches := distributions(replica)).row_count:
             console.print("", batches)
         if replica["writer"]["groups"]:
             console.print(Lines(Text(groups(replica["writer"]))))
+    if down := [name for name, role in roles.items() if role == "down"]:
+        console.print("", Lines(labelled(NOTE, f"no answer from {', '.join(down)}")))
     if not any(replica["operations"] for replica in replicas):
         console.print("", Lines(labelled(NOTE, "the cell had no load; --start profiles a temporary cell under load")))
 
@@ -181,7 +183,8 @@ def measure(addresses: str | list[Address], seconds: float, flame: Path | None) 
         if new["rounds"] < old["rounds"] or new["time_ns"] <= old["time_ns"]:
             raise CommandFailed(f"{new['replica']} restarted during the measurement")
     replicas = [difference(*pair) for pair in zip(first, second, strict=True)]
-    return {"cell": cell, "master": before["master"], "replicas": replicas}
+    roles = {row["name"]: _role(row) for row in before["replicas"]}
+    return {"cell": cell, "master": before["master"], "replicas": replicas, "roles": roles}
 
 
 def read(admin: str) -> dict[str, Any]:
@@ -192,8 +195,8 @@ def read(admin: str) -> dict[str, Any]:
     return counters
 
 
-def heading(replica: dict[str, Any], master: str | None) -> str:
-    role = "master" if replica["replica"] == master else "follower"
+def heading(replica: dict[str, Any], master: str | None, role: str = "") -> str:
+    role = escape(role) or ("master" if replica["replica"] == master else "follower")
     rounds, operations = (replica[name] / replica["seconds"] for name in ("rounds", "operations"))
     return (
         f"\n{escape(replica['replica'])} ({role}): busy {replica['busy_share']:.1%} of the time, "

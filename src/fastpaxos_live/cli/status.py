@@ -169,8 +169,7 @@ def report(cell: str, members: Sequence[Member], infos: Sequence[Info | None]) -
     ]  # fmt: skip
     unanswering = None if master else _unanswering_master(members, answers)
     verdict = (
-        f"{NO_MASTER} answers" if unanswering else NO_MASTER if master is None
-        else f"{master['replica']} has lost its lease" if not serves
+        NO_MASTER if master is None else f"{master['replica']} has lost its lease" if not serves
         else f"{TOLERATES} {tolerated} of {configured} failures" if tolerated < configured else "")
     problems += [f"{verdict}: {'; '.join(reasons)}" if reasons else verdict] if verdict else reasons
     seen = [problem for member, info in voters if info for problem in replica_problems(member, info, master)]
@@ -407,10 +406,8 @@ class Columns:
 def title(report: dict[str, Any]) -> str:
     """Return the first line. It tells of hosts only where fewer of them may fail than of the replicas."""
     tolerated, of_hosts = report["failures_tolerated"], report.get("host_failures_tolerated")
-    unanswering = report.get("master_not_answering")
-    master = report["master"] or (f"{unanswering} (no answer)" if unanswering else "none")
     return (
-        f"cell {report['cell']}: master {master}, "
+        f"cell {report['cell']}: master {report['master'] or 'none'}, "
         f"tolerates {tolerated} of {report['failures_configured']} failures"
         + (f" of processes, {of_hosts} of hosts" if of_hosts is not None and of_hosts < tolerated else "")
     )
@@ -501,9 +498,12 @@ def _cell_view(
     report: dict[str, Any], findings: Sequence[dict[str, Any]], rates: dict[str, float] | None, *, paxos: bool = False
 ) -> Group:
     columns: dict[str, list[Text]] = {}
+    # Just after a replica's end, the others know only that their links to it are down.
+    down = {row["name"] for row in report["replicas"] if row["role"] == "down"}
+    causes = [one for one in report.get("causes", ()) if one["kind"] in _AWAY or down.isdisjoint(one["replicas"])]
     for row in report["replicas"]:
         values = {"name": row["name"], "client": row["client"], "role": _role(row)}
-        values |= _paxos_values(row) if paxos else _values(row, report.get("causes", ()))
+        values |= _paxos_values(row) if paxos else _values(row, causes)
         if rates is not None:
             values["op/s"] = f"{rates[row['name']]:,.0f}" if row["name"] in rates else None
         styles = {"role": ROLE_STYLES.get(row["role"], ""), "state": "" if values.get("state") == _UP else "yellow"}
@@ -518,7 +518,7 @@ def _view(heading: str, columns: dict[str, list[Text]], lines: Sequence[Text]) -
 
 def _role(row: dict[str, Any]) -> str:
     # JSON has `replica` for both.
-    return row["role"] if row["role"] != "replica" else "learner" if row["standing"] == "learner" else "follower"
+    return row["role"] if row["role"] != "replica" else "learner" if row.get("standing") == "learner" else "follower"
 
 
 def _state(row: dict[str, Any], causes: Sequence[dict[str, Any]]) -> str:
@@ -563,7 +563,7 @@ def _cluster_verdict(cluster: dict[str, Any]) -> tuple[str, str]:
     cells = cluster["cells"]
     if cluster["health"] == health.UNAVAILABLE:
         lost = SLOTS_OF_CLUSTER - cluster["slots_served"]
-        return health.UNAVAILABLE, f"no cell serves {lost} of the slots" if lost else "a cell does not serve"
+        return health.UNAVAILABLE, f"{lost} of the slots are not served" if lost else "a cell does not serve"
     if weak := [row for row in cells if row["problems"] or row["state"] != SERVING]:
         first = f"{weak[0]['name']}: " * (len(weak) > 1) + (weak[0]["problems"] or [weak[0]["state"]])[0]
         names = ", ".join(row["name"] for row in weak)

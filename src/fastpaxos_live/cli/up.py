@@ -450,11 +450,12 @@ class Supervisor:
             self.console.print(Lines(*(Text.assemble(when, line) for line in lines)))
 
     def _findings(self, result: dict[str, Any]) -> list[Finding]:
-        """Return those of `status`, with how a process has ended in place of the news that it is missing."""
+        """Return those of `status`, with how a process has ended in place of the problems that follow from it."""
         ended = {child.problem: child.name for child in self.children if child.problem in result["problems"]}
         found = [_finding(ENDED, PROBLEM, problem, [name]) for problem, name in ended.items()]
         for one in _findings(result):
-            is_explained = one["kind"] in ("replica", *_AWAY) and {*one["replicas"]} & {*ended.values()}
+            is_trouble = one["severity"] == PROBLEM or one["kind"] in _AWAY
+            is_explained = is_trouble and {*one["replicas"]} & {*ended.values()}
             is_early = one["kind"] == HINT and not self.ready  # a new cell may still have its first level
             if not (one["text"] in ended or is_explained or is_early):
                 found.append(one)
@@ -585,7 +586,8 @@ class _ClusterSupervisor:
 
     def _findings(self, reports: Sequence[dict[str, Any]]) -> list[Finding]:
         return [
-            finding | {"text": f"cell {one['cell']}: {finding['text']}"}
+            finding | {"text": f"cell {one['cell']}: {finding['text']}",
+                       "replicas": [f"{name} of {one['cell']}" for name in finding["replicas"]]}
             for cell, one in zip(self._cells, reports, strict=True)
             for finding in cell._findings(one) if finding["severity"] != NOTE]
 

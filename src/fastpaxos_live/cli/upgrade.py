@@ -22,7 +22,7 @@ from .choices import seconds_option
 from .errors import CommandFailed
 from .health import Report, Waiting
 from .query import ADDRESS_HELP, Asker, Survey, trouble_text
-from .status import ROLE_STYLES, Columns, _surveyed, text
+from .status import ROLE_STYLES, Columns, _role, _surveyed, text
 from .terminal import output
 
 Row = dict[str, Any]
@@ -71,7 +71,7 @@ def progress_of(cell: Report) -> dict[str, Any]:
         "rollback_possible": rollback_verdict(cell),
         "next": dict(zip(("action", "replica", "text"), next_step(cell), strict=True)),
         "warnings": _warnings(cell),
-        "replicas": [{key: row[key] for key in SHOWN} for row in cell["replicas"]],
+        "replicas": [{key: row[key] for key in SHOWN} | {"standing": row.get("standing")} for row in cell["replicas"]],
     }
 
 
@@ -140,8 +140,7 @@ def next_step(cell: Report) -> tuple[str, str | None, str]:
 def table(result: dict[str, Any]) -> Group:
     headings = {key: key for key in SHOWN[:5]} | {"level_supported": "supports"}
     columns = {heading: [Text(text(row[key])) for row in result["replicas"]] for key, heading in headings.items()}
-    roles = ["follower" if row["role"] == "replica" else row["role"] for row in result["replicas"]]
-    columns["role"] = [Text(role, ROLE_STYLES.get(role, "")) for role in roles]
+    columns["role"] = [Text(text(_role(row)), ROLE_STYLES.get(row["role"], "")) for row in result["replicas"]]
     title = f"cell {result['cell']}: level {result['level'] or 'unknown'}, {rollback_text(result)}"
     warnings = [Text(f"warning: {warning}", "yellow") for warning in result.get("warnings", ())]
     return Group(Text(text(title)), Columns(columns), *warnings, Text(text(f"next: {result['next']['text']}")))
