@@ -1,6 +1,7 @@
 """`backup`, `restore`, `export`, `compare` and `import` with a cluster of cells."""
 
 import errno
+import gzip
 import json
 import os
 import shutil
@@ -138,9 +139,11 @@ def test_verify_checks_all_files_of_a_backup_and_their_slots(pair, said, tmp_pat
     size = json.loads(said("backup", pair[0], folder := tmp_path / "all", "--json"))["bytes"]
     assert f"2 files, {size} bytes" in said("verify", folder)
     assert json.loads(said("verify", folder, "--json"))["complete"]
-    for option in "--keep", "--force":
-        subprocess.run(["gzip", option, folder / "c1.fpl"], check=True)
-        assert "2 files" in said("verify", folder) and exported(said, folder) == KEYS
+    (folder / "c1.fpl.gz").write_bytes(gzip.compress((folder / "c1.fpl").read_bytes())[:-20])
+    assert "c1.fpl.gz" in said("verify", folder, code=1)
+    for options, files in (["--force", "--keep"], 3), (["--force"], 2):
+        subprocess.run(["gzip", *options, folder / "c1.fpl"], check=True)
+        assert f"{files} files" in said("verify", folder) and exported(said, folder) == KEYS
     os.truncate(folder / "c2.fpl", 3000)
     for command in "verify", "export":
         assert "c2.fpl" in (text := said(command, folder, code=1)) and "it ends at byte 3000" in text

@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
+from tests.kit import programs
 
 from fastpaxos_live.cli.application import run
 from fastpaxos_live.server.config import load_config
@@ -48,6 +49,13 @@ def test_an_error_names_the_option_and_not_its_variable(capsys: Capture, monkeyp
     monkeypatch.setenv("FASTPAXOS_DATA", taken)
     assert run(serve) == 2
     assert "cell.toml with FASTPAXOS_DATA: " in capsys.readouterr().err
+
+
+@pytest.mark.parametrize("option", ["--password-file", "--tls-dir"])
+def test_a_missing_file_is_blamed_on_its_option(option: str) -> None:
+    assert run(["init", "--out", "cell", "a=localhost:23001"]) == 0
+    done = programs.run("serve", "--config", "cell", "--name", "a", "--new", option, "nope")
+    programs.assert_one_line(done, 2, f"fastpaxos-live: {option}: ", "is missing")
 
 
 def test_import_with_its_arguments_swapped(capsys: Capture) -> None:

@@ -15,6 +15,7 @@ from tests.kit import quick_and_long
 
 from fastpaxos_live.disk.datadir import DataDirError, format_of
 from fastpaxos_live.disk.files import LostState
+from fastpaxos_live.disk.startup import REFUSALS
 from fastpaxos_live.embed import Busy, Ended, Log
 from fastpaxos_live.embed.submissions import VALUE_COST, WAITING_BYTES_MAX
 from fastpaxos_live.host.host import Host
@@ -192,3 +193,9 @@ def test_a_log_that_was_cut_at_a_write_after_a_clean_stop_is_refused(tmp_path: P
     file.write_bytes(data[:group].ljust(len(data), b"\0"))
     with pytest.raises(LostState, match=r"reached position \d+ at a clean stop"):
         make(tmp_path, lambda *_: None, new=False).run()
+
+
+def test_a_missing_directory_advises_an_argument(tmp_path):
+    log = Log({"only": f"{HOST}:{free_ports(1)[0]}"}, "only", tmp_path / "none", lambda *_: None, cell=5)
+    with pytest.raises(REFUSALS, match="is missing; new=True makes one"):
+        log.run()

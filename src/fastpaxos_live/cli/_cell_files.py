@@ -51,6 +51,10 @@ def flaw_of(maps: Mapping[Path, Map]) -> str:
     return ""
 
 
+def _copies_in(directory: Path) -> list[Path]:
+    return sorted(path for ending in _ENDINGS for path in directory.glob(f"*{ending}"))
+
+
 def backups_in(directory: Path) -> list[Path]:
     """Return the backups in a directory, also those that were compressed since; of two copies the plain one."""
     found: dict[str, Path] = {}

@@ -128,7 +128,8 @@ def restore(
         print(json.dumps(said, indent=2))
         return
     start = f"up --data {data}` starts the cell"
-    if os.path.exists((above := Path(os.path.normpath(data / os.pardir))) / _CLUSTER):
+    above = Path(os.path.normpath(data / os.pardir))
+    if os.path.exists(above / _CLUSTER) and re.fullmatch(r"cell-\d+", os.path.basename(os.path.abspath(data))):
         start = f"up --data {above}` starts the cluster"
     if one is not None:
         source_option = "" if config is None else f" --config {config}"

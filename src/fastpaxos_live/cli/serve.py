@@ -126,6 +126,11 @@ def serve(
             known=known)
     except ImportError as error:
         raise CommandFailed(f"the core {chosen!r} can't be loaded: {error}") from None
+    except ConfigError as error:  # the files of the password and of TLS are read only now
+        setting, _, rest = str(error).partition(": ")
+        if paths.get(key := setting.removeprefix("[cell] ")) is None:
+            raise
+        raise ConfigError(f"{_OPTIONS[key]}: {rest}") from None
     raise typer.Exit(code)
 
 

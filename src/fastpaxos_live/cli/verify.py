@@ -14,7 +14,7 @@ from ..disk.snapshots import BadSnapshot, cell_of, check_snapshot
 from ..disk.tools.verify import Verified
 from ..disk.tools.verify import verify as verify_directory
 from ..text import STANDARD, escape
-from ._cell_files import backups_in, flaw_of, is_of_cluster, map_in
+from ._cell_files import _copies_in, backups_in, flaw_of, is_of_cluster, map_in
 from .errors import CommandFailed
 from .files import file_name, read
 from .recover import opened
@@ -69,9 +69,9 @@ def of_backup(path: Path) -> Verified:
 
 def _of_cluster(directory: Path) -> Verified:
     # Checks each file, and then that they have each slot once. Raises CommandFailed.
-    found = {path: of_backup(path) for path in backups_in(directory)}
+    found = {path: of_backup(path) for path in _copies_in(directory)}
     damages = [damage._replace(file=path.name) for path, one in found.items() for damage in one.damages]
-    if not damages and (flaw := flaw_of({path: map_in(path) for path in found})):
+    if not damages and (flaw := flaw_of({path: map_in(path) for path in backups_in(directory)})):
         damages.append(Damage("", 0, f"it is not the backup of a whole cluster: {flaw}"))
     size, instances = sum(one.size for one in found.values()), sum(one.instances for one in found.values())
     return Verified(None, len(found), size, instances, False, damages, not damages)

@@ -7,6 +7,7 @@ _E = TypeVar("_E", bound=Exception)
 _ARGUMENTS = {
     ", or use `member replace`": "",
     "--force": "force=True",
+    "--new": "new=True",
     "`member add`": "`add`",
     "`member move`": "`move`",
     "(`serve --join`)": "and join=True",

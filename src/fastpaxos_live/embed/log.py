@@ -20,7 +20,7 @@ from .._api import Config, Replica
 from .._select import CORES, load_core
 from ..disk.datadir import Identity
 from ..disk.files import Directory
-from ..disk.startup import Started
+from ..disk.startup import REFUSALS, Started
 from ..host.exits import Fatal, Installed, LogDiverged, Moved, Removed
 from ..host.handover import hand_over_before_stop
 from ..host.host import Host
@@ -287,7 +287,7 @@ class Log:
             structlog.configure([shown], logger_factory=LoggerFactory())
         try:
             asyncio.run(self._run())
-        except Removed as error:
+        except (Removed, *REFUSALS) as error:
             _for_library(error)
             raise
         finally:

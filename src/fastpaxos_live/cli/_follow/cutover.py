@@ -25,7 +25,8 @@ LEAST = "min-replicas-to-write"
 FENCE = {LEAST: "99", "min-replicas-max-lag": "10"}  # the first has no effect if the second is 0
 # Nothing shows whether that cutover was killed, or has succeeded with another cell.
 STILL_FENCED = (
-    f"goes on refusing writes, as an earlier cutover has left it. Unless that is done, run CONFIG SET {LEAST} 0 there")
+    f"goes on refusing writes, as an earlier cutover has left it. Unless that one succeeded, run CONFIG SET {LEAST} 0 "
+    "there")
 OF_EXPIRY = (b"select", b"del", b"unlink", b"hdel")  # what a master sends of its own accord
 
 
@@ -119,9 +120,10 @@ def _reopen(copy: Copy, changed: dict[Shard, dict[str, str]]) -> None:
         keeps = ""
         warn(f"the cell does not say whether another cutover has succeeded: {error}")
     for shard, former in changed.items():
-        undoing = "CONFIG SET " + " ".join(f"{name} {value}" for name, value in former.items())
+        opening = former | {LEAST: "0"} if former.get(LEAST) == FENCE[LEAST] else former  # an earlier cutover's fence
+        undoing = "CONFIG SET " + " ".join(f"{name} {value}" for name, value in opening.items())
         if keeps:
-            advice = f". Unless a cutover is done, run {undoing} there" if former else " until its pause ends"
+            advice = f". Unless a cutover has succeeded, run {undoing} there" if former else " until its pause ends"
             warn(f"{keeps}, so {shard.url} goes on refusing writes{advice}")
             continue
         try:
@@ -130,7 +132,8 @@ def _reopen(copy: Copy, changed: dict[Shard, dict[str, str]]) -> None:
             _try(shard.client.execute_command, "CLIENT", "UNPAUSE")
             warn(f"{shard.url} {STILL_FENCED if _is_fenced(shard) else 'takes writes again'}")
         except (redis.RedisError, KeyboardInterrupt) as error:  # the other shards must not stay closed in silence
-            advice = f"run {undoing} there" if former else "wait for the end of its pause"
+            unless = "unless an earlier cutover has succeeded, " * (opening != former)
+            advice = f"{unless}run {undoing} there" if former else "wait for the end of its pause"
             warn(f"{shard.url} may still refuse writes ({str(error) or 'interrupted'}): {advice}")
 
 
