@@ -363,8 +363,8 @@ class Supervisor:
             answering = {child.name for child in self.children if child.answered}
             if result["master"] in answering | others_run:
                 give_up_at = min(give_up_at, now + READY_S)
-                has_level = not self.is_new or result["level"] == LEVEL_MAX
-                if now >= give_up_at or has_level and len(answering) == len(self.children):
+                is_founded = not self.is_new or _is_founded(result)
+                if now >= give_up_at or is_founded and len(answering) == len(self.children):
                     break
             if now > quiet_until and takes_output():
                 self.print_changes(result)
@@ -537,8 +537,8 @@ class _ClusterSupervisor:
             if all(map(_has_master, self._cells, reports)):
                 give_up_at = min(give_up_at, now + READY_S)
                 is_whole = all(child.answered for cell in self._cells for child in cell.children)
-                has_level = self._is_joined or all(one["level"] == LEVEL_MAX for one in reports)
-                if (now >= give_up_at or is_whole and has_level) and self._join():
+                is_founded = self._is_joined or all(map(_is_founded, reports))
+                if (now >= give_up_at or is_whole and is_founded) and self._join():
                     return True
             if now > quiet_until and takes_output():
                 self._first._tell("", "", {}, self._findings(reports))
@@ -619,6 +619,11 @@ class _ClusterSupervisor:
 def _followed(result: dict[str, Any]) -> str | None:
     # A master that answers again after a long step is no new one.
     return result["master"] or result.get("master_not_answering")
+
+
+def _is_founded(result: dict[str, Any]) -> bool:
+    # A replica that starts after the first election rebuilds, and until it votes the cell survives no failure.
+    return result["level"] == LEVEL_MAX and all(row["voting"] for row in result["replicas"])
 
 
 def _has_master(cell: Supervisor, result: dict[str, Any]) -> bool:
