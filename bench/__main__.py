@@ -709,7 +709,7 @@ def report(
         written = report_run.make(files or [OUT], out)
     except report_run.ReportError as error:
         _fail(str(error), 1)
-    print(f"{written[0]}, and {len(written) - 1} figures in {out / report_run.FIGURES}")
+    print(f"{written[0]}, with its figures in {out / report_run.FIGURES}")
 
 
 @app.command()

@@ -1,5 +1,8 @@
 """Results as text."""
 
+from collections.abc import Mapping
+from typing import Any
+
 from rich import box
 from rich.console import Console
 from rich.table import Table
@@ -12,6 +15,11 @@ def new_table(title: str, label: str, *figures: str) -> Table:
     for heading in figures:
         table.add_column(heading, justify="right", no_wrap=True)
     return table
+
+
+def _rounds_text(settings: Mapping[str, Any]) -> str:
+    rounds = "one round" if settings["rounds"] == 1 else f"median of {settings['rounds']} rounds"
+    return f"{rounds} of {settings['seconds']:g} s"
 
 
 def print_notes(console: Console, *lines: str) -> None:

@@ -15,7 +15,7 @@ from ..load.measuring import Steps, medians, steady
 from ..load.redis_benchmark import VALUE_BYTES, LoadError, Shape
 from ..report import machine, results
 from ..report.results import Row
-from ..report.tables import new_table, print_notes
+from ..report.tables import _rounds_text, new_table, print_notes
 from ..systems import programs
 from ..systems.contestants import SHIPPED, master_port, redis_server
 from ..systems.snapshots import ONLY_ASKED
@@ -139,7 +139,7 @@ def _resident(status: Path) -> int:
 def show(result: dict[str, Any], console: Console) -> None:
     """Print the tables of a run and its conditions."""
     settings = result["settings"]
-    title = f"requests/s at {SHAPE}, median of {settings['rounds']} rounds of {settings['seconds']:g} s (p50 in ms)"
+    title = f"requests/s at {SHAPE}, {_rounds_text(settings)} (p50 in ms)"
     table = new_table(title, "load", *SYSTEMS, "ratio")
     for row in result["rows"]:
         cells = (f"{each['rps']:,.0f} ({each['p50_ms']:.2f})" for each in map(row["results"].get, SYSTEMS))

@@ -266,7 +266,8 @@ def distribution(gaps_ms: Sequence[float]) -> dict[str, float]:
 def show(result: dict[str, Any], console: Console) -> None:
     """Print the distributions, and how many acknowledged writes are lost."""
     summary, settings = result["summary"], result["settings"]
-    title = f"pause of writes, ms: {TEXTS[settings['fault']]}, {settings['times']} times, {settings['load']} machine"
+    load = "under full load" if settings["load"] == "full" else "without other load"
+    title = f"pause of writes, ms: {TEXTS[settings['fault']]}, {settings['times']} times, {load}"
     table = new_table(title, "clients", "min", "median", "p90", "max")
     rows = {"all": summary, "of other replicas": summary["survivors"], "of the master": summary["victims"]}
     for name, figures in rows.items():

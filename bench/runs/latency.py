@@ -14,7 +14,7 @@ from ..load.generator import Load, Measured
 from ..load.measuring import Steps, steady
 from ..load.redis_benchmark import Shape
 from ..report import machine, results
-from ..report.tables import new_table, print_notes
+from ..report.tables import _rounds_text, new_table, print_notes
 from ..systems import contestants, distance
 from ..systems.contestants import Contestant
 from . import floor
@@ -184,7 +184,7 @@ def _row(name: str, values: list[float], target: float | None = None) -> dict[st
 def show(result: dict[str, Any], console: Console) -> None:
     """Print all rows."""
     settings = result["settings"]
-    table = new_table(f"median of {settings['rounds']} rounds of {settings['seconds']:g} s", "", "value")
+    table = new_table(_rounds_text(settings), "", "value")
     for row in result["rows"]:
         table.add_row(row["name"], f"{row['value']:,.{2 if row['value'] < 100 else 0}f}")
     console.print(table)

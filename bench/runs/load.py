@@ -13,7 +13,7 @@ from ..load.generator import RELATIVE_ERROR, Load, Measured
 from ..load.measuring import Steps, medians
 from ..load.redis_benchmark import Shape
 from ..report import results
-from ..report.tables import new_table, print_notes
+from ..report.tables import _rounds_text, new_table, print_notes
 from ..systems import contestants
 
 SHAPES = (Shape(1, 1), Shape(50, 1), Shape(50, 16), Shape(50, 64))
@@ -115,7 +115,7 @@ def _compared(command: str, shape: Shape, found: dict[str, list[dict[str, float]
 def show_compared(result: dict[str, Any], console: Console) -> None:
     """Print the rate that each generator gets from the same server."""
     settings = result["settings"]
-    rounds = f"median of {settings['rounds']} rounds of {settings['seconds']:g} s"
+    rounds = _rounds_text(settings)
     table = new_table(f"{settings['server']}, requests/s, {rounds}", "", *BOTH, "ratio", "CPU of loadgen")
     for row in result["rows"]:
         cells = [row["results"][name] for name in BOTH]

@@ -17,7 +17,7 @@ from ..load import bullmq, generator, redis_benchmark, writes
 from ..load.measuring import Steps, medians, steady
 from ..load.redis_benchmark import LoadError, Shape, _SetupError
 from ..report import machine, results
-from ..report.tables import new_table, print_notes
+from ..report.tables import _rounds_text, new_table, print_notes
 from ..systems import contestants, distance, etcd, floor, programs, pysyncobj_peer, zookeeper
 from ..systems.contestants import Contestant, Peer, Workload
 from ..systems.programs import Program
@@ -372,7 +372,7 @@ def row(workload: Workload, found: dict[str, list[dict[str, float]]]) -> dict[st
 def show(result: dict[str, Any], console: Console) -> None:
     """Print a table with a line for each load and system, the ratios, and the guarantees of each system's answers."""
     settings, rows = result["settings"], result["rows"]
-    title = f"median of {settings['rounds']} rounds of {settings['seconds']:g} s"
+    title = _rounds_text(settings)
     rates = new_table(title, "", "requests/s", "lowest", "highest", "p50 ms", "p99 ms", "CPU us", "snap-\nshots")
     cell = f"cell of {settings['replicas']}"
     replicated = new_table(f"{cell} / replicated systems (range of rounds)", "", "other", "ratio")

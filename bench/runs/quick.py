@@ -9,7 +9,7 @@ from ..load import redis_benchmark
 from ..load.measuring import Steps, medians, steady
 from ..load.redis_benchmark import Shape
 from ..report import machine, results
-from ..report.tables import new_table, print_notes
+from ..report.tables import _rounds_text, new_table, print_notes
 from ..systems import contestants
 
 COMMANDS = ("set", "get")
@@ -96,7 +96,7 @@ def _row(
 def show(result: dict[str, Any], console: Console) -> None:
     """Print the table of a run and the conditions of the run."""
     settings = result["settings"]
-    rounds = f"median of {settings['rounds']} rounds of {settings['seconds']:g} s"
+    rounds = _rounds_text(settings)
     title = f"requests/s, {rounds} (p99 in ms); ratios of the compiled core"
     table = new_table(title, "clients x pipeline", *CONTESTANTS, "to redis", "to reference")
     for row in result["rows"]:

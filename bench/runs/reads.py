@@ -13,7 +13,7 @@ from ..load.generator import Load
 from ..load.measuring import Steps, medians
 from ..load.redis_benchmark import LoadError, Shape
 from ..report import machine, results
-from ..report.tables import new_table, print_notes
+from ..report.tables import _rounds_text, new_table, print_notes
 from ..systems import distance
 from ..systems.contestants import SHIPPED
 
@@ -86,7 +86,7 @@ def _name(place: Place) -> str:
 def show(result: dict[str, Any], console: Console) -> None:
     """Print the table of a run and the conditions of the run."""
     settings = result["settings"]
-    title = f"requests/s, median of {settings['rounds']} rounds of {settings['seconds']:g} s (p50 in ms)"
+    title = f"requests/s, {_rounds_text(settings)} (p50 in ms)"
     table = new_table(title, "clients x pipeline", *map(_name, PLACES), "ratio")
     for row in result["rows"]:
         cells = [row["results"].get(_name(place)) for place in PLACES]

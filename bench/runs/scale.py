@@ -18,7 +18,7 @@ from ..load.measuring import Steps, medians, steady
 from ..load.redis_benchmark import LoadError, Shape
 from ..report import machine, results
 from ..report.results import Row
-from ..report.tables import new_table, print_notes
+from ..report.tables import _rounds_text, new_table, print_notes
 from ..systems.contestants import SHIPPED, master_port
 from ..systems.snapshots import ONLY_ASKED, taken
 from .recovery import restart
@@ -121,7 +121,7 @@ def _rates(cell: Cell, name: str, load: Load, seconds: float) -> dict[str, float
 def show(result: dict[str, Any], console: Console) -> None:
     """Print a line for each point, axis by axis."""
     settings = result["settings"]
-    title = f"median of {settings['rounds']} rounds of {settings['seconds']:g} s"
+    title = _rounds_text(settings)
     columns = ("keys", "value\nB", "clients", "replicas", "SET/s", "p99\nms", "GET/s", "p99\nms", "RSS/key\nB")
     table = new_table(title, "axis", *columns, "start\ns", "snapshot\ns", "longest\nstep, ms")
     for row in result["rows"]:

@@ -257,7 +257,8 @@ def show(result: dict[str, Any], console: Console) -> None:
     settings, rows = result["settings"], result["rows"]
     for core in dict.fromkeys(row["core"] for row in rows):
         mine = [row for row in rows if row["core"] == core]
-        title = f"{core} core, {len(mine[0]['rps_of_rounds'])} rounds"
+        rounds = len(mine[0]["rps_of_rounds"])
+        title = f"{core} core, {rounds} round{'s' * (rounds != 1)}"
         table = new_table(title, "fsync, batch limit", "SET/s", "p99 ms")
         table.add_column("SET/s against its baseline")
         for load in dict.fromkeys(map(choice.load_text, mine)):

@@ -21,7 +21,7 @@ from ..load.measuring import Steps, medians
 from ..load.redis_benchmark import Shape
 from ..report import machine, paper, results
 from ..report.results import Row
-from ..report.tables import print_notes
+from ..report.tables import _rounds_text, print_notes
 from ..systems.contestants import CORES, SHIPPED, master_port
 from ..systems.snapshots import ONLY_ASKED, is_busy, settle, taken_by_all, under_way, whole
 from .against import HOW, interval
@@ -221,7 +221,7 @@ def show(result: dict[str, Any], console: Console) -> None:
         console.print(table(result["rows"]))
     print_notes(
         console,
-        f"median of {settings['rounds']} rounds of {settings['seconds']:g} s; fsync {settings['fsync']}; "
+        f"{_rounds_text(settings)}; fsync {settings['fsync']}; "
         f"a database of {settings['database_bytes'] / 2**20:.0f} MB; {settings['load']}",
         settings["where"],
         "Paxos, 3DB: the paper's Chubby of about 2006 on its Paxos and on 3DB; five servers, which may not",

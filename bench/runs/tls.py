@@ -14,7 +14,7 @@ from ..load import redis_benchmark
 from ..load.measuring import Steps, medians, steady
 from ..load.redis_benchmark import KEYS, Shape
 from ..report import machine, results
-from ..report.tables import new_table, print_notes
+from ..report.tables import _rounds_text, new_table, print_notes
 from ..systems import distance
 from ..systems.contestants import REPLICAS, SHIPPED, master_port, redis_server
 
@@ -77,7 +77,7 @@ def _row(
 def show(result: dict[str, Any], console: Console) -> None:
     """Print the table of a run and the conditions of the run."""
     settings = result["settings"]
-    title = f"requests/s with TLS, median of {settings['rounds']} rounds of {settings['seconds']:g} s (p50 in ms)"
+    title = f"requests/s with TLS, {_rounds_text(settings)} (p50 in ms)"
     table = new_table(title, "clients x pipeline", *SYSTEMS, "ratio")
     for row in result["rows"]:
         cells = (f"{each['rps']:,.0f} ({each['p50_ms']:.2f})" for each in map(row["results"].get, SYSTEMS))

@@ -97,6 +97,8 @@ def profile(
         print(json.dumps(result, indent=2))
     else:
         _show(result)
+        for file in filter(None, (out, flame)):
+            print(escape(f"wrote {file}"))
 
 
 def _show(result: dict[str, Any]) -> None:

@@ -205,4 +205,6 @@ def _failure(step: Step, error: str) -> CommandFailed:
     cause = found[2] if found else error
     if re.search("unknown (redis )?command", cause, re.IGNORECASE):
         cause = "the cell lacks this command"
-    return CommandFailed(f"the copy stops at {described(words)}: {cause}")
+    return CommandFailed(
+        f"the copy stops at {described(words)}: {cause}",
+        "Resuming repeats this command. If the cell can't take it, abandon the copy, empty the cell, and begin anew.")

@@ -222,6 +222,8 @@ class Copy:
             for pair in zip(self.source.shards, position.marks, strict=True)]
         if any(shard.has_lost(mark) for shard, mark in held):
             raise Anew("the source has lost its last writes, as in a failover; the cell drops them, too")
+        if not all(shard.knows(mark) for shard, mark in held):
+            raise Anew("the source has restarted without its data, has dropped its backlog, or is another server")
         if all(shard.may_resume(mark) for shard, mark in held):
             self._link(marks)
         if len(self.streams) < len(marks):

@@ -73,6 +73,7 @@ class Seating(Protocol):
     """A part of `members.Members`."""
 
     known: Membership | None
+    changes: int
     watch: Watch | None
 
     def has(self, node: Any) -> bool: ...
