@@ -13,7 +13,7 @@ x-replica: &replica
   <<: *container
   restart: unless-stopped
   stop_grace_period: 30s
-  # Three quarters of it are for data. Without a limit, each replica would count on the whole machine.
+  # 696 MiB of it are for data. Without a limit, each replica would count on the whole machine.
   mem_limit: 1g
   healthcheck:
     test: [CMD, python, -c, "import urllib.request as r; r.build_opener(r.ProxyHandler({})).open('http://127.0.0.1:9001/readyz')"]

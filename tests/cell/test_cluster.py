@@ -43,6 +43,7 @@ def test_mistakes_are_refused_by_name_and_change_nothing(two, tmp_path, capsys):
             ("add", one, full, 1, "has 1 keys"), ("add", one, foreign, 1, "another cluster"),
             ("add", one, twin, 1, "the same id"), ("add", full, 1, "--yes"), ("move", one, "5-1", 2, "5-1"),
             ("move", one, "16384", 2, "16384"), ("move", full, "1", 1, "in no cluster"),
+            ("add", full, foreign, "--yes", 1, "name it first"),
         ):
             capsys.readouterr()
             tool(action, *words, code=code)

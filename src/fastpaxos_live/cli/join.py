@@ -285,7 +285,8 @@ def _check_certificate(cell: CellConfig, name: str) -> None:
     if certificates and not _is_valid_for(certificates.contexts.calling, certificates.contexts.called, host):
         raise CommandFailed(
             f"the certificate of {name} lacks the host {host}, so clients would refuse it, and the cell is unchanged: "
-            f"give one of its hosts as --address, or run `fastpaxos-live cert CA_DIR --renew {name}={host}`")
+            f"give one of its hosts as --address, or run `fastpaxos-live cert CA_DIR --renew {name}={host}`, "
+            "with commas and the hosts that it must keep")
 
 
 def _free_port(told: Told, host: str) -> int:

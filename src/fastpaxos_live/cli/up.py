@@ -208,7 +208,8 @@ class Child:
         if code < 0:
             how = f"was killed by {signal_name(-code)}"
         else:
-            how = f"exited with code {code}: {self.last_line()}"
+            said = self.last_line().replace("--new begins a new cell", "`up` begins a new cell in a new directory")
+            how = f"exited with code {code}: {said}"
         self.problem = f"{self.name} {how}"
         self._refused = code not in (0, AGAIN, STAY_DOWN) and code > 0 and not self.answered
         if self._refused:

@@ -198,9 +198,11 @@ class _Judge:
             return
         able = [id for id in self.meant if self._is_present(id) and not self._ailment(id)]
         if len(able) <= len(self.meant) // 2:
+            # With a full disk a replica still votes, but can't fetch what it lacks.
+            task = "write" if any(facts.is_disk_full for facts in self.facts.values()) else "vote"
             yield self._cause(
                 "no_majority", PROBLEM, (),
-                f"{self._name(self.own.id)} finds {len(able)} of {len(self.meant)} replicas able to vote and needs "
+                f"{self._name(self.own.id)} finds {len(able)} of {len(self.meant)} replicas able to {task} and needs "
                 f"{len(self.meant) // 2 + 1}",
                 "too few have kept their data: see `fastpaxos-live recover --help` or restore a backup"
                 if self._has_lost_majority() else
