@@ -8,7 +8,7 @@ SOURCES := $(shell find src -name '*.pyx' -o -name '*.pxd' -o -name '*.pxi' ! -p
 	$(wildcard src/fastpaxos_live/spec/*.py src/fastpaxos_live/smc/*.py src/fastpaxos_live/_generate.py \
 	src/fastpaxos_live/mutants/*.py) tests/mutants/scopes.py tests/mutants/specification.py
 PIP := $(BIN)/pip install --quiet --disable-pip-version-check
-# $(call install,EXPRESSION[,OPTIONS]): install a list of requirements from pyproject.toml (p), without the project itself.
+# $(call install,EXPRESSION[,OPTIONS]): install requirements from pyproject.toml (p), without the project itself.
 install = $(PYTHON) -c 'import tomllib; p = tomllib.load(open("pyproject.toml", "rb")); print(*$(1), sep="\n")' > $@.txt \
 	&& $(PIP) $(2) -r $@.txt
 # The variables of setup.py that change the libraries.

@@ -488,6 +488,10 @@ def test_up_tells_of_a_return_while_another_problem_lasts() -> None:
     changes.lines(10, "degraded", "3 are up", {}, [silent, _finding(ENDED, "problem", "r4 was killed", ["r4"])])
     said = [line.plain for line in changes.lines(11, "degraded", "4 are up", {}, [silent])]
     assert said == ["degraded: 4 are up", "resolved: r4 was killed"]
+    changes.lines(20, "degraded", "3 are up", {}, [silent, _finding(ENDED, "problem", "r4 was killed", ["r4"])])
+    passing = _finding("no_link", "problem", "r1 and r4 are not connected", ["r1", "r4"])
+    said = [line.plain for line in changes.lines(21, "degraded", "4 are up", {}, [silent, passing])]
+    assert said == ["degraded: 4 are up", "resolved: r4 was killed"]
 
 
 def test_the_links_to_a_dead_replica_are_not_the_state_of_the_others() -> None:

@@ -61,11 +61,12 @@ class Changes:
     def _forget(self, found: Mapping[str, Finding], lasting: set[str], health: str) -> list[Finding]:
         """Forget the told findings that are over, and return those whose end is news."""
         problems = {key: one for key, one in found.items() if one["severity"] == PROBLEM}
-        troubled = {name for one in problems.values() for name in one.get("replicas", ())}
         has_others = not problems.keys().isdisjoint(self.told)  # so no `healthy` will follow
         resolved = []
         for key, one in [(key, one) for key, one in self.told.items() if key not in found]:
-            is_replaced = not troubled.isdisjoint(one.get("replicas", ()))
+            # A process that is back has passing problems, so only another end replaces its end.
+            later = [each for each in problems.values() if one["kind"] != ENDED or each["kind"] == ENDED]
+            is_replaced = any({*one.get("replicas", ())} & {*each.get("replicas", ())} for each in later)
             if one["kind"] == HINT or one["severity"] == PROBLEM and (health == HEALTHY or is_replaced):
                 del self.told[key]
             elif one["kind"] == ENDED:

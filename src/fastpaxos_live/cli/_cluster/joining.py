@@ -32,9 +32,10 @@ def check_new(cluster: Cluster, given: Sequence[Remote], is_agreed: bool) -> Non
                 f"{cell} has level {cell.view.level}, and a cluster needs {LEVELS[OP_CLUSTER]}: see "
                 "`fastpaxos-live upgrade status`")
     if cluster.map is not None and given[0].view.map is None:
+        joined = next(cell for cell in given if cell.view.map)
         raise CommandFailed(
-            f"{next(cell for cell in given if cell.view.map)} is in another cluster than {given[0]}: name it first to "
-            "add cells to that cluster, or empty its directories to make it a new cell")
+            f"{joined} is in a cluster, and {given[0]} is not: name it first to add cells to that cluster. To be a new "
+            "cell elsewhere, it must leave by `cluster remove`, and only then get empty directories")
     for cell in given[cluster.map is None :]:
         if cell.view.map is None and cell.view.keys:
             raise CommandFailed(

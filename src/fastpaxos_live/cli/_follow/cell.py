@@ -13,7 +13,7 @@ from ...spec.limits import DATABASES_MAX
 from .._target import TRANSIENT, Target, _ask, _once, longest_value, repeated
 from ..errors import CommandFailed
 from .source import Mark
-from .steps import FLUSHES, SCRIPT_WORDS_MAX, Step, described, encoded
+from .steps import FLUSHES, SCRIPT_WORDS_MAX, Step, _stop_at, described, encoded
 
 OWNER_CHARACTERS = 16
 TAKEN = "another `import` has taken over or ended this copy"
@@ -205,6 +205,4 @@ def _failure(step: Step, error: str) -> CommandFailed:
     cause = found[2] if found else error
     if re.search("unknown (redis )?command", cause, re.IGNORECASE):
         cause = "the cell lacks this command"
-    return CommandFailed(
-        f"the copy stops at {described(words)}: {cause}",
-        "Resuming repeats this command. If the cell can't take it, abandon the copy, empty the cell, and begin anew.")
+    return _stop_at(words, cause)

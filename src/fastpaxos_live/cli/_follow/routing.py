@@ -7,9 +7,8 @@ from ...codec.slots import key_slot
 from ...server.commands.introspection import keys_and_uses, lookup
 from ...server.commands.reply import CommandError
 from ...spec.commands import COMMANDS
-from ..errors import CommandFailed
 from .load import MEMBER_WORDS
-from .steps import Step, Words, _bulks, _words_in, described
+from .steps import Step, Words, _bulks, _stop_at, _words_in
 
 TO_ALL = {b"select", b"flushall", b"flushdb"}
 DIVISIBLE = {b"mset": 2, b"del": 1, b"unlink": 1}  # the words for each key. No key's result depends on another
@@ -69,6 +68,6 @@ def _slot_of(words: Words) -> int:
     if len(slots) == 1:
         return slots.pop()
     if lookup(words[0]) is None:
-        raise CommandFailed(f"the copy stops at {described(words)}: the cell lacks this command")
+        raise _stop_at(words, "the cell lacks this command")
     cause = "its keys are in several slots" if slots else "it belongs to no slot"
-    raise CommandFailed(f"the copy stops at {described(words)}: {cause}, so a cluster can't execute it")
+    raise _stop_at(words, f"{cause}, so a cluster can't execute it")

@@ -73,6 +73,12 @@ def described(words: Words) -> str:
     return " ".join([shown(words[0].upper()), *map(shown, words[1:2])])
 
 
+def _stop_at(words: Words, cause: str) -> CommandFailed:
+    return CommandFailed(
+        f"the copy stops at {described(words)}: {cause}",
+        "If the cell can never take this command, remove its cause, abandon the copy, empty the cell, and begin anew.")
+
+
 def _stream_options(words: Words) -> Iterator[tuple[bytes, int, int]]:
     # Yields each one's name, and where it begins and ends.
     at = 2
