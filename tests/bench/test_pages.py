@@ -1,5 +1,7 @@
 """`tables` and `docs` spoil no page unless they are asked to."""
 
+import re
+
 import pytest
 from bench.__main__ import _sizes, app
 from bench.report import machine, markdown, results
@@ -81,3 +83,10 @@ def test_a_moment_of_work_is_not_a_busy_machine(monkeypatch):
 
 def test_sizes_as_the_tables_print_them():
     assert _sizes("100,4K, 4 KiB,1mb,5 B") == [100, 4096, 4096, 1 << 20, 5]
+
+
+def test_the_page_quotes_the_commands_that_make_its_tables():
+    page = (ROOT / "docs/performance.md").read_text()
+    quoted = {" ".join(line.split()) for line in re.findall(r"`fastpaxos-live\s+bench\s([^`]*)`", page)}
+    typed = {"cost --cells 3 --only core --loads SET:50x16,GET:50x16", "failover --fault FAULT --times N"}
+    assert quoted - typed <= {*docs.COMMANDS}
