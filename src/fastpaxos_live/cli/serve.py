@@ -8,8 +8,8 @@ import select
 import signal
 import sys
 import time
-from collections.abc import Callable, Mapping
-from contextlib import suppress
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import contextmanager, suppress
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -120,18 +120,24 @@ def serve(
     if not gc.isenabled():  # by `main`
         gc.freeze()
         gc.enable()
-    try:
+    with _naming_causes(chosen, paths):
         code = run(
             cell, name, new=new, core=chosen, log_level=log_level.value, log_format=log_format.value, restart=again,
             known=known)
+    raise typer.Exit(code)
+
+
+@contextmanager
+def _naming_causes(core: str, paths: Mapping[str, Path | None]) -> Iterator[None]:
+    try:
+        yield
     except ImportError as error:
-        raise CommandFailed(f"the core {chosen!r} can't be loaded: {error}") from None
+        raise CommandFailed(f"the core {core!r} can't be loaded: {error}") from None
     except ConfigError as error:  # the files of the password and of TLS are read only now
         setting, _, rest = str(error).partition(": ")
         if paths.get(key := setting.removeprefix("[cell] ")) is None:
             raise
         raise ConfigError(f"{_OPTIONS[key]}: {rest}") from None
-    raise typer.Exit(code)
 
 
 def _warn_of_slips(cell: CellConfig) -> None:
