@@ -3,15 +3,17 @@
 import json
 import os
 import re
+import sys
 from pathlib import Path
 from typing import Annotated
 
 import typer
 
 from ..server.settings import NAME
+from ..server.tls.certificates import _hosts_in
 from ..text import InputError, escape, quoted
 from ..text.hosts import parse_endpoint, split_list
-from ..text.tls import CA
+from ..text.tls import CA, replica_files
 from .authority import CA_DAYS, CA_KEY, DAYS, for_client, for_replica, new_authority, read_authority
 from .errors import CommandFailed
 
@@ -43,13 +45,22 @@ def cert(
     authority = new_authority() if new_ca else read_authority(directory)
     issued = [for_replica(authority, *each, days) for each in hosts.items()]
     issued += [for_client(authority, name, days) for name in names]
+    before = {name: _hosts_of(directory, name) for name in hosts}
     files = authority.save(directory, "ca") if new_ca else []
     files += [path for stem, each in zip(stems, issued, strict=True) for path in each.save(directory, stem)]
+    for name, old in before.items():
+        if lost := ", ".join(sorted(old - _hosts_of(directory, name))):
+            said = f"the certificate of {name} no longer has {lost}: if clients use that, renew it with all its hosts"
+            print(escape(f"warning: {said}"), file=sys.stderr)
     until = min(each.certificate.not_valid_after_utc for each in (authority, *issued)).date()
     if as_json:
         print(json.dumps({"files": list(map(str, files)), "valid_until": str(until)}, indent=2))
     else:
         print(escape(f"Wrote {', '.join(path.name for path in files)} to {directory}, valid until {until}."))
+
+
+def _hosts_of(directory: Path, name: str) -> set[str]:
+    return {host.lower() for host in _hosts_in(replica_files(directory, name)[0])}
 
 
 def checked(name: str) -> str:
