@@ -51,17 +51,15 @@ def flaw_of(maps: Mapping[Path, Map]) -> str:
     return ""
 
 
-def _copies_in(directory: Path) -> list[Path]:
-    return sorted(path for ending in _ENDINGS for path in directory.glob(f"*{ending}"))
+def _copies_in(directory: Path) -> dict[Path, str]:
+    """Return each file with the name of the backup that it holds, plain files first."""
+    return {
+        path: path.name.removesuffix(ending) for ending in _ENDINGS for path in sorted(directory.glob(f"*{ending}"))}
 
 
 def backups_in(directory: Path) -> list[Path]:
     """Return the backups in a directory, also those that were compressed since; of two copies the plain one."""
-    found: dict[str, Path] = {}
-    for ending in _ENDINGS:
-        for path in directory.glob(f"*{ending}"):
-            found.setdefault(path.name.removesuffix(ending), path)
-    return sorted(found.values())
+    return sorted({name: path for path, name in reversed(_copies_in(directory).items())}.values())
 
 
 def is_of_cluster(path: Path) -> bool:

@@ -5,7 +5,7 @@ the end of a process, a new master and a new verdict are told at once, and the o
 """
 
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
 from rich.text import Text
@@ -62,15 +62,19 @@ class Changes:
         """Forget the told findings that are over, and return those whose end is news."""
         problems = {key: one for key, one in found.items() if one["severity"] == PROBLEM}
         has_others = not problems.keys().isdisjoint(self.told)  # so no `healthy` will follow
+        gone = {key: one for key, one in self.told.items() if key not in found}
         resolved = []
-        for key, one in [(key, one) for key, one in self.told.items() if key not in found]:
-            # A process that is back has passing problems, so only another end replaces its end.
-            later = [each for each in problems.values() if one["kind"] != ENDED or each["kind"] == ENDED]
-            is_replaced = any({*one.get("replicas", ())} & {*each.get("replicas", ())} for each in later)
-            if one["kind"] == HINT or one["severity"] == PROBLEM and (health == HEALTHY or is_replaced):
+        for key, one in gone.items():
+            is_implied = one["severity"] == PROBLEM and (health == HEALTHY or _is_replaced(one, problems.values()))
+            if one["kind"] == HINT or is_implied or one["kind"] == ENDED and not has_others:
                 del self.told[key]
-            elif one["kind"] == ENDED:
-                resolved += [self.told.pop(key)] * has_others
-            elif key in lasting:
+            elif one["kind"] == ENDED or key in lasting:
                 resolved.append(self.told.pop(key))
         return resolved
+
+
+def _is_replaced(old: Finding, problems: Iterable[Finding]) -> bool:
+    """Return whether one of its replicas has another problem now."""
+    # A process that is back has passing problems, so only another end replaces its end.
+    later = (each for each in problems if old["kind"] != ENDED or each["kind"] == ENDED)
+    return any({*old.get("replicas", ())} & {*each.get("replicas", ())} for each in later)

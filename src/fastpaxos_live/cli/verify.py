@@ -69,7 +69,7 @@ def of_backup(path: Path) -> Verified:
 
 def _of_cluster(directory: Path) -> Verified:
     # Checks each file, and then that they have each slot once. Raises CommandFailed.
-    found = {path: of_backup(path) for path in _copies_in(directory)}
+    found = {path: of_backup(path) for path in sorted(_copies_in(directory))}
     damages = [damage._replace(file=path.name) for path, one in found.items() for damage in one.damages]
     if not damages and (flaw := flaw_of({path: map_in(path) for path in backups_in(directory)})):
         damages.append(Damage("", 0, f"it is not the backup of a whole cluster: {flaw}"))
