@@ -503,7 +503,10 @@ def load(
     compare: Annotated[bool, typer.Option("--compare", help="Compare the generator with redis-benchmark.")] = False,
     rounds: Annotated[int, typer.Option(min=1, help="Rounds of --compare.")] = 3,
 ) -> None:
-    """Load a server, in a closed loop or at a fixed rate, and record a histogram of latencies."""
+    """Load a server, in a closed loop or at a fixed rate, and record a histogram of latencies.
+
+    It overwrites the keys from key:000000000000 on, and leaves them there. It has no password and no TLS.
+    """
     if (port is None) != compare:
         _fail("give either --port or --compare", 2)
     length = seconds or 2.0

@@ -286,7 +286,8 @@ def _sources(peer: Peer, planned: Mapping[Workload, list[Peer]]) -> str:
     for one in (one for one, those in planned.items() if peer in those):
         is_other = one.words and not peer.load.startswith(REDIS_BENCHMARK)
         loads.setdefault("BullMQ" if one == JOBS else REDIS_BENCHMARK if is_other else peer.load, []).append(one.name)
-    others = [f"{source} for {', '.join(dict.fromkeys(loads[source]))}" for source in loads if source != peer.load]
+    others = [  # a load's name may have commas
+        f"{source} for {' / '.join(dict.fromkeys(loads[source]))}" for source in loads if source != peer.load]
     return "; ".join([peer.load, *others] if peer.load in loads else others) or "none"
 
 
