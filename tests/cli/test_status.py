@@ -281,6 +281,15 @@ def failed(result: dict[str, Any]) -> dict[str, str]:
     return {check["name"]: check["result"] for check in diagnosis(result)["checks"] if check["result"] != "ok"}
 
 
+@pytest.mark.parametrize(("full", "refuses"), [(["r3"], False), (["r1"], True), (["r2", "r3"], True)])
+def test_the_verdict_says_when_full_disks_stop_writes(full, refuses):
+    causes = {
+        f"cause{n}": cause("disk_full", "problem", name, f"the disk of {name} is full")["cause1"]
+        for n, name in enumerate(full, 1)}
+    lines = shown(told(failures_tolerated=0, **causes), 200)
+    assert ("writes are refused" in next(line for line in lines if line.startswith("degraded"))) == refuses
+
+
 def test_the_number_comes_with_its_causes_and_their_remedies() -> None:
     result = told(failures_tolerated=0, **cause("lagging", "problem", "r3", "r3 lags"))
     assert shown(result, 200)[-3:] == [

@@ -428,9 +428,17 @@ def _verdict(report: dict[str, Any]) -> str:
         return f"{who}{';' if up < len(voters) else ', but'} {_outage(report)}" if up else _nobody(report)
     if up == len(voters):
         who += f", but {_first_problem(report) or report['master'] + ' does not count on all of them'}"
+    if _lacks_space(report, voters):
+        return f"{who}; writes are refused, or soon will be"
     if tolerated == report["failures_configured"] > 0:
         return f"{who}; the cell serves"  # the master may still count on one that is down
     return f"{who}; " + (f"{tolerated} more may fail" if tolerated else "the next failure may stop the cell")
+
+
+def _lacks_space(report: dict[str, Any], voters: Sequence[dict[str, Any]]) -> bool:
+    full = {name for cause in report["causes"] if cause["kind"] == "disk_full" for name in cause["replicas"]}
+    up = {row["name"] for row in voters if row["role"] != "down"}
+    return report["master"] in full or bool(up & full) and len(up - full) <= len(voters) // 2
 
 
 def _nobody(report: dict[str, Any]) -> str:
