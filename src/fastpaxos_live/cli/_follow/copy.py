@@ -17,7 +17,7 @@ from .extras import check_whole, libraries_at, mirror_libraries
 from .link import PART_BYTES, Link
 from .progress import Progress
 from .source import Mark, Source
-from .steps import COMMANDS_MAX, FLUSHES, FUNCTION, IDEMPOTENT, MIGRATIONS, Step, cut
+from .steps import _WAY_ON, COMMANDS_MAX, FLUSHES, FUNCTION, IDEMPOTENT, MIGRATIONS, Step, cut
 
 T = TypeVar("T")
 
@@ -51,7 +51,7 @@ class Stream:
             self._read()
         while not (step := cut(self._data, self._at, self.mark.database, commands_max, self._bytes_max)).size:
             if len(self._data) - self._at > self._bytes_max + COMMAND_BYTES_MAX:
-                raise CommandFailed(f"the copy stops at a command of more than {COMMAND_BYTES_MAX >> 20} MiB")
+                raise CommandFailed(f"the copy stops at a command of more than {COMMAND_BYTES_MAX >> 20} MiB", _WAY_ON)
             if not self._read():
                 self.link.check()
                 return None

@@ -73,10 +73,13 @@ def described(words: Words) -> str:
     return " ".join([shown(words[0].upper()), *map(shown, words[1:2])])
 
 
+_WAY_ON = (
+    "Resuming repeats this command. If the cell can never take it, remove its cause, abandon the copy, empty the cell, "
+    "and begin anew.")
+
+
 def _stop_at(words: Words, cause: str) -> CommandFailed:
-    return CommandFailed(
-        f"the copy stops at {described(words)}: {cause}",
-        "If the cell can never take this command, remove its cause, abandon the copy, empty the cell, and begin anew.")
+    return CommandFailed(f"the copy stops at {described(words)}: {cause}", _WAY_ON)
 
 
 def _stream_options(words: Words) -> Iterator[tuple[bytes, int, int]]:
