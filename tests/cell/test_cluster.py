@@ -14,6 +14,7 @@ from redis.crc import key_slot
 from tests.kit.clusters import cells, client, cluster, key_in, slots_of, tool
 
 from fastpaxos_live.host._cluster import calls
+from fastpaxos_live.spec.cluster import PHASE_IDLE
 from fastpaxos_live.spec.rights import CELL_USER
 from fastpaxos_live.testing import HOST, WAIT_S, Cell, Connection, free_ports, wait_until
 
@@ -43,7 +44,7 @@ def test_mistakes_are_refused_by_name_and_change_nothing(two, tmp_path, capsys):
             ("add", one, full, 1, "has 1 keys"), ("add", one, foreign, 1, "another cluster"),
             ("add", one, twin, 1, "the same id"), ("add", full, 1, "--yes"), ("move", one, "5-1", 2, "5-1"),
             ("move", one, "16384", 2, "16384"), ("move", full, "1", 1, "in no cluster"),
-            ("add", full, foreign, "--yes", 1, "name it first"),
+            ("add", full, foreign, "--yes", 1, "name the former first"),
         ):
             capsys.readouterr()
             tool(action, *words, code=code)
@@ -143,14 +144,15 @@ def test_repair_introduces_cells_that_have_lost_each_other(tmp_path, capsys):
 
 
 @contextmanager
-def with_disks(folder):
-    """Yield two cells of a cluster, each with the `Disks` of its one replica."""
+def with_disks(folder, replicas=1):
+    """Yield two cells of a cluster, each with its `Disks`."""
     with ExitStack() as stack:
         made = []
         for n in 1, 2:
             (folder / f"d{n}").mkdir()
-            disks = Disks(folder / f"d{n}", 1)
-            cell = Cell(folder / f"c{n}", 1, limits={"segment_bytes": 1 << 17}, env=disks.env, settings={"id": n})
+            disks = Disks(folder / f"d{n}", replicas)
+            limits = {"segment_bytes": 1 << 17}
+            cell = Cell(folder / f"c{n}", replicas, limits=limits, env=disks.env, settings={"id": n})
             made.append((stack.enter_context(cell), disks))
         tool("add", *(cell for cell, _ in made))
         yield made
@@ -159,7 +161,8 @@ def with_disks(folder):
 def fill_slot(cell, count):
     """Give a slot of the cell that many keys, and return it."""
     tag = key_in(slots_of(cell))
-    master_of(cell).mset({f"{{{tag}}}{n}": os.urandom(3000) for n in range(count)})
+    for first in range(0, count, 1000):
+        master_of(cell).mset({f"{{{tag}}}{n}": os.urandom(3000) for n in range(count)[first : first + 1000]})
     return key_slot(tag.encode())
 
 
@@ -205,6 +208,45 @@ def test_a_full_disk_at_either_cell_is_named_and_the_move_can_be_repeated(tmp_pa
         source_disks.release()
         tool("move", target, key_slot(key.encode()))
         assert master_of(target).dbsize() == 701
+
+
+@pytest.mark.long
+def test_full_followers_are_named_once_they_stop_the_cell(tmp_path, capsys):
+    with with_disks(tmp_path, 3) as ((one, disks), (other, _)):
+        followers, key = [i for i in one.ids if i != one.master()], key_in(slots_of(one))
+        master, slots = master_of(one), sorted(slots_of(other))
+
+        def fill(i):
+            with suppress(redis.ResponseError):
+                master.set(key, os.urandom(5000))
+            return one.info(i)["disk_full"]
+
+        disks.strike(Fault(NEW_LOGS, Call.WRITE, errno.ENOSPC), followers[0])
+        wait_until(lambda: fill(followers[0]), "a full follower")
+        tool("move", one, slots[0])
+        disks.strike(Fault(NEW_LOGS, Call.WRITE, errno.ENOSPC), followers[1])
+        wait_until(lambda: fill(followers[1]) and ask(one, calls.Look(0)).is_disk_full, "another one")
+        for target, slot in (one, slots[1]), (other, slots[0]):
+            tool("move", target, slot, "--wait=0.5", code=1)
+            assert "the disk of test (" in capsys.readouterr().err
+        with pytest.raises(redis.exceptions.TryAgainError, match="disk is full"):
+            ask(one, calls.Pull(0, ((slots[1], slots[1]),)))
+        assert [ask(cell, calls.Look(0)).phase for cell in (one, other)] == [PHASE_IDLE] * 2
+        disks.release()
+        tool("move", one, slots[1])
+
+
+@pytest.mark.long
+def test_a_repeated_command_waits_while_its_move_makes_progress(tmp_path, capsys):
+    with with_disks(tmp_path) as ((source, _), (target, disks)):
+        slot = fill_slot(source, 8000)
+        disks.strike(Fault(LOGS, Call.WRITE, delay_ms=100))
+        ask(target, calls.Pull(0, ((slot, slot),)))
+        capsys.readouterr()
+        tool("move", target, slot, "--wait=1")
+        said = capsys.readouterr()
+        assert "moved 1 slots" in said.out and "trying again" not in said.err
+        assert master_of(target).dbsize() == 8000
 
 
 @pytest.mark.long

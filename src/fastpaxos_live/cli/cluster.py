@@ -18,7 +18,7 @@ from ..spec.cluster import SLOTS_OF_CLUSTER
 from ..text import InputError, escape, quoted
 from ._cluster import joining, repair
 from ._cluster.cells import Cluster, Remote
-from ._cluster.moves import Mover, Plan, described, planned
+from ._cluster.moves import Mover, Plan, forecast, planned
 from .choices import seconds_option
 from .errors import CommandFailed
 
@@ -121,7 +121,7 @@ def _move(cells: Cluster, plan: Plan, options: _Options) -> list[Transfer]:
     if not (moves := planned(cells, plan)):
         options.say("no slot has to move")
     for move in moves if options.is_dry else ():
-        options.say(f"would move {described(cells, move)}")
+        options.say(f"would move {forecast(cells, move)}")
     if options.is_dry or not moves:
         return moves
     mover = Mover(cells, plan, options.patience_s, options.say)
@@ -153,7 +153,11 @@ def _remove(cells: Cluster, cell: Remote, options: _Options) -> list[Transfer]:
         return _leave(cell, options)
     moves = _move(cells, lambda own: balance(own, staying) if own[cell.id] else [], options)
     for other in () if options.is_dry else (cells.cells[id] for id in staying):
-        other.ensure(lambda view: Look(view.cell.id) if view.map and view.map.cell(cell.id) else None)
+        try:
+            other.ensure(lambda view: Look(view.cell.id) if view.map and view.map.cell(cell.id) else None)
+        except CommandFailed as error:
+            more = f"It may still send clients to {cell}, which has no slots: keep that running, and repeat this."
+            raise CommandFailed(str(error), more) from None
     if not options.is_dry:
         options.say(f"{cell} has no slots, and no other cell needs it: it can be stopped")
     return moves

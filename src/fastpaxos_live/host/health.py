@@ -89,6 +89,15 @@ class Health:
         status, now = self._replica.status(), self._context.runtime.boot_us()
         return self._assess(status, self._facts(status, now), now)
 
+    def _lacks_space(self) -> bool:
+        """Return whether full disks stop the cell's writes, or soon will: this replica's, or too many of the others."""
+        status, seats = self._replica.status(), self._context.roster.seats
+        voters = {id for id, seat in seats.items() if seat.is_voter}
+        fresh = self._fresh(status, self._context.runtime.boot_us())
+        full = voters & {id for id, facts in fresh.items() if facts.is_disk_full}
+        with_space = voters & {self._id, *status["linked"]} - full
+        return bool(status["disk_full"] or full and len(with_space) <= len(voters) // 2)
+
     async def _watch(self) -> None:
         context = self._context
         while not await context.stopping.wait(context.limits.facts_check_s):

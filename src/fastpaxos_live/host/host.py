@@ -144,6 +144,7 @@ class Host:
         self.files = SnapshotFiles(context, self.transfers.pinned)
         self.faults = MemoryFaults(context)
         self.health = Health(context, self.notes)
+        context._lacks_space = self.health._lacks_space
         self._turns = Turns(context)
         return started
 

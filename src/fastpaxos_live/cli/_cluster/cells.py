@@ -101,6 +101,7 @@ class Remote:
                     return self.view
                 if due != calls.Look(self.id) and request(self.call(due)) is None:
                     return self.view
+                reason = "its disk is full" if self.view.is_disk_full else reason
             except Refusal as refusal:
                 reason = refusal.reason
                 if not refusal.is_transient:

@@ -34,8 +34,8 @@ def check_new(cluster: Cluster, given: Sequence[Remote], is_agreed: bool) -> Non
     if cluster.map is not None and given[0].view.map is None:
         joined = next(cell for cell in given if cell.view.map)
         raise CommandFailed(
-            f"{joined} is in a cluster, and {given[0]} is not: name it first to add cells to that cluster. To be a new "
-            "cell elsewhere, it must leave by `cluster remove`, and only then get empty directories")
+            f"{joined} is in a cluster, and {given[0]} is not: name the former first to add cells to its cluster. To "
+            "be a new cell elsewhere, it must leave by `cluster remove`, and only then get empty directories")
     for cell in given[cluster.map is None :]:
         if cell.view.map is None and cell.view.keys:
             raise CommandFailed(

@@ -13,7 +13,7 @@ from ...host._cluster.plans import Transfer, claims
 from ...host._cluster.slots import Slots, count, each, runs, slots_text
 from ...host._cluster.source import TOO_BUSY, TOO_SLOW
 from ...host._cluster.target import RUNS_MAX
-from ...spec.cluster import PHASE_IDLE, PHASE_LOADING, PHASE_READY
+from ...spec.cluster import PHASE_IDLE, PHASE_LOADING, PHASE_READY, PHASE_SWEEPING
 from ...text import escape
 from ..errors import CommandFailed
 from ..terminal import progress
@@ -38,9 +38,18 @@ def estimate(source: View, slots: Slots) -> tuple[int, int]:
 
 def described(cluster: Cluster, transfer: Transfer) -> str:
     source, target = cluster.cells[transfer.source], cluster.cells[transfer.target]
-    keys, size = estimate(source.view, transfer.slots)
-    about = f", about {keys:,} keys and {decimal(size)}" * bool(keys)
-    return f"{count(transfer.slots)} slots ({slots_text(transfer.slots, 4)}) from {source} to {target}{about}"
+    return f"{count(transfer.slots)} slots ({slots_text(transfer.slots, 4)}) from {source} to {target}"
+
+
+def forecast(cluster: Cluster, transfer: Transfer) -> str:
+    """Return the description with an estimate of its size."""
+    keys, size = estimate(cluster.cells[transfer.source].view, transfer.slots)
+    about = f", about {keys:,} keys and {decimal(size)} if all slots are alike"
+    return described(cluster, transfer) + about * bool(keys)
+
+
+def _has(view: View, slots: Slots) -> bool:
+    return {*each(slots)} <= {*each(claims(view))}
 
 
 def _check_disk(cell: Remote) -> None:
@@ -85,11 +94,13 @@ class Mover:
         # Returns what has moved, or "" if the target does not have the slots.
         source, target = self._cluster.cells[transfer.source], self._cluster.cells[transfer.target]
         before = sum(count(one.slots) for one in self.done)
+        text = described(self._cluster, transfer)
         try:
             for cell in source, target:
                 self._await_idle(cell)
-            # Until now the source may have counted the keys that it gave away last.
-            (keys, _), text = estimate(source.view, transfer.slots), described(self._cluster, transfer)
+            if _has(target.view, transfer.slots):  # an earlier command has begun this move
+                return text
+            keys, _ = estimate(source.view, transfer.slots)  # until now it may have counted those that it gave away
             opened = target.call(Pull(target.id, transfer.slots)).progress
             last, until = opened, time.monotonic() + max(self._patience_s, PATIENCE_S)
             while (view := target.look()).phase in (PHASE_LOADING, PHASE_READY):
@@ -104,18 +115,21 @@ class Mover:
                     source.look()  # it alone can decide, so its silence is the failure
                     _check_disk(source)
                 time.sleep(PAUSE_S / 2)
-            if {*each(transfer.slots)} <= {*each(claims(view))}:
-                return text
-            error = view.progress.error if opened and view.progress and view.progress.move == opened.move else ""
-            raise Refusal(error or "TRYAGAIN the target's master has changed")
+            own = view.progress if opened and view.progress and view.progress.move == opened.move else None
+            if _has(view, transfer.slots):
+                return text + (f", {decimal(own.bytes)} of data" if own and own.keys else "")
+            raise Refusal(own and own.error or "TRYAGAIN the target's master has changed")
         except Refusal as refusal:
             self._note(transfer, refusal)
         return ""
 
     def _await_idle(self, cell: Remote) -> None:
-        until = time.monotonic() + self._patience_s
-        while cell.look().phase != PHASE_IDLE and not cell.view.is_disk_full:
-            if time.monotonic() > until:
+        last, until = None, time.monotonic() + self._patience_s
+        while (view := cell.look()).phase != PHASE_IDLE and not view.is_disk_full:
+            # While a cell deletes the keys of others, their number is its progress.
+            if (now := (view.phase, view.progress, view.phase == PHASE_SWEEPING and view.keys)) != last:
+                last, until = now, time.monotonic() + self._patience_s
+            elif time.monotonic() > until:
                 raise Refusal(f"TRYAGAIN {cell} is still busy with an earlier move")
             time.sleep(PAUSE_S)
         _check_disk(cell)

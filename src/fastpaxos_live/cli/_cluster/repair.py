@@ -33,7 +33,8 @@ def _find_all(cluster: Cluster) -> set[int]:
             silent[missing[0].id] = error
     for id in sorted(needed & silent.keys()):
         raise CommandFailed(
-            f"{silent[id]}. It may have slots, so it must run: name its address, or start it with empty directories")
+            f"{silent[id]}. It may have slots, so it must run: start it, or name its address",
+            "Only if its data is lost for good and has no backup, start it with empty directories.")
     return needed
 
 

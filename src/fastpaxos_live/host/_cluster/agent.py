@@ -105,7 +105,7 @@ class Agent:
         return View(
             self.describe(), state and state.map, core.phase, core.is_suspended, core.stamp, core.epoch,
             replica.levels().current, replica.status()["keys"], memory["store"], memory["limit"],
-            master.target.progress, self.silent(), bool(replica.status()["disk_full"]))
+            master.target.progress, self.silent(), self._context._lacks_space())
 
     async def _answer_tool(self, master: _Master, request: calls.Request) -> None:
         reign = master.reign
@@ -115,8 +115,8 @@ class Agent:
             return
         if self._replica.levels().current < LEVELS[OP_CLUSTER]:
             raise Refusal(f"ERR a cluster needs level {LEVELS[OP_CLUSTER]}: see `fastpaxos-live upgrade status`")
-        if self._replica.status()["disk_full"]:
-            raise Refusal("ERR disk full, nothing was done")
+        if self._context._lacks_space():
+            raise Refusal("TRYAGAIN its disk is full")
         if isinstance(request, calls.Pull | calls.Create | calls.Join) and self._replica._cluster_state().is_following:
             raise Refusal(calls.FOLLOWING)
         if isinstance(request, calls.Pull):

@@ -182,7 +182,7 @@ class View(Struct, frozen=True):
     memory_max: int  # the store's limit; 0: none
     progress: Progress | None
     silent: dict[int, str]  # by id: why another cell does not answer its polls
-    is_disk_full: bool = False  # so its steps wait
+    is_disk_full: bool = False  # the master's, or so many others that its steps wait
 
 
 OF_CELLS = Poll | Begin | Next | Cancel | Give

@@ -131,7 +131,7 @@ class Source:
 
     def _check_disk(self) -> None:
         # A step would wait for room, and so would each repetition of the request.
-        if self._reign.replica.status()["disk_full"]:
+        if self._reign.context._lacks_space():
             raise Refusal("TRYAGAIN the source's disk is full")
 
     async def begin(self, request: Begin) -> int:
