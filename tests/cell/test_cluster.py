@@ -166,8 +166,8 @@ def fill_slot(cell, count):
     return key_slot(tag.encode())
 
 
-def ask(cell, request):
-    return calls.reply_of(master_of(cell).execute_command("FPL.CLUSTER", "CALL", calls.encode(request)), calls.View)
+def ask(cell, request, kind=calls.View):
+    return calls.reply_of(master_of(cell).execute_command("FPL.CLUSTER", "CALL", calls.encode(request)), kind)
 
 
 def pull_until(target, slots, is_reached):
@@ -228,10 +228,14 @@ def test_full_followers_are_named_once_they_stop_the_cell(tmp_path, capsys):
         wait_until(lambda: fill(followers[1]) and ask(one, calls.Look(0)).is_disk_full, "another one")
         for target, slot in (one, slots[1]), (other, slots[0]):
             tool("move", target, slot, "--wait=0.5", code=1)
-            assert "the disk of test (" in capsys.readouterr().err
+            assert "a disk of test (" in capsys.readouterr().err
         with pytest.raises(redis.exceptions.TryAgainError, match="disk is full"):
             ask(one, calls.Pull(0, ((slots[1], slots[1]),)))
         assert [ask(cell, calls.Look(0)).phase for cell in (one, other)] == [PHASE_IDLE] * 2
+        # A step still fits, so a hand-over that has begun can end, and a repair can go on.
+        give = calls.Give(0, 1, (), 0, ask(other, calls.Look(0)).cell)
+        assert not ask(one, give, calls.Answer).revision
+        ask(one, calls.Look(0, fences=True))
         disks.release()
         tool("move", one, slots[1])
 
@@ -243,9 +247,9 @@ def test_a_repeated_command_waits_while_its_move_makes_progress(tmp_path, capsys
         disks.strike(Fault(LOGS, Call.WRITE, delay_ms=100))
         ask(target, calls.Pull(0, ((slot, slot),)))
         capsys.readouterr()
-        tool("move", target, slot, "--wait=1")
+        tool("move", target, f"{slot}-{slot + 1}", "--wait=1")
         said = capsys.readouterr()
-        assert "moved 1 slots" in said.out and "trying again" not in said.err
+        assert said.out.count("moved 1 slots") == 2 and "trying again" not in said.err
         assert master_of(target).dbsize() == 8000
 
 

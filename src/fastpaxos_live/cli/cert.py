@@ -13,7 +13,7 @@ from ..server.settings import NAME
 from ..server.tls.certificates import _hosts_in
 from ..text import InputError, escape, quoted
 from ..text.hosts import parse_endpoint, split_list
-from ..text.tls import CA, replica_files
+from ..text.tls import CA
 from .authority import CA_DAYS, CA_KEY, DAYS, for_client, for_replica, new_authority, read_authority
 from .errors import CommandFailed
 
@@ -60,7 +60,7 @@ def cert(
 
 
 def _hosts_of(directory: Path, name: str) -> set[str]:
-    return {host.lower() for host in _hosts_in(replica_files(directory, name)[0])}
+    return {host.lower() for host in _hosts_in(directory / f"replica-{name}.crt")}
 
 
 def checked(name: str) -> str:

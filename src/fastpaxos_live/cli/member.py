@@ -354,7 +354,7 @@ def next_steps(before: View, after: View) -> list[str]:
     ]  # fmt: skip
     steps += [
         f"unless the certificate of {row['name']} has its new host, run `fastpaxos-live cert CA_DIR --renew "
-        f"{row['name']}={_host_text(row)}`, with commas and the hosts that it must keep, and copy its two files"
+        f"{row['name']}={_host_text(row)}` (add the hosts that it must keep, with commas), and copy its two files"
         for row in after["members"] if row["name"] in moved and _has_tls(after)
     ]  # fmt: skip
     if len(first := voters_in(before)) == 1 < len(voters) and first[0] in voters:

@@ -48,13 +48,13 @@ def forecast(cluster: Cluster, transfer: Transfer) -> str:
     return described(cluster, transfer) + about * bool(keys)
 
 
-def _has(view: View, slots: Slots) -> bool:
-    return {*each(slots)} <= {*each(claims(view))}
+def _arrived(target: View, slots: Slots) -> Slots:
+    return runs({*each(slots)} & {*each(claims(target))})
 
 
 def _check_disk(cell: Remote) -> None:
     if cell.view.is_disk_full:
-        raise Refusal(f"TRYAGAIN the disk of {cell} is full")
+        raise Refusal(f"TRYAGAIN a disk of {cell} is full")
 
 
 class Mover:
@@ -73,9 +73,7 @@ class Mover:
             bar.add_task("moving slots", total=sum(count(one.slots) for one in planned(self._cluster, self._plan)))
             while transfers := planned(self._cluster, self._plan):
                 transfer = self._first_part(transfers[0])
-                if text := self._attempt(transfer, bar):
-                    self.done.append(transfer)
-                    self._say(f"moved {text}")
+                if self._attempt(transfer, bar):
                     until, pause_s, self._most = time.monotonic() + self._patience_s, PAUSE_S, 2 * self._most
                 elif time.monotonic() > until:
                     raise CommandFailed(f"can't move {described(self._cluster, transfer)}: {self._reason}")
@@ -90,16 +88,16 @@ class Mover:
         most = min(self._most, max(count(transfer.slots) * room // max(size, 1), 1))
         return transfer._replace(slots=runs(islice(each(transfer.slots), min(most, count(transfer.slots))))[:RUNS_MAX])
 
-    def _attempt(self, transfer: Transfer, bar: Progress) -> str:
-        # Returns what has moved, or "" if the target does not have the slots.
+    def _attempt(self, transfer: Transfer, bar: Progress) -> bool:
+        # Returns whether the target has got slots.
         source, target = self._cluster.cells[transfer.source], self._cluster.cells[transfer.target]
         before = sum(count(one.slots) for one in self.done)
-        text = described(self._cluster, transfer)
         try:
             for cell in source, target:
                 self._await_idle(cell)
-            if _has(target.view, transfer.slots):  # an earlier command has begun this move
-                return text
+            if slots := _arrived(target.view, transfer.slots):  # an earlier command has begun their move
+                self._note_done(transfer._replace(slots=slots), 0)
+                return True
             keys, _ = estimate(source.view, transfer.slots)  # until now it may have counted those that it gave away
             opened = target.call(Pull(target.id, transfer.slots)).progress
             last, until = opened, time.monotonic() + max(self._patience_s, PATIENCE_S)
@@ -116,12 +114,17 @@ class Mover:
                     _check_disk(source)
                 time.sleep(PAUSE_S / 2)
             own = view.progress if opened and view.progress and view.progress.move == opened.move else None
-            if _has(view, transfer.slots):
-                return text + (f", {decimal(own.bytes)} of data" if own and own.keys else "")
+            if _arrived(view, transfer.slots) == transfer.slots:
+                self._note_done(transfer, own.bytes if own and own.keys else 0)
+                return True
             raise Refusal(own and own.error or "TRYAGAIN the target's master has changed")
         except Refusal as refusal:
             self._note(transfer, refusal)
-        return ""
+        return False
+
+    def _note_done(self, transfer: Transfer, size: int) -> None:
+        self.done.append(transfer)
+        self._say(f"moved {described(self._cluster, transfer)}" + f", {decimal(size)} of data" * bool(size))
 
     def _await_idle(self, cell: Remote) -> None:
         last, until = None, time.monotonic() + self._patience_s

@@ -38,13 +38,20 @@ def _find_all(cluster: Cluster) -> set[int]:
     return needed
 
 
+def _named_call(cell: Remote, request: Look) -> View:
+    try:
+        return cell.call(request)
+    except Refusal as refusal:
+        raise Refusal(f"{'TRYAGAIN' if refusal.is_transient else 'ERR'} {cell}: {refusal.reason}") from None
+
+
 def _read(cluster: Cluster, patience_s: float, *, may_be_busy: bool = False) -> list[View]:
     # Returns the views of one moment: two readings agree. The first fences all hand-overs that a lost target has begun.
     until, before = time.monotonic() + patience_s, None
     cells = [cell for cell in cluster.cells.values() if cell.view.map]
     while True:
         try:
-            views = [cell.call(Look(cell.id, fences=before is None)) for cell in cells]
+            views = [_named_call(cell, Look(cell.id, fences=before is None)) for cell in cells]
             reading = [(view.map and view.map.ranges, view.phase, view.is_suspended) for view in views]
             if reading == before and (may_be_busy or may_repair(views)):
                 return views

@@ -74,8 +74,8 @@ def described(words: Words) -> str:
 
 
 _WAY_ON = (
-    "Resuming repeats this command. If the cell can never take it, remove its cause, abandon the copy, empty the cell, "
-    "and begin anew.")
+    "A resumed copy tries that write again. If the cell can never take it, remove its cause, abandon the copy, empty "
+    "the cell, and begin anew.")
 
 
 def _stop_at(words: Words, cause: str) -> CommandFailed:

@@ -121,6 +121,12 @@ class Reign:
             raise Refusal(NOT_MASTER)
 
     # --- steps
+    def is_short_of_space(self) -> bool:
+        """Return whether a further step would wait for disk space, and so would each repetition of its request."""
+        # Followers call their disks full while their logs still have room, so one step may try.
+        is_under_way = self.replica._cluster_state().steps < self._proposed
+        return self.replica.status()["disk_full"] or is_under_way and self.context._lacks_space()
+
     async def settled(self) -> State | None:
         """Return the state, once no step is under way."""
         while self.replica._cluster_state().steps < self._proposed or self.is_over():

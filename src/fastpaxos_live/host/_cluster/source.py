@@ -10,6 +10,7 @@ from .state import given
 
 TOO_BUSY = "ERR the slots are written faster than they can be copied"
 TOO_SLOW = "TRYAGAIN the last writes and the hand-over took longer than two leases"
+_FULL = "TRYAGAIN the source's disk is full"
 _LAST_SHARE = 16  # the pause begins when the queue is this much smaller than a part, since it includes their replay
 _HOLDS = {0.5: 2, 0.75: 8}  # above this share of the budget, writers get one round of the copy in so many
 
@@ -129,14 +130,10 @@ class Source:
         if self._stream is not None and move in (None, self._stream.move):
             self._stream.end("TRYAGAIN the stream has ended")
 
-    def _check_disk(self) -> None:
-        # A step would wait for room, and so would each repetition of the request.
-        if self._reign.context._lacks_space():
-            raise Refusal("TRYAGAIN the source's disk is full")
-
     async def begin(self, request: Begin) -> int:
         reign, limits = self._reign, self._reign.limits
-        self._check_disk()
+        if reign.context._lacks_space():
+            raise Refusal(_FULL)
         state = await reign.state()
         if not are_runs(request.slots) or owners(state.map.ranges, request.slots) != {state.map.own}:
             raise Refusal("TRYAGAIN the source does not own these slots")
@@ -163,7 +160,8 @@ class Source:
     async def give(self, request: Give) -> Answer:
         reign, state = self._reign, self._reign.applied.state()
         if state is None or state.map.gift(request.target.id, request.move) is None:  # a gift waits for no later step
-            self._check_disk()
+            if reign.is_short_of_space():
+                raise Refusal(_FULL)
             state = await reign.state()
         if state.map.gift(request.target.id, request.move) is None:
             is_sound = request.stamp and request.slots and are_runs(request.slots) and request.target.members
