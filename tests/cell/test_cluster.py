@@ -166,8 +166,9 @@ def fill_slot(cell, count):
     return key_slot(tag.encode())
 
 
-def ask(cell, request, kind=calls.View):
-    return calls.reply_of(master_of(cell).execute_command("FPL.CLUSTER", "CALL", calls.encode(request)), kind)
+def ask(cell, request, kind=calls.View, **options):
+    reply = master_of(cell, **options).execute_command("FPL.CLUSTER", "CALL", calls.encode(request))
+    return calls.reply_of(reply, kind)
 
 
 def pull_until(target, slots, is_reached):
@@ -202,8 +203,13 @@ def test_a_full_disk_at_either_cell_is_named_and_the_move_can_be_repeated(tmp_pa
         tool("move", target, key_slot(key.encode()), "--wait=0.5", code=1)
         assert f":{source.ports[1]}) is full" in capsys.readouterr().err
         give = calls.Give(0, 1, ((0, 0),), 1, ask(target, calls.Look(0)).cell)
-        for request in calls.Begin(0, 1, ((0, 0),)), give:  # each repetition would leave a task that waits
-            with pytest.raises(redis.ResponseError, match="disk is full"):
+        with pytest.raises(redis.ResponseError, match="disk is full"):
+            ask(source, calls.Begin(0, 1, ((0, 0),)))
+        with suppress(redis.TimeoutError):  # steps go on while they fit, and then one waits
+            while True:
+                ask(source, calls.Look(0, fences=True), timeout=1)
+        for request in give, calls.Look(0, fences=True):  # each repetition would leave a task that waits
+            with pytest.raises(redis.exceptions.TryAgainError, match="disk is full"):
                 ask(source, request)
         source_disks.release()
         tool("move", target, key_slot(key.encode()))

@@ -218,8 +218,9 @@ def test_findings_are_lines_on_stderr(capsys: pytest.CaptureFixture[str], tmp_pa
     assert one_error(capsys).startswith(f"{tmp_path}/broken.py:1: no Python syntax: ")
     (tmp_path / "deep.py").write_text("x = " + "-" * 3000 + "1\n")
     assert main([str(tmp_path / "deep.py")]) == 1
-    assert one_error(capsys).removeprefix(f"{tmp_path}/deep.py:1: ") in (
-        "no Python syntax: nested too deeply\n", "nested more than 100 levels deep\n")  # Python 3.14 can parse it
+    assert one_error(capsys) in [  # Python 3.14 can parse it
+        f"{tmp_path}/deep.py:1: {cause}\n"
+        for cause in ("no Python syntax: nested too deeply", "nested more than 100 levels deep")]
     (tmp_path / "deep.py").write_text("x = " + "-" * 120 + "1\n")
     assert main([str(tmp_path / "deep.py")]) == 1
     assert one_error(capsys) == f"{tmp_path}/deep.py:1: nested more than 100 levels deep\n"

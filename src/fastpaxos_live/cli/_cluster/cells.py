@@ -1,5 +1,6 @@
 """The cells of a cluster as a tool reaches them: each through its master, whichever replica that is."""
 
+import sys
 import time
 from collections.abc import Callable, Iterable
 from contextlib import closing
@@ -15,7 +16,7 @@ from ...host._cluster.slots import count, each
 from ...host._cluster.state import Cell
 from ...login import Login, refusal_of
 from ...spec.cluster import PHASE_READY, SLOTS_OF_CLUSTER
-from ...text import Address, parse_address
+from ...text import Address, escape, parse_address
 from ..errors import CommandFailed
 from ..query import Asker, members_of, trouble_text
 
@@ -34,6 +35,7 @@ class Remote:
         self.id, self.name, self.addresses = id, name, addresses  # the master's is first, as far as that is known
         self._login = login or Login.of_environment()
         self._clients: dict[Address, redis.Redis] = {}
+        self._has_explained = False
 
     @classmethod
     def at(cls, text: str, login: Login | None = None) -> "Remote":
@@ -101,14 +103,22 @@ class Remote:
                     return self.view
                 if due != calls.Look(self.id) and request(self.call(due)) is None:
                     return self.view
-                reason = "its disk is full" if self.view.is_disk_full else reason
+                if self.view.is_disk_full:
+                    raise Refusal(calls.DISK_FULL)
             except Refusal as refusal:
                 reason = refusal.reason
+                self.explain_wait(refusal)
                 if not refusal.is_transient:
                     raise CommandFailed(f"{self}: {reason}") from None
             if time.monotonic() > until:
                 raise CommandFailed(f"{self}: {reason}")
             time.sleep(PAUSE_S)
+
+    def explain_wait(self, refusal: Refusal) -> None:
+        """Say once that a disk is full, since only the operator can end that wait."""
+        if str(refusal) == calls.DISK_FULL and not self._has_explained:
+            self._has_explained = True
+            print(escape(f"trying again: {self}: {refusal.reason}"), file=sys.stderr)
 
     def look(self, patience_s: float = PATIENCE_S) -> View:
         return self.ensure(lambda view: None, patience_s)

@@ -21,6 +21,7 @@ from .cells import PATIENCE_S, PAUSE_S, Cluster, Remote
 
 MOVE_BYTES = 256 << 20  # of the store in one move, by the average slot: a few seconds, which a failure would waste
 RETRY_S_MAX = 2.0
+_STALLED_S = 1.0  # only then is a full disk blamed: its log may have room for the rest of the move
 
 Plan = Callable[[dict[int, Slots]], list[Transfer]]
 """Returns the moves that are left, given the slots of each cell."""
@@ -100,18 +101,19 @@ class Mover:
                 return True
             keys, _ = estimate(source.view, transfer.slots)  # until now it may have counted those that it gave away
             opened = target.call(Pull(target.id, transfer.slots)).progress
-            last, until = opened, time.monotonic() + max(self._patience_s, PATIENCE_S)
+            last, last_at = opened, time.monotonic()
             while (view := target.look()).phase in (PHASE_LOADING, PHASE_READY):
-                _check_disk(target)
                 if view.progress != last:
-                    last, until = view.progress, time.monotonic() + max(self._patience_s, PATIENCE_S)
-                elif time.monotonic() > until:
+                    last, last_at = view.progress, time.monotonic()
+                if view.phase == PHASE_READY:
+                    source.look()  # it alone can decide, so its silence is the failure
+                if (stalled_s := time.monotonic() - last_at) > _STALLED_S:
+                    _check_disk(target)
+                    _check_disk(source)
+                if stalled_s > max(self._patience_s, PATIENCE_S):
                     raise Refusal(f"TRYAGAIN the move makes no progress: {view.silent.get(source.id, 'see the logs')}")
                 share = min(view.progress.keys / max(keys, 1), 1) if view.progress else 0
                 bar.update(bar.task_ids[0], completed=before + share * count(transfer.slots))
-                if view.phase == PHASE_READY:
-                    source.look()  # it alone can decide, so its silence is the failure
-                    _check_disk(source)
                 time.sleep(PAUSE_S / 2)
             own = view.progress if opened and view.progress and view.progress.move == opened.move else None
             if _arrived(view, transfer.slots) == transfer.slots:

@@ -42,6 +42,7 @@ def _named_call(cell: Remote, request: Look) -> View:
     try:
         return cell.call(request)
     except Refusal as refusal:
+        cell.explain_wait(refusal)
         raise Refusal(f"{'TRYAGAIN' if refusal.is_transient else 'ERR'} {cell}: {refusal.reason}") from None
 
 

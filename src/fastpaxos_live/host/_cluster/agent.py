@@ -115,11 +115,10 @@ class Agent:
             return
         if self._replica.levels().current < LEVELS[OP_CLUSTER]:
             raise Refusal(f"ERR a cluster needs level {LEVELS[OP_CLUSTER]}: see `fastpaxos-live upgrade status`")
-        if isinstance(request, calls.Pull) and self._context._lacks_space():
-            raise Refusal("TRYAGAIN the target's disk is full")
-        if reign.is_short_of_space():
-            raise Refusal("ERR disk full, nothing was done")
-        if isinstance(request, calls.Pull | calls.Create | calls.Join) and self._replica._cluster_state().is_following:
+        is_new_work = isinstance(request, calls.Pull | calls.Create | calls.Join)
+        if reign.is_short_of_space() or is_new_work and self._context._lacks_space():
+            raise Refusal(calls.DISK_FULL)
+        if is_new_work and self._replica._cluster_state().is_following:
             raise Refusal(calls.FOLLOWING)
         if isinstance(request, calls.Pull):
             return await master.target.open(request.slots)

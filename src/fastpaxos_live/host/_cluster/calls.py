@@ -15,6 +15,7 @@ T = TypeVar("T")
 NOT_MASTER = "TRYAGAIN this replica is not the master"
 ASK_MASTER = f"{NOT_MASTER}: "  # the master's address follows. The asking cell may not know that member yet
 FOLLOWING = "ERR a cell is being filled by `import --follow`, so its clock stands still: cut over first"
+DISK_FULL = "TRYAGAIN a disk is full"
 OTHER_CELL = "TRYAGAIN another cell has that address"
 
 Send = Callable[[str, str, bytes, Callable[[bytes], None]], Callable[[], object]]
@@ -182,7 +183,7 @@ class View(Struct, frozen=True):
     memory_max: int  # the store's limit; 0: none
     progress: Progress | None
     silent: dict[int, str]  # by id: why another cell does not answer its polls
-    is_disk_full: bool = False  # the master's, or so many others that its steps wait
+    is_disk_full: bool = False  # the master's, or most of the others: its steps wait, or soon will
 
 
 OF_CELLS = Poll | Begin | Next | Cancel | Give

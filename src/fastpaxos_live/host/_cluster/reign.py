@@ -122,10 +122,9 @@ class Reign:
 
     # --- steps
     def is_short_of_space(self) -> bool:
-        """Return whether a further step would wait for disk space, and so would each repetition of its request."""
-        # Followers call their disks full while their logs still have room, so one step may try.
-        is_under_way = self.replica._cluster_state().steps < self._proposed
-        return self.replica.status()["disk_full"] or is_under_way and self.context._lacks_space()
+        """Return whether a step may be waiting for disk space, so that further requests would pile up behind it."""
+        # A disk counts as full while its log still has room, so one step may try.
+        return self.replica._cluster_state().steps < self._proposed and self.context._lacks_space()
 
     async def settled(self) -> State | None:
         """Return the state, once no step is under way."""
