@@ -232,6 +232,12 @@ def test_every_row_is_taken(campaign: Run) -> None:
 
 
 @pytest.mark.long
+def test_a_cluster_counts_its_active_seconds() -> None:
+    outcome = run_seed(0, "cython", 3.0, "cluster")
+    assert 2 <= outcome.active_seconds <= outcome.virtual_seconds + 1
+
+
+@pytest.mark.long
 @pytest.mark.parametrize("seed", [650000110, 650000382])
 def test_moved_slots_do_not_wait_for_a_clock_that_has_jumped(seed: int) -> None:
     outcome = run_seed(seed, "cython", 6.0, "cluster")

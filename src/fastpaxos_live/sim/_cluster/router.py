@@ -54,8 +54,9 @@ class Connection:
         if len(self._replies) < self._wanted:
             self.close()
             return None
-        self.world.completed += 1
         replies = self._replies[selects:]
+        self.world.completed += len(replies)
+        self.world._active_seconds.add(self.world.now // 1_000_000)
         if any(has_failed(reply, _ELSEWHERE) for reply in replies):
             self.close()
         return replies

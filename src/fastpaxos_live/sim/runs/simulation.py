@@ -127,6 +127,7 @@ class Simulation:
         self.load_until = FOREVER if self.plan.steady_us else int(seconds * 1e6 * LOAD)
         self.faulty = True
         self.completed = 0
+        self._active_seconds: set[int] = set()
         self.elected: list[tuple[int, int]] = []  # when a replica began to serve, and which one
         self.broken: dict[int, str] = {}  # replicas that stay broken when the faults end, and how
         self.drift_ppm_max = max(map(abs, self.plan.drift_ppm))
@@ -263,7 +264,7 @@ class Simulation:
         if outcome.violation:
             outcome.schedule = self.happened
         outcome.operations = self.completed
-        outcome.active_seconds = len({op.answered // 1_000_000 for op in self.history if op.answered < FOREVER})
+        outcome.active_seconds = len(self._active_seconds)
         outcome.instances = max(self.check.values, default=0)
         outcome.virtual_seconds = self.now / 1e6
         outcome.cpu_seconds = process_time() - began
@@ -654,6 +655,7 @@ class _Cluster:
         finally:
             for cell in cells:
                 whole.completed += cell.completed
+                whole._active_seconds |= cell._active_seconds
                 whole.trace.event(whole.now, 0, FAULT, 0, 0, cell.trace.digest().encode())
                 for node in cell.nodes[1:]:
                     node.count_rows()
