@@ -250,7 +250,8 @@ def test_a_crash_that_left_no_entry(tmp_path: Path) -> None:
 
 
 @pytest.mark.long
-def test_up_goes_on_after_a_recovery(tmp_path: Path) -> None:
+@pytest.mark.parametrize("has_just_rebuilt", [False, True])
+def test_up_goes_on_after_a_recovery(tmp_path: Path, has_just_rebuilt: bool) -> None:
     port = ports_of_up()
     up = Up("--data", tmp_path, "--port", port, "--plain")
     try:
@@ -262,6 +263,8 @@ def test_up_goes_on_after_a_recovery(tmp_path: Path) -> None:
         for name in ("r1", "r3"):
             shutil.rmtree(tmp_path / name)
         up.close()
+        if has_just_rebuilt:  # so only its log says that it votes
+            edit_meta(tmp_path / "r2", incarnation=0)
         up = Up("--data", tmp_path, "--plain")
         wait_until(lambda: any("no master" in line for line in up.lines), "its problem")
         assert f"recover {tmp_path}/r2" in up.lines[0]
