@@ -16,6 +16,7 @@ from tests.cell.test_up import Up, ports_of_up, status
 from tests.kit.programs import assert_one_line, run
 from tests.kit.sampling import MORE
 
+from fastpaxos_live.cli.local import state_of
 from fastpaxos_live.disk.datadir import read_meta, write_meta
 from fastpaxos_live.disk.segments import SEGMENT_HEADER_BYTES
 from fastpaxos_live.host.exits import AGAIN
@@ -250,8 +251,7 @@ def test_a_crash_that_left_no_entry(tmp_path: Path) -> None:
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("has_just_rebuilt", [False, True])
-def test_up_goes_on_after_a_recovery(tmp_path: Path, has_just_rebuilt: bool) -> None:
+def test_up_goes_on_after_a_recovery(tmp_path: Path) -> None:
     port = ports_of_up()
     up = Up("--data", tmp_path, "--port", port, "--plain")
     try:
@@ -259,12 +259,15 @@ def test_up_goes_on_after_a_recovery(tmp_path: Path, has_just_rebuilt: bool) -> 
         with connect(port) as client:
             client.set("k", "v")
         wait_until(lambda: len({row["instance_applied"] for row in status(port)["replicas"]}) == 1, "equal replicas")
+        wait_until(lambda: state_of(tmp_path / "r2") == "sound", "the record of a late start's rebuild")
         assert up.finish(signal.SIGTERM) == 0
         for name in ("r1", "r3"):
             shutil.rmtree(tmp_path / name)
         up.close()
-        if has_just_rebuilt:  # so only its log says that it votes
-            edit_meta(tmp_path / "r2", incarnation=0)
+        edit_meta(tmp_path / "r2", incarnation=0)  # it may have a part of the data, or all: only the operator can tell
+        refused = run("up", "--data", tmp_path, "--plain")
+        assert refused.returncode == 1 and f"recover {tmp_path}/r2" in refused.stderr
+        edit_meta(tmp_path / "r2", incarnation=1)
         up = Up("--data", tmp_path, "--plain")
         wait_until(lambda: any("no master" in line for line in up.lines), "its problem")
         assert f"recover {tmp_path}/r2" in up.lines[0]

@@ -119,16 +119,17 @@ def repair_directories(cell: CellConfig) -> None:
     cell = on_this_machine(cell)
     if not places.issuperset(replica.data for replica in cell.voters):
         return  # the newest log may be that of a replica which has joined
-    if sum(state_of(replica.data) == "sound" for replica in cell.voters) >= cell.quorum or len(cell.replicas) == 1:
-        return
     for replica in cell.voters:
-        states[state_of(replica.data, reads_log=True)].append(replica.data)
-    if len(states["sound"]) >= cell.quorum:
+        states[state_of(replica.data)].append(replica.data)
+    if len(states["sound"]) >= cell.quorum or len(cell.replicas) == 1:
         return
     left = states["sound"] + states["crashed"]
     lost = f"lost state: {', '.join(map(str, states['lost']))}"
     if not left:
-        raise CommandFailed(f"{lost}; no replica has its data")
+        # meta.json records the end of a rebuild late, and a part of the data must never pass for all of it.
+        raise CommandFailed(f"{lost}; no replica has its data", "\n".join(
+            f"{path} may have some of it, or all if its rebuild had just ended: see `fastpaxos-live recover {path}`"
+            for path in states["lost"] if os.path.exists(path / META)))
     if len(left) < cell.quorum:
         print(f"{lost}. If no master appears, stop the cell and run `fastpaxos-live recover {left[0]}`",
               flush=True)
@@ -168,11 +169,8 @@ def repair_directories(cell: CellConfig) -> None:
           f"up to {described['time']}", flush=True)
 
 
-def state_of(path: Path, *, reads_log: bool = False) -> str:
-    """Return whether a data directory is "sound" as far as its meta.json says, "crashed" or "lost".
-
-    That file learns of the end of a rebuild a moment after the log does; `reads_log` asks the log, which takes longer.
-    """
+def state_of(path: Path) -> str:
+    """Return whether a data directory is "sound" as far as its meta.json says, "crashed" or "lost"."""
     directory = OsDirectory(path)
     try:
         directory.enter(make=False)
@@ -183,20 +181,9 @@ def state_of(path: Path, *, reads_log: bool = False) -> str:
         raise CommandFailed(str(error)) from None
     finally:
         directory.close()
-    if not meta.incarnation and not (reads_log and _has_rebuilt(path)):
+    if not meta.incarnation:
         return "lost"
     return "crashed" if has_crashed(meta, kernel_boot_id()) else "sound"
-
-
-def _has_rebuilt(path: Path) -> bool:
-    from .recover import opened, survey_left  # late: it needs the core
-
-    try:
-        with opened(path) as directory:
-            log = survey_left(directory)
-    except CommandFailed:
-        return False
-    return log is not None and log.incarnation > 0 and not log.prefix
 
 
 def create_cell(directory: Path, replicas: int, port: int, fsync: FsyncPolicy) -> None:

@@ -117,7 +117,8 @@ def repair(
             with suppress(Refusal):
                 cell.call(request)
             if cell.look().is_suspended:
-                raise CommandFailed(f"{cell} has changed meanwhile: run the command again")
+                cause = "has a full disk: free space, and" if cell.view.is_disk_full else "has changed meanwhile:"
+                raise CommandFailed(f"{cell} {cause} run the command again")
         say(f"{cell} {'would serve' if is_dry else 'serves'} {count(slots)} slots")
     for id in () if is_dry else plan.slots:
         await_map(cluster, cluster.cells[id])
