@@ -35,6 +35,12 @@ def edit_meta(path: Path, **changes: object) -> None:
     directory.close()
 
 
+def stop_sound(up: Up, path: Path) -> None:
+    """Stop a new cell of three. A replica that started late has rebuilt, and meta.json records the end of that late."""
+    wait_until(lambda: all(state_of(path / f"r{id}") == "sound" for id in (1, 2, 3)), "three sound directories")
+    assert up.finish(signal.SIGTERM) == 0
+
+
 def wait_whole(cell: Cell) -> None:
     """Wait until all replicas vote, and have the same data."""
     cell.wait_ready()
@@ -206,7 +212,7 @@ def test_a_crash_of_the_machine_under_a_relaxed_policy(tmp_path: Path) -> None:
         with connect(port) as client:
             client.set("k", "v")
             epoch = client.info()["epoch"]
-        assert up.finish(signal.SIGTERM) == 0
+        stop_sound(up, tmp_path)
         for id in (1, 2, 3):
             edit_meta(tmp_path / f"r{id}", clean=False, boot_id="another")
         up.close()
@@ -229,7 +235,7 @@ def test_a_crash_that_left_no_entry(tmp_path: Path) -> None:
     up = Up("--data", tmp_path, "--fsync", "never", "--port", port, "--plain")
     try:
         up.wait_ready()
-        assert up.finish(signal.SIGTERM) == 0
+        stop_sound(up, tmp_path)
         for id in (1, 2, 3):
             edit_meta(tmp_path / f"r{id}", clean=False, end=0, boot_id="another")
             for file in (tmp_path / f"r{id}").glob("log.*"):
@@ -259,8 +265,7 @@ def test_up_goes_on_after_a_recovery(tmp_path: Path) -> None:
         with connect(port) as client:
             client.set("k", "v")
         wait_until(lambda: len({row["instance_applied"] for row in status(port)["replicas"]}) == 1, "equal replicas")
-        wait_until(lambda: state_of(tmp_path / "r2") == "sound", "the record of a late start's rebuild")
-        assert up.finish(signal.SIGTERM) == 0
+        stop_sound(up, tmp_path)
         for name in ("r1", "r3"):
             shutil.rmtree(tmp_path / name)
         up.close()
