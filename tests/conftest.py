@@ -9,10 +9,10 @@ import os
 import signal
 import time
 from collections import defaultdict
-from collections.abc import Generator
+from collections.abc import Generator, Iterable
 
 import pytest
-from tests.kit.sampling import ALL_CASES, draw
+from tests.kit.sampling import ALL_CASES, draw, is_repeated, repeats
 
 REQUIRED = os.environ.get("FPL_REQUIRE_REDIS", "0") not in ("", "0")
 
@@ -42,23 +42,38 @@ def pytest_collection() -> Generator[None, object, object]:
 
 @pytest.hookimpl(tryfirst=True)  # before `-m` selects
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    """Draw n cases by the run's seed: the others of `long(n)` are left out, and those of `sample(n)` become long."""
+    """Draw n cases by the run's seed: the others of `long(n)` are left out, and those of `sample(n)` become long.
+
+    So do most cases that repeat a quick one on the reference core.
+    """
     if not (ALL_CASES or config.option.keyword):
         left_out = _undrawn(items, "long")
         items[:] = [item for item in items if item not in left_out]
         config.hook.pytest_deselected(items=[*left_out])
-    for item in _undrawn([item for item in items if not item.get_closest_marker("long")], "sample"):
+    quick = [item for item in items if not item.get_closest_marker("long")]
+    for item in _undrawn(quick, "sample"):
         item.add_marker(pytest.mark.long)
+    for test, cases in _by_test(item for item in quick if not item.get_closest_marker("sample")).items():
+        for case, item in cases.items():
+            if repeats(case, cases):
+                item.add_marker(pytest.mark.sample if is_repeated(test, case, FRESH_SEED) else pytest.mark.long)
+
+
+def _by_test(items: Iterable[pytest.Item]) -> dict[str, dict[str, pytest.Item]]:
+    tests: defaultdict[str, dict[str, pytest.Item]] = defaultdict(dict)
+    for item in items:
+        test, _, case = item.nodeid.partition("[")
+        tests[test][case.removesuffix("]")] = item
+    return tests
 
 
 def _undrawn(items: list[pytest.Item], mark: str) -> set[pytest.Item]:
-    tests: defaultdict[tuple[str, int], dict[str, pytest.Item]] = defaultdict(dict)
+    marked: defaultdict[int, list[pytest.Item]] = defaultdict(list)
     for item in items:
         if (marker := item.get_closest_marker(mark)) and marker.args:
-            test, _, case = item.nodeid.partition("[")
-            tests[test, marker.args[0]][case.removesuffix("]")] = item
+            marked[marker.args[0]].append(item)
     return {
-        cases[case] for (test, count), cases in tests.items()
+        cases[case] for count, some in marked.items() for test, cases in _by_test(some).items()
         for case in cases.keys() - draw(test, list(cases), count, FRESH_SEED)}
 
 

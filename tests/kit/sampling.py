@@ -1,11 +1,13 @@
-"""Which cases of a test with `sample(n)` a run has."""
+"""Which cases a run has: of a test with `sample(n)`, and of those on the reference core."""
 
 import os
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from random import Random
 
 ALL_CASES = os.environ.get("FPL_ALL_CASES", "0") not in ("", "0")  # of tests with `long(n)`
 MORE = 10 if ALL_CASES else 1  # times as many seeds or rounds
+REFERENCE_SHARE = 0.2  # of the cases that repeat another one on the reference core, where they take 3 times as long
+COMPILED = {"python": "cython", "reference": "compiled"}  # the cores, as the ids of cases name them
 
 # Some cases of these tests take many times as long as others, so each run has the same ones.
 UNEVEN = {
@@ -19,7 +21,17 @@ UNEVEN = {
 
 def is_compiled(case: str) -> bool:
     """Return whether the case with this id runs on the compiled core, as those do that name no core."""
-    return not {"python", "reference"} & set(case.split("-"))
+    return not COMPILED.keys() & case.split("-")
+
+
+def repeats(case: str, cases: Collection[str]) -> bool:
+    """Return whether the case runs on the reference core what one of `cases` runs on the compiled one."""
+    return not is_compiled(case) and "-".join(COMPILED.get(word, word) for word in case.split("-")) in cases
+
+
+def is_repeated(test: str, case: str, seed: int) -> bool:
+    """Return whether the run with this seed has such a case."""
+    return Random(f"{seed} {test} {case}").random() < REFERENCE_SHARE
 
 
 def draw(test: str, cases: Sequence[str], count: int, seed: int) -> set[str]:

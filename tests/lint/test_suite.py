@@ -1,8 +1,11 @@
 """No test is left out of the make targets, and no failure out of their results."""
 
+import os
 import re
+import subprocess
 import sys
 import tomllib
+from collections import Counter
 from pathlib import Path
 
 import pytest
@@ -55,3 +58,27 @@ def test_an_uneven_test_exists_and_keeps_its_cases(test: str) -> None:
     file, name = test.split("::")
     assert f"def {name}(" in (ROOT / file).read_text()
     assert all(draw(test, CASES, 2, seed) == {CASES[0], CASES[-1]} for seed in range(9))
+
+
+def test_only_cases_that_repeat_a_quick_one_on_the_reference_core_are_left_to_the_long_tests(tmp_path):
+    (tmp_path / "test_it.py").write_text("""from pytest import mark, param
+@mark.parametrize("core", ["cython", "python"])
+@mark.parametrize("number", range(50))
+def test_both(core, number): pass
+@mark.parametrize("core", [param("cython", marks=mark.long), "python"])
+@mark.parametrize("number", range(50))
+def test_alone(core, number): pass
+""")
+
+    def chosen(marks, seed):
+        words = ["--disable-plugin-autoload", "-p", "tests.conftest", "--collect-only", "-q", "-m", marks, tmp_path]
+        done = subprocess.run(
+            [sys.executable, "-m", "pytest", *words], cwd=ROOT, env=os.environ | {"FPL_SIM_SEED": seed},
+            capture_output=True, text=True, check=True)
+        return set(re.findall(r"::test_(\w+)\[(\d+)-(\w+)\]", done.stdout))
+
+    quick = chosen("not long", "1")
+    counts = Counter((test, core) for test, _, core in quick)
+    assert counts["both", "cython"] == counts["alone", "python"] == 50 and 0 < counts["both", "python"] < 25
+    assert quick != chosen("not long", "2")
+    assert len(quick | chosen(long.SELECTED, "2")) == 200

@@ -117,7 +117,7 @@ def test_many_seeds_that_are_new_each_time(campaign: Run, fresh_seed: int) -> No
     campaign(range(fresh_seed + FRESH, fresh_seed + MANY_FRESH), "cython")
 
 
-@pytest.mark.sample(12)
+@pytest.mark.sample(8)
 @pytest.mark.parametrize("plan", [plan for plan in SPECIAL if plan not in MEGABYTES])
 def test_a_seed_of_each_plan(plan: str) -> None:
     outcome = run_seed(0, "cython", 5.0, plan)

@@ -4,7 +4,7 @@ import pytest
 from tests.compat.redis_server.types.beside import NAMES, compare
 
 
-@pytest.mark.sample(16)
+@pytest.mark.sample(10)
 @pytest.mark.parametrize("name", NAMES)
 @pytest.mark.parametrize(("resp", "large"), [(2, False), (3, True)])
 def test_generated_requests(redis, name, resp, large):
