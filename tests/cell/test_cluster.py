@@ -128,6 +128,7 @@ def test_the_key_of_the_cells_allows_only_their_calls(tmp_path, monkeypatch):
             assert raw.ask(b"FPL.CLUSTER", b"CALL", b"\xc1").startswith(b"-ERR this is no request")
 
 
+@pytest.mark.long
 def test_repair_introduces_cells_that_have_lost_each_other(tmp_path, capsys):
     with cluster(tmp_path, 2) as (one, other):
         tool("move", one, "0-16383")  # so that it no longer calls the other one
@@ -205,8 +206,8 @@ def test_a_full_disk_at_either_cell_is_named_and_the_move_can_be_repeated(tmp_pa
         give = calls.Give(0, 1, ((0, 0),), 1, ask(target, calls.Look(0)).cell)
         with pytest.raises(redis.ResponseError, match="disk is full"):
             ask(source, calls.Begin(0, 1, ((0, 0),)))
-        with suppress(redis.TimeoutError):  # steps go on while they fit, and then one waits
-            while True:
+        with pytest.raises(redis.TimeoutError):  # steps go on while they fit, and then one waits
+            for _ in range(100_000):
                 ask(source, calls.Look(0, fences=True), timeout=1)
         for request in give, calls.Look(0, fences=True):  # each repetition would leave a task that waits
             with pytest.raises(redis.exceptions.TryAgainError, match="disk is full"):

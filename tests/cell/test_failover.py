@@ -138,6 +138,7 @@ def test_the_id_of_a_connection_names_no_stranger(tmp_path):
             assert victim.is_closed()
 
 
+@pytest.mark.long
 def test_logged_settings_outlive_restarts_and_snapshots(tmp_path):
     wanted = {"notify-keyspace-events": "xE", "hash-max-listpack-entries": "1"}
     with Cell(tmp_path) as cell:
@@ -157,6 +158,7 @@ def test_logged_settings_outlive_restarts_and_snapshots(tmp_path):
             assert cell.log(id).read_text().count("CONFIG SET has changed") == 2 * len(wanted)
 
 
+@pytest.mark.long
 def test_without_eviction_the_memory_limit_is_that_of_one_replica(tmp_path):
     with Cell(tmp_path) as cell:
         cell.wait_ready()
