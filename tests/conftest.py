@@ -44,7 +44,7 @@ def pytest_collection() -> Generator[None, object, object]:
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
     """Draw n cases by the run's seed: the others of `long(n)` are left out, and those of `sample(n)` become long.
 
-    So do most cases that repeat a quick one on the reference core.
+    So do most cases that repeat a quick one on the reference core, unless the user has chosen tests.
     """
     if not (ALL_CASES or config.option.keyword):
         left_out = _undrawn(items, "long")
@@ -53,10 +53,13 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     quick = [item for item in items if not item.get_closest_marker("long")]
     for item in _undrawn(quick, "sample"):
         item.add_marker(pytest.mark.long)
+    has_paths = config.args_source != config.ArgsSource.TESTPATHS
+    is_chosen = has_paths or config.option.keyword or config.getoption("lf", False)
     for test, cases in _by_test(item for item in quick if not item.get_closest_marker("sample")).items():
         for case, item in cases.items():
             if repeats(case, cases):
-                item.add_marker(pytest.mark.sample if is_repeated(test, case, FRESH_SEED) else pytest.mark.long)
+                is_quick = is_chosen or is_repeated(test, case, FRESH_SEED)
+                item.add_marker(pytest.mark.sample if is_quick else pytest.mark.long)  # `make test-long` has both
 
 
 def _by_test(items: Iterable[pytest.Item]) -> dict[str, dict[str, pytest.Item]]:

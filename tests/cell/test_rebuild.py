@@ -36,7 +36,7 @@ def edit_meta(path: Path, **changes: object) -> None:
 
 
 def stop_sound(up: Up, path: Path) -> None:
-    """Stop a new cell of three. A replica that started late has rebuilt, and meta.json records the end of that late."""
+    """Stop a new cell of three. One that started late rebuilds, and meta.json records the end only some time later."""
     wait_until(lambda: all(state_of(path / f"r{id}") == "sound" for id in (1, 2, 3)), "three sound directories")
     assert up.finish(signal.SIGTERM) == 0
 

@@ -26,7 +26,9 @@ def is_compiled(case: str) -> bool:
 
 def repeats(case: str, cases: Collection[str]) -> bool:
     """Return whether the case runs on the reference core what one of `cases` runs on the compiled one."""
-    return not is_compiled(case) and "-".join(COMPILED.get(word, word) for word in case.split("-")) in cases
+    words = case.split("-")
+    has_both = bool({*COMPILED.values()} & {*words})  # as a move from one core to the other
+    return not (is_compiled(case) or has_both) and "-".join(COMPILED.get(word, word) for word in words) in cases
 
 
 def is_repeated(test: str, case: str, seed: int) -> bool:

@@ -5,7 +5,6 @@ import re
 import subprocess
 import sys
 import tomllib
-from collections import Counter
 from pathlib import Path
 
 import pytest
@@ -61,24 +60,26 @@ def test_an_uneven_test_exists_and_keeps_its_cases(test: str) -> None:
 
 
 def test_only_cases_that_repeat_a_quick_one_on_the_reference_core_are_left_to_the_long_tests(tmp_path):
+    (tmp_path / "pytest.ini").write_text("[pytest]\ntestpaths = test_it.py\n")
     (tmp_path / "test_it.py").write_text("""from pytest import mark, param
+pytestmark = mark.parametrize("number", range(50))
 @mark.parametrize("core", ["cython", "python"])
-@mark.parametrize("number", range(50))
-def test_both(core, number): pass
+def test_repeated(core, number): pass
 @mark.parametrize("core", [param("cython", marks=mark.long), "python"])
-@mark.parametrize("number", range(50))
 def test_alone(core, number): pass
+@mark.parametrize("cores", ["cython-cython", "cython-python"])
+def test_mixed(cores, number): pass
 """)
 
-    def chosen(marks, seed):
-        words = ["--disable-plugin-autoload", "-p", "tests.conftest", "--collect-only", "-q", "-m", marks, tmp_path]
+    def chosen(seed, *words):
+        options = ["--disable-plugin-autoload", "-p", "tests.conftest", "--collect-only", "-q", "-m", "not long"]
         done = subprocess.run(
-            [sys.executable, "-m", "pytest", *words], cwd=ROOT, env=os.environ | {"FPL_SIM_SEED": seed},
-            capture_output=True, text=True, check=True)
-        return set(re.findall(r"::test_(\w+)\[(\d+)-(\w+)\]", done.stdout))
+            [sys.executable, "-m", "pytest", *options, *words], cwd=tmp_path, capture_output=True, text=True,
+            env=os.environ | {"FPL_SIM_SEED": seed, "PYTHONPATH": str(ROOT)}, check=True)
+        return set(re.findall(r"::test_(\w+)\[([a-z-]+)-(\d+)\]", done.stdout))
 
-    quick = chosen("not long", "1")
-    counts = Counter((test, core) for test, _, core in quick)
-    assert counts["both", "cython"] == counts["alone", "python"] == 50 and 0 < counts["both", "python"] < 25
-    assert quick != chosen("not long", "2")
-    assert len(quick | chosen(long.SELECTED, "2")) == 200
+    quick, of_file = chosen("1"), chosen("1", "test_it.py")
+    assert len(of_file) == 250 and of_file == chosen("1", "-k", "test") == chosen("1", "--lf")
+    assert {case[:2] for case in of_file - quick} == {("repeated", "python")} and 25 < len(of_file - quick) < 50
+    assert quick != chosen("2")
+    assert len(quick | chosen("2", "-m", long.SELECTED, "test_it.py")) == 300
