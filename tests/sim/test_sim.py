@@ -218,7 +218,7 @@ def rows_taken(seed: int, core: str, plan: str) -> list[str]:
 
 
 def test_the_same_seed_is_the_same_run() -> None:
-    first, again, other = (run_seed(seed, "cython", 1.5).trace_hash for seed in (7, 7, 8))
+    first, again, other = (run_seed(seed, "cython", 3.0).trace_hash for seed in (7, 7, 8))
     assert first == again != other
 
 
