@@ -474,15 +474,16 @@ class Cell:
         return wait_until(serves, "a master that answers writes, and replicas that accept clients")
 
     def wait_counting(self) -> None:
-        """Wait until all running replicas are voting members.
+        """Wait until all running replicas vote.
 
-        One that starts late in a new cell must rebuild first; until then the cell may need each of the others.
+        A replica is silent for one lease after its start, and one that starts late in a new cell must rebuild. Until
+        then the cell may need each of the others.
         """
 
         def votes(i: int) -> bool:
             info = self.info(i)
             # Before it has met a peer, a new replica can't know that it is late.
-            return bool(info["instance_applied"] and info.get("incarnation", 1))
+            return bool(info["instance_applied"] and info.get("incarnation", 1) and info["voting"])
 
         wait_until(lambda: all(map(votes, self.running())), "voting replicas")
 

@@ -268,3 +268,12 @@ def test_tracebacks_and_the_lines_of_libraries_are_json() -> None:
     own, library, warning, of_thread, last = map(json.loads, done.stderr.splitlines())
     assert (own["peer"], own["text"], library["event"], warning["level"]) == ("r2", "a\nb", "two\nlines 2", "warning")
     assert "IndexError" in of_thread["exception"] and "ZeroDivisionError" in last["exception"]
+
+
+def test_the_wait_for_voters_outlasts_the_silence_after_a_start(tmp_path):
+    with Cell(tmp_path) as cell:
+        follower = cell.master() % 3 + 1
+        cell.kill(follower)
+        cell.start(follower)
+        cell.wait_counting()
+        assert cell.info(follower)["voting"]
