@@ -16,6 +16,7 @@ from bench.load.redis_benchmark import LoadError, Shape
 
 ONE = Shape(1, 1)
 STALL_S = 0.2
+UNTIL_LOST_S = 60.0  # a run ends with its last connection
 
 
 @contextmanager
@@ -163,13 +164,13 @@ def test_errors_are_counted_and_not_timed() -> None:
 
 def test_a_lost_connection_is_counted() -> None:
     with server(lambda number, _: b"+OK\r\n" if number < 3 else None) as port:
-        found = measure(port, Load(Shape(2, 1)), 0.2)
+        found = measure(port, Load(Shape(2, 1)), UNTIL_LOST_S)
     assert (found.answered, found.late, found.lost) == (6, 2, 2)
 
 
 def test_an_unsolicited_reply_ends_the_connection() -> None:
     with server(lambda number, _: b"+OK\r\n+OK\r\n" if number == 3 else b"+OK\r\n") as port:
-        found = measure(port, Load(ONE), 0.2)
+        found = measure(port, Load(ONE), UNTIL_LOST_S)
     assert (found.answered, found.lost) == (4, 1)
 
 

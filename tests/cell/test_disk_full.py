@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 import redis
 from bench.systems.disks import NEW_LOGS, Call, Disks, Fault
-from tests.kit import CORES, quick_and_long
+from tests.kit import CORES, PATIENT, quick_and_long
 
 from fastpaxos_live.testing import Cell, Connection, request, wait_until
 
@@ -32,7 +32,7 @@ def no_new_logs(error: int) -> Fault:
 def full_cell(directory: Path, core: str, replicas: int) -> Iterator[tuple[Cell, Disks]]:
     disks = Disks(directory, replicas)
     limits = {"segment_bytes": SEGMENT_BYTES}
-    with Cell(directory / "cell", replicas=replicas, core=core, limits=limits, env=disks.env) as cell:
+    with Cell(directory / "cell", replicas=replicas, core=core, limits=limits, lease=PATIENT, env=disks.env) as cell:
         yield cell, disks
 
 
@@ -62,10 +62,12 @@ def test_full_disks(tmp_path: Path, core: str) -> None:
         with cell.client(master) as client:
             assert "disk full, nothing was done" in write_until_refused(client, said)
             assert {key: client.get(key) for key in said} == said
-            assert all(disk_full(cell, i) for i in cell.ids)
+            assert disk_full(cell, master)
+            wait_until(lambda: all(disk_full(cell, i) for i in cell.ids), "the followers to find their disks full")
             with pytest.raises(redis.ResponseError, match="disk full"):
                 client.set("large", b"x" * (2 * SEGMENT_BYTES))
             cell.check_alive()
+            wait_until(lambda: "no new log file can be made" in cell.log(master).read_text(), "a line in the log")
             log = cell.log(master).read_text()
             assert log.count("no new log file can be made") == 1
             assert "No space left on device" in log

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 import redis
 from bench.systems.disks import FOREVER_MS, LOGS, META, SNAPSHOTS, Call, Disks, Fault
-from tests.kit import CORES
+from tests.kit import CORES, PATIENT
 
 from fastpaxos_live.cli.snapshot import take
 from fastpaxos_live.server.config import parse_address
@@ -26,7 +26,7 @@ def shared(
 ) -> Iterator[tuple[Cell, Disks]]:
     directory = tmp_path_factory.mktemp(f"disks-{request.param}")
     disks = Disks(directory)
-    with Cell(directory / "cell", core=request.param, limits=LIMITS, env=disks.env) as cell:
+    with Cell(directory / "cell", core=request.param, limits=LIMITS, lease=PATIENT, env=disks.env) as cell:
         yield cell, disks
 
 
@@ -81,7 +81,7 @@ def test_a_snapshot_that_fails_is_aborted(cell: Cell, disks: Disks, error: int, 
         disks.strike(Fault(SNAPSHOTS, call, error), i)
         assert save(cell, i) == "err"
         assert disks.struck(i)
-        assert os.strerror(error) in cell.log(i).read_text()
+        wait_until(lambda i=i: os.strerror(error) in cell.log(i).read_text(), "a line in the log")
         assert list(cell.data(i).glob("snapshot.*.new")) == []
     said |= write(cell)
     cell.check_alive()

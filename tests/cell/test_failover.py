@@ -130,6 +130,7 @@ def test_the_id_of_a_connection_names_no_stranger(tmp_path):
         ids = [cell.client(id).client_id() for id in cell.ids for _ in range(3)]
         cell.restart(1)
         cell.wait_ready()
+        wait_until(lambda: {"r1", "r3"} <= {*cell.info(2)["connected_replicas"]}, "the connections of r2")
         ids += [cell.client(1).client_id() for _ in range(20)]
         assert len(set(ids)) == len(ids) and max(ids) < 2**53
         assert sum(cell.client(2).client_kill_filter(_id=id) for id in ids[:3]) == 0

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 import redis
-from tests.kit import CORES, quick_and_long
+from tests.kit import CORES, PATIENT, quick_and_long
 
 from fastpaxos_live.client import Client
 from fastpaxos_live.spec.limits import GROWN_SHARE
@@ -35,7 +35,7 @@ def fill(client: redis.Redis, said: dict[str, bytes]) -> None:
 
 def test_a_full_memory(tmp_path: Path, core: str) -> None:
     said: dict[str, bytes] = {}
-    with Cell(tmp_path, core=core, limits={"memory_bytes_max": LIMIT}) as cell:
+    with Cell(tmp_path, core=core, limits={"memory_bytes_max": LIMIT}, lease=PATIENT) as cell:
         master = cell.wait_ready()
         other = next(i for i in cell.ids if i != master)
         with cell.client(master) as client, cell.client(other) as forwarded:

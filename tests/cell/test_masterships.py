@@ -5,6 +5,7 @@ import threading
 import time
 from contextlib import nullcontext, suppress
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 from tests.cell.masterships import Frames, Heard, Phase, Run, Sizes, ask_again_and_again
@@ -128,7 +129,9 @@ def test_masters_are_listed_in_order() -> None:
     assert heard.masters() == [1, 3]
 
 
-def test_each_client_has_to_get_a_reply() -> None:
+def test_each_client_has_to_get_a_reply(monkeypatch: pytest.MonkeyPatch) -> None:
+    requests: list[bytes] = []  # the clock counts them: the second one shows that the first reply has arrived
+    monkeypatch.setattr("tests.cell.masterships.time", SimpleNamespace(monotonic=lambda: len(requests)))
     with socket.create_server((HOST, 0)) as server:
         port = server.getsockname()[1]
 
@@ -136,11 +139,12 @@ def test_each_client_has_to_get_a_reply() -> None:
             first, _ = server.accept()
             second, _ = server.accept()  # receives nothing
             with first, second, suppress(ConnectionError):
-                while first.recv(100):
+                while data := first.recv(100):
+                    requests.append(data)
                     first.sendall(b"*0\r\n")
 
         thread = threading.Thread(target=serve, daemon=True)
         thread.start()
         with pytest.raises(AssertionError, match="1 of 2 clients got no reply"):
-            ask_again_and_again(port, 2, b"asked", 4, 0.2)
+            ask_again_and_again(port, 2, b"asked", 4, 2)
         thread.join()

@@ -7,6 +7,7 @@ from struct import pack
 
 import pytest
 import redis
+from tests.kit import PATIENT
 
 from fastpaxos_live.host.exits import AGAIN
 from fastpaxos_live.testing import Cell, wait_until
@@ -49,7 +50,7 @@ def flip(pid: int, core: str, in_key: bool) -> None:
 @pytest.mark.sample(1)
 @pytest.mark.parametrize("core, in_key", [("cython", False), ("cython", True), ("python", False)])
 def test_no_client_sees_a_bit_that_changed(tmp_path: Path, core: str, in_key: bool) -> None:
-    with Cell(tmp_path, core=core) as cell:
+    with Cell(tmp_path, core=core, lease=PATIENT) as cell:
         cell.wait_ready()
         master = cell.master()
         with cell.client(master) as client:

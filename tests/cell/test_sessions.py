@@ -168,7 +168,7 @@ def test_the_client_for_asyncio_is_one_of_redis_py(tmp_path: Path) -> None:
 def test_an_error_says_whether_a_write_may_have_been_done(tmp_path: Path) -> None:
     with Cell(tmp_path, replicas=1) as cell:
         with Client(*addresses(cell), retry_timeout=0.2, socket_timeout=0.1) as client:
-            client.incr("n")
+            wait_until(lambda: client.set("n", 1), "a session, and a write that is answered in so short a time")
             cell.pause(1)
             with pytest.raises(redis.TimeoutError):
                 client.incr("n")

@@ -121,7 +121,7 @@ def test_a_snapshot_that_is_cancelled_leaves_nothing(tmp_path: Path, replicas: i
             assert other.ask(b"BGSAVE", b"CANCEL") == b"+Background saving cancelled"
             disks.release()
             assert waiting.reply() == b"-ERR no snapshot was taken: a client has cancelled it"
-            assert "a client has cancelled it" in cell.log(one).read_text()
+            wait_until(lambda: "a client has cancelled it" in cell.log(one).read_text(), "a line in the log")
             wait_until(lambda: not list(cell.data(one).glob("snapshot.*")), "the removal of its file")
             assert cell.info(one)["rdb_last_bgsave_status"] == "ok"
             assert waiting.ask(b"SAVE") == b"+OK"

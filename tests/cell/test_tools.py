@@ -12,6 +12,7 @@ from itertools import count
 from pathlib import Path
 
 import pytest
+from tests.kit import PATIENT
 
 from fastpaxos_live.cli.application import run
 from fastpaxos_live.cli.local import open_cell
@@ -35,7 +36,7 @@ def asked(capsys: Capture, *words: object, code: int = 0) -> str:
 def left(tmp_path_factory: pytest.TempPathFactory) -> tuple[Cell, Path]:
     """Return a cell that has ended, and a backup made before its last writes."""
     directory = tmp_path_factory.mktemp("cell")
-    cell, backup = Cell(directory), directory / "backup"
+    cell, backup = Cell(directory, lease=PATIENT), directory / "backup"
     with cell:
         cell.wait_ready()
         client = cell.client(cell.master())

@@ -276,7 +276,7 @@ def test_keys_that_had_expired_by_then(
 ) -> None:
     """No entry in the log says so, if nothing was written since."""
     assert asked(capsys, "replay", data, "--get", "brief") == "x\n"
-    now = time.time()
+    now = (left / data.name / LOG).stat().st_mtime + 1  # just after the last write, however long ago that was
     monkeypatch.setattr(time, "time", lambda: now + 3600)
     assert asked(capsys, "replay", data, "--until", "59m", "--get", "key") == "last\n"
     assert "no key 'brief'" in asked(capsys, "replay", data, "--until", "59m", "--get", "brief", code=1)

@@ -7,9 +7,10 @@ from pathlib import Path
 
 import pytest
 
+from fastpaxos_live.cli._member_list import _recorded
 from fastpaxos_live.cli.application import run
 from fastpaxos_live.server.config import load_config, parse_config
-from fastpaxos_live.testing import HOST, LONG_LEASE, Cell, free_ports
+from fastpaxos_live.testing import HOST, LONG_LEASE, Cell, free_ports, wait_until
 
 Capture = pytest.CaptureFixture[str]
 
@@ -23,6 +24,10 @@ def cell(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cell]:
         assert run(["member", "promote", address, "r2", "--force"]) == 0
         assert run(["member", "add", address, f"r3={HOST}:{free_ports(1, (0, 1000, 2000))[0]}", "--learner"]) == 0
         assert run(["backup", address, str(cell.directory / "backup")]) == 0
+        for i in (1, 2):  # each writes its file of members a moment after it has applied the change
+            wait_until(
+                lambda i=i: (found := _recorded(cell.data(i))) and any(seat.name == "r3" for seat in found[1]),
+                f"r3 in the directory of r{i}")
         yield cell
 
 

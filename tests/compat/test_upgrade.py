@@ -8,6 +8,7 @@ import pytest
 import redis
 from tests.compat.recorded import FOLDER
 from tests.compat.test_stored import served
+from tests.kit import PATIENT
 
 from fastpaxos_live.cli.application import run
 from fastpaxos_live.spec.levels import LEVEL_MAX
@@ -27,7 +28,7 @@ def test_a_stored_cell_keeps_its_level_until_the_upgrade_is_finished(
 
     with tarfile.open(FOLDER / "11d03f4/stored.tar.xz") as archive:
         archive.extractall(tmp_path, filter="tar")
-    with Cell(tmp_path / "three") as cell:
+    with Cell(tmp_path / "three", lease=PATIENT) as cell:
         address = ",".join(f"{HOST}:{port}" for port in cell.ports.values())
         assert "the upgrade is not finished" in said(0, "status", "--wait", "1m")
         assert said(0, "upgrade", "status").startswith("cell test: level 1, a rollback is possible\n")

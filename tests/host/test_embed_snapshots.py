@@ -8,7 +8,7 @@ import subprocess
 import sys
 from collections.abc import Iterator
 from concurrent.futures import Future
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 from threading import Event, Thread
 from typing import BinaryIO
@@ -90,8 +90,11 @@ class Program:
 
 def held(folder: Path) -> list[str]:
     """Return the files below a folder that this process has open. Even if they are removed, they take room."""
-    links = [Path("/proc/self/fd", name) for name in os.listdir("/proc/self/fd")]
-    return [place for link in links if os.path.lexists(link) if (place := os.readlink(link)).startswith(str(folder))]
+    places = []
+    for name in os.listdir("/proc/self/fd"):
+        with suppress(FileNotFoundError):  # closed in the meantime, perhaps by a member that runs
+            places.append(os.readlink(f"/proc/self/fd/{name}"))
+    return [place for place in places if place.startswith(str(folder))]
 
 
 def addresses(*names: str) -> dict[str, str]:
@@ -203,9 +206,9 @@ def test_a_snapshot_while_a_damaged_log_is_learned_again(tmp_path: Path, core: s
     damaged.write_bytes(data[:at] + b"?" + data[at + 1 :])
     a = Program(members, "a", tmp_path, core)
     found: list[Snapshot] = []
+    too_long = a.log.submit(bytes(VALUE_BYTES_MAX + 1))  # before it runs, so that the callback is in its thread
+    too_long.add_done_callback(lambda _: found.append(a.log.snapshot()))
     with a.running():
-        too_long = a.log.submit(bytes(VALUE_BYTES_MAX + 1))
-        too_long.add_done_callback(lambda _: found.append(a.log.snapshot()))
         wait_until(lambda: found, "a future to end")
         assert a.got and len(a.got) < 20
         assert found[0].instance == a.last < last
@@ -300,8 +303,16 @@ def test_a_start_that_fails_leaves_no_file_open(tmp_path: Path) -> None:
 def forked() -> Iterator[None]:
     """Keep a process with all descriptors of this one, like one that takes a snapshot."""
     command = [sys.executable, "-S", "-c", "import os; os.read(0, 1)"]
-    files = [int(name) for name in os.listdir("/proc/self/fd") if os.path.lexists(f"/proc/self/fd/{name}")]
-    with subprocess.Popen(command, stdin=subprocess.PIPE, pass_fds=files):
+    files = []  # duplicates: members that run may close any descriptor before the process has begun
+    for name in os.listdir("/proc/self/fd"):
+        with suppress(OSError):
+            files.append(os.dup(int(name)))
+    try:
+        process = subprocess.Popen(command, stdin=subprocess.PIPE, pass_fds=files)
+    finally:
+        for file in files:
+            os.close(file)
+    with process:
         yield
 
 

@@ -7,6 +7,8 @@ import pytest
 ROOT = Path(__file__).parents[2]
 CORES = ["cython", pytest.param("python", marks=pytest.mark.long)]
 """For tests that take long on the reference core, which the simulator compares with the compiled one anyway."""
+PATIENT = {"election_timeout_ms": 3000}
+"""A `lease` with which a master outlasts a stall of the machine. Unlike `LONG_LEASE`, it does not delay a start."""
 
 
 def quick_and_long(name: str, quick: object, long: object) -> pytest.MarkDecorator:

@@ -10,10 +10,11 @@ import pytest
 from tests.compat.redis_server.served import Served
 from tests.compat.redis_server.witness import Reader, Redis, shown
 
-from fastpaxos_live.testing import request
+from fastpaxos_live.testing import request, wait_until
 
 PAUSE = "pause"  # until a key with PX 1 is expired
 PAUSE_MS = 10
+BRIEF_MS = 5  # the life of a key that has to last until the pause
 
 # Requests of the clients a, b and c, in this order.
 TALKS = """
@@ -139,11 +140,13 @@ class Peers:
 
     def __init__(self, port: int) -> None:
         self.conns = {name: Redis(port) for name in "abc"}
+        self.began = self.paused = time.monotonic()
 
     def ask(self, name: str, *args: bytes) -> bytes:
         return self.conns[name].ask(*args)
 
     def pause(self) -> None:
+        self.paused = time.monotonic()
         time.sleep(PAUSE_MS / 1000)
 
     def close(self) -> None:
@@ -164,9 +167,19 @@ def replies(clients: Clients | Peers, talk: str) -> list[str]:
     return found
 
 
+def witnessed(port: int, talk: str) -> list[str]:
+    """Return the replies of the redis-server. It has the real clock, so a key may expire before the talk wants it."""
+
+    def in_time() -> list[str]:
+        found = replies(peers := Peers(port), talk)
+        return [] if f"PX {BRIEF_MS} " in talk and peers.paused - peers.began >= BRIEF_MS / 1000 else found
+
+    return wait_until(in_time, "a talk that reaches its pause in time")
+
+
 @pytest.fixture(scope="module")
 def expected(port: int) -> list[list[str]]:
-    return [replies(Peers(port), talk) for talk in TALKS]
+    return [witnessed(port, talk) for talk in TALKS]
 
 
 @pytest.mark.parametrize("places", PLACES)
