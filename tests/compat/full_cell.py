@@ -52,7 +52,7 @@ class FullCell(Cell):
         return "r2" if i == SECOND_R2 else f"r{i}"
 
     def wait_counting(self):
-        wait_until(lambda: all(self.info(i)["incarnation"] for i in self.running() if i != LEARNER), "voting replicas")
+        wait_until(lambda: all(self.info(i)["voting"] for i in self.running() if i != LEARNER), "voting replicas")
 
     def resume_with(self, members):
         """Take up a stored cell, of whose replicas these are still members."""

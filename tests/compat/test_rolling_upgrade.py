@@ -80,7 +80,7 @@ class MixedCell(Cell):
         return wait_until(lambda: self.check_alive() or condition(), what)
 
     def wait_counting(self) -> None:
-        self.until(lambda: all(self.info(i)["incarnation"] for i in self.running()), "voting replicas")
+        self.until(lambda: all(self.info(i)["voting"] for i in self.running()), "voting replicas")
 
     def wait_served(self) -> None:
         """Wait until the clients of all running replicas have got more replies."""
