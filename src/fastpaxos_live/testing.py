@@ -477,7 +477,7 @@ class Cell:
         """Wait until all running replicas vote.
 
         A replica is silent for one lease after its start, and one that starts late in a new cell must rebuild. Until
-        then the cell may need each of the others.
+        then the cell may need each of the others. A learner never votes, so promote or stop it first.
         """
 
         def votes(i: int) -> bool:

@@ -447,7 +447,7 @@ clients_section = Section(
 memory_section = Section(
     "Memory",
     *_size("used_memory", lambda v: v.memory["used"],
-           "Memory for data, log and clients. The program itself needs about 40 MB more.",
+           "Memory for data, log and clients. The program itself needs about 55 MB more.",
            metric="redis_memory_used_bytes"),
     *_size("used_memory_rss", lambda v: v.resident, "Resident memory of the process.",
            metric="redis_memory_used_rss_bytes"),
