@@ -178,7 +178,9 @@ def test_another_cell_loses_its_tolerance_and_then_its_master(ask, tmp_path):
 @pytest.mark.long
 def test_a_move_shows_its_progress(ask, tmp_path):
     with clusters.cells(tmp_path, 2) as (first, second):
-        first.client(1).eval("for n = 1, 200000 do redis.call('SET', n, string.rep('v', 100)) end", 0)
+        fill = "for n = 1, 10000 do redis.call('SET', ARGV[1] + n, string.rep('v', 100)) end"
+        for begin in range(0, 200_000, 10_000):  # on a slow machine, one script would exceed its time
+            first.client(1).eval(fill, 0, begin)
         with subprocess.Popen(command("cluster", "add", "--yes", first.addresses(), second.addresses())) as tool:
             lines = ""
             while tool.poll() is None:
