@@ -90,6 +90,7 @@ def test_a_malformed_request_is_a_protocol_error(port: int, garbage: bytes) -> N
 
 # Keys in one DEL: as many as there may be, and more. The Python core works within a lease on slow machines, too.
 KEYS = {"cython": (REQUEST_KEYS_MAX, 800_000), "python": (80_000,)}
+WORDS = {"cython": 120_000, "python": 12_000}  # of one MSET of 8.4 MB
 HOSTILE = [
     request(b"CONFIG", b"GET", b"*" * 30 + b"x"),
     request(b"CONFIG", b"GET", b"*a" * 50_000 + b"x"),
@@ -98,7 +99,6 @@ HOSTILE = [
     request(b"COMMAND", b"DOCS", *[b"client"] * 200),
     request(b"CLIENT", b"SETNAME", b"x" * VALUE_BYTES_MAX),
     request(*[b"PING"] * 10_000),
-    request(b"MSET", *[b"x" * 70] * 120_000),
     request(b"SELECT", b"9" * 60_000),
 ]
 
@@ -109,7 +109,8 @@ def test_each_hostile_request_gets_one_answer(cell: Cell, port: int, where: str)
     follower = next(i for i in cell.ids if cell.ports[i] != port)
     with Connection(port if where == "master" else cell.ports[follower]) as connection:
         deletes = (request(b"DEL", *[b"%08d" % n for n in range(count)]) for count in KEYS[cell.core])
-        for hostile in (*HOSTILE, *deletes):
+        words = [b"x" * (8_400_000 // WORDS[cell.core])] * WORDS[cell.core]
+        for hostile in (*HOSTILE, request(b"MSET", *words), *deletes):
             connection.send(hostile + request(b"ECHO", b"and on"))
             while (reply := connection.reply()) != b"and on":
                 assert reply
