@@ -230,7 +230,7 @@ def _printed(show: Show, run: Result) -> str:
 
 
 def _rounded(value: float) -> str:
-    """Return three significant digits: no figure here is more exact."""
+    """Return three significant digits, or two decimals below 1: no figure here is more exact."""
     value = float(f"{value:.3g}") if value >= 1 else value  # rounding twice would turn 0.8152 into 0.81
     return f"{value:,.0f}" if value >= 100 else f"{value:.1f}" if value >= 10 else f"{value:.2f}"
 

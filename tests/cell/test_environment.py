@@ -107,7 +107,8 @@ def test_a_replica_survives_a_request_to_reload(trio: Cell, number: signal.Signa
 def test_status_of_a_master_at_its_client_limit(trio: Cell, capsys: pytest.CaptureFixture[str]) -> None:
     def is_healthy() -> bool:
         code = run(["status", trio.addresses(), "--json"])
-        return code == 0 and not json.loads(capsys.readouterr().out)["problems"]
+        printed = capsys.readouterr().out
+        return code == 0 and not json.loads(printed)["problems"]
 
     wait_until(is_healthy, "a cell without problems")  # the master hears of the end of a rebuild a moment later
     master = trio.wait_ready()
