@@ -193,8 +193,10 @@ def test_sessions(seed: int) -> None:
 
 
 def any_operation(opcode: int, flags: int, arg: int, items: list[tuple[bytes, bytes]]) -> bytes:
-    if opcode in operations.TO_DATABASE:  # otherwise db_check refuses it
+    if opcode in operations.TO_DATABASE:  # otherwise validation refuses it
         flags, arg = flags % 16, arg % 16
+    if opcode not in operations.SEVERAL_ITEMS:  # see test_an_extra_item_is_refused
+        items = [] if opcode in operations.NO_ITEMS else items[:1]
     if opcode == operations.OP_TTL:
         arg = abs(arg) % 2**63 or 1
     return ops.op_encode(opcode, flags, arg, items, flags // 16)
@@ -219,12 +221,30 @@ MULTIOPS = st.builds(
 def test_any_operation(operation: bytes) -> None:
     """This includes operations that no request leads to: a newer replica may have proposed them."""
     reference, compiled = pair(7, VALUE_BYTES_MAX)
-    key = ops.op_decode(next(ops.op_parts(operation), operation), 0)[3][0][0]
+    items = ops.op_decode(next(ops.op_parts(operation), operation), 0).items
+    key = items[0][0] if items else b"k"
     for probe in (reference, compiled):
         probe.feed(request(b"SET", key, b"5", b"PX", b"1000"), TIME_MS)
     for time_ms in (TIME_MS, 2**63, 2**64 - 1):
         assert compiled.run(operation, time_ms) == reference.run(operation, time_ms)
         assert compiled.state() == reference.state()
+
+
+def test_an_extra_item_is_refused() -> None:
+    """The code that executes an operation with a fixed number of items relies on this refusal."""
+    probes = pair(7, VALUE_BYTES_MAX)
+    write = ops.op_encode(operations.OP_SET, 0, 0, [(b"k", b"1")])  # a MultiOp without one is in no log entry
+
+    def verdicts(opcode: int, count: int) -> list[bool]:
+        both = ops.op_multiop([], [write, ops.op_encode(opcode, 0, 1, [(b"k", b"1")] * count)], [], 0)
+        value = frames.value_encode(7, TIME_MS, 0, 1, formats.OPERATIONS, both)
+        return [probe.is_sound(value) for probe in probes]
+
+    structured = operations.WORDS | {operations.OP_BITFIELD, operations.OP_BITFIELD_RO}  # "1" is no value for these
+    for opcode in operations.PARTS - operations.SEVERAL_ITEMS - structured:
+        count = 0 if opcode in operations.NO_ITEMS else 1
+        assert verdicts(opcode, count) == [True, True], opcode
+        assert verdicts(opcode, count + 1) == [False, False], opcode
 
 
 def test_command_tables() -> None:
