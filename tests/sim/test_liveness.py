@@ -127,6 +127,26 @@ def test_a_large_snapshot_may_take_long_to_reach_a_slow_disk(monkeypatch: pytest
     assert world.outcome.faults["snapshot_installed"] >= is_excused
 
 
+@pytest.mark.parametrize(("case", "is_live"), [("draining", True), ("unexcused", False), ("stuck", False)])
+def test_a_backlog_may_take_long_while_it_shrinks(monkeypatch: pytest.MonkeyPatch, case: str, is_live: bool) -> None:
+    def narrow(random: Random) -> Plan:
+        return replace(
+            calm(random), clients=2, readers=0, eager=1.0, arrival_us=5000, unanswered=64, window=1, batch_bytes=400,
+            value_bytes=3000, delay_us=(15_000, 20_000), write_timeout_us=2_000_000)
+
+    monkeypatch.setattr(world_module, "LIVENESS_US", 1_000_000)
+    stay_broken(monkeypatch, {})
+    if case == "unexcused":
+        monkeypatch.setattr(Simulation, "_backlog_us", lambda self, answered: 0)
+    world = Simulation(0, load_core("cython"), 2.0, draw=narrow)
+    if case == "stuck":
+        for node in world.nodes[1:]:
+            world.at(world.end, setattr, node, "down_for_good", True)
+            world.at(world.end, node.crash)
+    violation = world.run().violation
+    assert violation is None if is_live else "not live 1 s after" in (violation or "")
+
+
 def test_masters_that_come_and_go_are_noticed() -> None:
     world = Simulation(11, load_core("cython"), 4.0, draw=calm)
     for round in range(CHANGES_MAX + 1):

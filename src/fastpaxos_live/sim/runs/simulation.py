@@ -301,7 +301,10 @@ class Simulation:
         if self.broken:  # a flapping one may be master, and cut off just now
             patience = max(patience, self.end - self.heal_at + int(PERIODS[1] * self.plan.silence_us_max))
         if not self.plan.doomed:
-            self._await(lambda: self._problem() or tolerance.missing(), patience, "not live", self._transfer_us)
+            backlog, completed = sum(len(client.asked) for client in self.clients), self.completed
+            self._await(
+                lambda: self._problem() or tolerance.missing(), patience, "not live",
+                lambda: self._transfer_us() + self._backlog_us(min(backlog, self.completed - completed)))
             self._check_churn()
             voters = self.members.voters
             lost = [id for id in voters if id in self.broken or self.nodes[id].damage]
@@ -334,6 +337,11 @@ class Simulation:
         # receiver a write and a pause that is as long.
         sizes = [node.host.transfers.receiver.size for node in self.nodes[1:] if node.replica is not None]
         return max(sizes, default=0) // PART_BYTES * 2 * self.plan.disk_us[1]
+
+    def _backlog_us(self, answered: int) -> int:
+        # Returns the time for requests that were waiting when the run should have ended. Only successes count, so a
+        # cell that serves nobody gains none.
+        return answered * self.plan._write_us()
 
     def _format_disks(self) -> None:
         for node in self.nodes[1:]:
