@@ -5,7 +5,8 @@
 #  3. admit_level, if it is above the level that the cell is known to have: refuse it, wait, or let the master decide.
 #     Then replica_route, at a replica that is not the master: redirect it, forward it, or wait for a master.
 #  4. admit_write, at the master: the disk is full; the memory is full; it has a script, or scripts wait
-#     (scripts.pyx); the batch or the replies of the batch are full, so it waits, up to write_timeout.
+#     (scripts.pyx); the batch or its replies are full, or others wait for room (room.pyx), so it waits, up to
+#     write_timeout.
 #  5. admit_read, admit_deferred_read: the replies of the batch are full.
 #
 # The bounds of a request refuse nothing, since they are often far too high. If they exceed a limit on time, bytes or
@@ -150,8 +151,10 @@ cdef bint admit_write(ReplicaState *replica, Client *c) noexcept nogil:
         return scripts_hold_back(replica, c)
     full = batch_size(b) - VALUE_BYTES >= replica.settings.batch_bytes
     full = full or log_is_late(&replica.log) or replica_may_exceed_memory(replica)
+    if room_is_awaited(replica) and not replica_is_over_memory(replica):   # above it, this write needs no memory
+        full = full or room_is_ahead(replica)
     if c.request.reply_bound and (full or batch_lacks_space(b, c.request.reply_bound, c.request.waiting_since)):
-        return replica_wait(replica, c)   # to compute the bound again may take long
+        return replica_wait_for_room(replica, c)   # to compute the bound again may take long
     if replica_is_too_costly(replica, c):
         return not c.pending and admit_costly(replica, c)   # its own writes may make values shorter
     if db_gives_value(request_op(c)):
@@ -169,7 +172,7 @@ cdef bint admit_write(ReplicaState *replica, Client *c) noexcept nogil:
     if full or not batch_reserve(b, bound, c.request.waiting_since):
         batch_leave_out(b, c)
         c.request.reply_bound = bound
-        return replica_wait(replica, c)
+        return replica_wait_for_room(replica, c)
     replica.admitted_at = replica.now
     if not buf_size(&b.hooks):
         b.opened_us = replica.now
@@ -243,7 +246,7 @@ cdef bint replica_refuse_memory(ReplicaState *replica, Client *c) noexcept nogil
     cdef bint done
     debug_expect(replica_is_over_memory(replica), b"an OOM refusal needs a store above its limit")
     if not replica_is_memory_full(replica):
-        return replica_wait_for_expiry(replica, c)   # each log entry removes some expired keys, or evicts some
+        return replica_wait_for_memory(replica, c)
     done = replica_refuse(replica, c, text)
     replica.refused_memory += done
     return done
@@ -387,6 +390,23 @@ cdef bint replica_wait(ReplicaState *replica, Client *c) noexcept nogil:
     return request_park(replica, c, WAITS_TURN)
 
 
+cdef bint replica_wait_for_room(ReplicaState *replica, Client *c) noexcept nogil:
+    if replica_is_overdue(replica, c):
+        return replica_refuse_overdue(replica, c)
+    if c.batch != replica.open:   # else it has had its share
+        room_join(replica, c)
+    return request_park(replica, c, WAITS_TURN)
+
+
+cdef bint replica_wait_for_memory(ReplicaState *replica, Client *c) noexcept nogil:
+    replica_force_entry(replica)   # each log entry removes some expired keys, or evicts some
+    return replica_wait_for_room(replica, c)
+
+
+cdef inline void replica_force_entry(ReplicaState *replica) noexcept nogil:
+    replica.open.force |= not clustering_holds_time(replica)
+
+
 cdef bint replica_refuse_overdue(ReplicaState *replica, Client *c) noexcept nogil:
     if c.request.needs & NEEDS_LONG_STEP:
         return replica_refuse(replica, c, REPLY_ERR_NO_LONG_STEP)
@@ -414,7 +434,7 @@ cdef bint replica_wait_for_successor(ReplicaState *replica, Client *c) noexcept 
 
 cdef bint replica_wait_for_expiry(ReplicaState *replica, Client *c) noexcept nogil:
     # Retry the request after a log entry has advanced the log time.
-    replica.open.force |= not clustering_holds_time(replica)
+    replica_force_entry(replica)
     return replica_wait(replica, c)
 
 

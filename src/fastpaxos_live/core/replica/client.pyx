@@ -173,7 +173,7 @@ cdef struct Client:         # a connection to this replica, or one that a peer f
     uint8_t attempt         # which try is executed: TRY_FIRST and so on
     # Its scripts (scripts.pyx).
     uint8_t awaits_script   # it is in Scripts.waiting
-    uint8_t is_held_back    # it is in Scripts.held_back
+    uint8_t is_held_back    # it is in the queue for room (room.pyx)
     # Its reads at a follower (follower_reads.pyx).
     uint64_t read_index     # they wait until this instance is applied
     uint64_t indexed_at     # when that was taken; 0: there is none, or the master may have shown this client more

@@ -136,7 +136,7 @@ cdef void replica_check(ReplicaState *replica) noexcept nogil:
     check_list(&replica.ready, IN_READY)
     check_list(&replica.waiting, IN_WAITING)
     check_list(&replica.scripts.waiting, IN_WAITING)
-    check_list(&replica.scripts.held_back, IN_WAITING)
+    check_list(&replica.room.clients, IN_WAITING)
     check_list(&replica.held, IN_HELD)
     check_list(&replica.blocked, IN_BLOCKED)
     check_list(&replica.local_touched, IN_TOUCHED)

@@ -11,7 +11,6 @@ cdef enum Phase:  # only the first one lasts beyond a turn
 
 cdef struct Scripts:
     Buf waiting      # clients with a script, or a request that needs the copies
-    Buf held_back    # clients with a write that must not delay those in `waiting`
     int phase        # a value of Phase
     uint32_t ran     # requests in the open batch
     bint yields      # the last ones left no room for the writes, so these get the next batch
@@ -21,7 +20,6 @@ cdef struct Scripts:
 
 cdef void scripts_free(Scripts *scripts) noexcept nogil:
     list_drop(&scripts.waiting)
-    list_drop(&scripts.held_back)
     if scripts.workspace != NULL:
         workspace_free(scripts.workspace)
 
@@ -33,13 +31,17 @@ cdef inline bint scripts_are_delayed(const ReplicaState *replica) noexcept nogil
     return not (phase == JOINING or (phase == GATHERING and replica.open.count))
 
 
+cdef inline bint scripts_await_memory(ReplicaState *replica) noexcept nogil:
+    return replica_is_over_memory(replica) and not replica_is_memory_full(replica)
+
+
 cdef bint scripts_admit(ReplicaState *replica, Client *c) noexcept nogil:
     # Run a request on the copies, refuse it, or let it wait. Return False in the last case.
     cdef Scripts *scripts = &replica.scripts
     cdef bint is_long = c.request.needs & NEEDS_LONG_STEP != 0
     debug_expect(replica_serving(replica), b"only the master runs scripts")
-    if replica_is_over_memory(replica) and not replica_is_memory_full(replica):
-        return replica_wait_for_expiry(replica, c)
+    if scripts_await_memory(replica):
+        return replica_wait_for_memory(replica, c)
     if c.pending and c.hooked_bytes > HOOKED_BYTES_MAX:
         return False   # applying a batch can't pause for a client that does not read
     if is_long and long_step_must_wait(replica):
@@ -83,9 +85,7 @@ cdef bint scripts_hold_back(ReplicaState *replica, Client *c) noexcept nogil:
     debug_expect(buf_size(&replica.scripts.waiting) > 0, b"a write is held back only for scripts")
     if not replica.scripts.ran and not scripts_may_run(replica) and replica_is_overdue(replica, c):
         return replica_refuse_overdue(replica, c)
-    if not c.is_held_back:
-        c.is_held_back = True
-        client_push(&replica.scripts.held_back, c)
+    room_join(replica, c)
     return request_park(replica, c, WAITS_SCRIPTS)
 
 
@@ -199,7 +199,6 @@ cdef bint scripts_fill(ReplicaState *replica) noexcept nogil:
     # must be sealed in this turn.
     cdef Scripts *scripts = &replica.scripts
     cdef uint64_t work = replica.work
-    cdef Client *c
     expect(scripts.phase == GATHERING and not scripts.ran, b"a batch of scripts must not outlast its turn")
     if not replica_serving(replica):
         scripts_release(replica)
@@ -208,8 +207,11 @@ cdef bint scripts_fill(ReplicaState *replica) noexcept nogil:
         return True
     if not scripts_may_run(replica):
         return log_is_late(&replica.log)   # entries that only advance the log time must not delay the scripts, either
+    if scripts_await_memory(replica):   # they keep their place, or the writes before them would take it each time
+        replica_force_entry(replica)
+        return replica.long_steps.phase != LONG_ANNOUNCED
     replica.work = 0
-    if not scripts.yields or not buf_size(&scripts.held_back):
+    if not scripts.yields or not room_is_awaited(replica):
         with gil:   # once for all of them
             scripts_run_waiting(replica)
     scripts.yields = scripts.ran and scripts_leave_no_room(replica)
@@ -220,12 +222,8 @@ cdef bint scripts_fill(ReplicaState *replica) noexcept nogil:
         replica.work += work
         return False
     scripts.phase, replica.work = JOINING, 0
-    while buf_size(&scripts.held_back) and not replica_is_busy(replica):
-        c = client_pop(&scripts.held_back)
-        c.is_held_back = False
-        replica_run(replica, c)
-        client_unref(c)
-    if not scripts.ran or not buf_size(&scripts.waiting):
+    room_serve(replica)
+    if not buf_size(&scripts.waiting) or not (scripts.ran or replica.open.count):   # else they keep their order
         scripts_release(replica)
     scripts.phase, scripts.ran = GATHERING, 0
     replica.work += work
@@ -258,9 +256,12 @@ cdef void scripts_release(ReplicaState *replica) noexcept nogil:
     # Let all these clients try again, so that they notice a timeout or another master.
     cdef Scripts *scripts = &replica.scripts
     cdef Client *c
+    cdef size_t at
     debug_expect(scripts.phase != RUNNING, b"clients must stay listed while their scripts run")
-    while buf_size(&scripts.waiting) or buf_size(&scripts.held_back):
-        c = client_pop(&scripts.waiting if buf_size(&scripts.waiting) else &scripts.held_back)
-        c.awaits_script = c.is_held_back = False
+    while buf_size(&scripts.waiting):
+        c = client_pop(&scripts.waiting)
+        c.awaits_script = False
         replica_queue(replica, c)   # it may wait for something else by now
         client_unref(c)
+    for at in range(buf_size(&replica.room.clients) // sizeof(Client *)):
+        replica_queue(replica, room_client(&replica.room, at))

@@ -59,6 +59,7 @@ cdef struct ReplicaState:
     # Scheduling.
     Buf ready                              # clients that can run
     Buf waiting                            # clients that wait for admission, or for a master; retried once a turn
+    RoomQueue room                         # the order of the writes that wait for room
     size_t ahead                           # clients at the head of `ready` that come before those of `waiting`
     uint64_t work                          # work units since the feeds of this turn began, or since its scheduling did
     uint64_t call_work                     # work units for requests that the driver answers, since the last turn
@@ -145,6 +146,7 @@ cdef void replica_free(ReplicaState *replica) noexcept nogil:
     waiters_free(replica)
     list_drop(&replica.ready)
     list_drop(&replica.waiting)
+    list_drop(&replica.room.clients)
     list_drop(&replica.held)
     list_drop(&replica.local_touched)
     list_drop(&replica.forwarded_touched)
@@ -290,6 +292,8 @@ cdef void replica_schedule(ReplicaState *replica) noexcept nogil:
     if replica.waiters.count:
         blocking_turn(replica)
     if not replica.ahead:
+        if room_is_awaited(replica):
+            room_serve(replica)
         replica_retry_waiting(replica)
     while True:
         while not replica_is_busy(replica):
@@ -302,6 +306,8 @@ cdef void replica_schedule(ReplicaState *replica) noexcept nogil:
                 replica.ahead -= 1
             replica_run(replica, c)
             client_unref(c)
+        if room_is_awaited(replica):
+            room_serve(replica)
         if db_unlikely(replica.waiters.keys_count != 0) and waiters_serve(replica):
             continue
         if db_unlikely(replica.scripts.waiting.end != 0) and not scripts_fill(replica):

@@ -5,7 +5,8 @@
 3. `admit_level`, if it is above the level that the cell is known to have: refuse it, wait, or let the master decide.
    Then `route`, at a replica that is not the master: redirect it, forward it, or wait for a master.
 4. `admit_write`, at the master: the disk is full; the memory is full; it has a script, or scripts wait
-   (`scripts.py`); the batch or the replies of the batch are full, so it waits, up to write_timeout.
+   (`scripts.py`); the batch or its replies are full, or others wait for room (`_room.py`), so it waits, up to
+   write_timeout.
 5. `admit_read`, `admit_deferred_read`: the replies of the batch are full.
 
 The bounds of a request refuse nothing, since they are often far too high. If they exceed a limit on time, bytes or
@@ -59,6 +60,7 @@ from ..log.paxos import PaxosLog
 from ..store.databases import Databases
 from . import connection as machine
 from ._marks import mark_write
+from ._room import RoomQueue
 from ._watched_keys import renew
 from .batch import Batches
 from .client import (
@@ -112,6 +114,7 @@ class Admission:
         self.with_scripts: Callable[[Client], bool | None]  # `Scripts` sets it
         self._may_evict: Callable[[], bool] = lambda: False  # `Eviction` sets it
         self._clustering = batches._clustering
+        self._room = RoomQueue(scheduler, batches)
 
     # --- 1. after parsing
     def admit_request(self, client: Client, oversized: bool = False) -> bool:
@@ -200,8 +203,9 @@ class Admission:
             return done
         full = len(batch.body) + batch._marks_bytes >= self.config["batch_bytes"]
         full = full or self.log.is_late() or self.may_exceed_memory()
+        full = full or self._room.is_ahead() and not self.is_over_memory()  # above it, this write needs no memory
         if client.reply_bound and (full or batch.lacks_space(client.reply_bound, client.waiting_since)):
-            return self.wait(client)  # to compute the bound again may take long
+            return self._wait_for_room(client)  # to compute the bound again may take long
         if self._is_too_costly(operation):
             return not client.pending and self._take_costly(client)  # its own writes may make values shorter
         bound = replied = 0  # bytes that it may process, and of its reply
@@ -220,7 +224,7 @@ class Admission:
         if full or not batch.reserve(bound, client.waiting_since):
             self._leave_out(operation)
             client.reply_bound = bound
-            return self.wait(client)
+            return self._wait_for_room(client)
         self.admitted_at = self.clock.now
         size = op_size(operation, 0)
         batch.body += self._enter(client, batch, replied)[:size]
@@ -268,7 +272,7 @@ class Admission:
 
     def _refuse_memory(self, client: Client) -> bool:
         if not self.is_memory_full():
-            return self.wait_for_expiry(client)  # each log entry removes some expired keys, or evicts some
+            return self._wait_for_memory(client)
         done = self.refuse(client, ERR_EXEC_MEMORY if is_exec(client) else ERR_MEMORY)
         self.refused_memory += done
         return done
@@ -365,6 +369,20 @@ class Admission:
             return self._refuse_overdue(client)
         return self.scheduler.park(client, _WAITS_TURN)
 
+    def _wait_for_room(self, client: Client) -> bool:
+        if self.is_overdue(client):
+            return self._refuse_overdue(client)
+        if client.batch is not self.batches.open:  # else it has had its share
+            self._room.join(client)
+        return self.scheduler.park(client, _WAITS_TURN)
+
+    def _wait_for_memory(self, client: Client) -> bool:
+        self._force_entry()  # each log entry removes some expired keys, or evicts some
+        return self._wait_for_room(client)
+
+    def _force_entry(self) -> None:
+        self.batches.open.force |= not self.batches._holds_time()
+
     def _refuse_overdue(self, client: Client) -> bool:
         return self.refuse(client, ERR_NO_LONG_STEP if client.needs & _NEEDS_LONG_STEP else ERR_NOT_DONE[TIMED_OUT])
 
@@ -388,7 +406,7 @@ class Admission:
 
     def wait_for_expiry(self, client: Client) -> bool:
         """Retry the request after a log entry has advanced the log time."""
-        self.batches.open.force |= not self.batches._holds_time()
+        self._force_entry()
         return self.wait(client)
 
 

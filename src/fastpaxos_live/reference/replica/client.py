@@ -297,7 +297,7 @@ class Client:
     needs: int = 0  # bits: _NEEDS_SCRIPT and so on
     has_read: bool = False  # its script may have read keys, which CLIENT TRACKING must note
     awaits_script: bool = False  # it is in `Scripts.waiting`
-    is_held_back: bool = False  # it is in `Scripts.held_back`
+    is_held_back: bool = False  # it is in the queue for room (_room.py)
     # Its reads at a follower (follower_reads.py).
     read_index: int = 0  # they wait until this instance is applied
     indexed_at: int = 0  # when that was taken; 0: there is none, or the master may have shown this client more

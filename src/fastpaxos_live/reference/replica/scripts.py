@@ -48,7 +48,7 @@ class Scripts:
         self.config, self.clock, self.log, self.dbs, self.scheduler = config, clock, log, dbs, scheduler
         self.batches, self.admission, self.new_workspace = batches, admission, new_workspace
         self.waiting: deque[Client] = deque()  # clients with a script, or a request that needs the copies
-        self.held_back: deque[Client] = deque()  # clients with a write that must not delay those in `waiting`
+        self.held_back = admission._room.clients  # there a write waits that must not delay those in `waiting`
         self.phase = GATHERING
         self.ran = 0  # requests in the open batch
         self.yields = False  # the last ones left no room for the writes, so these get the next batch
@@ -68,8 +68,8 @@ class Scripts:
 
     def _admit(self, client: Client) -> bool:
         admission, batch, is_long = self.admission, self.batches.open, client.needs & _NEEDS_LONG_STEP
-        if admission.is_over_memory() and not admission.is_memory_full():
-            return admission.wait_for_expiry(client)
+        if self._awaits_memory():
+            return admission._wait_for_memory(client)
         if client.pending and client.hooked_bytes > HOOKED_BYTES_MAX:
             return False  # applying a batch can't pause for a client that does not read
         if is_long and self._long_steps.must_wait():
@@ -104,10 +104,11 @@ class Scripts:
     def _hold_back(self, client: Client) -> bool:
         if not self.ran and not self._is_drained() and self.admission.is_overdue(client):
             return self.admission._refuse_overdue(client)
-        if not client.is_held_back:
-            client.is_held_back = True
-            self.held_back.append(client)
+        self.admission._room.join(client)
         return self.scheduler.park(client, _WAITS_SCRIPTS)
+
+    def _awaits_memory(self) -> bool:
+        return self.admission.is_over_memory() and not self.admission.is_memory_full()
 
     def _is_drained(self) -> bool:
         return self.log.may_propose() and self.log.applied() == self.log.proposed() and not self.log.is_late()
@@ -202,6 +203,9 @@ class Scripts:
             return True
         if not self._is_drained():
             return self.log.is_late()  # entries that only advance the log time must not delay the scripts, either
+        if self._awaits_memory():  # they keep their place, or the writes before them would take the memory each time
+            self.admission._force_entry()
+            return self._long_steps.phase != ANNOUNCED
         spent, self.scheduler.spent = self.scheduler.spent, 0
         if not self.yields or not self.held_back:
             self._run_scripts(run)
@@ -213,11 +217,8 @@ class Scripts:
             self.scheduler.spent += spent
             return False
         self.phase, self.scheduler.spent = JOINING, 0
-        while self.held_back and not self.scheduler.is_busy():
-            client = self.held_back.popleft()
-            client.is_held_back = False
-            run(client)
-        if not self.ran or not self.waiting:
+        self.admission._room.serve(run)
+        if not self.waiting or not (self.ran or self.batches.open.count):  # else they keep their order behind the entry
             self.release()
         self.phase, self.ran = GATHERING, 0
         self.scheduler.spent += spent
@@ -240,11 +241,12 @@ class Scripts:
 
     def release(self) -> None:
         """Let all these clients try again, so that they notice a timeout or another master."""
-        for clients in (self.waiting, self.held_back):
-            while clients:
-                client = clients.popleft()
-                client.awaits_script = client.is_held_back = False
-                self.scheduler.queue(client)  # it may wait for something else by now
+        while self.waiting:
+            client = self.waiting.popleft()
+            client.awaits_script = False
+            self.scheduler.queue(client)  # it may wait for something else by now
+        for client in self.held_back:
+            self.scheduler.queue(client)
 
 
 def _watches(client: Client) -> bool:

@@ -190,10 +190,12 @@ class ReplicaState:
         if self.waiters.all:
             self.blocking.turn(self.requests.is_stopping)
         if not scheduler.ahead:
+            self.admission._room.serve(self.requests.run)
             scheduler.retry_waiting()
         while True:
             while scheduler.ready and not scheduler.is_busy():
                 self.requests.run(scheduler.pop())
+            self.admission._room.serve(self.requests.run)
             if self.waiters.keys and self.waiters.serve():
                 continue
             if self.scripts.waiting and not self.scripts.fill(self.requests.run):
