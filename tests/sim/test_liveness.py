@@ -137,7 +137,7 @@ def test_a_backlog_may_take_long_while_it_shrinks(monkeypatch: pytest.MonkeyPatc
     monkeypatch.setattr(world_module, "LIVENESS_US", 1_000_000)
     stay_broken(monkeypatch, {})
     if case == "unexcused":
-        monkeypatch.setattr(Simulation, "_backlog_us", lambda self, answered: 0)
+        monkeypatch.setattr(Simulation, "_backlog_us", lambda self, backlog: 0)
     world = Simulation(0, load_core("cython"), 2.0, draw=narrow)
     if case == "stuck":
         for node in world.nodes[1:]:

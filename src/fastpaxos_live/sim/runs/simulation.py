@@ -301,10 +301,10 @@ class Simulation:
         if self.broken:  # a flapping one may be master, and cut off just now
             patience = max(patience, self.end - self.heal_at + int(PERIODS[1] * self.plan.silence_us_max))
         if not self.plan.doomed:
-            backlog, completed = sum(len(client.asked) for client in self.clients), self.completed
+            backlog = [request for client in self.clients for request in client.asked]
             self._await(
                 lambda: self._problem() or tolerance.missing(), patience, "not live",
-                lambda: self._transfer_us() + self._backlog_us(min(backlog, self.completed - completed)))
+                lambda: self._transfer_us() + self._backlog_us(backlog))
             self._check_churn()
             voters = self.members.voters
             lost = [id for id in voters if id in self.broken or self.nodes[id].damage]
@@ -338,10 +338,11 @@ class Simulation:
         sizes = [node.host.transfers.receiver.size for node in self.nodes[1:] if node.replica is not None]
         return max(sizes, default=0) // PART_BYTES * 2 * self.plan.disk_us[1]
 
-    def _backlog_us(self, answered: int) -> int:
-        # Returns the time for requests that were waiting when the run should have ended. Only successes count, so a
-        # cell that serves nobody gains none.
-        return answered * self.plan._write_us()
+    def _backlog_us(self, backlog: list[Request]) -> int:
+        # Returns the time that the cell has needed for the requests that were unanswered when the run should have
+        # ended: until the last success, and no more than a write may take for each. So a stall gains none.
+        times = [request.answered for request in backlog if request.answered != FOREVER]
+        return min(max(times, default=self.end) - self.end, len(times) * self.plan._write_us())
 
     def _format_disks(self) -> None:
         for node in self.nodes[1:]:
