@@ -55,7 +55,7 @@ class Config(TypedDict, total=False):
     needs_map: bool  # without the map of a cluster it serves no keys (absent: it does)
     eviction: int  # the policy until `choose_eviction`, for revision 0 (absent: none)
     feed_bytes: int  # memory for the latest changes of keys (absent: FEED_BYTES)
-    work_max: int  # work for clients' requests in the feeds of a turn, and again in `turn` (absent: WORK_MAX)
+    work_max: int  # work for requests in the feeds of a turn, and again for each queue of `turn` (absent: WORK_MAX)
     step_cost_max: int  # of a request on the copies, in a step that is not announced (absent: SCRIPT_COST_MAX)
     busy_us_max: int  # how long a request may run in a step that is announced (absent or 0: there are none)
     apply_work_max: int  # `apply_work` in a turn after which peers' entries wait (absent: APPLY_WORK_MAX)

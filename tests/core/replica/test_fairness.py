@@ -91,6 +91,31 @@ def test_no_mix_of_clients_starves_one(core, seed):
     assert max(cell.waits().values()) <= (3 + window) * len(cell.clients)
 
 
+def test_readers_that_use_up_each_turn_do_not_slow_down_the_queue(core):
+    cell = Crowd(core, window=4, batch_bytes=4096, work_max=4096)
+    cell.held |= set(cell.ids)
+    for _ in range(16):
+        cell.join("master", WRITES["SET"], 12)
+    readers = [cell.join("master", lambda key: READ, 10) for _ in range(16)]
+    single = cell.join("master", WRITES["SET"], 1)
+    for turn in range(400):
+        if turn == 100:
+            cell.held.clear()
+        cell.send()
+        cell.step()
+    assert cell.answered[single] >= 8
+    assert min(cell.answered[reader] for reader in readers) >= 8
+
+
+def test_writes_take_turns_while_the_memory_is_full(core):
+    cell = Crowd(core, window=1, batch_bytes=1000)
+    cell.must(cell.master(), b"SETRANGE long 50000 x")
+    cell.replicas[cell.master()].limit_memory(20_000)
+    for depth in (40, 40, 40, 1):
+        cell.join("master", lambda key: request(b"DEL", VALUE), depth)
+    assert max(cell.waits().values()) <= 12
+
+
 @pytest.mark.sample(4)
 @pytest.mark.parametrize("work_max", range(2000, 2600, 50))
 def test_the_end_of_a_turn_costs_nobody_the_place(core, work_max):
@@ -102,8 +127,8 @@ def test_the_end_of_a_turn_costs_nobody_the_place(core, work_max):
         cell.run(10_000)
     cell.held.clear()
     order = []
-    while len(order) < 8:
-        cell.until(lambda: len(+cell.answered) > len(order))
+    for _ in range(100):
+        cell.step()
         order += sorted((+cell.answered).keys() - order)
     assert order == [*cell.clients]
 

@@ -151,8 +151,7 @@ cdef bint admit_write(ReplicaState *replica, Client *c) noexcept nogil:
         return scripts_hold_back(replica, c)
     full = batch_size(b) - VALUE_BYTES >= replica.settings.batch_bytes
     full = full or log_is_late(&replica.log) or replica_may_exceed_memory(replica)
-    if room_is_awaited(replica) and not replica_is_over_memory(replica):   # above it, this write needs no memory
-        full = full or room_is_ahead(replica)
+    full = full or (room_is_awaited(replica) and room_is_ahead(replica))
     if c.request.reply_bound and (full or batch_lacks_space(b, c.request.reply_bound, c.request.waiting_since)):
         return replica_wait_for_room(replica, c)   # to compute the bound again may take long
     if replica_is_too_costly(replica, c):
@@ -400,6 +399,7 @@ cdef bint replica_wait_for_room(ReplicaState *replica, Client *c) noexcept nogil
 
 cdef bint replica_wait_for_memory(ReplicaState *replica, Client *c) noexcept nogil:
     replica_force_entry(replica)   # each log entry removes some expired keys, or evicts some
+    replica.room.awaits_memory = True
     return replica_wait_for_room(replica, c)
 
 

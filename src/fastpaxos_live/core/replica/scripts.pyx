@@ -209,7 +209,7 @@ cdef bint scripts_fill(ReplicaState *replica) noexcept nogil:
         return log_is_late(&replica.log)   # entries that only advance the log time must not delay the scripts, either
     if scripts_await_memory(replica):   # they keep their place, or the writes before them would take it each time
         replica_force_entry(replica)
-        return replica.long_steps.phase != LONG_ANNOUNCED
+        return True
     replica.work = 0
     if not scripts.yields or not room_is_awaited(replica):
         with gil:   # once for all of them

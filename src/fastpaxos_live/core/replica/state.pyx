@@ -286,14 +286,17 @@ cdef void replica_schedule(ReplicaState *replica) noexcept nogil:
     # Retry the waiting clients once all that were ready have had their turn. Earlier, the two groups would alternate
     # forever; later, a client that always has more requests would starve them.
     cdef Client *c
+    cdef uint64_t work
     replica.work = 0
     if db_unlikely(replica.waiters.wants_turn):
         replica.waiters.wants_turn, replica.waiters.turns = False, replica.waiters.turns + 1
     if replica.waiters.count:
         blocking_turn(replica)
+    if room_is_awaited(replica):
+        work = replica.work
+        room_serve(replica)
+        replica.work = work   # no write passes that queue, so it has its own budget, and waits for no reader
     if not replica.ahead:
-        if room_is_awaited(replica):
-            room_serve(replica)
         replica_retry_waiting(replica)
     while True:
         while not replica_is_busy(replica):

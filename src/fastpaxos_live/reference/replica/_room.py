@@ -1,7 +1,7 @@
 """The queue of clients whose write waits for room: in the open batch, in memory, or behind scripts.
 
-The first one takes as much of a batch as it can fill. It joins the queue again only when that batch is proposed, and so
-behind all that it has left no room. A write thus waits for at most one batch of each client before it.
+The first one takes as much of a batch as it can fill. It joins the queue again only when that batch is proposed, so it
+comes behind the clients for which it left no room. A write thus waits for at most one batch of each client before it.
 
 The queue only decides the order. Its clients are parked like others, and so notice a timeout or another master. One
 whose request has ended meanwhile leaves when it is the first.
@@ -23,10 +23,14 @@ class RoomQueue:
         self.clients: deque[Client] = deque()
         self._is_served = False  # the running client is the first one
         self._stays = False  # it still finds no room
+        self.awaits_memory = False  # a write has had to wait for eviction or expiry since the first one last began
 
-    def is_ahead(self) -> bool:
-        """Return whether the running client must let the queue go first: not if that only lacks space for a reply."""
-        if not self.clients or self._is_served:
+    def is_ahead(self, is_over_memory: bool) -> bool:
+        """Return whether the running client must let the queue go first.
+
+        It need not if the queue waits for memory, of which this write needs none, or for space for a reply.
+        """
+        if not self.clients or self._is_served or self.awaits_memory and is_over_memory:
             return False
         return not self._batches.open.lacks_space(self.clients[0].reply_bound, self.clients[0].waiting_since)
 
@@ -41,7 +45,7 @@ class RoomQueue:
         """Run the clients in order, until one finds no room, or the turn has done enough."""
         self._is_served = True
         while self.clients and not self._scheduler.is_busy():
-            client, self._stays = self.clients[0], False
+            client, self._stays, self.awaits_memory = self.clients[0], False, False
             run(client)
             if self._stays or client.connection == CONNECTION_DELAYED and client.waiting_since:
                 break

@@ -203,7 +203,7 @@ class Admission:
             return done
         full = len(batch.body) + batch._marks_bytes >= self.config["batch_bytes"]
         full = full or self.log.is_late() or self.may_exceed_memory()
-        full = full or self._room.is_ahead() and not self.is_over_memory()  # above it, this write needs no memory
+        full = full or self._room.is_ahead(self.is_over_memory())
         if client.reply_bound and (full or batch.lacks_space(client.reply_bound, client.waiting_since)):
             return self._wait_for_room(client)  # to compute the bound again may take long
         if self._is_too_costly(operation):
@@ -378,6 +378,7 @@ class Admission:
 
     def _wait_for_memory(self, client: Client) -> bool:
         self._force_entry()  # each log entry removes some expired keys, or evicts some
+        self._room.awaits_memory = True
         return self._wait_for_room(client)
 
     def _force_entry(self) -> None:

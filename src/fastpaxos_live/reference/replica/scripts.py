@@ -205,7 +205,7 @@ class Scripts:
             return self.log.is_late()  # entries that only advance the log time must not delay the scripts, either
         if self._awaits_memory():  # they keep their place, or the writes before them would take the memory each time
             self.admission._force_entry()
-            return self._long_steps.phase != ANNOUNCED
+            return True
         spent, self.scheduler.spent = self.scheduler.spent, 0
         if not self.yields or not self.held_back:
             self._run_scripts(run)

@@ -189,8 +189,10 @@ class ReplicaState:
             self.waiters._turns += 1
         if self.waiters.all:
             self.blocking.turn(self.requests.is_stopping)
+        spent = scheduler.spent
+        self.admission._room.serve(self.requests.run)
+        scheduler.spent = spent  # no write passes that queue, so it has its own budget, and waits for no reader
         if not scheduler.ahead:
-            self.admission._room.serve(self.requests.run)
             scheduler.retry_waiting()
         while True:
             while scheduler.ready and not scheduler.is_busy():

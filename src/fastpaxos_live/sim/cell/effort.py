@@ -13,8 +13,9 @@ class Effort:
 
     def __init__(self, replica: int, most: int, has_scripts: bool = False) -> None:
         """Begin without any work; `most` is the setting work_max."""
-        # The feeds and the scheduled clients have that much each. So have scripts, and the writes that they held back.
-        self._budgets = 4 if has_scripts else 2
+        # The feeds, the writes that wait for room and the scheduled clients have that much each. So have scripts, and
+        # the writes that they held back.
+        self._budgets = 5 if has_scripts else 3
         self._replica = replica
         self._most = most
         self._total = 0

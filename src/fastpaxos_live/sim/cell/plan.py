@@ -90,7 +90,7 @@ class Plan:
     patience_us: int = 0  # silence of a master until others run for election; 0: a lease
     value_bytes_max: int = 1 << 20  # the largest argument of a request
     memory_bytes_max: int = 0  # for the store; 0: no limit
-    work_max: int = 1 << 20  # work for clients in the feeds of a turn, and again in its step
+    work_max: int = 1 << 20  # work for clients in the feeds of a turn, and again for each queue of its step
     bandwidth: int = 0  # bytes per second of each connection between replicas, each way; 0: enough
     send_bytes: int = 4 << 20  # bytes under way or unread, each way, at which a connection is full
     distance_us: int = 0  # added to the delay of each message between the last replica and another one
