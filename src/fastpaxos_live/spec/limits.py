@@ -37,7 +37,7 @@ HANDOVER_DOUBLINGS = 3  # each such time-out doubles the time for its next attem
 # A follower lags if it lacks log entries that are older than both this time and this many lease durations.
 LAG_US_MIN = 2_000_000
 LAG_LEASES = 8
-WORK_MAX = 1 << 20  # budget of one turn for new client input, and again for resumed requests: bytes read and replied
+WORK_MAX = 1 << 20  # budget of one turn for new client input, and again for each queue: bytes read and replied
 WORK_REQUEST = 256  # counted besides for each request
 WORK_ARGUMENT = 64  # counted for each argument of a request
 WORK_TRY = 64  # counted for each visit to a client
