@@ -25,6 +25,14 @@ class Effort:
         """Count bytes of a client that are fed: the replica can't avoid that work."""
         self._fed += size + WORK_TRY
 
+    def _end_feeds(self, total: int, heaviest: int) -> None:
+        # Checked apart, since the budgets of queues that are empty would hide an excess.
+        work = total - self._total
+        if work > self._fed + self._most + heaviest + WORK_TRY:
+            raise Violation(
+                f"the feeds of a turn of replica {self._replica} did {work} of work for requests, and {self._most} "
+                "is enough")
+
     def end_turn(self, total: int, heaviest: int) -> bool:
         """Check the turn by the result of `Replica.effort`; return whether there may be more to do at once."""
         if total == self._total and not self._fed:

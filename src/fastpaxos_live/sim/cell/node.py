@@ -640,6 +640,8 @@ class Node:
         if replica is None:
             return
         turns.in_turn = False
+        if self.effort._fed:
+            self.effort._end_feeds(*replica.effort())
         replica.turn(boot, wall)
         total, heaviest = replica.effort()
         if self.effort.end_turn(total, heaviest):
