@@ -162,3 +162,17 @@ def test_masters_that_come_and_go_are_noticed() -> None:
     settled.elected += [(settled.end, 1)] * (CHANGES_MAX + 1)
     with pytest.raises(Violation, match="the mastership changed"):
         settled._check_churn()
+
+
+def test_a_stopped_replica_that_waits_for_its_disk_owes_no_reply() -> None:
+    def eager(random: Random) -> Plan:
+        return replace(
+            calm(random), replicas=1, drift_ppm=(0,), wall_offset_ms=(0,), eager=1.0, arrival_us=20_000,
+            stays_us=60_000_000, wait_master_us=480_000, write_timeout_us=240_000)
+
+    world = Simulation(0, load_core("cython"), 6.0, draw=eager)
+    node = world.nodes[1]
+    world.at(500_000, setattr, node, "disk_hangs_until", world.heal_at)
+    world.at(500_000, node.stop, lambda: None)
+    world.at(world.heal_at + 100_000, node.start)
+    assert world.run().violation is None

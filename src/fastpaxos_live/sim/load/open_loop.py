@@ -154,7 +154,8 @@ class OpenLoopClient(Client):
             self._next_node()
             self._leave()
             return
-        if link.silent and not link.ended:
+        # A real replica closes its connections before it waits for the disk. Here they last until the process ends.
+        if link.silent and not link.ended and not node.halted:
             since = max(asked, self.progress, node.paused_until, node.stalled_until, link.read_at)
             if world.now > since + world.plan.answer_us:
                 what = f"{self.asked[0]} gets no answer" if self.asked else f"client {self.id} gets no end"
