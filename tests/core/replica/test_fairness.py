@@ -91,7 +91,7 @@ def test_no_mix_of_clients_starves_one(core, seed):
     assert max(cell.waits().values()) <= (3 + window) * len(cell.clients)
 
 
-def test_readers_that_use_up_each_turn_do_not_slow_down_the_queue(core):
+def test_readers_that_use_up_each_turn_do_not_stall_the_queue(core):
     cell = Crowd(core, window=4, batch_bytes=4096, work_max=4096)
     cell.held |= set(cell.ids)
     for _ in range(16):
