@@ -295,7 +295,7 @@ cdef void replica_schedule(ReplicaState *replica) noexcept nogil:
     if room_is_awaited(replica):
         work = replica.work
         room_serve(replica)
-        replica.work = work   # no write passes that queue, so it has its own budget, and waits for no reader
+        replica.work = work   # new writes wait behind that queue, so it has a budget that readers can't use up
     if not replica.ahead:
         replica_retry_waiting(replica)
     while True:

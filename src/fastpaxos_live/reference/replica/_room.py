@@ -1,7 +1,8 @@
 """The queue of clients whose write waits for room: in the open batch, in memory, or behind scripts.
 
 The first one takes as much of a batch as it can fill. It joins the queue again only when that batch is proposed, so it
-comes behind the clients for which it left no room. A write thus waits for at most one batch of each client before it.
+comes behind the clients for which it left no room. A write thus waits for one batch of each client before it, and for
+the entries that evict keys for them.
 
 The queue only decides the order. Its clients are parked like others, and so notice a timeout or another master. One
 whose request has ended meanwhile leaves when it is the first.

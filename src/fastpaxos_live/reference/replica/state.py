@@ -191,7 +191,7 @@ class ReplicaState:
             self.blocking.turn(self.requests.is_stopping)
         spent = scheduler.spent
         self.admission._room.serve(self.requests.run)
-        scheduler.spent = spent  # no write passes that queue, so it has its own budget, and waits for no reader
+        scheduler.spent = spent  # new writes wait behind that queue, so it has a budget that readers can't use up
         if not scheduler.ahead:
             scheduler.retry_waiting()
         while True:

@@ -340,7 +340,7 @@ class Simulation:
 
     def _backlog_us(self, backlog: list[Request]) -> int:
         # Returns the time that the cell has needed for the requests that were unanswered when the run should have
-        # ended: until the last success, and no more than a write may take for each. So a stall gains none.
+        # ended: until the last success, and no more than a write may take for each. So a lasting stall gains none.
         times = [request.answered for request in backlog if request.answered != FOREVER]
         return min(max(times, default=self.end) - self.end, len(times) * self.plan._write_us())
 
