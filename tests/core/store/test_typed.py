@@ -294,6 +294,20 @@ def test_a_flipped_bit_is_found(core: str, kind: str, finder: str) -> None:
         assert probe.fault()[:3] == (FAULT_VALUE, 0, b"k")
 
 
+@CORES
+@pytest.mark.parametrize("kind", TYPES)
+def test_a_planted_fault_in_a_member_spares_the_copies_of_its_key(core: str, kind: str) -> None:
+    probe = new(core)
+    fill(probe, kind, "k", 130, 4)
+    whole = ask(probe, READS[kind])
+    assert ask(probe, "COPY k copy") == b":1\r\n"
+    flipped = probe.flip(0, 0, 201)[0].decode()
+    spared = "k" if flipped == "copy" else "copy"
+    assert ask(probe, READS[kind].replace("k", spared)) == whole and probe.fault() is None
+    ask(probe, READS[kind].replace("k", flipped))
+    assert probe.fault()[:3] == (FAULT_VALUE, 0, flipped.encode())
+
+
 def test_the_scrubber_takes_a_large_collection_in_the_same_bounded_steps_in_both_cores() -> None:
     steps = []
     for probe in map(new, KINDS):

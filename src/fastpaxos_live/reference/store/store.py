@@ -210,11 +210,16 @@ class Store(Tables):
         entry = self.peek(key)
         if entry is None or not entry.is_collection or self.checked(key) is None or self._shared.fault:
             return None
-        if writes and entry.trees and entry.trees.is_shared:
-            entry = self._entries[key] = entry._replace(trees=Trees(entry.trees.collection.share(), _due=_due(entry)))
+        if writes:
+            entry = self._unshare(key, entry)
         if entry.trees:
             self._shared.used[self, key] = entry.trees.collection
         return collection_of(entry)
+
+    def _unshare(self, key: bytes, entry: Entry) -> Entry:
+        if entry.trees and entry.trees.is_shared:
+            entry = self._entries[key] = entry._replace(trees=Trees(entry.trees.collection.share(), _due=_due(entry)))
+        return entry
 
     def peek_collection(self, key: bytes) -> Collection | None:
         """Return the collection of a key for a look at its type and size, outside of any operation."""
@@ -441,7 +446,7 @@ class Store(Tables):
         """
         entry = self._entries[key]
         if entry.trees and entry.trees.collection.count and bit & 1:
-            entry.trees.collection.flip(bit >> 1)
+            collection_of(self._unshare(key, entry)).flip(bit >> 1)  # as the compiled core, which copies the leaf first
             return entry.deadline
         value = bytearray(entry.value)
         bit %= 8 * len(value) + 64
