@@ -308,6 +308,21 @@ def test_a_planted_fault_in_a_member_spares_the_copies_of_its_key(core: str, kin
     assert probe.fault()[:3] == (FAULT_VALUE, 0, flipped.encode())
 
 
+@CORES
+@pytest.mark.parametrize(("before", "after", "is_found"), [("PING", "DEL k", True), ("PEXPIRE k 5000", "PING", False)])
+def test_a_planted_fault_reaches_a_snapshot_until_the_key_changes(
+    core: str, before: str, after: str, is_found: bool
+) -> None:
+    probe = new(core)
+    fill(probe, "hash", "k", 130, 4)
+    assert probe.begin_snapshot()
+    ask(probe, before)
+    probe.flip(0, 0, 201)
+    ask(probe, after)
+    assert probe.step_snapshot()[0] == SNAPSHOT_MORE
+    assert (probe.step_snapshot()[0] == SNAPSHOT_GIVEN_UP) == is_found == (probe.fault() is not None)
+
+
 def test_the_scrubber_takes_a_large_collection_in_the_same_bounded_steps_in_both_cores() -> None:
     steps = []
     for probe in map(new, KINDS):

@@ -446,7 +446,12 @@ class Store(Tables):
         """
         entry = self._entries[key]
         if entry.trees and entry.trees.collection.count and bit & 1:
-            collection_of(self._unshare(key, entry)).flip(bit >> 1)  # as the compiled core, which copies the leaf first
+            # As in the compiled core, the fault spares copies, but not a snapshot that has yet to write this entry.
+            # Unlike there, it reaches the copies too in that case, since the snapshot may be reading the collection.
+            snapshot = self._shared.snapshot
+            if snapshot is None or Place(self._taken, *self.rank(key)) not in snapshot._old:
+                entry = self._unshare(key, entry)
+            collection_of(entry).flip(bit >> 1)
             return entry.deadline
         value = bytearray(entry.value)
         bit %= 8 * len(value) + 64
