@@ -447,9 +447,9 @@ class Store(Tables):
         entry = self._entries[key]
         if entry.trees and entry.trees.collection.count and bit & 1:
             # As in the compiled core, the fault spares copies, but not a snapshot that has yet to write this entry.
-            # Unlike there, it reaches the copies too in that case, since the snapshot may be reading the collection.
+            # Unlike there, it reaches the copies too in that case, since they and the snapshot hold one collection.
             snapshot = self._shared.snapshot
-            if snapshot is None or Place(self._taken, *self.rank(key)) not in snapshot._old:
+            if snapshot is None or self._part is None or Place(self._taken, *self.rank(key)) not in snapshot._old:
                 entry = self._unshare(key, entry)
             collection_of(entry).flip(bit >> 1)
             return entry.deadline
