@@ -214,6 +214,17 @@ def test_both_cores_write_the_state_in_which_a_snapshot_began(seed: int) -> None
     assert len({(probe.state(), probe.weighed()) for probe in probes}) == 1
 
 
+@CORES
+@pytest.mark.parametrize("line", ["FLUSHDB", "SELECT 1"])
+def test_a_snapshot_keeps_nothing_for_a_newer_key_of_the_same_name(core: str, line: str) -> None:
+    probe = new(core)
+    ask(probe, "SET k old")
+    assert probe.begin_snapshot() and ask(probe, line) == b"+OK\r\n"
+    kept = probe.kept()
+    assert ask(probe, "SET k new") == b"+OK\r\n" and ask(probe, "DEL k") == b":1\r\n"
+    assert probe.kept() == kept
+
+
 def test_a_snapshot_counts_the_nodes_that_only_it_still_has() -> None:
     probe = new("compiled")
     fill(probe, "list", "a", 10_000, 100)
@@ -296,8 +307,12 @@ def test_a_flipped_bit_is_found(core: str, kind: str, finder: str) -> None:
 
 @CORES
 @pytest.mark.parametrize("kind", TYPES)
-def test_a_planted_fault_in_a_member_spares_the_copies_of_its_key(core: str, kind: str) -> None:
+@pytest.mark.parametrize("is_flushed", [False, True])
+def test_a_planted_fault_in_a_member_spares_the_copies_of_its_key(core: str, kind: str, is_flushed: bool) -> None:
     probe = new(core)
+    if is_flushed:  # a snapshot has yet to write older keys of these names
+        ask(probe, "MSET k old copy old")
+        assert probe.begin_snapshot() and ask(probe, "FLUSHDB") == b"+OK\r\n"
     fill(probe, kind, "k", 130, 4)
     whole = ask(probe, READS[kind])
     assert ask(probe, "COPY k copy") == b":1\r\n"

@@ -370,7 +370,7 @@ class Store(Tables):
         self._after_removal(len(self._entries))
 
     def _remove(self, key: bytes, entry: Entry, *, value_stays: bool = False) -> None:
-        if self._shared.snapshot is not None:
+        if self._shared.snapshot is not None and self._part is not None:
             place = Place(self._taken, *self.rank(key))
             size = len(key) + len(entry.value) + trees_memory(entry)
             self._shared.snapshot.touch(place, size, value_stays=value_stays)
