@@ -1,16 +1,18 @@
 """The simulator knows which faults cost a replica its data, and starts only replicas that an operator could start."""
 
+from errno import EIO
 from typing import Any
 
 import pytest
 
 from fastpaxos_live.codec.frames import Member, members_encode
+from fastpaxos_live.disk.names import META
 from fastpaxos_live.disk.snapshots import snapshots
 from fastpaxos_live.peers.seats import Membership
 from fastpaxos_live.sim.cell.machine import Machine, founder_seat, seat_at
 from fastpaxos_live.sim.cell.node import Node
 from fastpaxos_live.sim.faults.context import FaultContext
-from fastpaxos_live.sim.faults.disk import power, rot_snapshot
+from fastpaxos_live.sim.faults.disk import fails_once, power, rot_snapshot, wipe
 from fastpaxos_live.sim.runs.case import Case
 from fastpaxos_live.sim.runs.simulation import Simulation
 from fastpaxos_live.spec.formats import LEARNER
@@ -44,6 +46,25 @@ def test_a_power_cut_without_fsync_costs_nothing_after_a_clean_stop(is_stopped: 
     outcome = world.run()
     assert (outcome.violation, node.kernel) == (None, 1)
     assert outcome.faults["renewed_power"] == (not is_stopped)
+
+
+@pytest.mark.parametrize("is_hopeless", [False, True])
+def test_a_replica_refuses_to_start_for_its_damage_but_not_for_a_passing_error(is_hopeless: bool) -> None:
+    world = calm_cell()
+    node = world.nodes[2]
+
+    def damage() -> None:
+        wipe(Aimed(world, "wipe#0"), node)
+        if is_hopeless:
+            node.disk.put(META, b"no file names its owner")
+            node.disk.files[META].unreadable = 0
+        fails_once(node, ["read", "sync"], OSError(EIO, "Input/output error"), 0)
+        node.start()
+
+    world.at(world.heal_at // 2, damage)
+    outcome = world.run()
+    assert (outcome.violation, outcome.faults["start_fails"]) == (None, 1)
+    assert (node.refused, outcome.faults["renewed_wipe"]) == (is_hopeless, not is_hopeless)
 
 
 def test_snapshots_that_rot_just_before_the_first_compaction_count_as_damage() -> None:

@@ -106,6 +106,24 @@ def test_a_master_that_is_deposed_in_its_first_turn_may_found_the_cell(monkeypat
 
 
 @pytest.mark.long
+@pytest.mark.parametrize("is_hopeless", [False, True])
+def test_a_lost_finish_is_repeated_unless_a_member_refuses_to_start(
+    is_hopeless: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    world, start_again = Case(641000024, seconds=10).world(), Node._start_again
+
+    def spoil(node: Node, error: Exception) -> None:
+        if is_hopeless and node.damage.startswith("finish"):
+            node.disk.put(META, b"no file names its owner")
+        start_again(node, error)
+
+    monkeypatch.setattr(Node, "_start_again", spoil)
+    outcome = world.run()
+    assert outcome.violation is None and outcome.faults["finish_repeated"]
+    assert (world.nodes[2].refused, world.levels.is_in_force(LEVEL_MAX)) == (is_hopeless, not is_hopeless)
+
+
+@pytest.mark.long
 @pytest.mark.parametrize("plan, seeds, wanted", [
     ("upgrade", 80, {"finish_accepted", "finish_repeated", "outdated_directory", "outdated_cell", "drained"}),
     ("heavy", 8, {"finish_accepted", "downgrade"}),

@@ -185,6 +185,7 @@ class Disk:
         self.block_bytes = block_bytes  # a power cut during a write may destroy up to this much
         self.files: dict[str, SimFile] = {}  # in the page cache
         self.trouble: Trouble | None = None
+        self._injected = 0  # errors that `trouble` has returned
         self.watch: Callable[[Disk], None] | None = None  # called after a process has renamed a file
         self._kept: dict[str, SimFile] = {}  # on the disk
         self._changes: list[Mapping[str, SimFile | None]] = []  # changes of names that were not synced; None: removed
@@ -198,11 +199,14 @@ class Disk:
     # --- faults
     def error(self, operation: str) -> Exception | None:
         """Return the exception that ends an operation of that name now, if any."""
-        return None if self.trouble is None else self.trouble(operation)
+        if self.trouble is None or (error := self.trouble(operation)) is None:
+            return None
+        self._injected += 1
+        return error
 
     def meet(self, operation: str) -> None:
         """Raise the exception that ends an operation of that name now, if any."""
-        if self.trouble is not None and (error := self.trouble(operation)) is not None:
+        if (error := self.error(operation)) is not None:
             raise error
 
     def release(self) -> None:

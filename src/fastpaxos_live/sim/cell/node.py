@@ -313,7 +313,7 @@ class Node:
 
     def _recover(self) -> Recovery | None:
         # None: it does not start, or not yet.
-        world = self.world
+        world, injected = self.world, self.disk._injected
         try:
             started = self._start_host()
         except (OSError, Died, NoSpaceToStart) as error:
@@ -328,7 +328,8 @@ class Node:
             self._event(t.CRASH, 0, 0, f"it refuses to start: {error}".encode())
             return None
         except REFUSALS as error:
-            if not self.damage and isinstance(error.__context__, OSError):  # a write has failed while it formatted
+            # An injected error passes. One that the damage causes, as in an unreadable sector, would come again.
+            if self.disk._injected > injected and isinstance(error.__context__, OSError):
                 self._start_again(error)
             else:
                 self._refuse(str(error))

@@ -437,8 +437,9 @@ class Simulation:
         is_lost = self.finished_in != self.check.views[master.id].reigns
         if is_lost and may_finish(master):
             self.count("finish_repeated")
-            if ask_to_finish(self, master) and self.broken:
-                return None
+            against = ask_to_finish(self, master)
+            if against and (self.broken or any(self.nodes[id].refused for id in against)):
+                return None  # a finish needs every voter
         return f"the upgrade is not finished at replica {master.id}"
 
     def _check_answers(self) -> None:
