@@ -6,6 +6,7 @@ from typing import Any
 import pytest
 
 from fastpaxos_live.codec.frames import Member, members_encode
+from fastpaxos_live.disk import datadir
 from fastpaxos_live.disk.names import META
 from fastpaxos_live.disk.snapshots import snapshots
 from fastpaxos_live.peers.seats import Membership
@@ -65,6 +66,26 @@ def test_a_replica_refuses_to_start_for_its_damage_but_not_for_a_passing_error(i
     outcome = world.run()
     assert (outcome.violation, outcome.faults["start_fails"]) == (None, 1)
     assert (node.refused, outcome.faults["renewed_wipe"]) == (is_hopeless, not is_hopeless)
+
+
+@pytest.mark.parametrize("is_wiped", [True, False], ids=["empty", "only the log names its owner"])
+def test_a_replica_that_refuses_where_it_could_rebuild_is_noticed(
+    is_wiped: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    world, resume = calm_cell(), datadir._resume
+    node = world.nodes[2]
+
+    def damage() -> None:
+        files = {name: bytes(file.data) for name, file in node.disk.files.items()}
+        wipe(Aimed(world, "wipe#0"), node)
+        if not is_wiped:
+            node.roll_back(files | {META: b"damaged"})
+        monkeypatch.setattr(datadir, "_resume", lambda disk, identity, fresh, _, level: resume(
+            disk, identity, fresh, False, level))  # fmt: skip
+        node.start()
+
+    world.at(world.heal_at // 2, damage)
+    assert "replica 2 refuses to start, though it could rebuild" in (world.run().violation or "")
 
 
 def test_snapshots_that_rot_just_before_the_first_compaction_count_as_damage() -> None:

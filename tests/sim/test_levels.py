@@ -12,6 +12,7 @@ from fastpaxos_live.sim.cell.disk import Disk
 from fastpaxos_live.sim.cell.node import Node
 from fastpaxos_live.sim.checks.invariants import Violation
 from fastpaxos_live.sim.checks.levels import OPCODE_LEVELS, LevelCheck, check_files, level_of_frames, level_of_value
+from fastpaxos_live.sim.runs import simulation
 from fastpaxos_live.sim.runs.case import Case, run_case
 from fastpaxos_live.spec import operations
 from fastpaxos_live.spec.formats import ACCEPT, OPERATIONS, STREAM_DATA
@@ -121,6 +122,19 @@ def test_a_lost_finish_is_repeated_unless_a_member_refuses_to_start(
     outcome = world.run()
     assert outcome.violation is None and outcome.faults["finish_repeated"]
     assert (world.nodes[2].refused, world.levels.is_in_force(LEVEL_MAX)) == (is_hopeless, not is_hopeless)
+
+
+@pytest.mark.parametrize("against, is_excused", [([2], True), ([3], False), ([2, 3], False)])
+def test_only_voters_that_refuse_to_start_excuse_a_lost_finish(
+    against: list[int], is_excused: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    world = Case(0, plan="snapshots", seconds=1.0, only=()).world()
+    assert world.run().violation is None
+    master = next(node for node in world.nodes[1:] if node.serving)
+    world.finished_in, world.broken, world.nodes[2].refused = -1, {}, True
+    master.program.level = LEVEL_MAX - 1
+    monkeypatch.setattr(simulation, "ask_to_finish", lambda world, master: against)
+    assert world._unfinished(master) == (None if is_excused else f"the upgrade is not finished at replica {master.id}")
 
 
 @pytest.mark.long

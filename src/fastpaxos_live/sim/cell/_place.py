@@ -50,10 +50,8 @@ class Place:
 
     def _has_members(self) -> bool:
         node = self._node
-        trouble, node.disk.trouble = node.disk.trouble, None  # that is meant for the process
-        recalled = recall(node.disk, self._world.cell_id, node.name)
-        node.disk.trouble = trouble
-        return recalled is not None
+        with node.disk._untroubled():
+            return recall(node.disk, self._world.cell_id, node.name) is not None
 
     def follow_roster(self) -> None:
         """Do what `server/` does with the roster of a new process: listen, close and dial as that says."""

@@ -7,7 +7,8 @@ no later sync writes it, and it is lost with the power unless the process writes
 """
 
 import json
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import contextmanager
 from errno import EIO, ENOENT, ENOSPC
 from functools import lru_cache
 from random import Random
@@ -208,6 +209,15 @@ class Disk:
         """Raise the exception that ends an operation of that name now, if any."""
         if (error := self.error(operation)) is not None:
             raise error
+
+    @contextmanager
+    def _untroubled(self) -> Iterator[None]:
+        # For a look by the simulator itself: a pending error is meant for the process.
+        trouble, self.trouble = self.trouble, None
+        try:
+            yield
+        finally:
+            self.trouble = trouble
 
     def release(self) -> None:
         """Release the lock of a process that died."""

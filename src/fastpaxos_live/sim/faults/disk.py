@@ -86,10 +86,8 @@ def _has_stopped_cleanly(node: "Node") -> bool:
     # after it recorded its stop, or its start.
     if not node.starts:
         return False
-    trouble, node.disk.trouble = node.disk.trouble, None  # that is meant for the next process
-    is_clean = read_meta(node.disk).clean
-    node.disk.trouble = trouble
-    return is_clean
+    with node.disk._untroubled():
+        return read_meta(node.disk).clean
 
 
 def power(ctx: FaultContext) -> str | None:

@@ -438,7 +438,7 @@ class Simulation:
         if is_lost and may_finish(master):
             self.count("finish_repeated")
             against = ask_to_finish(self, master)
-            if against and (self.broken or any(self.nodes[id].refused for id in against)):
+            if against and (self.broken or all(self.nodes[id].refused for id in against)):
                 return None  # a finish needs every voter
         return f"the upgrade is not finished at replica {master.id}"
 
