@@ -7,6 +7,7 @@ import pytest
 
 from fastpaxos_live.codec.frames import Member, members_encode
 from fastpaxos_live.disk import datadir
+from fastpaxos_live.disk.datadir import DataDirError
 from fastpaxos_live.disk.names import META
 from fastpaxos_live.disk.snapshots import snapshots
 from fastpaxos_live.peers.seats import Membership
@@ -68,24 +69,35 @@ def test_a_replica_refuses_to_start_for_its_damage_but_not_for_a_passing_error(i
     assert (node.refused, outcome.faults["renewed_wipe"]) == (is_hopeless, not is_hopeless)
 
 
-@pytest.mark.parametrize("is_wiped", [True, False], ids=["empty", "only the log names its owner"])
-def test_a_replica_that_refuses_where_it_could_rebuild_is_noticed(
-    is_wiped: bool, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    world, resume = calm_cell(), datadir._resume
+def refusing(kept: tuple[str, ...], monkeypatch: pytest.MonkeyPatch, told: Membership | None = None) -> str:
+    """Return the violation if replica 2 keeps the files whose names begin so, and its program refuses them."""
+    world = calm_cell(snapshot_us=200_000)
     node = world.nodes[2]
 
-    def damage() -> None:
-        files = {name: bytes(file.data) for name, file in node.disk.files.items()}
-        wipe(Aimed(world, "wipe#0"), node)
-        if not is_wiped:
-            node.roll_back(files | {META: b"damaged"})
-        monkeypatch.setattr(datadir, "_resume", lambda disk, identity, fresh, _, level: resume(
-            disk, identity, fresh, False, level))  # fmt: skip
-        node.start()
+    def refuse(*_: object) -> None:
+        node._place.told = told
+        raise DataDirError("a planted refusal")
 
-    world.at(world.heal_at // 2, damage)
-    assert "replica 2 refuses to start, though it could rebuild" in (world.run().violation or "")
+    def damage() -> None:
+        files = {name: bytes(file.data) for name, file in node.disk.files.items() if name.startswith(kept)}
+        assert bool(files) == bool(kept)
+        wipe(Aimed(world, "wipe#0"), node)
+        node.roll_back(files)
+        with monkeypatch.context() as patch:
+            patch.setattr(datadir, "_resume", refuse)
+            node.start()
+
+    world.at(world.heal_at, damage)
+    return world.run().violation or ""
+
+
+@pytest.mark.parametrize("kept", [(), (META,), ("log.",), ("snapshot.",)], ids=["empty", "meta", "log", "snapshots"])
+def test_a_refusal_where_the_replica_could_rebuild_is_noticed(kept: tuple, monkeypatch: pytest.MonkeyPatch) -> None:
+    assert "replica 2 refuses to start, though it could rebuild" in refusing(kept, monkeypatch)
+
+
+def test_a_replica_that_knows_of_no_other_member_may_refuse(monkeypatch: pytest.MonkeyPatch) -> None:
+    assert refusing((), monkeypatch, Membership(1, 1, FOUNDERS[1:2], 3)) == ""
 
 
 def test_snapshots_that_rot_just_before_the_first_compaction_count_as_damage() -> None:

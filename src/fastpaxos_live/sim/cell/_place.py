@@ -1,13 +1,19 @@
 """A machine's place among the members: what its operator tells it, where it listens, and its end once it is removed."""
 
+from contextlib import suppress
 from functools import partial
 from typing import Protocol
 
+from ...disk.datadir import log_headers, read_meta
+from ...disk.files import LostState
+from ...disk.names import META
+from ...disk.segments import file_number
 from ...host.exits import Moved, Removed, _Replaced
-from ...host.roster import recall
+from ...host.roster import Recalled, recall
 from ...peers.seats import Membership, Seat
 from ..checks.invariants import Violation
 from ._peer_side import PeerSide
+from .disk import Disk
 from .environment import Process
 from .machine import founder_seat, host_of
 from .outbound import Cell
@@ -21,6 +27,16 @@ class Seated(Process, Protocol):
 
     def is_member(self) -> bool: ...
     def start(self) -> None: ...
+
+
+def _is_identified(disk: Disk) -> bool:
+    # Snapshots name their cell. The other data needs a sound meta.json, or a file of the log with a sound header.
+    names = {name for name in disk.names() if name == META or file_number(name) is not None}
+    with disk._untroubled():
+        with suppress(LostState):
+            read_meta(disk)
+            return True
+        return not names or any(name in names for name, _ in log_headers(disk))
 
 
 class Place:
@@ -48,10 +64,20 @@ class Place:
             return self.told is not None or machine.must_join and (is_founder or self._has_members())
         return True
 
-    def _has_members(self) -> bool:
+    def _recalled(self) -> Recalled | None:
         node = self._node
         with node.disk._untroubled():
-            return recall(node.disk, self._world.cell_id, node.name) is not None
+            return recall(node.disk, self._world.cell_id, node.name)
+
+    def _has_members(self) -> bool:
+        return self._recalled() is not None
+
+    def can_rebuild(self) -> bool:
+        """Return whether the process knows of other members, and can tell that the directory is its own."""
+        recalled = self._recalled()
+        known = [one for one in (recalled.known if recalled else None, self.told) if one is not None]
+        sizes = [len({self._node.replica_id, *one.present()}) for one in known] or [self._world.plan.replicas]
+        return min(sizes) > 1 and _is_identified(self._node.disk)
 
     def follow_roster(self) -> None:
         """Do what `server/` does with the roster of a new process: listen, close and dial as that says."""

@@ -14,8 +14,7 @@ from typing import Any, Protocol
 
 from ..._api import Config
 from ...disk.compaction import Beginning
-from ...disk.datadir import DataDir, Identity, LevelTooHigh, NoSpaceToStart, log_headers, open_data_dir
-from ...disk.names import is_data
+from ...disk.datadir import DataDir, Identity, LevelTooHigh, NoSpaceToStart, open_data_dir
 from ...disk.recovery import Recovery
 from ...disk.segments import file_number
 from ...disk.snapshots import load_snapshot
@@ -483,9 +482,7 @@ class Node:
     def _refuse(self, reason: str) -> None:
         if not self.damage:
             raise Violation(f"replica {self.id} refuses to start, and its disk is sound: {reason}")
-        with self.disk._untroubled():
-            is_unidentified = any(map(is_data, self.disk.names())) and not any(log_headers(self.disk))
-        if self.world.plan.replicas > 1 and not is_unidentified:
+        if self._place.can_rebuild():
             raise Violation(f"replica {self.id} refuses to start, though it could rebuild: {reason}")
         self.refused = True
         self.world.count(f"refused_{self.damage.partition('#')[0]}")
