@@ -69,7 +69,9 @@ def test_a_replica_refuses_to_start_for_its_damage_but_not_for_a_passing_error(i
     assert (node.refused, outcome.faults["renewed_wipe"]) == (is_hopeless, not is_hopeless)
 
 
-def refusing(kept: tuple[str, ...], monkeypatch: pytest.MonkeyPatch, told: Membership | None = None) -> str:
+def refusing(
+    kept: tuple[str, ...], monkeypatch: pytest.MonkeyPatch, told: Membership | None = None, size: int | None = None
+) -> str:
     """Return the violation if replica 2 keeps the files whose names begin so, and its program refuses them."""
     world = calm_cell(snapshot_us=200_000)
     node = world.nodes[2]
@@ -79,7 +81,7 @@ def refusing(kept: tuple[str, ...], monkeypatch: pytest.MonkeyPatch, told: Membe
         raise DataDirError("a planted refusal")
 
     def damage() -> None:
-        files = {name: bytes(file.data) for name, file in node.disk.files.items() if name.startswith(kept)}
+        files = {name: bytes(file.data[:size]) for name, file in node.disk.files.items() if name.startswith(kept)}
         assert bool(files) == bool(kept)
         wipe(Aimed(world, "wipe#0"), node)
         node.roll_back(files)
@@ -94,6 +96,11 @@ def refusing(kept: tuple[str, ...], monkeypatch: pytest.MonkeyPatch, told: Membe
 @pytest.mark.parametrize("kept", [(), (META,), ("log.",), ("snapshot.",)], ids=["empty", "meta", "log", "snapshots"])
 def test_a_refusal_where_the_replica_could_rebuild_is_noticed(kept: tuple, monkeypatch: pytest.MonkeyPatch) -> None:
     assert "replica 2 refuses to start, though it could rebuild" in refusing(kept, monkeypatch)
+
+
+@pytest.mark.parametrize("kept", [META, "log.", "snapshot."])
+def test_a_replica_may_refuse_files_that_name_no_owner(kept: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    assert refusing((kept,), monkeypatch, size=3) == ""
 
 
 def test_a_replica_that_knows_of_no_other_member_may_refuse(monkeypatch: pytest.MonkeyPatch) -> None:

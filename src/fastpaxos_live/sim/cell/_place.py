@@ -6,8 +6,8 @@ from typing import Protocol
 
 from ...disk.datadir import log_headers, read_meta
 from ...disk.files import LostState
-from ...disk.names import META
-from ...disk.segments import file_number
+from ...disk.names import is_data, snapshot_instance
+from ...disk.snapshots import BadSnapshot, cell_of
 from ...host.exits import Moved, Removed, _Replaced
 from ...host.roster import Recalled, recall
 from ...peers.seats import Membership, Seat
@@ -30,13 +30,19 @@ class Seated(Process, Protocol):
 
 
 def _is_identified(disk: Disk) -> bool:
-    # Snapshots name their cell. The other data needs a sound meta.json, or a file of the log with a sound header.
-    names = {name for name in disk.names() if name == META or file_number(name) is not None}
+    # Whether it has no data, or a file that names the owner. A snapshot names only the cell, so it counts last.
+    data = set(filter(is_data, disk.names()))
     with disk._untroubled():
         with suppress(LostState):
             read_meta(disk)
             return True
-        return not names or any(name in names for name, _ in log_headers(disk))
+        if not all(map(snapshot_instance, data)):
+            return any(name in data for name, _ in log_headers(disk))
+        for name in data:
+            with suppress(BadSnapshot, OSError):
+                cell_of(disk.open(name))
+                return True
+    return not data
 
 
 class Place:
