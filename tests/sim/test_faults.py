@@ -107,6 +107,25 @@ def test_a_replica_that_knows_of_no_other_member_may_refuse(monkeypatch: pytest.
     assert refusing((), monkeypatch, Membership(1, 1, FOUNDERS[1:2], 3)) == ""
 
 
+def test_a_slow_write_of_meta_json_ends_with_the_faults(monkeypatch: pytest.MonkeyPatch) -> None:
+    world, written = calm_cell(), []
+    node = world.nodes[2]
+
+    def record(duration_us: int) -> None:
+        written.append(world.now)
+
+    def write_slowly() -> None:
+        node.disk_slow_until = world.now + 1
+        with monkeypatch.context() as patch:
+            patch.setattr(type(node.writer), "_disk_takes", lambda writer: 300_000)
+            node.writer._write_meta(record, "lease_duration_stored", node.lease_us)
+
+    world.at(world.heal_at - 1000, write_slowly)
+    world.end = max(world.end, world.heal_at + 400_000)
+    assert world.run().violation is None
+    assert written == [world.heal_at + node.slow * world.plan.disk_us[1]]
+
+
 def test_snapshots_that_rot_just_before_the_first_compaction_count_as_damage() -> None:
     world = calm_cell(snapshot_us=200_000, snapshots_kept=2)
     node, hits = world.nodes[2], []

@@ -2,6 +2,7 @@
 
 
 from collections.abc import Callable
+from dataclasses import dataclass
 
 from ...disk.storage import NoSpace, StorageError
 from ...spec.limits import SECTOR_BYTES
@@ -13,6 +14,13 @@ from .environment import Environment, Process
 RETRY_US = 1_000_000  # until a log file that could not be made is tried again
 
 
+@dataclass(eq=False, slots=True)
+class _MetaWrite:
+    record: Callable[[int], None]
+    event: str  # for the replica, once the value is durable
+    value: int
+
+
 class Writer:
     """It does what the real edge and its writer thread do."""
 
@@ -22,7 +30,7 @@ class Writer:
         self.writing: tuple[int, bytes, bool] | None = None  # the current group: position, bytes, must be synced
         self.writing_since = 0  # true time
         self.writes = 0  # groups begun so far
-        self.keeping = False  # the lease duration is being written
+        self._recording: list[_MetaWrite] = []  # under way
         self.syncing = False  # the end of an interval is scheduled
         self.lacking = False  # the next log file can't be made for now
         self.durable = 0  # everything below was reported durable, or recovered
@@ -31,11 +39,17 @@ class Writer:
         self.read_at = 0  # reads are answered in order
         self.before_read: Callable[[int], None] | None = None  # called with the position that it reads next
 
+    @property
+    def keeping(self) -> bool:
+        """Whether meta.json is being written."""
+        return bool(self._recording)
+
     def end(self) -> None:
         """End with the process; only the disk keeps its state."""
         self.writing = self.before_read = None
-        self.syncing = self.lacking = self.keeping = False
+        self.syncing = self.lacking = False
         self.read_at = 0
+        self._recording.clear()
 
     def write(self, position: int, data: bytes, must_sync: bool) -> None:
         world = self.world
@@ -52,9 +66,12 @@ class Writer:
         world.after(self._disk_takes(), self._written, self.node.boots, self.writes)
 
     def hurry(self) -> None:
-        """Let the write under way take no longer than usual from now on."""
+        """Let the writes under way, of the log and of meta.json, take no longer than usual from now on."""
+        usual_us = self.node.slow * self.world.plan.disk_us[1]
         if self.writing is not None:
-            self.world.after(self.node.slow * self.world.plan.disk_us[1], self._written, self.node.boots, self.writes)
+            self.world.after(usual_us, self._written, self.node.boots, self.writes)
+        for write in self._recording:
+            self.world.after(usual_us, self._record, write)
 
     def _disk_takes(self) -> int:
         # Returns the time of one write (us).
@@ -133,22 +150,22 @@ class Writer:
         self._write_meta(self.node.data_dir.record_level, "level_stored", level)
 
     def _write_meta(self, record: Callable[[int], None], event: str, value: int) -> None:
-        self.keeping = True
-        self.world.after(self._disk_takes(), self._record, self.node.boots, record, event, value)
+        self._recording.append(_MetaWrite(record, event, value))
+        self.world.after(self._disk_takes(), self._record, self._recording[-1])
 
-    def _record(self, boots: int, record: Callable[[int], None], event: str, value: int) -> None:
-        if boots != self.node.boots or self.node.replica is None:
+    def _record(self, write: _MetaWrite) -> None:
+        if write not in self._recording or self.node.replica is None:
             return
         if self.world.now < self.node.disk_hangs_until:
-            self.world.at(self.node.disk_hangs_until, self._record, boots, record, event, value)
+            self.world.at(self.node.disk_hangs_until, self._record, write)
             return
+        self._recording.remove(write)
         try:
-            record(value)
+            write.record(write.value)
         except (OSError, Died) as error:
             self.node.fail(error)
             return
-        self.keeping = False
-        self.node.post((event, value))
+        self.node.post((write.event, write.value))
 
     def _sync(self, boots: int) -> None:
         if boots != self.node.boots or self.node.replica is None:
