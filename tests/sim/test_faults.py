@@ -90,7 +90,9 @@ def refusing(
             node.start()
 
     world.at(world.heal_at, damage)
-    return world.run().violation or ""
+    violation = world.run().violation
+    assert violation or node.refused
+    return violation or ""
 
 
 @pytest.mark.parametrize("kept", [(), (META,), ("log.",), ("snapshot.",)], ids=["empty", "meta", "log", "snapshots"])
