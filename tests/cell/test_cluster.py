@@ -13,6 +13,7 @@ from bench.systems.disks import LOGS, NEW_LOGS, Call, Disks, Fault
 from redis.crc import key_slot
 from tests.kit.clusters import cells, client, cluster, key_in, slots_of, tool
 
+from fastpaxos_live.cli.application import run
 from fastpaxos_live.host._cluster import calls
 from fastpaxos_live.spec.cluster import PHASE_IDLE
 from fastpaxos_live.spec.rights import CELL_USER
@@ -172,6 +173,12 @@ def ask(cell, request, kind=calls.View, **options):
     return calls.reply_of(reply, kind)
 
 
+def fill_log(cell):
+    with pytest.raises(redis.TimeoutError):  # steps go on while they fit, and then one waits
+        for _ in range(100_000):
+            ask(cell, calls.Look(0, fences=True), timeout=1)
+
+
 def pull_until(target, slots, is_reached):
     """Move these slots one after the other, until a move is seen at some point. A source may refuse at first."""
 
@@ -206,9 +213,7 @@ def test_a_full_disk_at_either_cell_is_named_and_the_move_can_be_repeated(tmp_pa
         give = calls.Give(0, 1, ((0, 0),), 1, ask(target, calls.Look(0)).cell)
         with pytest.raises(redis.ResponseError, match="disk is full"):
             ask(source, calls.Begin(0, 1, ((0, 0),)))
-        with pytest.raises(redis.TimeoutError):  # steps go on while they fit, and then one waits
-            for _ in range(100_000):
-                ask(source, calls.Look(0, fences=True), timeout=1)
+        fill_log(source)
         for request in give, calls.Look(0, fences=True):  # each repetition would leave a task that waits
             with pytest.raises(redis.exceptions.TryAgainError, match="disk is full"):
                 ask(source, request)
@@ -245,6 +250,25 @@ def test_full_followers_are_named_once_they_stop_the_cell(tmp_path, capsys):
         ask(one, calls.Look(0, fences=True))
         disks.release()
         tool("move", one, slots[1])
+
+
+@pytest.mark.long
+def test_a_full_disk_is_named_and_the_repair_can_be_repeated(tmp_path, capsys):
+    with with_disks(tmp_path) as ((recovered, disks), (other, _)):
+        master_of(recovered).set(key := key_in(slots_of(recovered)), "kept")
+        recovered.kill()
+        assert run(["recover", str(recovered.data(1)), "--yes"]) == 0
+        recovered.start()
+        recovered.master()
+        disks.strike(Fault(NEW_LOGS, Call.WRITE, errno.ENOSPC))
+        fill_log(recovered)
+        capsys.readouterr()
+        tool("repair", recovered, other, "--wait=0.5", code=1)
+        last = capsys.readouterr().err.splitlines()[-1]
+        assert "nothing was repaired" in last and f":{recovered.ports[1]})" in last and "disk is full" in last
+        disks.release()
+        tool("repair", recovered, other)
+        assert master_of(recovered).get(key) == b"kept"
 
 
 @pytest.mark.long
