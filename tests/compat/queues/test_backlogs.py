@@ -17,19 +17,19 @@ DAYS = Path(__file__).parent / "backlogs"
 JOBS = 100_000 if ALL_CASES else 20_000  # some libraries enqueue one at a time, which takes minutes
 
 
-def program(name):
+def program(name, day="day"):
     """Return the command of a library's bad day, and its variables."""
     if name == "sidekiq":
         require_tool("sidekiq")
-        return ["ruby", "./sidekiq_day.rb"], {}
+        return ["ruby", f"./sidekiq_{day}.rb"], {}
     library = installed(name)
     if name == "bullmq":
-        return ["node", "bullmq_day.cjs"], {"NODE_PATH": str(library / "node_modules")}
-    return [*PYTHON, f"{name}_day.py"], {"PYTHONPATH": str(library)}
+        return ["node", f"bullmq_{day}.cjs"], {"NODE_PATH": str(library / "node_modules")}
+    return [*PYTHON, f"{name}_{day}.py"], {"PYTHONPATH": str(library)}
 
 
-def live_through(name, port, jobs=JOBS):
-    command, variables = program(name)
+def live_through(name, port, jobs=JOBS, day="day"):
+    command, variables = program(name, day)
     env = os.environ | variables | {"CELL": str(port), "JOBS": str(jobs)}
     done = subprocess.run(command, cwd=DAYS, env=env, capture_output=True, text=True, timeout=1200)
     assert done.returncode == 0, done.stdout + done.stderr[-3000:]
@@ -46,3 +46,11 @@ def test_a_bad_day_goes_as_on_redis(name, tmp_path):
         assert live_through(name, cell.ports[master % 3 + 1]) == theirs.result()
         assert len(theirs.result()) >= 3 and cell.master() == master and cell.info(master)["elections_won"] == 1
         cell.wait_equal()
+
+
+@pytest.mark.long
+def test_bullmq_meets_the_memory_limit_as_on_redis(tmp_path):
+    program("bullmq")
+    with redis_server(tmp_path) as port, Cell(tmp_path / "cell") as cell:
+        for server in port, cell.ports[cell.wait_ready()]:
+            assert live_through("bullmq", server, day="full") == ["OOM 2000 0", "drained 0 2000", "ran twice"]
