@@ -42,15 +42,17 @@ def test_mistakes_are_refused_by_name_and_change_nothing(two, tmp_path, capsys):
         before = steps(*two, twin, full, foreign)
         for action, *words, code, said in (
             ("add", one, f"{HOST}:{free_ports(1)[0]}", 1, "refused"), ("add", one, "no:port", 2, "no:port"),
-            ("add", one, full, 1, "has 1 keys"), ("add", one, foreign, 1, "another cluster"),
+            ("add", one, full, 1, "has 1 key,"), ("add", one, foreign, 1, "another cluster"),
             ("add", one, twin, 1, "the same id"), ("add", full, 1, "--yes"), ("move", one, "5-1", 2, "5-1"),
             ("move", one, "16384", 2, "16384"), ("move", full, "1", 1, "in no cluster"),
             ("add", full, foreign, "--yes", 1, "name the former first"),
+            ("add", one, f"{full.addresses()},{foreign.addresses()}", 1, "belongs to another cell"),
+            ("move", f"{one.addresses()},{foreign.addresses()}", "16000", 1, "belongs to another cell"),
         ):
             capsys.readouterr()
             tool(action, *words, code=code)
             assert said in capsys.readouterr().err
-        tool("move", one, "16000", "--dry-run")
+        tool("move", f"{HOST}:{free_ports(1)[0]},localhost:{one.ports[1]},{one.addresses()}", "16000", "--dry-run")
         assert steps(*two, twin, full, foreign) == before
 
 
@@ -272,6 +274,18 @@ def test_a_full_disk_is_named_and_the_repair_can_be_repeated(tmp_path, capsys):
 
 
 @pytest.mark.long
+def test_a_move_that_loses_a_cell_says_that_it_may_still_end(tmp_path, capsys):
+    with with_disks(tmp_path) as ((source, _), (target, disks)), ThreadPoolExecutor(1) as pool:
+        slot = fill_slot(source, 8000)
+        disks.strike(Fault(LOGS, Call.WRITE, delay_ms=100))
+        moving = pool.submit(tool, "move", target, slot, "--wait=1", code=1)
+        wait_until(lambda: target.info(1)["cluster_phase"] == "loading", "the copy")
+        target.kill()
+        moving.result()
+        assert "may still end it" in capsys.readouterr().err
+
+
+@pytest.mark.long
 def test_a_repeated_command_waits_while_its_move_makes_progress(tmp_path, capsys):
     with with_disks(tmp_path) as ((source, _), (target, disks)):
         slot = fill_slot(source, 8000)
@@ -280,7 +294,7 @@ def test_a_repeated_command_waits_while_its_move_makes_progress(tmp_path, capsys
         capsys.readouterr()
         tool("move", target, f"{slot}-{slot + 1}", "--wait=1")
         said = capsys.readouterr()
-        assert said.out.count("moved 1 slots") == 2 and "trying again" not in said.err
+        assert said.out.count("moved 1 slot ") == 2 and "trying again" not in said.err
         assert master_of(target).dbsize() == 8000
 
 

@@ -321,6 +321,26 @@ def test_one_cell_is_restored_from_before_a_move(tmp_path, said, has_gained):
 
 
 @pytest.mark.long
+def test_a_backup_from_before_the_cell_joined_is_refused_and_changes_nothing(tmp_path, said):
+    with cells(tmp_path, 2) as (first, second):
+        ask(first, "SET", "k", "v")
+        said("backup", first, tmp_path / "single.fpl")
+        tool("add", first, second, "--yes")
+        ask(second, "ACL", "SETUSER", "app")
+        first.kill()
+        said("restore", tmp_path / "single.fpl", "--config", first.config, "--name", "r1", "--discard-newer")
+        first.start()
+        first.master()
+        assert "backup from after it joined" in said("status", second)
+        for options in [], ["--accept-loss", "--dry-run"], ["--accept-loss"]:
+            refusal = said("cluster", "repair", first, second, *options, code=1)
+            assert "has 1 key," in refusal and "backup from after it joined" in refusal
+        assert len(ask(first, "ACL", "USERS")) == 1
+        wipe(first)
+        tool("repair", first, second, "--accept-loss")
+
+
+@pytest.mark.long
 def test_a_wiped_cell_begins_again_and_gets_its_backup(tmp_path, said):
     with backed_up(tmp_path, said) as (first, second):
         wipe(second)

@@ -22,7 +22,7 @@ from fastpaxos_live.cli._cluster.survey import Reading
 from fastpaxos_live.cli.application import run
 from fastpaxos_live.cli.query import Member, fetch
 from fastpaxos_live.server.config import load_config
-from fastpaxos_live.testing import HOST, WAIT_S, listens, wait_until
+from fastpaxos_live.testing import HOST, WAIT_S, Cell, listens, wait_until
 from fastpaxos_live.text import Address
 
 LIBRARY = "#!lua name=lib\nredis.register_function('f', function() return %d end)"
@@ -148,6 +148,21 @@ def test_status_and_doctor_follow_a_cluster(ask, tmp_path):
         assert (result["health"], result["cluster"]["health"]) == ("healthy", "unavailable")
         assert kinds(result) == {("cell_silent", "c2")} and result["cluster"]["cells"][1]["slot_count"] == 8192
         second.resume(1)
+
+
+@pytest.mark.long
+def test_findings_tell_cells_of_one_name_apart_and_name_a_full_one(ask, tmp_path):
+    with ExitStack() as stack:
+        first, second = (
+            stack.enter_context(Cell(tmp_path / f"c{n}", 1, settings={"id": n, "cluster": True})) for n in (1, 2))
+        clusters.tool("add", first, second)
+        second.client(1).set(clusters.key_in(clusters.slots_of(second)), bytes(3 << 20))
+        second.client(1).config_set("maxmemory", 2 << 20)
+        first.client(1).function_load(LIBRARY % 1)
+        said = ask("doctor", first.addresses(), code=1, text=True)
+        assert f"the library lib is missing in test ({second.addresses()})" in said
+        assert f"cell test ({second.addresses()}): the data takes over 90 %" in said
+        assert ask("doctor", second.addresses(), code=1, text=True).count("the data takes over 90 %") == 1
 
 
 @pytest.mark.long

@@ -339,7 +339,8 @@ def test_each_documented_cause_belongs_to_a_check_of_the_doctor() -> None:
         {kind for row in table.partition("\n\n")[0].splitlines()[2:]
          for kind in re.findall("`(.*?)`", row.split("|")[2])}
         for table in (ROOT / "docs/health.md").read_text().split("| severity | kind |")[1:])
-    assert of_cell == CHECK_OF.keys() - {"no_master", "replica", "secret", "import", "certificate"}  # seen from outside
+    seen_from_outside = {"no_master", "replica", "secret", "import", "certificate", "memory"}
+    assert of_cell == CHECK_OF.keys() - seen_from_outside
     assert of_cluster == {kind for _, kinds in _OF_CLUSTER.values() for kind in kinds.split()}
 
 
@@ -399,6 +400,15 @@ def test_a_certificate_that_expires_soon_fails_the_doctor() -> None:
         assert f"of r1 or its CA {said}" in shown(result, 200)[-1]
 
 
+def test_memory_that_is_nearly_full_fails_the_doctor() -> None:
+    limit = {"maxmemory": 100 << 20, "maxmemory_policy": "noeviction", "mem_not_counted_for_evict": 20 << 20}
+    for harmless in {"used_memory": 110 << 20}, {"maxmemory": 0}, {"maxmemory_policy": "allkeys-lru"}:
+        assert failed(told(**limit | {"used_memory": 111 << 20} | harmless)) == {}
+    result = told(**limit, used_memory=111 << 20)
+    assert (result["health"], failed(result)) == ("healthy", {"memory": "failed"})
+    assert "over 90 % of the memory limit, 100 MiB" in shown(result, 200)[-1]
+
+
 def test_a_rebuilding_replica_is_one_problem_and_lost_data_is_the_verdict() -> None:
     empty = (info(i, **NEW, voting=0, incarnation=0) for i in (2, 3))
     first = info(1, **NEW, **cause("rebuilding", "problem", "r2", "r2 is rebuilding"))
@@ -430,7 +440,7 @@ def test_a_verdict_has_its_reason_if_all_are_up() -> None:
 def test_the_doctor_ends_with_the_verdict_and_a_count() -> None:
     result = without_r3()
     assert rendered(listing(diagnosis(result), result), 200)[-2:] == [
-        shown(result, 200)[5], "checks: 3 ok, 2 failed, 8 unknown for lack of facts"]
+        shown(result, 200)[5], "checks: 4 ok, 2 failed, 8 unknown for lack of facts"]
 
 
 def test_a_terminal_gets_lines_wrapped_and_commands_whole() -> None:

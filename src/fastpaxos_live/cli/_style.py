@@ -37,6 +37,11 @@ def counted(number: int, thing: str) -> str:
     return f"{number:,} {thing}{'s' * (number != 1)}"
 
 
+def counted_slots(number: int) -> str:
+    """Return "1 slot" or "8192 slots": without a comma, which would look like those in a list of slots."""
+    return f"{number} slot{'s' * (number != 1)}"
+
+
 def size_text(size: int) -> str:
     """Return a number of bytes in binary units, with three digits."""
     power = max(0, min(3, (size.bit_length() - 1) // 10))

@@ -17,7 +17,7 @@ from ..host._cluster.slots import ALL_SLOTS, Slots, count, runs
 from ..spec.cluster import SLOTS_OF_CLUSTER
 from ..text import InputError, escape, quoted
 from ._cluster import joining, repair
-from ._cluster.cells import Cluster, Remote
+from ._cluster.cells import PATIENCE_S, Cluster, Remote
 from ._cluster.moves import Mover, Plan, forecast, planned
 from .choices import seconds_option
 from .errors import CommandFailed
@@ -53,7 +53,8 @@ def cluster(
         "--accept-loss", help="With `repair`: slots that no cell has begin again without keys.")] = False,
     alone: Annotated[bool, typer.Option(
         "--alone", help="With `repair`: make a restored cell a single one, with the keys of its slots.")] = False,
-    wait: Annotated[float, seconds_option("How long to try without progress.", 0)] = 600,
+    wait: Annotated[float, seconds_option(
+        f"How long to try without progress. A cell that does not answer always gets {PATIENCE_S:.0f} s.", 0)] = 600,
     as_json: Annotated[bool, typer.Option("--json", help="Print JSON.")] = False,
 ) -> None:
     """Join cells to a cluster, and move slots between them while they serve.

@@ -13,7 +13,7 @@ from rich.text import Text
 
 from ..host.tolerance import _CERTIFICATE_DAYS, NOTE, PROBLEM, WARNING
 from ..spec.levels import LEVEL_FACTS
-from . import health
+from . import _memory, health
 from ._style import Lines, labelled, remedy
 from .errors import CommandFailed
 from .query import Asker
@@ -49,6 +49,7 @@ CHECKS = {
     "hosts": ("no voters share a host or a disk", "shared_host local"),
     "disks": ("the disks are durable, have space, and sync within a sixth of a lease",
               "disk_full disk_stalled disk_overdue slow_disk volatile"),
+    "memory": (f"the data takes at most {_memory.PERCENT} % of the memory limit, or keys are evicted", "memory"),
     "clocks": ("the clocks agree in time and rate", "clock_offset clock_drift"),
     "versions": ("all run one version, and no upgrade is unfinished", "version"),
     "secret": ("no change of the secret is unfinished", "secret"),
@@ -63,8 +64,8 @@ NEED_ALL = ("links", "hosts", "disks", "clocks", "versions", "secret", "certific
 NEED_FACTS = ("hosts", "clocks")  # can't pass unless a master has the facts of all
 
 _OF_CLUSTER = {
-    "cells": ("each cell of the cluster answers, and has its full tolerance",
-              "cell_silent cell_no_master cell_degraded cell_unreachable"),
+    "cells": ("each cell of the cluster answers, and has its full tolerance and free memory",
+              "cell_silent cell_no_master cell_degraded cell_unreachable cell_memory"),
     "slots": ("each slot has a cell that is in service", "no_map suspended wiped foreign unowned"),
     "functions": ("the cells have the same functions", "functions"),
     "users": ("the cells have the same users", "users"),
@@ -112,7 +113,7 @@ def diagnosis(report: health.Report) -> dict[str, Any]:
         if found[name]:
             return NOTE
         lacks = name in NEED_ALL and not has_all or name in NEED_FACTS and not (has_facts and report["master"])
-        return UNKNOWN if lacks or not report["replicas"] else OK
+        return UNKNOWN if lacks or not report["master" if name == "memory" else "replicas"] else OK
 
     checks = [
         {"name": name, "asks": asks, "result": result(name), "findings": found[name]}
@@ -157,6 +158,7 @@ def findings(report: health.Report) -> list[Finding]:
             continue
         kind = "secret" if hint.startswith(TWO_SECRETS) else "version" if "upgrade" in hint else "no_majority"
         kind = "certificate" if hint.startswith(_CERTIFICATE) else kind
+        kind = "memory" if hint.startswith(_memory.NEARLY_FULL) else kind
         found.append(finding("import" if hint == _COPYING else kind, WARNING, hint))
     if {row["level_supported"] for row in report["replicas"]} - {None} == {1}:
         found.append(finding("version", WARNING, "the replicas are too old to report causes", "upgrade them"))

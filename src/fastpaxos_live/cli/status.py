@@ -18,10 +18,10 @@ from ..server.readiness import WAITS
 from ..spec.cluster import SLOTS_OF_CLUSTER
 from ..spec.levels import LEVEL_FACTS
 from ..text import escape
-from . import _style, health
+from . import _memory, _style, health
 from ._cluster.overview import SERVING, overview
 from ._cluster.survey import Reading, record_of
-from ._style import HINT, Lines, counted, labelled, remedy, size_text
+from ._style import HINT, Lines, counted, counted_slots, labelled, remedy, size_text
 from .choices import seconds_option
 from .errors import CommandFailed
 from .query import FIRST_VERSION, LEVELS, Asker, Info, Member, Survey, causes_of, find_master
@@ -176,6 +176,7 @@ def report(cell: str, members: Sequence[Member], infos: Sequence[Info | None]) -
     seen += id_problems(list(up.values()), master) + link_problems(up)
     problems += [problem for problem in seen if problem not in reasons]
     rows = [replica_row(member, info, master) for member, info in zip(members, answers, strict=True)]
+    of_memory = _memory.nearly_full(master)
     of_hosts = master.get("host_failures_tolerated") if master else 0
     return {
         "cell": cell,
@@ -191,7 +192,8 @@ def report(cell: str, members: Sequence[Member], infos: Sequence[Info | None]) -
         "hints": [
             *hints(rows, has_master=master is not None), *loss_hints([info for _, info in voters], master),
             *secret_hints([info for info in answers if info]), *_certificate_hints([info for info in answers if info]),
-            *[_COPYING] * bool(master and master.get("import_following"))],
+            *[_COPYING] * bool(master and master.get("import_following")),
+            *[f"{of_memory}: {_memory.REMEDY}"] * bool(of_memory)],
         "replicas": rows,
     }
 
@@ -610,8 +612,8 @@ def _cell_values(row: dict[str, Any]) -> dict[str, object]:
 def _activity(row: dict[str, Any]) -> str:
     if move := row["move"]:
         verb = "copies" if row["phase"] == "loading" else "has copied, and waits for,"
-        done = f": {move['keys']:,} keys and {size_text(move['bytes'])} so far" if move["keys"] is not None else ""
-        slots = f"{count(move['slots'])} slots ({slots_text(move['slots'], 4)})"
+        done = "" if move["keys"] is None else f": {counted(move['keys'], 'key')} and {size_text(move['bytes'])} so far"
+        slots = f"{counted_slots(count(move['slots']))} ({slots_text(move['slots'], 4)})"
         return f"{row['name']} {verb} {slots} from {move['source']}{done}"
     if row["phase"] == "sweeping":
         return f"{row['name']} deletes keys of other cells"

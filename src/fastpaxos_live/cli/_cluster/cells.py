@@ -16,14 +16,23 @@ from ...host._cluster.slots import count, each
 from ...host._cluster.state import Cell
 from ...login import Login, refusal_of
 from ...spec.cluster import PHASE_READY, SLOTS_OF_CLUSTER
-from ...text import Address, escape, parse_address
+from ...text import Address, escape, parse_address, parse_addresses
 from ..errors import CommandFailed
-from ..query import Asker, members_of, trouble_text
+from ..query import ADMIN_URL, Asker, Info, members_of, trouble_text
 
 PATIENCE_S = 30.0  # while a cell elects a master, or ends a hand-over of slots
 PAUSE_S = 0.05  # between two attempts
 TIMEOUT_S = 3.0  # of a request: after that, another replica may be the master
 REPAIR = "`fastpaxos-live cluster repair`"
+
+
+def _check_one_cell(asker: Asker, text: str, info: Info) -> None:
+    # A comma in place of a space would silently drop a cell.
+    members = {member.client for member in members_of(info)}
+    for address in () if ADMIN_URL.fullmatch(text) else parse_addresses(text, tls=True):
+        if address not in members and (other := asker.ask(address)) and other["cell_id"] not in (None, info["cell_id"]):
+            raise CommandFailed(
+                f"{address} belongs to another cell than {min(members)}: put commas only between the replicas of one")
 
 
 class Remote:
@@ -42,6 +51,7 @@ class Remote:
         """Return the cell of the first replica that answers at these addresses. Also raises InputError."""
         with closing(Asker(login=login)) as asker:
             info = asker.ask_any(text)
+            _check_one_cell(asker, text, info)
         cell = cls(int(info["cell_id"], 16), info["cell"], [member.client for member in members_of(info)], login)
         cell.look()
         return cell

@@ -14,6 +14,7 @@ from ...spec.limits import VALUE_BYTES_MAX
 from ...spec.operations import LEVELS, OP_CLUSTER
 from ...text import escape
 from .._copy_extras import copy_libraries, copy_users
+from .._style import counted
 from ..errors import CommandFailed
 from ..sources._extras import Extras
 from ..sources.tally import Tally
@@ -39,8 +40,8 @@ def check_new(cluster: Cluster, given: Sequence[Remote], is_agreed: bool) -> Non
     for cell in given[cluster.map is None :]:
         if cell.view.map is None and cell.view.keys:
             raise CommandFailed(
-                f"{cell} has {cell.view.keys:,} keys, and a new cell must be empty: only the first cell of a new "
-                "cluster keeps its data")
+                f"{cell} has {counted(cell.view.keys, 'key')}, and a new cell must be empty: only the first cell of a "
+                "new cluster keeps its data")
     if cluster.map is None and given[0].view.keys and not is_agreed:
         raise CommandFailed(
             f"{given[0]} has data. In a cluster its clients must be cluster clients, and the keys of each request must "
@@ -90,7 +91,7 @@ def equip(cell: Remote, model: Remote, say: Callable[[str], None]) -> None:
     for loss in extras.losses:
         raise CommandFailed(f"{cell} can't get the {loss.kind} {escape(loss.name or b'')} of {model}: {loss.cause}")
     if libraries or users:
-        say(f"{cell} has got {len(users)} users and {len(libraries)} function libraries")
+        say(f"{cell} has got the cluster's users ({len(users)}) and function libraries ({len(libraries)})")
 
 
 def _settings(cell: Remote) -> dict[str, Any]:

@@ -15,6 +15,7 @@ from ...host._cluster.source import TOO_BUSY, TOO_SLOW
 from ...host._cluster.target import RUNS_MAX
 from ...spec.cluster import PHASE_IDLE, PHASE_LOADING, PHASE_READY, PHASE_SWEEPING
 from ...text import escape
+from .._style import counted, counted_slots
 from ..errors import CommandFailed
 from ..terminal import progress
 from .cells import PATIENCE_S, PAUSE_S, Cluster, Remote
@@ -39,13 +40,13 @@ def estimate(source: View, slots: Slots) -> tuple[int, int]:
 
 def described(cluster: Cluster, transfer: Transfer) -> str:
     source, target = cluster.cells[transfer.source], cluster.cells[transfer.target]
-    return f"{count(transfer.slots)} slots ({slots_text(transfer.slots, 4)}) from {source} to {target}"
+    return f"{counted_slots(count(transfer.slots))} ({slots_text(transfer.slots, 4)}) from {source} to {target}"
 
 
 def forecast(cluster: Cluster, transfer: Transfer) -> str:
     """Return the description with an estimate of its size."""
     keys, size = estimate(cluster.cells[transfer.source].view, transfer.slots)
-    about = f", about {keys:,} keys and {decimal(size)} if all slots are alike"
+    about = f", about {counted(keys, 'key')} and {decimal(size)} if all slots are alike"
     return described(cluster, transfer) + about * bool(keys)
 
 
@@ -122,6 +123,10 @@ class Mover:
             raise Refusal(own and own.error or "TRYAGAIN the target's master has changed")
         except Refusal as refusal:
             self._note(transfer, refusal)
+        except CommandFailed as error:
+            raise CommandFailed(
+                f"can't move {described(self._cluster, transfer)}: {error}",
+                "If that move has begun, the cells may still end it. Run the command again once both answer.") from None
         return False
 
     def _note_done(self, transfer: Transfer, size: int) -> None:

@@ -9,7 +9,8 @@ from ...host.tolerance import NOTE, PROBLEM, WARNING
 from ...login import Login
 from ...server.layout import machine_of
 from ...spec.cluster import SLOTS_OF_CLUSTER
-from .. import health
+from .. import _memory, health
+from .._style import counted_slots
 from ..query import Info, Member
 from .survey import Reading, record_of, slots_of, survey
 
@@ -102,12 +103,21 @@ def _row(reading: Reading, state: str, hinted: set[int], readings: Sequence[Read
 
 
 # --- causes
-def _cause(kind: str, severity: str, cells: Iterable[str], said: str, remedy: str) -> Cause:
-    return {"kind": kind, "severity": severity, "cells": list(cells), "replicas": [], "text": said, "remedy": remedy}
+def _cause(kind: str, severity: str, cells: Iterable[Reading], said: str, remedy: str) -> Cause:
+    names = [cell.name for cell in cells]
+    return {"kind": kind, "severity": severity, "cells": names, "replicas": [], "text": said, "remedy": remedy}
+
+
+def _by_name(cells: Iterable[Reading]) -> list[Reading]:
+    return sorted(cells, key=str)
+
+
+def _listed(cells: Iterable[Reading]) -> str:
+    return ", ".join(map(str, cells))
 
 
 def _of_state(reading: Reading, row: Row, repair: str) -> Iterator[Cause]:
-    name, doctor = reading.name, f"`fastpaxos-live doctor {row['address']}` says why"
+    doctor = f"`fastpaxos-live doctor {row['address']}` says why"
     lost = f", so {row['slot_count']} slots are not served" * bool(row["slot_count"])
     if row["state"] == WIPED and "cluster_awaited" not in reading.info:
         lost = ", and answers for all slots as a single cell"
@@ -116,39 +126,41 @@ def _of_state(reading: Reading, row: Row, repair: str) -> Iterator[Cause]:
                  "start its replicas, or check the network and the login"),
         NO_MASTER: ("cell_no_master", f"has no master{lost}", doctor),
         SUSPENDED: ("suspended", "was restored or recovered, and serves no keys", f"run {repair}"),
-        WIPED: ("wiped", f"has lost its data{lost}",
-                f"restore its backup and run {repair}, or run that with --accept-loss"),
+        WIPED: ("wiped", f"has lost {'the map of the cluster' if row['keys'] else 'its data'}{lost}",
+                f"restore a backup from after it joined and run {repair}, or "
+                f"{'start it on empty directories and ' * bool(row['keys'])}run that with --accept-loss"),
         FOREIGN: ("foreign", f"is in another cluster{lost}", f"restore its backup, and run {repair}"),
         WAITING: ("no_map", "has `cluster = true` and is in no cluster, so it serves no keys",
-                  "run `fastpaxos-live cluster add`, or `cluster repair` if it was in one and has lost its data"),
+                  "if it was in one, run `fastpaxos-live cluster repair` with all cells; if it is new, `cluster add`"),
     }.get(row["state"])
     if found:
-        yield _cause(found[0], PROBLEM, [name], f"cell {name} {found[1]}", found[2])
+        yield _cause(found[0], PROBLEM, [reading], f"cell {reading} {found[1]}", found[2])
     elif row["problems"] and not reading.is_given:
-        yield _cause("cell_degraded", PROBLEM, [name], f"cell {name}: {row['problems'][0]}", doctor)
+        yield _cause("cell_degraded", PROBLEM, [reading], f"cell {reading}: {row['problems'][0]}", doctor)
+    if not found and not reading.is_given and (said := _memory.nearly_full(reading.master)):
+        yield _cause("cell_memory", WARNING, [reading], f"cell {reading}: {said}", _memory.REMEDY)
 
 
 def _of_settings(reading: Reading) -> Iterator[Cause]:
-    name = reading.name
     wishes = [record_of(info["preferred_master"]) for info in reading.answers if "preferred_master" in info]
     for wrong in sorted({wish["name"] for wish in wishes if wish["standing"] == "none"}):
         yield _cause(
-            "prefer", WARNING, [name], f"cell {name} prefers {wrong} as its master, and has no such member",
+            "prefer", WARNING, [reading], f"cell {reading} prefers {wrong} as its master, and has no such member",
             f"set `prefer` to one of {', '.join(member.name for member in reading.members)}, and restart its replicas")
     lacking = [str(info["replica"]) for info in reading.answers if "cluster_awaited" not in info]
     if lacking and reading.cluster:
         yield _cause(
-            "unguarded", WARNING, [name],
-            f"cell {name} lacks `cluster = true` at {', '.join(lacking)}: without its data it would claim all slots",
+            "unguarded", WARNING, [reading],
+            f"cell {reading} lacks `cluster = true` at {', '.join(lacking)}: without its data it would claim all slots",
             "add that to [cell], and restart one replica after the other")
 
 
 def _of_links(reading: Reading, serving: Sequence[Reading]) -> Iterator[Cause]:
     silent = {cell["id"] for cell in reading.others() if cell["silent"] == "1"}
-    if names := [other.name for other in serving if other.id in silent]:
+    if others := [other for other in serving if other.id in silent]:
         yield _cause(
-            "cell_unreachable", WARNING, [reading.name, *names],
-            f"the master of cell {reading.name} gets no answer from {', '.join(names)}",
+            "cell_unreachable", WARNING, [reading, *others],
+            f"the master of cell {reading} gets no answer from {_listed(others)}",
             "if that lasts, open the network between their client ports; that master's page has the reason")
 
 
@@ -160,26 +172,26 @@ def _of_slots(rows: Sequence[Row], serving: Sequence[Reading], repair: str) -> I
     had = {slot for row in rows for slot in each(row["slots"])}.union(*(hints.get(one.id, ()) for one in serving))
     if lacking := runs({*each(ALL_SLOTS)} - had):
         yield _cause(
-            "unowned", PROBLEM, [], f"no cell has {count(lacking)} slots ({slots_text(lacking, 4)})",
+            "unowned", PROBLEM, [], f"no cell has {counted_slots(count(lacking))} ({slots_text(lacking, 4)})",
             f"restore a backup that has them and run {repair}, or run that with --accept-loss")
 
 
 def _of_details(serving: Sequence[Reading]) -> Iterator[Cause]:
     for kind, thing, command in ("functions", "library", "FUNCTION LOAD REPLACE"), ("users", "user", "ACL SETUSER"):
-        known = [reading for reading in serving if kind in reading.has]
+        known = _by_name(reading for reading in serving if kind in reading.has)
         names = sorted({name for reading in known for name in reading.has[kind]})
         differing = [name for name in names if len({reading.has[kind].get(name) for reading in known}) > 1]
         for name in differing[:NAMES_SHOWN]:
-            groups: dict[bytes | None, list[str]] = {}
+            groups: dict[bytes | None, list[Reading]] = {}
             for reading in known:
-                groups.setdefault(reading.has[kind].get(name), []).append(reading.name)
-            without = sorted(groups.pop(None, []))
-            versions = sorted(", ".join(sorted(cells)) for cells in groups.values())
-            faults = [f"is missing in {', '.join(without)}"] * bool(without)
+                groups.setdefault(reading.has[kind].get(name), []).append(reading)
+            without = groups.pop(None, [])
+            versions = sorted(map(_listed, groups.values()))
+            faults = [f"is missing in {_listed(without)}"] * bool(without)
             faults += [f"differs between {' and '.join(versions)}"] * (len(versions) > 1)
             more = f"; {len(differing) - NAMES_SHOWN} more differ" * (differing[NAMES_SHOWN - 1 : -1][:1] == [name])
             yield _cause(
-                kind, WARNING, without or sorted(reading.name for reading in known),
+                kind, WARNING, without or known,
                 f"the {thing} {name.decode(errors='backslashreplace')} {', and '.join(faults)}{more}",
                 f"give all cells the same one: `fastpaxos-live cluster call {known[0].address} {command} ...`")
 
@@ -191,6 +203,6 @@ def _of_masters(serving: Sequence[Reading]) -> Iterator[Cause]:
         others = {machine_of(member.client.host) for one in there for member in one.members if member.is_voter}
         if emptier := sorted(other for other in others if masters[other] < number - 1):
             yield _cause(
-                "crowded", NOTE, sorted(reading.name for reading in there),
+                "crowded", NOTE, _by_name(there),
                 f"{machine} has {number} of {len(serving)} masters, and {emptier[0]} has {masters[emptier[0]]}",
                 "give neighbouring cells a different `prefer`; it takes effect after 30 s")

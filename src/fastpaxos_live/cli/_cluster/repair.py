@@ -8,6 +8,7 @@ from ...host._cluster.calls import Leave, Look, Refusal, Repair, View
 from ...host._cluster.plans import Repairs, may_repair, repairs, strangers
 from ...host._cluster.slots import UNKNOWN, Ranges, combined, count, owners, slots_text
 from ...spec.cluster import PHASE_IDLE
+from .._style import counted, counted_slots
 from ..errors import CommandFailed
 from .cells import PAUSE_S, Cluster, Remote
 from .joining import await_map, equip, join
@@ -80,11 +81,19 @@ def _introduce(cluster: Cluster, say: Callable[[str], None], is_dry: bool, patie
     return bool(lost)
 
 
+def _check_empty(wiped: list[Remote]) -> None:
+    # Nothing says whose keys these are, so they are neither served nor deleted.
+    for cell in (cell for cell in wiped if cell.view.keys):
+        raise CommandFailed(
+            f"nothing was repaired: {cell} has {counted(cell.view.keys, 'key')}, but not the map of the cluster",
+            "Restore a backup from after it joined. Without one, start it on empty directories, and add --accept-loss.")
+
+
 def _check_loss(plan: Repairs, wiped: list[Remote], accepts_loss: bool) -> None:
     if plan.lost and not accepts_loss:
         cause = f"{wiped[0]} has lost its data" if wiped else "they moved after the backup was taken"
         raise CommandFailed(
-            f"no cell has {count(plan.lost)} slots ({slots_text(plan.lost, 4)}): {cause}. "
+            f"no cell has {counted_slots(count(plan.lost))} ({slots_text(plan.lost, 4)}): {cause}. "
             "Restore a backup that has them, or add --accept-loss to go on without their keys")
 
 
@@ -93,8 +102,9 @@ def repair(
 ) -> bool:
     """Return whether there was something to repair. Raises CommandFailed."""
     needed = _find_all(cluster)
-    has_introduced = _introduce(cluster, say, is_dry, patience_s)
     wiped = [cell for id, cell in cluster.cells.items() if cell.view.map is None and id in needed]
+    _check_empty(wiped)
+    has_introduced = _introduce(cluster, say, is_dry, patience_s)
     if not wiped and not any(cell.view.is_suspended for cell in cluster.cells.values()):
         return has_introduced
     # A hand-over from a wiped cell ends only when that has joined again, and can refuse it.
@@ -108,7 +118,7 @@ def repair(
         plan = repairs(views := _read(cluster, patience_s))
         _check_loss(plan, wiped, accepts_loss)
     if plan.lost:
-        say(f"{count(plan.lost)} slots {'would begin' if is_dry else 'begin'} again without keys")
+        say(f"{counted_slots(count(plan.lost))} {'would' if is_dry else 'will'} begin again without keys")
     highest = max(view.stamp for view in views), max(view.epoch for view in views)  # so that no version goes back
     for id, slots in plan.slots.items():
         cell = cluster.cells[id]
@@ -119,7 +129,7 @@ def repair(
             if cell.look().is_suspended:
                 cause = "has a full disk: free space, and" if cell.view.is_disk_full else "has changed meanwhile:"
                 raise CommandFailed(f"{cell} {cause} run the command again")
-        say(f"{cell} {'would serve' if is_dry else 'serves'} {count(slots)} slots")
+        say(f"{cell} {'would serve' if is_dry else 'serves'} {counted_slots(count(slots))}")
     for id in () if is_dry else plan.slots:
         await_map(cluster, cluster.cells[id])
     return True

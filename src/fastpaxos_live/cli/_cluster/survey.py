@@ -40,6 +40,10 @@ class Reading:
     is_given: bool = True  # else only a map names it
     has: dict[str, dict[bytes, bytes]] = field(default_factory=dict)  # "users" and "functions", if the master has told
     progress: calls.Progress | None = None
+    shares_name: bool = False  # with another cell of the survey
+
+    def __str__(self) -> str:
+        return f"{self.name} ({self.address})" if self.shares_name else self.name
 
     @property
     def answers(self) -> list[Info]:
@@ -86,6 +90,8 @@ def survey(given: Sequence[Reading], login: Login, *, has_details: bool) -> list
         if has_details:
             serving = [reading for reading in readings.values() if reading.master and reading.cluster == cluster]
             list(pool.map(lambda reading: _add_details(reading, login), serving))
+    for reading in readings.values():
+        reading.shares_name = sum(other.name == reading.name for other in readings.values()) > 1
     return list(readings.values())
 
 
