@@ -402,11 +402,17 @@ def test_a_certificate_that_expires_soon_fails_the_doctor() -> None:
 
 def test_memory_that_is_nearly_full_fails_the_doctor() -> None:
     limit = {"maxmemory": 100 << 20, "maxmemory_policy": "noeviction", "mem_not_counted_for_evict": 20 << 20}
-    for harmless in {"used_memory": 110 << 20}, {"maxmemory": 0}, {"maxmemory_policy": "allkeys-lru"}:
-        assert failed(told(**limit | {"used_memory": 111 << 20} | harmless)) == {}
-    result = told(**limit, used_memory=111 << 20)
-    assert (result["health"], failed(result)) == ("healthy", {"memory": "failed"})
-    assert "over 90 % of the memory limit, 100 MiB" in shown(result, 200)[-1]
+    full, volatile = limit | {"used_memory": 111 << 20}, {"maxmemory_policy": "volatile-lru"}
+    for harmless in (
+        {"used_memory": 110 << 20}, {"maxmemory": 0}, {"maxmemory_policy": "allkeys-lru"},
+        volatile | {"db0": "keys=9,expires=0", "db3": "keys=9,expires=1"},
+    ):
+        assert failed(told(**full | harmless)) == {}
+    for stuck in {}, volatile | {"db0": "keys=9,expires=0"}:
+        result = told(**full | stuck)
+        assert (result["health"], failed(result)) == ("healthy", {"memory": "failed"})
+        assert "over 90 % of the memory limit of 100 MiB" in shown(result, 200)[-1]
+    assert failed(told(used_memory=None)) == {"memory": "unknown"}  # as at the client limit
 
 
 def test_a_rebuilding_replica_is_one_problem_and_lost_data_is_the_verdict() -> None:

@@ -1,17 +1,24 @@
-"""When `status` and `doctor` warn of a cell's memory. The alert FastpaxosMemoryNearlyFull has the same rule."""
+"""When `status` and `doctor` warn of a cell's memory."""
 
+from ._cluster.survey import record_of
 from ._style import size_text
 from .query import Info
 
-PERCENT = 90
+PERCENT = 90  # as in the alert FastpaxosMemoryNearlyFull
 NEARLY_FULL = f"the data takes over {PERCENT} % of the memory limit"
 REMEDY = "delete keys or raise the limit"
 
 
+def _can_evict(master: Info) -> bool:
+    policy = master.get("maxmemory_policy", "")
+    databases = (record_of(value) for name, value in master.items() if name[:2] == "db" and name[2:].isdigit())
+    return policy.startswith("allkeys") or policy.startswith("volatile") and any(int(db["expires"]) for db in databases)
+
+
 def nearly_full(master: Info | None) -> str:
     """Return the warning, or "". It leaves out the use, or `up` would print it anew with each change."""
-    if not master or not master.get("maxmemory") or master.get("maxmemory_policy") != "noeviction":
+    if not master or not master.get("maxmemory") or _can_evict(master):
         return ""
     if 100 * (master["used_memory"] - master.get("mem_not_counted_for_evict", 0)) <= PERCENT * master["maxmemory"]:
         return ""
-    return f"{NEARLY_FULL}, {size_text(master['maxmemory'])}, beyond which writes get -OOM"
+    return f"{NEARLY_FULL} of {size_text(master['maxmemory'])}, and at the limit writes get -OOM"

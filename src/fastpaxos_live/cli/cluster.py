@@ -54,7 +54,8 @@ def cluster(
     alone: Annotated[bool, typer.Option(
         "--alone", help="With `repair`: make a restored cell a single one, with the keys of its slots.")] = False,
     wait: Annotated[float, seconds_option(
-        f"How long to try without progress. A cell that does not answer always gets {PATIENCE_S:.0f} s.", 0)] = 600,
+        f"How long to try without progress. A cell that falls silent in a move gets {PATIENCE_S:.0f} s instead.", 0,
+    )] = 600,
     as_json: Annotated[bool, typer.Option("--json", help="Print JSON.")] = False,
 ) -> None:
     """Join cells to a cluster, and move slots between them while they serve.

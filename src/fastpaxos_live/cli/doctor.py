@@ -49,7 +49,7 @@ CHECKS = {
     "hosts": ("no voters share a host or a disk", "shared_host local"),
     "disks": ("the disks are durable, have space, and sync within a sixth of a lease",
               "disk_full disk_stalled disk_overdue slow_disk volatile"),
-    "memory": (f"the data takes at most {_memory.PERCENT} % of the memory limit, or keys are evicted", "memory"),
+    "memory": (f"the data takes at most {_memory.PERCENT} % of the memory limit, or keys can be evicted", "memory"),
     "clocks": ("the clocks agree in time and rate", "clock_offset clock_drift"),
     "versions": ("all run one version, and no upgrade is unfinished", "version"),
     "secret": ("no change of the secret is unfinished", "secret"),
@@ -64,8 +64,9 @@ NEED_ALL = ("links", "hosts", "disks", "clocks", "versions", "secret", "certific
 NEED_FACTS = ("hosts", "clocks")  # can't pass unless a master has the facts of all
 
 _OF_CLUSTER = {
-    "cells": ("each cell of the cluster answers, and has its full tolerance and free memory",
-              "cell_silent cell_no_master cell_degraded cell_unreachable cell_memory"),
+    "cells": ("each cell of the cluster answers, and has its full tolerance",
+              "cell_silent cell_no_master cell_degraded cell_unreachable"),
+    "memories": ("the memory of no other cell is nearly full", "cell_memory"),
     "slots": ("each slot has a cell that is in service", "no_map suspended wiped foreign unowned"),
     "functions": ("the cells have the same functions", "functions"),
     "users": ("the cells have the same users", "users"),
@@ -106,6 +107,7 @@ def diagnosis(report: health.Report) -> dict[str, Any]:
         found[CHECK_OF.get(finding["kind"], "voters")].append(finding)  # a later version may know more kinds
     has_facts = (report["level"] or 1) >= LEVEL_FACTS and report["host_failures_tolerated"] is not None
     has_all = all(row["role"] != "down" for row in report["replicas"] if row["standing"] != "learner")
+    has_memory = any(row["role"] == "master" and row["used_memory"] is not None for row in report["replicas"])
 
     def result(name: str) -> str:
         if any(finding["severity"] != NOTE for finding in found[name]):
@@ -113,7 +115,7 @@ def diagnosis(report: health.Report) -> dict[str, Any]:
         if found[name]:
             return NOTE
         lacks = name in NEED_ALL and not has_all or name in NEED_FACTS and not (has_facts and report["master"])
-        return UNKNOWN if lacks or not report["master" if name == "memory" else "replicas"] else OK
+        return UNKNOWN if lacks or name == "memory" and not has_memory or not report["replicas"] else OK
 
     checks = [
         {"name": name, "asks": asks, "result": result(name), "findings": found[name]}

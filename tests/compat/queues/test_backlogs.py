@@ -49,8 +49,10 @@ def test_a_bad_day_goes_as_on_redis(name, tmp_path):
 
 
 @pytest.mark.long
-def test_bullmq_meets_the_memory_limit_as_on_redis(tmp_path):
-    program("bullmq")
+@pytest.mark.parametrize(
+    ("name", "lines"), [("bullmq", ["OOM 2000 0", "drained 0 2000", "ran twice"]), ("rq", ["refused", "1", "0"])])
+def test_workers_meet_the_memory_limit_as_on_redis(name, lines, tmp_path):
+    program(name)
     with redis_server(tmp_path) as port, Cell(tmp_path / "cell") as cell:
         for server in port, cell.ports[cell.wait_ready()]:
-            assert live_through("bullmq", server, day="full") == ["OOM 2000 0", "drained 0 2000", "ran twice"]
+            assert live_through(name, server, day="full") == lines

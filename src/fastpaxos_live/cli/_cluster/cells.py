@@ -24,13 +24,15 @@ PATIENCE_S = 30.0  # while a cell elects a master, or ends a hand-over of slots
 PAUSE_S = 0.05  # between two attempts
 TIMEOUT_S = 3.0  # of a request: after that, another replica may be the master
 REPAIR = "`fastpaxos-live cluster repair`"
+START_EMPTY = "start each of its replicas on an empty directory with `serve --new`"
 
 
 def _check_one_cell(asker: Asker, text: str, info: Info) -> None:
     # A comma in place of a space would silently drop a cell.
     members = {member.client for member in members_of(info)}
+    known = members | asker._errors.keys()
     for address in () if ADMIN_URL.fullmatch(text) else parse_addresses(text, tls=True):
-        if address not in members and (other := asker.ask(address)) and other["cell_id"] not in (None, info["cell_id"]):
+        if address not in known and (other := asker.ask(address)) and other["cell_id"] not in (None, info["cell_id"]):
             raise CommandFailed(
                 f"{address} belongs to another cell than {min(members)}: put commas only between the replicas of one")
 

@@ -12,6 +12,7 @@ from ...spec.cluster import SLOTS_OF_CLUSTER
 from .. import _memory, health
 from .._style import counted_slots
 from ..query import Info, Member
+from .cells import START_EMPTY
 from .survey import Reading, record_of, slots_of, survey
 
 SERVING, SILENT, NO_MASTER, SUSPENDED = "serving", "silent", "no master", "suspended"
@@ -128,7 +129,7 @@ def _of_state(reading: Reading, row: Row, repair: str) -> Iterator[Cause]:
         SUSPENDED: ("suspended", "was restored or recovered, and serves no keys", f"run {repair}"),
         WIPED: ("wiped", f"has lost {'the map of the cluster' if row['keys'] else 'its data'}{lost}",
                 f"restore a backup from after it joined and run {repair}, or "
-                f"{'start it on empty directories and ' * bool(row['keys'])}run that with --accept-loss"),
+                + f"{START_EMPTY}, and " * bool(row["keys"]) + "run that with --accept-loss"),
         FOREIGN: ("foreign", f"is in another cluster{lost}", f"restore its backup, and run {repair}"),
         WAITING: ("no_map", "has `cluster = true` and is in no cluster, so it serves no keys",
                   "if it was in one, run `fastpaxos-live cluster repair` with all cells; if it is new, `cluster add`"),

@@ -10,7 +10,7 @@ from ...host._cluster.slots import UNKNOWN, Ranges, combined, count, owners, slo
 from ...spec.cluster import PHASE_IDLE
 from .._style import counted, counted_slots
 from ..errors import CommandFailed
-from .cells import PAUSE_S, Cluster, Remote
+from .cells import PAUSE_S, START_EMPTY, Cluster, Remote
 from .joining import await_map, equip, join
 
 LOOK_S = 3.0  # for a cell that may not be needed
@@ -35,7 +35,7 @@ def _find_all(cluster: Cluster) -> set[int]:
     for id in sorted(needed & silent.keys()):
         raise CommandFailed(
             f"{silent[id]}. It may have slots, so it must run: start it, or name its address",
-            "Only if its data is lost for good and has no backup, start it with empty directories.")
+            f"Only if its data is lost for good and has no backup, {START_EMPTY}.")
     return needed
 
 
@@ -86,7 +86,7 @@ def _check_empty(wiped: list[Remote]) -> None:
     for cell in (cell for cell in wiped if cell.view.keys):
         raise CommandFailed(
             f"nothing was repaired: {cell} has {counted(cell.view.keys, 'key')}, but not the map of the cluster",
-            "Restore a backup from after it joined. Without one, start it on empty directories, and add --accept-loss.")
+            f"Restore a backup from after it joined. Without one, {START_EMPTY}, and add --accept-loss.")
 
 
 def _check_loss(plan: Repairs, wiped: list[Remote], accepts_loss: bool) -> None:

@@ -43,7 +43,7 @@ class Reading:
     shares_name: bool = False  # with another cell of the survey
 
     def __str__(self) -> str:
-        return f"{self.name} ({self.address})" if self.shares_name else self.name
+        return f"{self.name} ({min(member.client for member in self.members)})" if self.shares_name else self.name
 
     @property
     def answers(self) -> list[Info]:
