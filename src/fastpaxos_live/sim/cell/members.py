@@ -202,7 +202,8 @@ class Members:
             seat = self.known.named(node.name) if self.known is not None else None
             has_moved = node.machine.has_joined and node.replica is not None and not node.host.roster.is_managed
             if seat is not None and (has_moved or node._place.address.peer != seat.peer or node.replica is None):
-                node.machine.must_join = has_moved or node._place.address.peer != seat.peer
+                # It stays set after a start that failed: the directory does not have the members yet.
+                node.machine.must_join |= has_moved or node._place.address.peer != seat.peer
                 node.crash()
 
     def problem(self) -> str | None:
