@@ -132,12 +132,18 @@ def test_the_key_of_the_cells_allows_only_their_calls(tmp_path, monkeypatch):
 
 
 @pytest.mark.long
-def test_repair_introduces_cells_that_have_lost_each_other(tmp_path, capsys):
+@pytest.mark.parametrize("knows_a_dead_learner", [False, True])
+def test_repair_introduces_cells_that_have_lost_each_other(tmp_path, capsys, knows_a_dead_learner):
     with cluster(tmp_path, 2) as (one, other):
         tool("move", one, "0-16383")  # so that it no longer calls the other one
         other.kill(1)
         [new] = one.join()
         one.member("replace", one.name_of(1), one.name_of(new))
+        if knows_a_dead_learner:
+            one.wait_end(1)
+            one.member(
+                "add", f"r9={HOST}:{one.ports[1]}", "--learner", f"--peer={HOST}:{one.peer_ports[1]}",
+                f"--admin={HOST}:{one.admin_ports[1]}")
         other.start(1)
         other.wait_ready()
         tool("repair", one, other)

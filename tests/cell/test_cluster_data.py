@@ -8,7 +8,7 @@ import shutil
 import signal
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 
 import pytest
 import redis
@@ -318,6 +318,19 @@ def test_one_cell_is_restored_from_before_a_move(tmp_path, said, has_gained):
         tool("repair", first, second, *["--accept-loss"] * has_gained)
         old, new = (LOW, range(12001, 16384)) if has_gained else (range(4000), range(4000, 16384))
         assert exported(said, first) == within(old) | within(new, later)
+
+
+@pytest.mark.long
+def test_a_cell_is_restored_at_other_addresses(tmp_path, said):
+    moved = Cell(tmp_path / "elsewhere", 1, settings={"name": "c2", "id": 4712})
+    with backed_up(tmp_path, said) as (first, second), ExitStack() as stack:
+        stack.callback(moved.kill)
+        second.kill()
+        said("restore", tmp_path / "all" / "c2.fpl", "--config", moved.config, "--name", "r1")
+        moved.start()
+        moved.master()
+        tool("repair", first, moved)
+        assert exported(said, first) == KEYS
 
 
 @pytest.mark.long

@@ -67,7 +67,7 @@ def _read(cluster: Cluster, patience_s: float, *, may_be_busy: bool = False) -> 
 
 
 def _introduce(cluster: Cluster, say: Callable[[str], None], is_dry: bool, patience_s: float) -> bool:
-    # Returns whether any cell had only former addresses of another one.
+    # Returns whether any cell lacked the address of another one's master.
     present = [cell.view.cell for cell in cluster.cells.values() if cell.view.map]
 
     def due(view: View) -> Look | None:

@@ -45,10 +45,10 @@ def gather(slots: Mapping[int, Slots], wanted: Slots, target: int) -> list[Trans
 
 
 def strangers(view: View, others: Collection[Cell]) -> tuple[Cell, ...]:
-    """Return the cells that this one can't find any more: all their members were replaced while it heard nothing."""
+    """Return the cells whose master is none of the members that this one has heard of. Those may all be gone."""
     return tuple(
         cell for cell in others if view.map and not view.is_suspended and (known := view.map.cell(cell.id))
-        and {member.client for member in known.members}.isdisjoint(member.client for member in cell.members))
+        and cell.epoch >= known.epoch and all(member.client != cell.members[0].client for member in known.members))
 
 
 class Repairs(NamedTuple):
