@@ -237,6 +237,15 @@ def test_a_cluster_counts_its_active_seconds() -> None:
     assert 2 <= outcome.active_seconds <= outcome.virtual_seconds + 1
 
 
+def test_a_deposed_master_shows_a_tool_no_outdated_map() -> None:
+    assert run_seed(671000401, "cython", 6.0, "cluster").violation is None
+
+
+def test_a_replica_that_was_added_again_joins_once_its_disk_has_space() -> None:
+    outcome = run_seed(671000728, "cython", 6.0, "cluster")
+    assert outcome.violation is None and outcome.faults["start_fails"] and outcome.faults["renewed_added again"]
+
+
 @pytest.mark.long
 @pytest.mark.parametrize("seed", [650000110, 650000382])
 def test_moved_slots_do_not_wait_for_a_clock_that_has_jumped(seed: int) -> None:

@@ -112,6 +112,8 @@ class Agent:
         for cell in request.cells if isinstance(request, calls.Look) else ():
             master.polls.meet(cell)
         if isinstance(request, calls.Look) and not request.fences:
+            if not self._replica.status()["lease_us_left"]:  # no step confirms this view, and it may have a successor
+                raise Refusal(NOT_MASTER)
             return
         if self._replica.levels().current < LEVELS[OP_CLUSTER]:
             raise Refusal(f"ERR a cluster needs level {LEVELS[OP_CLUSTER]}: see `fastpaxos-live upgrade status`")

@@ -166,13 +166,17 @@ class Cells:
         node = next((one for one in listening if one._place.address.client == address), None)
         if node is None:
             return reply(b"-TRYAGAIN nothing listens there")
-        agent = self.agents[node]
+        agent, steps = self.agents[node], self._steps.get(cell.cell_id, 0)
 
         async def answer() -> None:
             try:
                 result = b"+" + await agent.answer(data, is_cell)
             except calls.Refusal as refusal:
                 result = b"-" + str(refusal).encode()
+            else:
+                # A plan with quorum reads may have clocks on which no lease can rely.
+                if not is_cell and node.replica._cluster_state().steps < steps and not cell.plan.quorum_reads:
+                    raise Violation(f"replica {node.id} of cell {cell.cell_id:x} shows a tool an outdated map")
             self._observe(node)
             reply(result)
 

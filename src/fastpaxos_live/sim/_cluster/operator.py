@@ -41,8 +41,13 @@ class Operator:
             pass
         return view
 
+    async def _look_joined(self, cell: Cell) -> View:
+        while (view := await self._look(cell)).map is None:  # with wrong clocks, a view may be outdated
+            pass
+        return view
+
     async def introduce(self) -> None:
-        """Tell each cell of those whose members have all changed unheard, as `cluster repair` does."""
+        """Tell each cell of those whose master it can't know, as `cluster repair` does."""
         while True:
             await sleep(8 * self._lease_s)
             views = [await self._look(cell) for cell in self._cells.all]
@@ -82,12 +87,12 @@ class Operator:
     async def move(self) -> bool:
         """Let some cell pull some slots, and return whether it has got them."""
         target = self._random.choice(self._cells.joined)
-        slots = self._choose(await self._look(target))
+        slots = self._choose(await self._look_joined(target))
         if not slots or (view := await self._ask(target, calls.Pull(target.cell_id, slots))) is None:
             return False
         while view.phase != PHASE_IDLE:
             await sleep(self._lease_s / 10)
-            view = await self._look(target)
+            view = await self._look_joined(target)
         self.error = view.progress.error if view.progress else ""
         if self.error.startswith(_WRONG):
             raise Violation(f"a move of {slots} failed: {self.error}")
