@@ -5,7 +5,7 @@ import os
 import shutil
 import time
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import ExitStack, closing, contextmanager, suppress
 
 import pytest
 import redis
@@ -13,11 +13,14 @@ from bench.systems.disks import LOGS, NEW_LOGS, Call, Disks, Fault
 from redis.crc import key_slot
 from tests.kit.clusters import cells, client, cluster, key_in, slots_of, tool
 
+from fastpaxos_live.cli._cluster.cells import Remote
 from fastpaxos_live.cli.application import run
+from fastpaxos_live.cli.errors import CommandFailed
 from fastpaxos_live.host._cluster import calls
 from fastpaxos_live.spec.cluster import PHASE_IDLE
 from fastpaxos_live.spec.rights import CELL_USER
 from fastpaxos_live.testing import HOST, WAIT_S, Cell, Connection, free_ports, wait_until
+from fastpaxos_live.text import Address
 
 
 def master_of(cell, **options):
@@ -151,6 +154,18 @@ def test_repair_introduces_cells_that_have_lost_each_other(tmp_path, capsys, kno
         with pytest.raises(redis.ResponseError, match=f":{one.ports[new]}"):
             master_of(other).get("k")
         tool("move", other, "0-9")
+
+
+@pytest.mark.long
+def test_a_master_without_a_lease_shows_no_map_and_says_why(tmp_path):
+    with cluster(tmp_path, 1, replicas=3, lease={"election_timeout_ms": 5000}) as (cell,):
+        master = cell.master()
+        remote = Remote(0, "c1", [Address(HOST, cell.ports[master])])
+        for i in {*cell.ids} - {master}:
+            cell.pause(i)
+        wait_until(lambda: not cell.info(master)["lease_held"], "the end of the lease")
+        with closing(remote), pytest.raises(CommandFailed, match="its master holds no lease"):
+            remote.look(0)
 
 
 @contextmanager

@@ -102,6 +102,8 @@ class Remote:
         text = str(error).removeprefix(f"{code} ")
         if text.startswith("unknown command"):
             raise CommandFailed(f"{self} runs a release without clusters")
+        if f"{code} {text}" == calls.NO_LEASE:  # it may have a successor
+            return text
         if f"{code} {text}" not in (NOT_MASTER, calls.OTHER_CELL):
             raise Refusal(f"{code} {text}")
         return ""

@@ -113,7 +113,7 @@ class Agent:
             master.polls.meet(cell)
         if isinstance(request, calls.Look) and not request.fences:
             if not self._replica.status()["lease_us_left"]:  # no step confirms this view, and it may have a successor
-                raise Refusal(NOT_MASTER)
+                raise Refusal(calls.NO_LEASE)
             return
         if self._replica.levels().current < LEVELS[OP_CLUSTER]:
             raise Refusal(f"ERR a cluster needs level {LEVELS[OP_CLUSTER]}: see `fastpaxos-live upgrade status`")

@@ -15,6 +15,7 @@ T = TypeVar("T")
 NOT_MASTER = "TRYAGAIN this replica is not the master"
 ASK_MASTER = f"{NOT_MASTER}: "  # the master's address follows. The asking cell may not know that member yet
 FOLLOWING = "ERR a cell is being filled by `import --follow`, so its clock stands still: cut over first"
+NO_LEASE = "TRYAGAIN its master holds no lease: it lacks a majority, or [lease] master_ms is too short"
 DISK_FULL = "TRYAGAIN a disk is full"
 OTHER_CELL = "TRYAGAIN another cell has that address"
 
