@@ -1,6 +1,6 @@
 """When `status` and `doctor` warn of a cell's memory."""
 
-from ._cluster.survey import record_of
+from ._cluster.survey import databases_of
 from ._style import size_text
 from .query import Info
 
@@ -10,8 +10,7 @@ REMEDY = "delete keys or raise the limit"
 
 
 def _can_evict(master: Info) -> bool:
-    policy = master.get("maxmemory_policy", "")
-    databases = (record_of(value) for name, value in master.items() if name[:2] == "db" and name[2:].isdigit())
+    policy, databases = master.get("maxmemory_policy", ""), databases_of(master)
     return policy.startswith("allkeys") or policy.startswith("volatile") and any(int(db["expires"]) for db in databases)
 
 

@@ -20,7 +20,7 @@ from ..spec.levels import LEVEL_FACTS
 from ..text import escape
 from . import _memory, _style, health
 from ._cluster.overview import SERVING, overview
-from ._cluster.survey import Reading, record_of
+from ._cluster.survey import Reading, databases_of
 from ._style import HINT, Lines, counted, counted_slots, labelled, remedy, size_text
 from .choices import seconds_option
 from .errors import CommandFailed
@@ -362,7 +362,6 @@ def replica_row(member: Member, info: Info | None, master: Info | None) -> dict[
     role = info["replica_role"]
     if role == "master" and info is not master:
         role = "candidate" if not info["serving"] else "replica"
-    databases = [record_of(value) for name, value in info.items() if name[:2] == "db" and name[2:].isdigit()]
     return {
         **row,
         "pid": info["process_id"],
@@ -370,7 +369,7 @@ def replica_row(member: Member, info: Info | None, master: Info | None) -> dict[
         "voting": bool(info["voting"]),
         "ready": bool(info["voting"]) and not info.get("not_ready_reason"),
         # The answer of a replica at its client limit has neither keys nor memory.
-        "keys": sum(int(database["keys"]) for database in databases) if "used_memory" in info else None,
+        "keys": sum(int(database["keys"]) for database in databases_of(info)) if "used_memory" in info else None,
         "used_memory": info.get("used_memory"),
         "lag": max(0, master["instance_committed"] - info["instance_applied"]) if master else None,
         "sequence_number": info["sequence_number"],

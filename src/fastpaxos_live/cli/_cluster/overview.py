@@ -13,7 +13,7 @@ from .. import _memory, health
 from .._style import counted_slots
 from ..query import Info, Member
 from .cells import START_EMPTY
-from .survey import Reading, record_of, slots_of, survey
+from .survey import Reading, databases_of, record_of, slots_of, survey
 
 SERVING, SILENT, NO_MASTER, SUSPENDED = "serving", "silent", "no master", "suspended"
 WIPED, WAITING, FOREIGN, SINGLE = "wiped", "waiting", "foreign", "single"
@@ -87,7 +87,6 @@ def _row(reading: Reading, state: str, hinted: set[int], readings: Sequence[Read
     slots = slots_of(info["cluster_slot_ranges"]) if is_inside else runs(hinted)
     if state == NO_MASTER and not slots and reading.cluster:
         slots = slots_of(info["cluster_slot_ranges"])
-    databases = (record_of(value) for name, value in info.items() if name[:2] == "db" and name[2:].isdigit())
     move = None
     if is_inside and "cluster_move" in info:
         said, progress = record_of(info["cluster_move"]), reading.progress
@@ -97,7 +96,7 @@ def _row(reading: Reading, state: str, hinted: set[int], readings: Sequence[Read
     return {
         "name": reading.name, "id": reading.id, "state": state, "address": str(reading.address),
         "slots": slots, "slot_count": count(slots),
-        "keys": sum(int(database["keys"]) for database in databases) if info else None,
+        "keys": sum(int(database["keys"]) for database in databases_of(info)) if info else None,
         "used_memory": info.get("used_memory"), "maxmemory": info.get("maxmemory"),
         "phase": info.get("cluster_phase"), "move": move, "sending": bool(info.get("cluster_sending")),
     } | {key: cell[key] for key in ("master", "failures_tolerated", "failures_configured", "problems")}

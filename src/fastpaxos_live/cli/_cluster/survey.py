@@ -23,6 +23,11 @@ def record_of(text: object) -> dict[str, str]:
     return dict(part.partition("=")[::2] for part in str(text).split(","))
 
 
+def databases_of(info: Info) -> list[dict[str, str]]:
+    """Return the records of the databases that have keys."""
+    return [record_of(value) for name, value in info.items() if name[:2] == "db" and name[2:].isdigit()]
+
+
 def slots_of(text: object) -> Slots:
     """Return the slots in a field of INFO."""
     return tuple((int(run.partition("-")[0]), int(run.rpartition("-")[2])) for run in str(text).split())
