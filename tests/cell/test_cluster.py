@@ -160,12 +160,32 @@ def test_repair_introduces_cells_that_have_lost_each_other(tmp_path, capsys, kno
 def test_a_master_without_a_lease_shows_no_map_and_says_why(tmp_path):
     with cluster(tmp_path, 1, replicas=3, lease={"election_timeout_ms": 5000}) as (cell,):
         master = cell.master()
-        remote = Remote(0, "c1", [Address(HOST, cell.ports[master])])
+        remote = Remote(0, "c1", [Address(HOST, cell.ports[i]) for i in (master, *{*cell.ids} - {master})])
         for i in {*cell.ids} - {master}:
-            cell.pause(i)
+            cell.kill(i)
         wait_until(lambda: not cell.info(master)["lease_held"], "the end of the lease")
         with closing(remote), pytest.raises(CommandFailed, match="its master holds no lease"):
             remote.look(0)
+
+
+def test_a_cell_without_a_majority_is_reported_with_each_silent_replica(tmp_path):
+    with cells(tmp_path, 1, replicas=3) as (cell,):
+        master = cell.master()
+        silent = min({*cell.ids} - {master}), master  # in this order, or the other two might elect one of them
+        for i in silent:
+            cell.kill(i)
+        remote = Remote(0, "c1", [Address(HOST, port) for port in cell.ports.values()])
+        with closing(remote), pytest.raises(CommandFailed, match="no master answers") as failure:
+            remote.look(0)
+        assert all(f"{HOST}:{cell.ports[i]}: " in str(failure.value) for i in silent)
+
+
+def test_a_dry_run_forecasts_each_share_of_a_cell_that_is_no_cluster_yet(tmp_path, capsys):
+    with cells(tmp_path, 3) as made:
+        with master_of(made[0]) as master:
+            master.mset(dict.fromkeys(range(300), 1))
+        tool("add", *made, "--yes", "--dry-run")
+        assert " ".join(capsys.readouterr().out.split()).count("about 100 keys") == 2
 
 
 @contextmanager

@@ -54,7 +54,7 @@ def cluster(
     alone: Annotated[bool, typer.Option(
         "--alone", help="With `repair`: make a restored cell a single one, with the keys of its slots.")] = False,
     wait: Annotated[float, seconds_option(
-        f"How long to try without progress. A cell without a master gets at most {PATIENCE_S:.0f} s.", 0,
+        f"How long to try without progress. A cell without a master usually gets {PATIENCE_S:.0f} s instead.", 0,
     )] = 600,
     as_json: Annotated[bool, typer.Option("--json", help="Print JSON.")] = False,
 ) -> None:

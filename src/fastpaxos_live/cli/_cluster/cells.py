@@ -79,18 +79,21 @@ class Remote:
 
     def call(self, request: calls.Request) -> View:
         """Make a request, with at most one try at each replica. Raises Refusal; after TRYAGAIN it may take effect."""
-        reason = "it has no master"
+        reasons = set()
         for _ in range(len(self.addresses)):
             try:
                 reply: Any = self.client().execute_command("FPL.CLUSTER", "CALL", calls.encode(request))
             except redis.RedisError as error:
-                reason = self._passing(error) or reason
+                reasons.add(self._passing(error))
                 self.addresses.append(self.addresses.pop(0))
             else:
                 self.view = calls.reply_of(reply, View)
                 self.addresses = [parse_address(member.client) for member in self.view.cell.members]
                 return self.view
-        raise Refusal(f"TRYAGAIN {reason}")
+        if calls.NO_LEASE in reasons:  # the master's own word says more than the silence of the others
+            raise Refusal(calls.NO_LEASE)
+        troubles = "; ".join(sorted(filter(None, reasons)))
+        raise Refusal(f"TRYAGAIN no master answers ({troubles})" if troubles else "TRYAGAIN it has no master")
 
     def _passing(self, error: redis.RedisError) -> str:
         # Returns why another replica has to be asked, if that is worth telling.
@@ -103,7 +106,7 @@ class Remote:
         if text.startswith("unknown command"):
             raise CommandFailed(f"{self} runs a release without clusters")
         if f"{code} {text}" == calls.NO_LEASE:  # it may have a successor
-            return text
+            return calls.NO_LEASE
         if f"{code} {text}" not in (NOT_MASTER, calls.OTHER_CELL):
             raise Refusal(f"{code} {text}")
         return ""

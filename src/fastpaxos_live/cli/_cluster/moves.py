@@ -13,7 +13,7 @@ from ...host._cluster.plans import Transfer, claims
 from ...host._cluster.slots import Slots, count, each, runs, slots_text
 from ...host._cluster.source import TOO_BUSY, TOO_SLOW
 from ...host._cluster.target import RUNS_MAX
-from ...spec.cluster import PHASE_IDLE, PHASE_LOADING, PHASE_READY, PHASE_SWEEPING
+from ...spec.cluster import PHASE_IDLE, PHASE_LOADING, PHASE_READY, PHASE_SWEEPING, SLOTS_OF_CLUSTER
 from ...text import escape
 from .._style import counted, counted_slots
 from ..errors import CommandFailed
@@ -34,7 +34,8 @@ def planned(cluster: Cluster, plan: Plan) -> list[Transfer]:
 
 def estimate(source: View, slots: Slots) -> tuple[int, int]:
     """Return about how many keys and bytes these slots of a cell have."""
-    share = count(slots) / max(count(claims(source)), count(slots))
+    own = count(claims(source)) if source.map else SLOTS_OF_CLUSTER  # in a dry run, the first cell has no map yet
+    share = count(slots) / max(own, count(slots))
     return round(share * source.keys), round(share * source.memory)
 
 

@@ -77,7 +77,8 @@ def take_snapshot(source: Source, now_s: Callable[[], float]) -> Generator[float
 
     master = yield from wait(
         source.master, lambda master: master.holds_lease,
-        "no replica serves as master at the cell's addresses, so the snapshot might lack acknowledged writes")
+        "no replica serves as master at the cell's addresses and holds its lease, "
+        "so the snapshot might lack acknowledged writes")
     wanted = master.commit_index
     yield from wait(
         source.status, lambda own: own.applied >= wanted, f"{source.name} lags {master.name}: take the snapshot there")
