@@ -93,7 +93,8 @@ class Remote:
         if calls.NO_LEASE in reasons:  # the master's own word says more than the silence of the others
             raise Refusal(calls.NO_LEASE)
         troubles = "; ".join(sorted(filter(None, reasons)))
-        raise Refusal(f"TRYAGAIN no master answers ({troubles})" if troubles else "TRYAGAIN it has no master")
+        reason = f"no master answers ({troubles})" if troubles else "it has no master"
+        raise Refusal(f"TRYAGAIN {reason}: see `fastpaxos-live status`")
 
     def _passing(self, error: redis.RedisError) -> str:
         # Returns why another replica has to be asked, if that is worth telling.

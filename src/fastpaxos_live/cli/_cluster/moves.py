@@ -152,5 +152,6 @@ class Mover:
         elif not refusal.is_transient:
             raise CommandFailed(f"can't move {described(self._cluster, transfer)}: {refusal.reason}")
         if refusal.reason != self._reason:
-            print(escape(f"trying again{' with fewer slots' * is_too_much}: {refusal.reason}"), file=sys.stderr)
+            way = f"from {self._cluster.cells[transfer.source]} to {self._cluster.cells[transfer.target]}"
+            print(escape(f"trying again {way}{' with fewer slots' * is_too_much}: {refusal.reason}"), file=sys.stderr)
         self._reason = refusal.reason
