@@ -175,9 +175,11 @@ def test_a_cell_without_a_majority_is_reported_with_each_silent_replica(tmp_path
         for i in silent:
             cell.kill(i)
         remote = Remote(0, "c1", [Address(HOST, port) for port in cell.ports.values()])
-        with closing(remote), pytest.raises(CommandFailed, match="no master answers .* status") as failure:
+        with closing(remote), pytest.raises(CommandFailed, match="no master answers") as failure:
             remote.look(0)
         assert all(f"{HOST}:{cell.ports[i]}: " in str(failure.value) for i in silent)
+        hinted = str(failure.value).partition(" status ")[2].rstrip("`")
+        assert {*hinted.split(",")} == {*cell.addresses().split(",")}
 
 
 def test_a_dry_run_forecasts_each_share_of_a_cell_that_is_no_cluster_yet(tmp_path, capsys):

@@ -94,7 +94,7 @@ class Remote:
             raise Refusal(calls.NO_LEASE)
         troubles = "; ".join(sorted(filter(None, reasons)))
         reason = f"no master answers ({troubles})" if troubles else "it has no master"
-        raise Refusal(f"TRYAGAIN {reason}: see `fastpaxos-live status`")
+        raise Refusal(f"TRYAGAIN {reason}: see `fastpaxos-live status {','.join(map(str, sorted(self.addresses)))}`")
 
     def _passing(self, error: redis.RedisError) -> str:
         # Returns why another replica has to be asked, if that is worth telling.
