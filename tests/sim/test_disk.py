@@ -242,3 +242,17 @@ def test_a_file_that_was_removed_in_vain_is_there() -> None:
             assert disk.open("a").pread(0, 0) == b""
             back += 1
     assert 0 < back < 20
+
+
+@pytest.mark.parametrize("lost", [["a"], ["a", "b"]])
+def test_a_loss_of_power_brings_no_lost_file_back(lost):
+    for seed in range(20):
+        disk = Disk("here")
+        for name in "a", "b", "c":
+            disk.create(name)
+        disk.sync()
+        disk.exchange("a", "b")
+        disk.unlink("c")
+        disk.lose(lost)
+        disk.power_cut(Random(seed))
+        assert "a" not in disk.names() and ("b" not in lost or not disk.names())

@@ -235,10 +235,14 @@ class Disk:
             file.power_cut(random)
 
     def lose(self, names: list[str]) -> None:
-        """Remove these names; a process that has the files open keeps them."""
+        """Remove these names for good; a process that has the files open keeps them."""
         gone = dict.fromkeys(names)
-        self._changes.append(gone)
         _apply(self.files, gone)
+        if not self.files:  # an emptied disk also lacks the files whose removal was not synced
+            gone |= {name: None for known in (self._kept, *self._changes) for name in known}
+        # Else a power cut could keep an earlier change of such a name, and so bring its file back.
+        self._changes = [{name: file for name, file in change.items() if name not in gone} for change in self._changes]
+        self._changes.append(gone)
         _apply(self._kept, gone)
 
     def put(self, name: str, data: bytes) -> None:
