@@ -256,3 +256,13 @@ def test_a_loss_of_power_brings_no_lost_file_back(lost):
         disk.lose(lost)
         disk.power_cut(Random(seed))
         assert "a" not in disk.names() and ("b" not in lost or not disk.names())
+
+
+def test_a_file_that_is_put_in_place_of_a_lost_one_outlasts_a_loss_of_power():
+    for seed in range(20):
+        disk = Disk("here")
+        disk.create("a")
+        disk.lose(["a"])
+        disk.put("a", OLD)
+        disk.power_cut(Random(seed))
+        assert disk.names() == ["a"]

@@ -240,17 +240,20 @@ class Disk:
         _apply(self.files, gone)
         if not self.files:  # an emptied disk also lacks the files whose removal was not synced
             gone |= {name: None for known in (self._kept, *self._changes) for name in known}
-        # Else a power cut could keep an earlier change of such a name, and so bring its file back.
-        self._changes = [{name: file for name, file in change.items() if name not in gone} for change in self._changes]
+        self._keep(gone)
         self._changes.append(gone)
-        _apply(self._kept, gone)
 
     def put(self, name: str, data: bytes) -> None:
         """Put a file with this content there, or replace the content of the one that is there."""
         file = self.files.get(name) or SimFile(self)
         file.damage(data)
         _apply(self.files, {name: file})
-        _apply(self._kept, {name: file})
+        self._keep({name: file})
+
+    def _keep(self, change: Mapping[str, SimFile | None]) -> None:
+        # Makes a change durable. A power cut must then not apply an earlier change of the same name.
+        _apply(self._kept, change)
+        self._changes = [{name: file for name, file in old.items() if name not in change} for old in self._changes]
 
     # --- Directory
     def enter(self, *, make: bool) -> None:
