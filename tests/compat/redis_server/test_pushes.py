@@ -33,8 +33,12 @@ class Witnesses:
         sock.setblocking(False)
 
     def settle(self) -> None:
-        for _ in range(3):  # the server has one thread, and serves all connections in each turn of its loop
-            self.control.ask(b"PING")
+        # The server serves all connections in each turn of its loop. Only a flush waits for another thread, since 7.4.
+        is_flushing = True
+        while is_flushing:
+            is_flushing = False
+            for _ in range(3):
+                is_flushing |= bool(re.search(rb" flags=\w*b.* cmd=flush", self.control.ask(b"CLIENT", b"LIST")))
 
     def heard(self, name: str) -> bytes:
         data = b""
