@@ -266,3 +266,16 @@ def test_a_file_that_is_put_in_place_of_a_lost_one_outlasts_a_loss_of_power():
         disk.put("a", OLD)
         disk.power_cut(Random(seed))
         assert disk.names() == ["a"]
+
+
+@pytest.mark.parametrize("change", [Disk.exchange, Disk.rename])
+def test_a_file_that_is_put_does_not_get_its_earlier_name_back_with_a_loss_of_power(change):
+    for seed in range(20):
+        disk = Disk("here")
+        for name in "a", "b":
+            disk.create(name)
+        disk.sync()
+        change(disk, "a", "b")
+        disk.put("b", OLD)
+        disk.power_cut(Random(seed))
+        assert [name for name, file in disk.files.items() if file.data == OLD] == ["b"]
