@@ -268,14 +268,18 @@ def test_a_file_that_is_put_in_place_of_a_lost_one_outlasts_a_loss_of_power():
         assert disk.names() == ["a"]
 
 
-@pytest.mark.parametrize("change", [Disk.exchange, Disk.rename])
-def test_a_file_that_is_put_does_not_get_its_earlier_name_back_with_a_loss_of_power(change):
+@pytest.mark.parametrize("put", ["a", "b"])
+@pytest.mark.parametrize("second", [Disk.exchange, Disk.rename])
+@pytest.mark.parametrize("first", [Disk.exchange, Disk.rename])
+def test_a_loss_of_power_undoes_no_rename_from_before_a_file_was_put(first, second, put):
     for seed in range(20):
         disk = Disk("here")
-        for name in "a", "b":
+        for name in "a", "b", "c":
             disk.create(name)
         disk.sync()
-        change(disk, "a", "b")
-        disk.put("b", OLD)
+        first(disk, "a", "b")
+        second(disk, "c", "b")
+        disk.put(put, OLD)
+        before = dict(disk.files)
         disk.power_cut(Random(seed))
-        assert [name for name, file in disk.files.items() if file.data == OLD] == ["b"]
+        assert disk.files == before and disk.files[put].data == OLD

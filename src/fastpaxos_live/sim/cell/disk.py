@@ -240,22 +240,17 @@ class Disk:
         _apply(self.files, gone)
         if not self.files:  # an emptied disk also lacks the files whose removal was not synced
             gone |= {name: None for known in (self._kept, *self._changes) for name in known}
-        self._keep(gone)
-        self._changes.append(gone)  # a power cut draws a number for it, and pinned seeds depend on that
+        _apply(self._kept, gone)
+        # A power cut draws a number for each change, and pinned seeds depend on that: so empty changes stay.
+        self._changes = [{name: file for name, file in old.items() if name not in gone} for old in (*self._changes, {})]
 
     def put(self, name: str, data: bytes) -> None:
-        """Put a file with this content there, or replace the content of the one that is there."""
+        """Put a file with this content there, or replace the content of the one that is there. All names are synced."""
         file = self.files.get(name) or SimFile(self)
         file.damage(data)
-        _apply(self.files, {name: file})
-        # An unsynced rename becomes durable as a whole, or a power cut would leave the file with two names.
-        renamed = [other for change in self._changes if name in change for other in change]
-        self._keep({other: self.files.get(other) for other in (name, *renamed)})
-
-    def _keep(self, change: Mapping[str, SimFile | None]) -> None:
-        # Makes a change durable. A power cut must then not apply an earlier change of the same name.
-        _apply(self._kept, change)
-        self._changes = [{name: file for name, file in old.items() if name not in change} for old in self._changes]
+        self.files[name] = file
+        self._kept = dict(self.files)  # a rename that is durable in part could leave one file with two names
+        self._changes = [{} for _ in self._changes]
 
     # --- Directory
     def enter(self, *, make: bool) -> None:
