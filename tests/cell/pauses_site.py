@@ -1,7 +1,6 @@
 """The cell of the service test: its processes, their supervisor, and connections to them."""
 
 import asyncio
-import json
 import os
 import random
 import ssl
@@ -122,11 +121,6 @@ class Wire(asyncio.Protocol):
         if not (replies := await self.exchange([request(*words)], timeout)):
             raise Closed
         return replies[0][0]
-
-
-def _has_begun(data: Path) -> bool:
-    meta = data / "meta.json"
-    return meta.exists() and json.loads(meta.read_bytes())["boots"] > 0
 
 
 class Site:
@@ -259,9 +253,7 @@ class Site:
         if code == STAY_DOWN and replica.is_leaving:
             return
         is_joining = replica.has_joined and not (replica.data / "meta.json").exists()  # it needs a cell that answers
-        # Only the first start in a directory sets aside the space with which later ones work on a full disk.
-        lacks_room = "No space left on device" in said and not _has_begun(replica.data)
-        if not (code == AGAIN and replica.stage is Stage.old or code == 1 and (is_joining or lacks_room)):
+        if not (code == AGAIN and replica.stage is Stage.old or code == 1 and is_joining):
             raise Stuck(f"{replica.name} ended by itself with code {code}: {said}")
         if may_start:
             self.start(replica)

@@ -131,6 +131,23 @@ def test_a_first_start_on_a_full_disk_is_repeated_until_there_is_space(tmp_path:
         wait_until(lambda: cell.client(1).set("k", "v"), "a new cell")
 
 
+def test_a_start_that_has_no_space_to_be_recorded_is_repeated(tmp_path: Path) -> None:
+    disks = Disks(tmp_path)
+    cell = Cell(tmp_path / "cell", replicas=1)
+    with serving(cell, SERVE) as process:
+        wait_until(lambda: cell.client(1).set("k", "v"), "a new cell")
+        process.terminate()
+        assert process.wait() == 0
+    [reserve] = tmp_path.rglob("reserve")
+    reserve.unlink()
+    disks.strike(Fault("meta.json.new", Call.WRITE, errno.ENOSPC), 1)
+    with serving(cell, [word for word in SERVE if word != "--new"], env=dict(disks.env[1])) as process:
+        wait_until(lambda: process.poll() is not None or len(lines(cell.log(1), "restarting")) > 1, "two attempts")
+        assert process.poll() is None and "No space left" in lines(cell.log(1), "restarting")[0]["reason"]
+        disks.release()
+        wait_until(lambda: cell.client(1).get("k"), "the data")
+
+
 # Sends the signal at a given moment of a restart. Python imports `sitecustomize` before anything of the program.
 AT_THE_MOMENT = """
 import os, signal, sys

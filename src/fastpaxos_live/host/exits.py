@@ -27,6 +27,12 @@ class MustRebuild(Fatal):
     exit_code = AGAIN
 
 
+class _NoSpaceToBegin(Fatal):
+    """The disk is too full to record this start. Another start may succeed."""
+
+    exit_code = AGAIN
+
+
 class LevelUnsupported(Fatal):
     """The cell has a level that this program does not support."""
 

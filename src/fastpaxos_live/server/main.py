@@ -26,7 +26,7 @@ from ..disk.snapshots import load_snapshot
 from ..disk.startup import REFUSALS, Started
 from ..host._preference import prefer
 from ..host.drain import Drain
-from ..host.exits import AGAIN, STAY_DOWN, Fatal, LogDiverged, Moved, Removed
+from ..host.exits import AGAIN, STAY_DOWN, Fatal, LogDiverged, Moved, Removed, _NoSpaceToBegin
 from ..host.host import Host
 from ..host.limits import HostLimits
 from ..peers._tokens import TOKEN_BYTES
@@ -378,7 +378,8 @@ class Process:
         try:
             self.host.start(store, self.lease_us)
         except OSError as error:
-            raise self.host.disk_failed(error) from None
+            verdict = self.host.disk_failed(error)
+            raise (_NoSpaceToBegin(str(verdict)) if error.errno in EXHAUSTED else verdict) from None
         self.commands.context.hub._follow_users(self._replica.users())  # a snapshot's table has no notice
         if (name := self._config.prefer) not in (None, self.me.name) and (agent := self.commands.context._agent):
             self.host.context.spawn(prefer, self.host.context, name, agent.is_moving)
