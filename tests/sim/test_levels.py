@@ -53,9 +53,9 @@ def test_a_format_counts_only_when_it_is_durable() -> None:
     disk = Disk("disk")
     disk.put(META, json.dumps({"format": 4}).encode())
     disk.put("next", json.dumps({"format": 5, "end": 0}).encode())
-    check_files(disk.path, disk.files, disk.durable_files)
-    disk.put(snapshot_name(9), bytes(12) + (3).to_bytes(4, "little"))
     disk.rename("next", META)
+    check_files(disk.path, disk.files, disk.durable_files)
+    disk.create(snapshot_name(9)).pwrite(bytes(12) + (3).to_bytes(4, "little"), 0)  # a put would sync the rename
     with pytest.raises(Violation, match=r"format of level 1, and snapshot\S+ of level 2"):
         check_files(disk.path, disk.files, disk.durable_files)
     disk.sync()
