@@ -29,18 +29,20 @@ from .places import CHECKOUT, PROGRAM
 from .report import machine, markdown, paper
 from .report import report as report_run
 from .report.results import OUT, save
-from .runs import _cells, _failover_beside, _move, recovery, sweep, table1, workloads
 from .runs import against as against_run
 from .runs import catchup as catchup_run
+from .runs import cells as cells_run
 from .runs import churn as churn_run
 from .runs import collections as collections_run
 from .runs import cost as cost_run
 from .runs import docs as docs_run
 from .runs import duels as duels_run
 from .runs import failover as failover_run
+from .runs import failover_beside, recovery, sweep, table1, workloads
 from .runs import hotpath as hotpath_run
 from .runs import latency as latency_run
 from .runs import load as load_run
+from .runs import move as move_run
 from .runs import peers as peers_run
 from .runs import quick as quick_run
 from .runs import reads as reads_run
@@ -414,15 +416,15 @@ def failover(
         if beside and program is None:
             raise LoadError("valkey-server is not installed (conda-forge: valkey-server); --valkey names its path")
         found = failover_run.run(fault, times, replicas, loaded, console, fill)
-        return found | {"beside": _failover_beside.run(program, times, console)} if program else found
+        return found | {"beside": failover_beside.run(program, times, console)} if program else found
 
     def show(result: dict[str, Any], console: Console) -> None:
         failover_run.show(result, console)
         if beside:
-            _failover_beside.show(result, console)
+            failover_beside.show(result, console)
 
     result = _run(measure, show, as_json, out, ())
-    if lost := result["summary"]["lost"] or beside and result["beside"][_failover_beside.CELL]["lost"]:
+    if lost := result["summary"]["lost"] or beside and result["beside"][failover_beside.CELL]["lost"]:
         _fail(f"acknowledged writes are lost: {', '.join(lost[:5])}", 1)
 
 
@@ -639,7 +641,7 @@ def scale(
         if rounds:
             _fail("--cells counts once: leave out --rounds", 2)
         length = seconds or (1.0 if quick else 2.0)
-        _run(lambda console: _cells.run(sizes, length, not quick, console), _cells.show, as_json, out, ())
+        _run(lambda console: cells_run.run(sizes, length, not quick, console), cells_run.show, as_json, out, ())
         return
     axes, centre = scale_run.QUICK if quick else scale_run.FULL, scale_run.Point()
     rounds = rounds or (1 if quick else 3)
@@ -652,7 +654,7 @@ def move(
     as_json: AsJson = False,
     out: Out = OUT,
     times: Annotated[int, typer.Option(min=1, help="Moves, to and fro, for each kind of data.")] = 11,
-    data: Annotated[str, typer.Option(help="Kinds of data, separated by commas.")] = ",".join(_move.CASES),
+    data: Annotated[str, typer.Option(help="Kinds of data, separated by commas.")] = ",".join(move_run.CASES),
     members: Annotated[int, typer.Option(min=1, max=10**8, help="Members of the list.")] = 1_000_000,
     mib: Annotated[int, typer.Option(min=1, max=4096, help="MiB of large values that are overwritten.")] = 64,
     snapshots: Annotated[
@@ -661,10 +663,10 @@ def move(
 ) -> None:
     """Measure how long writes pause when slots move to another cell, and the source's extra memory."""
     try:
-        chosen = _move.cases([word.strip() for word in data.split(",")], members, mib, snapshots)
+        chosen = move_run.cases([word.strip() for word in data.split(",")], members, mib, snapshots)
     except ValueError as error:
         _fail(str(error), 2)
-    _run(lambda console: _move.run(chosen, times, console), _move.show, as_json, out, ())
+    _run(lambda console: move_run.run(chosen, times, console), move_run.show, as_json, out, ())
 
 
 @app.command()

@@ -104,7 +104,7 @@ class Cores:
 
     def join(self, cells: int) -> None:
         """Make this the first of so many cells with equally many slots, by a step in its log."""
-        from fastpaxos_live.host._cluster import reign, slots, state  # other commits may lack them
+        from fastpaxos_live.host.cluster import reign, slots, state  # other commits may lack them
 
         total = slots.count(slots.ALL_SLOTS)
         ranges = tuple(slots.Range(total * n // cells, total * (n + 1) // cells - 1, n + 1, 1) for n in range(cells))

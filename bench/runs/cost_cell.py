@@ -13,7 +13,7 @@ from fastpaxos_live.testing import LONG_LEASE, Cell
 from ..load import generator, process_counts, writes
 from ..load.generator import Load
 from ..load.redis_benchmark import LoadError
-from ..systems import _clusters
+from ..systems import clusters
 from ..systems.contestants import REPLICAS, SHIPPED
 from .cost_core import ROLES, Counts, search_path
 
@@ -47,7 +47,7 @@ def measure(
         master = cell.master()
         if f"{source}/fastpaxos_live/_core." not in Path(f"/proc/{cell.pid(master)}/maps").read_text():
             raise LoadError(f"r{master} does not run the code in {source}")
-        stack.enter_context(_clusters.joined(cell, Path(place), 1 if is_single else load.cells))
+        stack.enter_context(clusters.joined(cell, Path(place), 1 if is_single else load.cells))
         writes.fill(cell.ports[master], load.keys, load.value_bytes, cells=load.cells)
         ids = (master, master % REPLICAS + 1)
         counters = {

@@ -6,7 +6,7 @@ from rich.console import Console
 
 from ..report.kinds import Result
 from ..report.markdown import Show
-from . import _cells, _move, catchup, collections, hotpath, reads, recovery, scale, snapshot, stages, table1, tls
+from . import catchup, cells, collections, hotpath, move, reads, recovery, scale, snapshot, stages, table1, tls
 
 COMMANDS = (
     "peers", "sweep --quick", *(f"latency --rounds 3 --seconds 1{more}" for more in ("", " --delay 1", " --delay 10")),
@@ -31,7 +31,7 @@ SHOWS: dict[str, Show] = {
     for module in (catchup, collections, hotpath, reads, recovery, scale, snapshot, stages, tls)
 } | {
     "large": _show_large, "table1": lambda result, console: console.print(table1._throughput(result["rows"])),
-    "cells": _cells.show, "move": _move.show,
+    "cells": cells.show, "move": move.show,
 }  # fmt: skip
 
 

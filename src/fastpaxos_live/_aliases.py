@@ -15,6 +15,7 @@ MOVED = {
     "check.mutants": "mutants.scopes",
     "check.run": "mutants.model_check",
     "cli": "cli.application cli.all_commands",
+    "cli._cluster": "cli.clusters",
     "cli.asking": "cli.query cli.status",
     "cli.bar": "cli.terminal",
     "cli.child": "cli.up",
@@ -42,14 +43,14 @@ MOVED = {
     "log.storage": "disk.storage",
     "mutants.host_mutant": "mutants.core_mutant",
     "mutants.noticed": "mutants.model_check",
-    "reference.commands.bounds": "reference.commands._reply_bounds reference.commands.cost",
-    "reference.commands.members": "reference.commands._hashes_sets",
-    "reference.commands.changes": "reference.commands._rehash",
-    "reference.commands.streams_words": "reference.commands._streams_args",
-    "reference.replica.pause": "reference.replica._handover",
-    "reference.replica.postpone": "reference.replica._client_pause",
-    "reference.replica.watch": "reference.replica._watched_keys",
-    "reference.replica.watchers": "reference.replica._feed_readers",
+    "reference.commands.bounds": "reference.commands.reply_bounds reference.commands.cost",
+    "reference.commands.members": "reference.commands.hashes_sets",
+    "reference.commands.changes": "reference.commands.rehash",
+    "reference.commands.streams_words": "reference.commands.streams_args",
+    "reference.replica.pause": "reference.replica.handover",
+    "reference.replica.postpone": "reference.replica.client_pause",
+    "reference.replica.watch": "reference.replica.watched_keys",
+    "reference.replica.watchers": "reference.replica.feed_readers",
     "reference.crc64": "codec.crc64",
     "reference.db_apply": "reference.commands.apply codec.reply reference.commands.call codec.slots codec.ops "
     "reference.commands.multiop reference.commands.sessions",
@@ -62,13 +63,13 @@ MOVED = {
     "reference.db_dump": "reference.commands.dump reference.commands.debug",
     "reference.db_fault": "reference.store.entry",
     "reference.db_fields": "reference.commands.bits",
-    "reference.db_growth": "reference.commands.bounds reference.commands._reply_bounds",
+    "reference.db_growth": "reference.commands.bounds reference.commands.reply_bounds",
     "reference.db_keys": "reference.commands.keys reference.commands.databases",
     "reference.db_lcs": "reference.commands.strings",
     "reference.db_multiop": "reference.commands.multiop reference.commands.connection",
     "reference.db_ops": "codec.ops spec.operations codec.integer",
     "reference.db_range": "reference.commands.call",
-    "reference.db_reply": "reference.commands._reply_bounds reference.commands.bounds",
+    "reference.db_reply": "reference.commands.reply_bounds reference.commands.bounds",
     "reference.db_scan": "reference.commands.scan",
     "reference.db_scrub": "reference.store.scrub",
     "reference.db_session": "reference.commands.sessions",
@@ -507,7 +508,7 @@ RENAMED: dict[str, dict[str, object]] = {
 
 
 class Aliases:
-    """Finds the modules of one package that `moved` or `renamed` lists; `sys.meta_path` has it first."""
+    """Finds the modules of one package that have moved or lost names; `sys.meta_path` has it first."""
 
     def __init__(self, package: str, moved: Mapping[str, str], renamed: Mapping[str, Mapping[str, object]]) -> None:
         self._package = package
@@ -515,9 +516,11 @@ class Aliases:
         self._renamed = {f"{package}.{old}": rows for old, rows in renamed.items()}
 
     def find_spec(self, name: str, path: Sequence[str] | None, target: object = None) -> ModuleSpec | None:
+        if name not in self._homes and (plain := self._plain_path(name, path)):
+            self._homes[name] = [plain]
         if name not in self._homes and name not in self._renamed:
             return None
-        spec = PathFinder.find_spec(name, path)
+        spec = None if name in self._homes and "._" in name else PathFinder.find_spec(name, path)
         # An earlier build may have left a library there, or a folder with nothing but bytecode, which has no origin.
         if name in self._homes and (not spec or not spec.origin or isinstance(spec.loader, ExtensionFileLoader)):
             is_package = any(old.startswith(f"{name}.") for old in self._homes)
@@ -531,6 +534,15 @@ class Aliases:
 
             vars(spec.loader)["exec_module"] = exec_module
         return spec
+
+    def _plain_path(self, name: str, path: Sequence[str] | None) -> str | None:
+        """Return today's path of a module within a package, if that only lacks the underscores that it had in 0.3.0."""
+        parent, _, last = name.rpartition(".")
+        if "._" not in name or not parent.startswith(f"{self._package}.") or parent not in sys.modules:
+            return None
+        plain = f"{sys.modules[parent].__name__}.{last.removeprefix('_')}"
+        spec = PathFinder.find_spec(plain, path)
+        return plain if spec and spec.origin else None
 
     def same_module(self, name: str) -> str | None:
         """Return today's path of a module that has only moved."""

@@ -13,8 +13,8 @@ from .smc.emit_python import emit_python
 from .smc.emit_steps import emit_steps
 from .smc.ir import SpecError, Unit
 from .smc.tables import Table, emit_tables
-from .spec import _MOVE, CONNECTION, SPECS, TABLES, _powers, errors, events, operations, types
-from .spec._absent import REFUSED
+from .spec import CONNECTION, MOVE, SPECS, TABLES, errors, events, operations, powers, types
+from .spec.absent import REFUSED
 from .spec.commands import COMMANDS, HINTS
 from .spec.drops import DROPS
 from .spec.limits import UNCOUNTED
@@ -100,12 +100,12 @@ def _event_tables() -> str:
 
 
 def _power_tables() -> str:
-    bits, exponents = zip(*_powers.POWERS, strict=True)
-    lines = ["# Made by the build from spec/_powers.py.", "cdef extern from *:", '    """']
+    bits, exponents = zip(*powers.POWERS, strict=True)
+    lines = ["# Made by the build from spec/powers.py.", "cdef extern from *:", '    """']
     lines.append(f"    static const unsigned long long POWER_BITS[] = {{{', '.join(f'{one}ULL' for one in bits)}}};")
     lines.append(f"    static const short POWER_EXPONENTS[] = {{{', '.join(map(str, exponents))}}};")
     lines += ['    """', "    const unsigned long long *POWER_BITS", "    const short *POWER_EXPONENTS", "cdef enum:"]
-    lines += [f"    {name} = {getattr(_powers, name)}" for name in ("POWER_FIRST", "POWER_STEP", "POWERS_COUNT")]
+    lines += [f"    {name} = {getattr(powers, name)}" for name in ("POWER_FIRST", "POWER_STEP", "POWERS_COUNT")]
     return "\n".join(lines) + "\n"
 
 
@@ -122,7 +122,7 @@ def generate(mutants: bool = True) -> None:
         raise SpecError("\n".join(found))
     unit = compile_files(SPECS)
     connection = compile_files(CONNECTION)
-    move = compile_files(_MOVE)
+    move = compile_files(MOVE)
     mutated = [("mutants.pxi", emit_cython(unit, [_variant(one.mutant, unit) for one in MUTANTS]))] if mutants else []
     tables = [Table(file) for file in TABLES]
     GENERATED.mkdir(exist_ok=True)

@@ -5,7 +5,7 @@ from dataclasses import replace
 
 import pytest
 from bench.__main__ import app
-from bench.load import _traffic, generator
+from bench.load import generator, traffic
 from bench.load.redis_benchmark import LoadError
 from bench.runs import cost, cost_core
 from redis.crc import key_slot
@@ -34,12 +34,12 @@ def test_traffic_is_that_of_both_directions():
         with server.accept()[0] as accepted:
             client.sendall(b"earlier")
             accepted.recv(100)
-            before = _traffic.read(ports)
+            before = traffic.read(ports)
             for sender, receiver, size in ((client, accepted, 30), (accepted, client, 500)):
                 sender.sendall(bytes(size))
                 receiver.recv(size, socket.MSG_WAITALL)
-            assert _traffic.since(before, ports) == (530, 2)
-            assert _traffic.since(before, ports, but={client.getsockname()[1]}) == (0, 0)
+            assert traffic.since(before, ports) == (530, 2)
+            assert traffic.since(before, ports, but={client.getsockname()[1]}) == (0, 0)
 
 
 def test_errors_are_a_line(capsys):

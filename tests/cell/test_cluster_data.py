@@ -22,12 +22,12 @@ from tests.kit.following import CAUGHT_UP, Follower, fill, writing
 from tests.kit.servers import server_of
 
 from fastpaxos_live.cli import backup, import_, pieces
-from fastpaxos_live.cli._follow import copy, cutover
-from fastpaxos_live.cli._follow.cell import Destination
-from fastpaxos_live.cli._follow.routing import divided
-from fastpaxos_live.cli._follow.steps import COMMANDS_MAX, cut, encoded
 from fastpaxos_live.cli.application import run
 from fastpaxos_live.cli.errors import CommandFailed
+from fastpaxos_live.cli.follow import copy, cutover
+from fastpaxos_live.cli.follow.cell import Destination
+from fastpaxos_live.cli.follow.routing import divided
+from fastpaxos_live.cli.follow.steps import COMMANDS_MAX, cut, encoded
 from fastpaxos_live.cli.query import parse_info
 from fastpaxos_live.cli.sources import server
 from fastpaxos_live.client import Client

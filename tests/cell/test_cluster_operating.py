@@ -17,9 +17,9 @@ from tests.kit.clusters import waiting_cells
 from tests.kit.programs import assert_one_line, command
 from tests.kit.programs import run as run_process
 
-from fastpaxos_live.cli._cluster.overview import _of_masters
-from fastpaxos_live.cli._cluster.survey import Reading
 from fastpaxos_live.cli.application import run
+from fastpaxos_live.cli.clusters.overview import _of_masters
+from fastpaxos_live.cli.clusters.survey import Reading
 from fastpaxos_live.cli.query import Member, fetch
 from fastpaxos_live.server.config import load_config
 from fastpaxos_live.testing import HOST, WAIT_S, Cell, listens, wait_until

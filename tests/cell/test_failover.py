@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 from tests.kit.programs import waiting_watcher
 
-from fastpaxos_live.peers._tokens import message_of
+from fastpaxos_live.peers.tokens import message_of
 from fastpaxos_live.testing import HOST, WAIT_S, Cell, Connection, wait_until
 
 LONG_LEASE = {"replica_ms": 2000, "master_ms": 1800, "election_timeout_ms": 2000}

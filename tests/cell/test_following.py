@@ -19,11 +19,11 @@ from tests.kit.following import CAUGHT_UP, Follower, fill, writing
 from tests.kit.payloads import filling
 from tests.kit.servers import server_of
 
-from fastpaxos_live.cli._follow import cutover
-from fastpaxos_live.cli._follow.cell import Destination
-from fastpaxos_live.cli._follow.copy import Copy
 from fastpaxos_live.cli.application import run
-from fastpaxos_live.cli.sources._extras import Extras
+from fastpaxos_live.cli.follow import cutover
+from fastpaxos_live.cli.follow.cell import Destination
+from fastpaxos_live.cli.follow.copy import Copy
+from fastpaxos_live.cli.sources.extras import Extras
 from fastpaxos_live.testing import HOST, LONG_LEASE, WAIT_S, Cell, connect, free_ports, wait_until
 
 AT_ONCE = "--repl-diskless-sync-delay", "0"

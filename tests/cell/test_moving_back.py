@@ -21,7 +21,7 @@ from tests.kit.servers import RELEASES, cli_of, server_of
 
 from fastpaxos_live.cli.files import ReadFile
 from fastpaxos_live.cli.sources.rdb import Rdb
-from fastpaxos_live.server._rdb_file import rdb_of
+from fastpaxos_live.server.rdb_file import rdb_of
 from fastpaxos_live.testing import HOST, LONG_LEASE, WAIT_S, Cell, Connection, connect, request, wait_until
 
 LATE = 4_000_000_000_000

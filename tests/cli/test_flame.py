@@ -2,7 +2,7 @@
 
 from xml.etree import ElementTree
 
-from fastpaxos_live.cli import _flame
+from fastpaxos_live.cli import flame
 
 EDGE, CORE = "(fastpaxos_live/server/edge/_edge.cpython-311.so)", "(fastpaxos_live/_core.cpython-311.so)"
 LOOP = (
@@ -30,7 +30,7 @@ def paths(node, above=""):
 
 
 def test_sleeping_threads_and_the_start_are_left_out():
-    root, waits = _flame.fold(RAW)
+    root, waits = flame.fold(RAW)
     assert (root.samples, waits) == (100, 100)
     assert set(paths(root)) == {
         ("edge", "edge", 90), ("edge;send", "system", 50), ("edge;log_fed", "core", 40),
@@ -40,13 +40,13 @@ def test_sleeping_threads_and_the_start_are_left_out():
 
 
 def test_bars_lie_below_their_callers_and_names_stay_text():
-    picture = ElementTree.fromstring(_flame.draw(*_flame.fold(RAW), {"writes and syncs": 0.6}))
+    picture = ElementTree.fromstring(flame.draw(*flame.fold(RAW), {"writes and syncs": 0.6}))
     bars = {bar.findtext(f"{SVG}text"): bar.attrib for bar in picture.findall(f"{SVG}svg")}
     assert (bars["log_fed"]["x"], bars["log_fed"]["width"]) == ("50.000%", "40.000%")
-    assert int(bars["paxos_apply_chosen"]["y"]) == int(bars["log_fed"]["y"]) + _flame.ROW
+    assert int(bars["paxos_apply_chosen"]["y"]) == int(bars["log_fed"]["y"]) + flame.ROW
     assert bars["tick.<locals>.<lambda>"]["x"] == "90.000%" and bars["writes and syncs: 60%"]["width"] == "60.000%"
     assert all(int(bar["y"]) < int(picture.attrib["height"]) for bar in bars.values())
 
 
 def test_a_loop_that_only_waits_has_a_picture_that_says_so():
-    assert "worked in 0 of 5 samples" in _flame.draw(*_flame.fold(f"{LOOP};epoll_pwait (libc.so.6) 5"), {})
+    assert "worked in 0 of 5 samples" in flame.draw(*flame.fold(f"{LOOP};epoll_pwait (libc.so.6) 5"), {})

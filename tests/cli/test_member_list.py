@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from fastpaxos_live.cli._member_list import _recorded
 from fastpaxos_live.cli.application import run
+from fastpaxos_live.cli.member_list import _recorded
 from fastpaxos_live.server.config import load_config, parse_config
 from fastpaxos_live.testing import HOST, LONG_LEASE, Cell, free_ports, wait_until
 

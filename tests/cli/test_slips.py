@@ -147,7 +147,7 @@ def test_status_at_a_host_or_another_port(
     served: tuple[Path, int], capsys: Capture, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     home, port = served
-    monkeypatch.setattr("fastpaxos_live.cli._access.PORT", port)
+    monkeypatch.setattr("fastpaxos_live.cli.access.PORT", port)
     for address in (HOST, f"{HOST}:{port + 2000}"):
         assert run(["status", address, *access(home)]) == 0, capsys.readouterr().err
     assert run(["status", f"{HOST}:{port + 1000}", *access(home)]) == 1

@@ -8,12 +8,12 @@ import pytest
 from rich.console import Console
 from tests.kit import ROOT
 
-from fastpaxos_live.cli._changes import ENDED, LASTING_S, Changes
-from fastpaxos_live.cli._style import size_text
+from fastpaxos_live.cli.changes import ENDED, LASTING_S, Changes
 from fastpaxos_live.cli.doctor import _OF_CLUSTER, CHECK_OF, CHECKS, NEED_ALL, diagnosis, listing
 from fastpaxos_live.cli.health import confirmed
 from fastpaxos_live.cli.query import Asker, Info, Member, Survey, info_of, members_of, parse_info
 from fastpaxos_live.cli.status import _AWAY, _finding, _findings, _verdict, cell_table, look, report
+from fastpaxos_live.cli.style import size_text
 from fastpaxos_live.cli.terminal import number_text
 from fastpaxos_live.cli.up import Rates
 from fastpaxos_live.text import Address

@@ -161,10 +161,28 @@ def test_an_old_path_is_the_module_of_today():
     assert fastpaxos_live.log.datadir.DataDir is import_module("fastpaxos_live.disk.datadir").DataDir
 
 
+@pytest.mark.parametrize(
+    ("old", "today"),
+    [("fastpaxos_live.peers._tokens", "fastpaxos_live.peers.tokens"), ("bench.load._traffic", "bench.load.traffic"),
+     ("fastpaxos_live.host._cluster.slots", "fastpaxos_live.host.cluster.slots"),
+     ("fastpaxos_live.cli._cluster.moves", "fastpaxos_live.cli.clusters.moves")],
+)  # fmt: skip
+def test_a_path_with_an_underscore_is_the_module_of_today(old, today):
+    assert import_module(old) is import_module(today)
+    assert import_module(old).__name__ == today
+
+
+def test_nothing_below_an_underscore_is_recorded():
+    modules = [name for name, _ in interface.modules()]
+    assert "fastpaxos_live.client" in modules and [name for name in modules if "._" in name] == []
+
+
 def test_a_name_that_never_existed_is_an_error():
     assert not exists("fastpaxos_live.sim.world:Nothing")
     assert not exists("fastpaxos_live.cli:nothing")
     assert not exists("fastpaxos_live.log.nothing")
+    assert not exists("fastpaxos_live.host._nothing")
+    assert not exists("fastpaxos_live.host._cluster.nothing")
 
 
 def test_the_aliases_import_nothing_by_themselves():

@@ -20,7 +20,7 @@ MAY_DESTROY = {
     "disk/removal.py": None,  # all of it
     "host/removals.py": None,  # frees the files that disk/removal.py hands to it
     "server/files.py": {"os.unlink", "os.ftruncate"},  # implements Directory.unlink and Runtime.truncate
-    "server/_watcher.py": {"os.ftruncate"},  # gives its shared memory a size
+    "server/watcher.py": {"os.ftruncate"},  # gives its shared memory a size
     "server/access/secret.py": {"os.unlink"},  # its temporary file
     "cli/local.py": {"replica.data.unlink", "other.unlink", "unfinished.unlink"},  # a link, and copies of cell.toml
 }

@@ -5,7 +5,7 @@ from tests.kit.hand import CELL_ID
 
 from fastpaxos_live.codec.frames import Member, members_are_sound, members_decode, members_encode
 from fastpaxos_live.host.member_changes import Request, next_members
-from fastpaxos_live.peers._lineage import RANDOM_BITS, Dispute, Lineage, dispute, founding_of, new_founding
+from fastpaxos_live.peers.lineage import RANDOM_BITS, Dispute, Lineage, dispute, founding_of, new_founding
 from fastpaxos_live.peers.seats import Membership, membership_lines, membership_of, seat_of
 from fastpaxos_live.spec.formats import FIRST_FOUNDING, VOTER
 

@@ -1,4 +1,4 @@
-"""Cells of a cluster whose steps a test makes by hand, in place of `host/_cluster/`."""
+"""Cells of a cluster whose steps a test makes by hand, in place of `host/cluster/`."""
 
 from collections.abc import Iterator
 from types import SimpleNamespace
@@ -10,7 +10,7 @@ from tests.kit.hand import CELL_ID, CLIENT, config
 from fastpaxos_live._api import _ClusterState
 from fastpaxos_live.codec.slots import key_slot
 from fastpaxos_live.disk.groups import learned_group, members_value
-from fastpaxos_live.host._cluster.reign import Step, steps_encode
+from fastpaxos_live.host.cluster.reign import Step, steps_encode
 from fastpaxos_live.sim.cell.link import Error, decode
 from fastpaxos_live.spec import cluster as spec
 from fastpaxos_live.spec.formats import ENTRIES_VERSION, SECTION_END, SNAPSHOT_MORE

@@ -23,7 +23,7 @@ from fastpaxos_live.server.commands.info import SECTIONS
 from fastpaxos_live.smc.compile import compile_files
 from fastpaxos_live.smc.emit_docs import diagram
 from fastpaxos_live.smc.tables import Table
-from fastpaxos_live.spec import _MOVE, CONNECTION, formats
+from fastpaxos_live.spec import CONNECTION, MOVE, formats
 from fastpaxos_live.spec.commands import COMMANDS, Command
 from fastpaxos_live.spec.drops import DROPS
 
@@ -178,7 +178,7 @@ def connection() -> str:
 
 def move() -> str:
     """Return the state diagram of a cell in a cluster."""
-    return "\n".join(diagram(compile_files(_MOVE).machines["move"])) + "\n"
+    return "\n".join(diagram(compile_files(MOVE).machines["move"])) + "\n"
 
 
 def scopes() -> str:

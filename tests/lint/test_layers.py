@@ -14,7 +14,7 @@ from tests.kit import ROOT
 from fastpaxos_live import _api, _core, _reference
 from fastpaxos_live.reference.log import machines
 from fastpaxos_live.reference.log.paxos import PaxosLog
-from fastpaxos_live.spec import _MOVE, CONNECTION, SPECS, operations, types
+from fastpaxos_live.spec import CONNECTION, MOVE, SPECS, operations, types
 
 PACKAGE = ROOT / "src/fastpaxos_live"
 CORE = PACKAGE / "core"
@@ -126,7 +126,7 @@ def imports(path: Path) -> Iterator[tuple[str, str]]:
                 yield "ours", name[1] if known else "__init__"
 
 
-@pytest.mark.parametrize("path", [*SPECS, *CONNECTION, *_MOVE], ids=lambda path: str(path.stem))
+@pytest.mark.parametrize("path", [*SPECS, *CONNECTION, *MOVE], ids=lambda path: str(path.stem))
 def test_specifications_have_one_statement_a_line(path: Path) -> None:
     """One statement a line; only a definition has its result on the line of its name."""
     lines = path.read_text().splitlines()
@@ -350,13 +350,18 @@ def test_no_function_of_compiled_code_is_dead() -> None:
 
 
 def part_of(path: Path) -> str:
-    return f"{path.parent.name}/{path.stem.lstrip('_')}"
+    return f"{path.parent.name}/{path.stem}"
 
 
 def test_core_and_reference_mirror_each_other() -> None:
     core = {part_of(path) for path in CORE_FILES if path.parent.name != "base"}
     python = {part_of(path) for path in [*REFERENCE.glob("*/*[!_].py"), *PACKAGE.glob("codec/*[!_].py")]}
     assert (core - python, python - core) == (C_ONLY, PYTHON_ONLY)
+
+
+def test_modules_within_packages_have_plain_names() -> None:
+    paths = [path.relative_to(root) for root in (PACKAGE, ROOT / "bench") for path in root.glob("*/**/*.py")]
+    assert [path for path in paths if re.search(r"/_[a-z]", str(path))] == []
 
 
 def enums(path: Path) -> dict[str, int]:
@@ -382,9 +387,7 @@ def test_constants_are_the_same_in_both_cores() -> None:
     for path in CORE_FILES:
         if path.parent.name != "base" and part_of(path) not in C_ONLY:
             package = "fastpaxos_live" if path.parent.name == "codec" else "fastpaxos_live.reference"
-            folder = (PACKAGE if path.parent.name == "codec" else REFERENCE) / path.parent.name
-            inner = "_" * (folder / f"_{path.stem}.py").exists()
-            compiled, named = enums(path), constants(import_module(f"{package}.{path.parent.name}.{inner}{path.stem}"))
+            compiled, named = enums(path), constants(import_module(f"{package}.{path.parent.name}.{path.stem}"))
             assert [name for name in compiled.keys() & named.keys() if compiled[name] != named[name]] == [], path
 
 

@@ -2,8 +2,8 @@
 
 from fastpaxos_live.mutants.core_mutant import Mutant
 
-STEPS, SOURCE, TARGET, STATE = "reference/commands/_steps", *(
-    f"host/_cluster/{name}" for name in ("source", "target", "state"))
+STEPS, SOURCE, TARGET, STATE = "reference/commands/steps", *(
+    f"host/cluster/{name}" for name in ("source", "target", "state"))
 
 
 def mutant(name, module, old, new):
@@ -59,17 +59,17 @@ MUTANTS = (
         "                number += 1\n"
         "                part = await reign.ask_at(address, Next(move.source, stream, number), Part, 0.1)\n"),
     mutant(
-        "a refused move is not swept", "spec/_move", 'm: Refused):\n        become("sweeping")',
+        "a refused move is not swept", "spec/move", 'm: Refused):\n        become("sweeping")',
         'm: Refused):\n        become("idle")'),
-    mutant("a move opens during a sweep", "spec/_move", 'def open(c: "idle"', 'def open(c: "idle | sweeping"'),
+    mutant("a move opens during a sweep", "spec/move", 'def open(c: "idle"', 'def open(c: "idle | sweeping"'),
     mutant(
-        "a ready cell is flushed", "reference/commands/_ownership", "in (spec.PHASE_LOADING, spec.PHASE_READY)",
+        "a ready cell is flushed", "reference/commands/ownership", "in (spec.PHASE_LOADING, spec.PHASE_READY)",
         "== spec.PHASE_LOADING"),
     mutant(
         "the target's stamp is not raised", STEPS, "shared.stamp = max(shared.stamp, step.least_stamp + 1)", "pass"),
     mutant("any hint replaces the last one", STATE, " and theirs.revision > ours.revision else", " else"),
     mutant(
-        "the target removes expired keys by its own clock", "reference/store/_cluster",
+        "the target removes expired keys by its own clock", "reference/store/cluster",
         "min(time_ms, self.record.horizon_ms) if self.record.phase == PHASE_LOADING else time_ms", "time_ms"),
     mutant(
         "writes are replayed at the target's time", STEPS,
@@ -80,7 +80,7 @@ MUTANTS = (
         "while False and (early_ms"),
     mutant("WATCH misses a key that came and went elsewhere", STEPS, "if after - before:", "if False:"),
     mutant(
-        "ownership is tested before the session", "reference/commands/_ownership",
+        "ownership is tested before the session", "reference/commands/ownership",
         '    if op_code(operation, 0) == OP_SESSION:\n        return b""\n',
         "    if op_code(operation, 0) == OP_SESSION:\n"
         "        slot = slot_of(op_decode(operation, 0).items[0][1])\n"

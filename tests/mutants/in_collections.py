@@ -26,7 +26,7 @@ MUTANTS = (
         "        dbs._expire_fields()\n        batch = self.in_flight.pop(instance, None)\n"),
     _in(
         "store/store", "collections", "a hash outlives its last field",
-        "deadline = _fields.settle(c, of_key)", "deadline = _fields.settle(c, of_key) and of_key"),
+        "deadline = timed_fields.settle(c, of_key)", "deadline = timed_fields.settle(c, of_key) and of_key"),
     _in(
         "store/store", "collections", "the removal of expired fields takes no version",
         "shared.stamp += shared.stamp > 0  # this is a write", "pass  # this is a write"),

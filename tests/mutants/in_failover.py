@@ -4,10 +4,10 @@ from fastpaxos_live.mutants.core_mutant import Mutant
 
 MUTANTS = (
     Mutant(
-        "the epoch that a stream was sent to decides it", "reference/replica/_resuming",
+        "the epoch that a stream was sent to decides it", "reference/replica/resuming",
         "self.batches.opened > stream._number or", "self.batches.opened >= stream._number or", "failover"),
     Mutant(
-        "a read runs after the write that followed it", "reference/replica/_marks",
+        "a read runs after the write that followed it", "reference/replica/marks",
         "at = self._run_until(value, at, mark.at, time_ms)",
         "late = range(client.stream.answered + len(client.stream._replies), mark.request)\n"
         "                at = self._run_until(value, at, len(value) if late else mark.at, time_ms)\n"
@@ -17,7 +17,7 @@ MUTANTS = (
         "a script's writes have no mark", "reference/replica/scripts",
         "if writes and client.peer and client.stream._number:", "if False:", "scripts"),
     Mutant(
-        "a transaction is sent again without its tests", "reference/replica/_resuming",
+        "a transaction is sent again without its tests", "reference/replica/resuming",
         "            kind = _KEPT_TESTED\n", "            pass\n", "open_loop"),
     Mutant(
         "a broken connection proves a death", "reference/log/paxos",

@@ -31,9 +31,9 @@ MUTANTS = (
         "store/store", "remove an expired key without an event",
         "self._shared.feed.add(EVENT_EXPIRED, self.number, key)", "pass"),
     _in(
-        "replica/_feed_readers", "answer a cursor that this replica has not reached",
+        "replica/feed_readers", "answer a cursor that this replica has not reached",
         "is_behind = feed.end() < watcher.position", "is_behind = False"),
     _in(
-        "replica/_feed_readers", "take a history that is yet to begin here for another one",
+        "replica/feed_readers", "take a history that is yet to begin here for another one",
         " and (not is_behind or history < self.shared.time_ms):", ":"),
 )

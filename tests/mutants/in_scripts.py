@@ -40,7 +40,7 @@ MUTANTS = (
         ("keep the error of a run that is repeated in a long step", "scripts/runner",
          "(reply == _NEEDS_LONG_STEP or ", "("),
         ("resign after one's own long step", "spec/reign", "r.since, own.election.announced)", "r.since)"),
-        ("end a long step before its entry is applied", "reference/replica/_long_steps",
+        ("end a long step before its entry is applied", "reference/replica/long_steps",
          "if is_applied or", "if True or"),
     )),
 )

@@ -4,7 +4,7 @@ from fastpaxos_live.mutants.core_mutant import Mutant
 
 MUTANTS = (
     Mutant(
-        "evict a key that was written since it was chosen", "reference/commands/_evict",
+        "evict a key that was written since it was chosen", "reference/commands/evict",
         ' and entry.version == int.from_bytes(victim[:-1], "little"):', ":",
         "eviction",
     ),

@@ -16,8 +16,8 @@ from tests.pushes import test_pushes as pushes
 from fastpaxos_live.mutants.core_mutant import PACKAGE, load_mutant
 from fastpaxos_live.mutants.spec_mutant import changed_source
 
-RESUMING = "reference/replica/_resuming"
-STEPS = "reference/commands/_steps"
+RESUMING = "reference/replica/resuming"
+STEPS = "reference/commands/steps"
 
 # By name: the file, the right text, the wrong one, and the scenario.
 MISTAKES = {
@@ -25,7 +25,7 @@ MISTAKES = {
         "reference/replica/requests", "self.admission.batches.opened <= client.stream._number and", "True and",
         resuming.test_a_master_that_is_elected_again_does_not_run_an_old_stream),
     "every unmarked write is sent again": (
-        "reference/replica/_marks", "        _, read, kind = stream._kept[0]\n",
+        "reference/replica/marks", "        _, read, kind = stream._kept[0]\n",
         "        _, read, kind = stream._kept[0]\n"
         "        if not read:\n"
         "            stream._keep(stream._kept[0])\n"
@@ -56,7 +56,7 @@ MISTAKES = {
         lambda core: blocking.test_a_push_that_overtakes_a_fruitless_reply_is_not_missed(
             blocking.Queues(core).ready())),
     "the log alone orders the waiters": (
-        "reference/replica/_hints", "if self.clock.now < waiter._yields_until:", "if False:",
+        "reference/replica/hints", "if self.clock.now < waiter._yields_until:", "if False:",
         lambda core: blocking.test_waiters_of_all_replicas_take_turns(blocking.Queues(core).ready(), "mmffo")),
     "a message overtakes the change of users before it": (
         "reference/replica/pushes", "if not self._held and revision <= self._users_revision():", "if True:",
@@ -89,7 +89,7 @@ LOOK_AT_PARENT = '''
 '''
 IN_PROGRAMS = {
     "the watcher takes a stopped master for dead": (
-        "server/_watcher_program", LOCK, LOOK_AT_PARENT + LOCK, failover.test_nothing_else_proves_a_death),
+        "server/watcher_program", LOCK, LOOK_AT_PARENT + LOCK, failover.test_nothing_else_proves_a_death),
     "the memory limit is always logged": (
         "server/commands/settings", '_LOGGED - {"maxmemory"}', "_LOGGED",
         failover.test_without_eviction_the_memory_limit_is_that_of_one_replica),

@@ -6,7 +6,7 @@ from tests.access.guarded import Guarded
 
 from fastpaxos_live.disk.transfer import Part
 from fastpaxos_live.host.pushes.hub import Hub
-from fastpaxos_live.server.commands._remote_clients import on_client_control
+from fastpaxos_live.server.commands.remote_clients import on_client_control
 from fastpaxos_live.spec.formats import AUDIENCE, CLIENT_CONTROL
 from fastpaxos_live.spec.levels import LEVEL_MAX
 from fastpaxos_live.testing import request

@@ -5,7 +5,7 @@ from copy import copy
 import pytest
 
 from fastpaxos_live.host.member_changes import Request
-from fastpaxos_live.sim.faults._slips import READER, STEP_US, Operator
+from fastpaxos_live.sim.faults.slips import READER, STEP_US, Operator
 from fastpaxos_live.sim.runs.case import Case, run_case
 
 ACTS = {

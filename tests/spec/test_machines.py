@@ -9,13 +9,13 @@ from types import ModuleType
 from typing import Any
 
 import pytest
+from fastpaxos_live.generated import machines as made
 from fastpaxos_live.mutants.scopes import MUTANTS
 from hypothesis import given, settings
 from hypothesis import strategies as st
 from tests.kit import quick_and_long
 
 from fastpaxos_live.check import _explore
-from fastpaxos_live.generated import machines as made
 from fastpaxos_live.mutants.spec_mutant import SpecMutant
 from fastpaxos_live.smc.emit_cython import emit_cython
 from fastpaxos_live.smc.emit_python import emit_python

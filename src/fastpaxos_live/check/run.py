@@ -12,9 +12,9 @@ from typing import Any, TypeVar
 from ..smc.compile import compile_files
 from ..smc.ir import Unit
 from ..spec import CONNECTION
-from . import _moves
 from .chart import chart
 from .connection import Exploration
+from .moves import Exploration as MoveExploration
 from .scopes import _OF_CLUSTERS, ONE_CONNECTION, Scope
 
 SECONDS_MAX = 3600.0
@@ -75,7 +75,7 @@ def explore_connection(unit: Unit, seconds: float = SECONDS_MAX) -> Found:
 
 
 def _explore_moves(scope: Scope, seconds: float = SECONDS_MAX) -> Found:
-    moves, begun = _moves.Exploration(scope.limits), monotonic()
+    moves, begun = MoveExploration(scope.limits), monotonic()
     moves.run(seconds)
     return Found(
         scope.name, len(moves.came), moves.transitions, moves.depth, moves.complete, scope.bounded,

@@ -30,7 +30,7 @@ COMMANDS = (
     "check",
 )
 
-# Those that connect to a cell, and share the options of `_access`.
+# Those that connect to a cell, and share the options of `access.py`.
 _TOOLS = (
     "status", "doctor", "snapshot", "backup", "export", "import", "compare", "member", "cluster", "upgrade", "profile",
 )
@@ -69,7 +69,7 @@ def application(args: list[str]) -> typer.Typer:
         names = vars(import_module(f".{module}", __package__))
         function = names[module]
         if name in _TOOLS:
-            from ._access import _with_access  # late: `serve` must start without redis-py
+            from .access import _with_access  # late: `serve` must start without redis-py
 
             function = _with_access(name, function)
         summary = " ".join((getdoc(function) or "").partition("\n\n")[0].split())

@@ -18,17 +18,17 @@ import typer
 from ..disk.datadir import META
 from ..disk.files import EXHAUSTED, UNFINISHED
 from ..disk.snapshots import BadSnapshot, Handle, snapshot_name
-from ..disk.tools._slots import own_keys, share_of
 from ..disk.tools.backup import OtherCell, check_download
-from ..host._cluster.plans import claims
-from ..host._cluster.state import Map
+from ..disk.tools.slots import own_keys, share_of
+from ..host.cluster.plans import claims
+from ..host.cluster.state import Map
 from ..login import Login, status_text
 from ..server.files import OsDirectory
 from ..text import STANDARD, Address, InputError, escape, parse_size
-from ._cell_files import SUFFIX, flaw_of, map_in, map_of, slots_in
-from ._cells import info_at, is_in_cluster, only_one, owners_in, remote_of, surveyed
-from ._cluster.cells import Remote
+from .cell_files import SUFFIX, flaw_of, map_in, map_of, slots_in
+from .cells import info_at, is_in_cluster, only_one, owners_in, remote_of, surveyed
 from .choices import number_or
+from .clusters.cells import Remote
 from .errors import CommandFailed
 from .files import file_name, lack_of_room, placed, read, refuse_existing, sync, unwinding
 from .query import ADDRESS_HELP, Info, answering

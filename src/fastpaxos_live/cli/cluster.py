@@ -11,15 +11,15 @@ import redis
 import typer
 
 from ..client import code_of
-from ..host._cluster.calls import Look
-from ..host._cluster.plans import Transfer, balance, claims, gather
-from ..host._cluster.slots import ALL_SLOTS, Slots, count, runs
+from ..host.cluster.calls import Look
+from ..host.cluster.plans import Transfer, balance, claims, gather
+from ..host.cluster.slots import ALL_SLOTS, Slots, count, runs
 from ..spec.cluster import SLOTS_OF_CLUSTER
 from ..text import InputError, escape, quoted
-from ._cluster import joining, repair
-from ._cluster.cells import PATIENCE_S, Cluster, Remote
-from ._cluster.moves import Mover, Plan, forecast, planned
 from .choices import seconds_option
+from .clusters import joining, repair
+from .clusters.cells import PATIENCE_S, Cluster, Remote
+from .clusters.moves import Mover, Plan, forecast, planned
 from .errors import CommandFailed
 
 _RUN = re.compile(r"([0-9]{1,9})(?:-([0-9]{1,9}))?")

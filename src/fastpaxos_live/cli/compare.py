@@ -15,15 +15,15 @@ from rich import markup
 
 from ..spec.limits import BULK_BYTES_MAX
 from ..text import STANDARD, InputError, Url, escape, is_url
-from . import _comparison as kinds
-from ._comparison import KINDS, SIDES, Comparison, Difference, differing_libraries, first_of_each_kind
+from . import comparison as kinds
 from .choices import seconds_option
+from .comparison import KINDS, SIDES, Comparison, Difference, differing_libraries, first_of_each_kind
 from .entries import _key_fields
 from .errors import CommandFailed
 from .import_ import _url_of, is_address
 from .libraries import LEFT_OUT
 from .sources import files, server
-from .sources._extras import Extras
+from .sources.extras import Extras
 from .sources.tally import _NAMED_MAX, TOO_LONG, Found, Tally, _place, now_ms
 from .terminal import progress
 

@@ -13,8 +13,7 @@ from rich.text import Text
 
 from ..host.tolerance import _CERTIFICATE_DAYS, NOTE, PROBLEM, WARNING
 from ..spec.levels import LEVEL_FACTS
-from . import _memory, health
-from ._style import Lines, labelled, remedy
+from . import health, memory
 from .errors import CommandFailed
 from .query import Asker
 from .status import (
@@ -33,6 +32,7 @@ from .status import (
     text,
     title,
 )
+from .style import Lines, labelled, remedy
 from .terminal import output
 
 OK, FAILED, UNKNOWN = "ok", "failed", "unknown"
@@ -49,7 +49,7 @@ CHECKS = {
     "hosts": ("no voters share a host or a disk", "shared_host local"),
     "disks": ("the disks are durable, have space, and sync within a sixth of a lease",
               "disk_full disk_stalled disk_overdue slow_disk volatile"),
-    "memory": (f"the data takes at most {_memory.PERCENT} % of the memory limit, or keys can be evicted", "memory"),
+    "memory": (f"the data takes at most {memory.PERCENT} % of the memory limit, or keys can be evicted", "memory"),
     "clocks": ("the clocks agree in time and rate", "clock_offset clock_drift"),
     "versions": ("all run one version, and no upgrade is unfinished", "version"),
     "secret": ("no change of the secret is unfinished", "secret"),
@@ -160,7 +160,7 @@ def findings(report: health.Report) -> list[Finding]:
             continue
         kind = "secret" if hint.startswith(TWO_SECRETS) else "version" if "upgrade" in hint else "no_majority"
         kind = "certificate" if hint.startswith(_CERTIFICATE) else kind
-        kind = "memory" if hint.startswith(_memory.NEARLY_FULL) else kind
+        kind = "memory" if hint.startswith(memory.NEARLY_FULL) else kind
         found.append(finding("import" if hint == _COPYING else kind, WARNING, hint))
     if {row["level_supported"] for row in report["replicas"]} - {None} == {1}:
         found.append(finding("version", WARNING, "the replicas are too old to report causes", "upgrade them"))

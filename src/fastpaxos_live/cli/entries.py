@@ -40,7 +40,7 @@ def found_of(entry: Entry | Compound, time_ms: int = 0) -> Entry | Compound:
     if isinstance(entry, Compound) or entry.collection is None:
         return entry
     from ..reference.commands.dump_items import NAMES, items_in  # this takes long, and strings don't need it
-    from ..reference.store._fields import deadlines_in
+    from ..reference.store.fields import deadlines_in
 
     type, items, deadline = NAMES[entry.collection.type], items_in(*entry.collection), entry.deadline
     if type == HASH and entry.collection.extra:

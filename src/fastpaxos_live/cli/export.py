@@ -13,13 +13,13 @@ from typing import Annotated
 import typer
 
 from ..disk.snapshots import Entry, cell_of, check_snapshot
-from ..disk.tools._slots import share_of
-from ..disk.tools._walk import time_of
-from ..server._rdb_file import _MAGIC_TIMED, Unportable, _rdb_of_all
+from ..disk.tools.slots import share_of
+from ..disk.tools.walk import time_of
+from ..server.rdb_file import _MAGIC_TIMED, Unportable, _rdb_of_all
 from ..text import STANDARD, InputError, escape
-from ._cell_files import files_in, is_of_cluster
-from ._cells import info_at, is_in_cluster, only_one
 from .backup import _check_single, _fetched_cells, fetched
+from .cell_files import files_in, is_of_cluster
+from .cells import info_at, is_in_cluster, only_one
 from .compound import Compound
 from .entries import Format, found_of, lines_of
 from .errors import CommandFailed

@@ -18,23 +18,23 @@ from ..client import code_of
 from ..disk.snapshots import Entry
 from ..spec.limits import VALUE_BYTES_MAX
 from ..text import STANDARD, InputError, Url, escape, is_url, parse_addresses, parse_url, read_text
-from ._copy_extras import copy_libraries, copy_users
-from ._follow import command
-from ._import_report import Report
-from ._spread import Spread, asking_all, spread_of
-from ._target import PAUSE_S as PAUSE_S
-from ._target import RETRY_S as RETRY_S
-from ._target import TIMEOUT_S as TIMEOUT_S
-from ._target import TRANSIENT, Packed, Single, Target, TryAgain, _once, longest_value, packed, repeated
 from .choices import seconds_option
 from .compound import Compound
+from .copy_extras import copy_libraries, copy_users
 from .entries import request_of
 from .errors import CommandFailed
+from .follow import command
+from .import_report import Report
 from .pieces import write_in_pieces
 from .query import ADDRESS_HELP, answering
 from .sources import files, server
-from .sources._extras import Extras
+from .sources.extras import Extras
 from .sources.tally import Tally, shown
+from .spread import Spread, asking_all, spread_of
+from .target import PAUSE_S as PAUSE_S
+from .target import RETRY_S as RETRY_S
+from .target import TIMEOUT_S as TIMEOUT_S
+from .target import TRANSIENT, Packed, Single, Target, TryAgain, _once, longest_value, packed, repeated
 from .terminal import progress
 
 BATCH_KEYS = 500

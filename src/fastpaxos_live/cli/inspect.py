@@ -13,13 +13,13 @@ from ..disk.datadir import DataDirError, read_meta
 from ..disk.files import LostState
 from ..disk.segments import BadSegment
 from ..disk.snapshots import cell_of, check_snapshot
-from ..disk.tools._slots import own_keys, share_of
 from ..disk.tools.inspect import Fields, log_groups, snapshot_fields
-from ..host._cluster.slots import slots_text
-from ..host._cluster.state import PHASES
+from ..disk.tools.slots import own_keys, share_of
+from ..host.cluster.slots import slots_text
+from ..host.cluster.state import PHASES
 from ..server.files import ReadOnlyDirectory
 from ..text import escape
-from ._cell_files import map_of, slots_in
+from .cell_files import map_of, slots_in
 from .errors import CommandFailed
 from .files import ReadFile, file_name, read
 from .replay import time_text

@@ -20,7 +20,7 @@ from ..server.settings import NAME, ROLES
 from ..text import Address, InputError, did_you_mean, escape, hide_passwords, parse_address, quoted
 from ..text.hosts import parse_endpoint, split_list
 from ..text.tls import CA
-from ._access import _is_file, _program
+from .access import _is_file, _program
 from .choices import seconds_option
 from .errors import CommandFailed
 from .member_requests import PATIENCE_S, NotYet, Remote, View
@@ -110,8 +110,8 @@ def member(
 
 
 def _list(source: str, config: Path | None, *, as_toml: bool, as_json: bool, dry_run: bool) -> None:
-    from ._member_list import _as_toml, _stored_view  # late: a change needs none of its imports
     from .files import file_name
+    from .member_list import _as_toml, _stored_view  # late: a change needs none of its imports
 
     if _is_file(source):
         view = _stored_view(file_name(source))

@@ -24,12 +24,12 @@ from ..host.tolerance import NOTE
 from ..server.admin.profile import difference
 from ..server.edge.stages import DOES
 from ..text import Address, escape, parse_address
-from . import _flame
-from ._style import Lines, bare_table, labelled
 from .choices import seconds_option
 from .errors import CommandFailed
+from .flame import draw, fold
 from .query import Asker, fetch, members_of
 from .status import DEFAULT, _role, report
+from .style import Lines, bare_table, labelled
 from .terminal import output
 
 MEASURES = {  # histograms of the edge, with labels for people
@@ -320,7 +320,7 @@ def record(pid: int, seconds: float, file: Path, admin: str = "") -> None:
     py-spy does not see the log writer, which is no thread of Python. With an admin address, its counters stand in.
     """
     first = read(admin) if admin else None
-    root, waits = _flame.fold(_sample(pid, seconds))
+    root, waits = fold(_sample(pid, seconds))
     if not root.samples + waits:
         raise _Delayed("py-spy took no sample of the master's loop: give more --seconds")
     writer = {}
@@ -328,7 +328,7 @@ def record(pid: int, seconds: float, file: Path, admin: str = "") -> None:
         found = difference(first, read(admin))
         writer = {what: found["writer"][key] / 1e6 / found["seconds"] for key, what in _WRITER_DOES.items()}
     try:
-        file.write_text(_flame.draw(root, waits, writer), encoding="utf-8")
+        file.write_text(draw(root, waits, writer), encoding="utf-8")
     except OSError as error:
         raise CommandFailed(f"can't write {file}: {error.strerror}") from None
 

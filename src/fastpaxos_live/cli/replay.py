@@ -13,8 +13,8 @@ import typer
 from .._select import load_core
 from ..disk.datadir import read_meta
 from ..disk.snapshots import Entry, entries_in
-from ..disk.tools._slots import share_of
 from ..disk.tools.replay import Moment, PointInTime, TooEarly, differences, entries, replay_until, write_snapshot
+from ..disk.tools.slots import share_of
 from ..spec.limits import DATABASES_MAX, INSTANCE_MAX, SCRIPTS_AT, SESSIONS_AT, USERS_AT
 from ..text import InputError, escape, parse_duration
 from .entries import Format, fields_of, found_of, json_line, lines_of

@@ -24,8 +24,8 @@ from .._select import load_core
 from ..disk.datadir import DataDirError
 from ..disk.files import Directory
 from ..disk.names import META, is_of_volume
-from ..disk.tools._slots import own_keys, share_of
 from ..disk.tools.restore import Refused, Restore, lock_empty
+from ..disk.tools.slots import own_keys, share_of
 from ..peers.notes import RANDOM_BITS
 from ..server.access.secret import cell_secret, make_secret
 from ..server.config import (
@@ -40,7 +40,7 @@ from ..server.config import (
 from ..server.environment import load_settings, named_replica, variable_of
 from ..server.files import OsDirectory
 from ..text import STANDARD, escape
-from ._cell_files import is_of_cluster
+from .cell_files import is_of_cluster
 from .errors import CommandFailed
 from .files import file_name, of_redis, read, unwinding
 from .local import (

@@ -12,19 +12,19 @@ from rich.cells import cell_len
 from rich.console import Console, ConsoleOptions, Group, RenderResult
 from rich.text import Text
 
-from ..host._cluster.slots import count, slots_text
+from ..host.cluster.slots import count, slots_text
 from ..host.tolerance import _CERTIFICATE_DAYS, NOTE, PROBLEM, WARNING, survived
 from ..server.readiness import WAITS
 from ..spec.cluster import SLOTS_OF_CLUSTER
 from ..spec.levels import LEVEL_FACTS
 from ..text import escape
-from . import _memory, _style, health
-from ._cluster.overview import SERVING, overview
-from ._cluster.survey import Reading, databases_of
-from ._style import HINT, Lines, counted, counted_slots, labelled, remedy, size_text
+from . import health, memory
 from .choices import seconds_option
+from .clusters.overview import SERVING, overview
+from .clusters.survey import Reading, databases_of
 from .errors import CommandFailed
 from .query import FIRST_VERSION, LEVELS, Asker, Info, Member, Survey, causes_of, find_master
+from .style import GAP, HINT, STYLES, Lines, bare_table, counted, counted_slots, labelled, remedy, size_text
 from .terminal import number_text, output
 
 DEFAULT = "127.0.0.1:7001,127.0.0.1:7002,127.0.0.1:7003"  # the default addresses of `up`
@@ -55,7 +55,6 @@ ROLE_STYLES = {"master": "bold green", "candidate": "yellow", "down": "bold red"
 AT_LEFT = ("name", "client", "role", "voting", "version", "cell", "state", "ranges", "master")
 # A narrow terminal drops them in order.
 OPTIONAL = ("seqno", "lease", "epoch", "committed", "voting", "applied", "ranges", "memory", "keys", "lag")
-GAP = _style.GAP
 _UP = "up"  # the state of a replica against which nothing is known
 _AWAY = ("missing", "silent", "never_heard", "misspelled", "refused")  # kinds of causes, as in page.js
 
@@ -176,7 +175,7 @@ def report(cell: str, members: Sequence[Member], infos: Sequence[Info | None]) -
     seen += id_problems(list(up.values()), master) + link_problems(up)
     problems += [problem for problem in seen if problem not in reasons]
     rows = [replica_row(member, info, master) for member, info in zip(members, answers, strict=True)]
-    of_memory = _memory.nearly_full(master)
+    of_memory = memory.nearly_full(master)
     of_hosts = master.get("host_failures_tolerated") if master else 0
     return {
         "cell": cell,
@@ -193,7 +192,7 @@ def report(cell: str, members: Sequence[Member], infos: Sequence[Info | None]) -
             *hints(rows, has_master=master is not None), *loss_hints([info for _, info in voters], master),
             *secret_hints([info for info in answers if info]), *_certificate_hints([info for info in answers if info]),
             *[_COPYING] * bool(master and master.get("import_following")),
-            *[f"{of_memory}: {_memory.REMEDY}"] * bool(of_memory)],
+            *[f"{of_memory}: {memory.REMEDY}"] * bool(of_memory)],
         "replicas": rows,
     }
 
@@ -396,7 +395,7 @@ class Columns:
         for heading in OPTIONAL:
             if heading in widths and sum(widths.values()) + GAP * (len(widths) - 1) > options.max_width:
                 del widths[heading]
-        table = _style.bare_table()
+        table = bare_table()
         for heading in widths:
             table.add_column(heading, justify="left" if heading in AT_LEFT else "right", overflow="fold")
         for cells in zip(*(self._columns[heading] for heading in widths), strict=True):
@@ -589,7 +588,7 @@ def _cluster_table(cluster: dict[str, Any], findings: Sequence[dict[str, Any]] |
     columns: dict[str, list[Text]] = {}
     for row in cluster["cells"]:
         for heading, value in _cell_values(row).items():
-            style = _style.STYLES.get(str(value), "bold red") if heading == "state" else ""
+            style = STYLES.get(str(value), "bold red") if heading == "state" else ""
             columns.setdefault(heading, []).append(Text(text(value), style))
     lines = [labelled(*_cluster_verdict(cluster))]
     for one in cluster["causes"] if findings is None else findings:

@@ -29,18 +29,18 @@ from ..server.members import on_this_machine
 from ..spec.cluster import CELLS_MAX
 from ..spec.levels import LEVEL_MAX
 from ..text import escape
-from ._changes import ENDED, Changes, Finding
-from ._cluster.local import open_cells
-from ._cluster.overview import overview
-from ._cluster.survey import Reading
-from ._style import HINT, Lines
+from .changes import ENDED, Changes, Finding
 from .choices import Core
+from .clusters.local import open_cells
+from .clusters.overview import overview
+from .clusters.survey import Reading
 from .errors import CommandFailed
 from .files import sync
 from .local import _CLUSTER, _CLUSTER_DRAFT, CONFIG, cell_id_text, lock_directory, open_cell
 from .query import Asker, Info, Member
 from .serve import choose_core
 from .status import _AWAY, _cell_view, _cluster_table, _cluster_verdict, _finding, _findings, _verdict, report
+from .style import HINT, Lines
 from .terminal import output
 
 POLL_S = 0.1  # until the cell is ready

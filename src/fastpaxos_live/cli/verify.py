@@ -14,7 +14,7 @@ from ..disk.snapshots import BadSnapshot, cell_of, check_snapshot
 from ..disk.tools.verify import Verified
 from ..disk.tools.verify import verify as verify_directory
 from ..text import STANDARD, escape
-from ._cell_files import _copies_in, backups_in, flaw_of, is_of_cluster, map_in
+from .cell_files import _copies_in, backups_in, flaw_of, is_of_cluster, map_in
 from .errors import CommandFailed
 from .files import file_name, read
 from .recover import opened

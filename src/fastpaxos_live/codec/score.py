@@ -4,8 +4,8 @@ import math
 import re
 
 from ..spec.levels import LEVEL_REDIS_7_4
-from ._shortest import format_shortest
 from .reply import bulk
+from .shortest import format_shortest
 
 _DECIMAL = re.compile(rb"[+-]?(?:(?P<digits>[0-9]+(?:\.[0-9]*)?|\.[0-9]+)(?:e[+-]?[0-9]+)?|inf|infinity)", re.I)
 _HEXADECIMAL = re.compile(rb"[+-]?0x(?P<digits>[0-9a-f]+(?:\.[0-9a-f]*)?|\.[0-9a-f]+)(?:p[+-]?[0-9]+)?", re.I)

@@ -49,7 +49,7 @@ from ..server.members import at_start
 from ..server.runtime import AsyncioRuntime
 from ..server.sockets import local_endpoints
 from ..spec.limits import GROUP_ALIGN, REPLICAS_MAX
-from ._advice import _for_library
+from .advice import _for_library
 from .driven import Driven
 from .forks import Connections, KeptDirectory
 from .members import Changes, await_seat

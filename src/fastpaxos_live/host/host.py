@@ -19,8 +19,8 @@ from ..disk.files import Directory, LostState
 from ..disk.groups import Progress
 from ..disk.startup import SMALLER, Load, R, Started, start_up
 from ..disk.transfer import Part
-from ..peers._lineage import new_founding
 from ..peers.handshake import COUNTER_SHIFT, Greeter, Terms
+from ..peers.lineage import new_founding
 from ..peers.seats import Membership, Seat
 from ..spec.formats import AUDIENCE, CLIENT_CONTROL, FACTS, SNAPSHOT_TURN
 from ..spec.levels import LEVEL_MAX

@@ -90,4 +90,4 @@ class HostLimits:
     move_part_bytes: int = 256 << 10  # after which a part ends: the target applies it in about a millisecond
     move_silence_s: float = 10.0  # after which either cell gives up a stream
     move_clocks_ms: int = 1000  # by which the clocks of the two masters may differ
-    preferred_s: float = 30.0  # for which the preferred replica must have been well (_preference.py)
+    preferred_s: float = 30.0  # for which the preferred replica must have been well (preference.py)

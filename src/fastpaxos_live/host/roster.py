@@ -22,8 +22,8 @@ from ..codec.frames import members_decode, members_managed
 from ..disk.datadir import DataDir, DataDirError, read_fields, read_meta
 from ..disk.files import Directory, LostState
 from ..disk.names import MEMBERS
-from ..peers._lineage import LOST, RANDOM_BITS, Dispute, Lineage, founding_of, is_recovered, is_restored
 from ..peers.handshake import Hello
+from ..peers.lineage import LOST, RANDOM_BITS, Dispute, Lineage, founding_of, is_recovered, is_restored
 from ..peers.notes import Forgotten
 from ..peers.refusals import Refusals
 from ..peers.seats import Membership, Seat, membership_of, seat_of

@@ -16,7 +16,7 @@ from .. import reference
 from ..reference.api import replica
 from ..smc.emit_python import emit_python
 from ..smc.emit_steps import emit_steps
-from ..spec import _MOVE, CONNECTION, compiled_with
+from ..spec import CONNECTION, MOVE, compiled_with
 from .spec_mutant import SpecMutant, changed_source
 
 PACKAGE = Path(__file__).parents[1]
@@ -50,7 +50,7 @@ def load_mutant(old: str, new: str, module: str) -> ModuleType:
         name = module.removeprefix(SPEC)
         files = compiled_with(name)
         unit = SpecMutant("", name, old, new).unit(files)
-        if files is _MOVE:
+        if files is MOVE:
             return host_mutant(emit_steps(unit), "generated/move")
         if files is CONNECTION:
             return _reference_mutant(emit_steps(unit), "replica/connection")

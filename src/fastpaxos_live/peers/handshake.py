@@ -19,7 +19,7 @@ The lower id dials. Once the members were changed through the log, a HELLO state
 and the other side adopts them before it judges the sender. So after any handshake both agree on who is who. A replica
 also calls a lower id that does not call it: such an *inquiry* only exchanges the members, and ends with the handshake.
 
-Replicas of different lineages (`_lineage.py`) refuse each other, and adopt no members.
+Replicas of different lineages (`lineage.py`) refuse each other, and adopt no members.
 
 Two programs connect if each supports the level that the other one's disk needs. One that states no level has level 1.
 """
@@ -44,12 +44,12 @@ from ..spec.formats import (
     VERSION,
 )
 from ..spec.levels import LEVEL_MEMBERS, RELEASES
-from ._lineage import LOST, REFUSED, Dispute, is_recovered
-from ._tokens import Tokens
+from .lineage import LOST, REFUSED, Dispute, is_recovered
 from .notes import Forgotten, Notes, Past, past_lines, past_of
 from .refusals import Refusals
 from .seats import LINES_BYTES_MAX, Membership, Seat, listing, membership_lines, membership_of
 from .secret import Secret
+from .tokens import Tokens
 
 CHANNELS = 2
 NONCE_BYTES = 32

@@ -8,7 +8,7 @@ earlier one had, something is lost. HELLO and meta.json call the runs "lives".
 Replicas exchange all this when they connect, before anything else. The one that lost something finds out itself, and
 rebuilds. Its peers refuse it until then, as they refuse a second process on a copy of a directory.
 
-They also exchange the lineage of their logs (`_lineage.py`); notes count only within one.
+They also exchange the lineage of their logs (`lineage.py`); notes count only within one.
 """
 
 from collections.abc import Callable, Sequence
@@ -16,9 +16,9 @@ from typing import NamedTuple, Protocol
 
 from .._api import Levels
 from ..spec.formats import FIRST_GENERATION
-from ._lineage import LOST, REFUSED, Dispute, Lineage, dispute
-from ._lineage import RANDOM_BITS as RANDOM_BITS
-from ._lineage import is_restored as is_restored
+from .lineage import LOST, REFUSED, Dispute, Lineage, dispute
+from .lineage import RANDOM_BITS as RANDOM_BITS
+from .lineage import is_restored as is_restored
 
 _U64_END = 1 << 64
 

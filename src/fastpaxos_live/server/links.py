@@ -25,9 +25,9 @@ from typing import Any
 import structlog
 
 from ..host.roster import Roster
-from ..peers._tokens import MESSAGE_BYTES, token_in
 from ..peers.handshake import CHANNELS, NONCE_BYTES, Greeter, Handshake, Hello, Inquiry, Refused
 from ..peers.notes import Forgotten
+from ..peers.tokens import MESSAGE_BYTES, token_in
 from ..text import InputError, parse_address
 from .resolver import Resolver
 from .sockets import Binding, Endpoint, Listener, address_text, error_text, tune

@@ -24,32 +24,30 @@ from ..disk.datadir import Identity, LevelTooHigh, NoSpaceToStart
 from ..disk.files import EXHAUSTED, TRANSIENT, LostState
 from ..disk.snapshots import load_snapshot
 from ..disk.startup import REFUSALS, Started
-from ..host._preference import prefer
 from ..host.drain import Drain
 from ..host.exits import AGAIN, STAY_DOWN, Fatal, LogDiverged, Moved, Removed, _NoSpaceToBegin
 from ..host.host import Host
 from ..host.limits import HostLimits
-from ..peers._tokens import TOKEN_BYTES
+from ..host.preference import prefer
 from ..peers.handshake import handshake_key
 from ..peers.seats import Membership, Seat
+from ..peers.tokens import TOKEN_BYTES
 from ..spec.limits import REPLAY_WORK_MAX, REPLICAS_MAX
 from ..text import escape
-from ._dumps import Dumps
-from ._silence import Prober
-from ._watcher import Watcher, reap_earlier
 from .access.changes import Loopback
 from .access.password import with_password
 from .access.secret import cell_secret
 from .admin.http import Admin
 from .admin.starting import answering_probes
 from .changes import Changes
-from .commands._remote_clients import on_client_control
-from .commands._sentinel import poll_master
 from .commands.cluster import _follow_map
 from .commands.dispatch import Commands
 from .commands.info import view_of
+from .commands.remote_clients import on_client_control
+from .commands.sentinel import poll_master
 from .commands.settings import _evicts
 from .config import CellConfig, ReplicaConfig, cell_terms, replica_config
+from .dumps import Dumps
 from .edge.interface import Hooks, load_edge
 from .environment import misspelled_variables
 from .files import OsDirectory, warn_of_copy_on_write
@@ -65,12 +63,14 @@ from .restart import STOPS, Restart
 from .runtime import AsyncioRuntime
 from .scripts import interpreter_options
 from .signals import Stopped, StopRequest, on_hangup, survive_signals
+from .silence import Prober
 from .site import site_of
 from .sockets import Binding, Listener, address_text, raise_file_limit
 from .systemd import Notifier
 from .tls.certificates import DAY_S, Certificates, certificates_of
 from .tls.clients import HANDSHAKES_MAX, ClientHandshakes
 from .tls.session import Session
+from .watcher import Watcher, reap_earlier
 
 log = structlog.get_logger()
 

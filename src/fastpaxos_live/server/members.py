@@ -9,7 +9,7 @@ import structlog
 
 from .._select import load_core
 from ..disk.datadir import DataDirError, lock
-from ..host._relocation import relocate
+from ..host.relocation import relocate
 from ..host.roster import _newest, _was_added_again, recall
 from ..peers.handshake import Hello, Refused
 from ..peers.seats import Membership, Seat

@@ -12,10 +12,10 @@ TABLES = [
     )
 ]
 SPECS = [Path(__file__).parent / f"{name}.py" for name in MACHINES]
-_MOVE = [Path(__file__).parent / "_move.py"]
+MOVE = [Path(__file__).parent / "move.py"]
 CONNECTION = [Path(__file__).parent / f"{name}.py" for name in ("replies", "connection")]
 
 
 def compiled_with(name: str) -> list[Path]:
     """Return the files that are compiled together with the one of this name."""
-    return next((files for files in (CONNECTION, _MOVE) if name in {path.stem for path in files}), SPECS)
+    return next((files for files in (CONNECTION, MOVE) if name in {path.stem for path in files}), SPECS)

@@ -248,7 +248,7 @@ FEATURES = FEATURE_VERSIONS | FEATURE_WATCHES
 RULES = 1
 """those of level 1; a change of the effects needs a level (spec/levels.py)"""
 
-# --- generations and foundings of a cell (peers/_lineage.py)
+# --- generations and foundings of a cell (peers/lineage.py)
 FIRST_GENERATION = 1
 """that of a cell which was neither restored nor recovered"""
 FIRST_FOUNDING = 1

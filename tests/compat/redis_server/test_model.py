@@ -12,7 +12,7 @@ from tests.compat.redis_server.witness import MODEL, Reader, Redis, redis_at_lea
 from tests.core.store.probes import KINDS, T
 from tests.kit import CORES
 
-from fastpaxos_live.spec._absent import is_absent
+from fastpaxos_live.spec.absent import is_absent
 from fastpaxos_live.spec.commands import COMMANDS
 from fastpaxos_live.spec.levels import LEVEL_MAX
 from fastpaxos_live.testing import request

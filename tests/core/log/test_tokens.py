@@ -4,7 +4,7 @@ import pytest
 from tests.kit.hand import CELL_ID, LEASE_MASTER_US, LEASE_US, Cell
 
 from fastpaxos_live.codec.frames import frame_encode
-from fastpaxos_live.peers._tokens import Death, Tokens, message_of, token_in
+from fastpaxos_live.peers.tokens import Death, Tokens, message_of, token_in
 from fastpaxos_live.spec.formats import ENLIST, GONE, HEARTBEAT, PREVOTE
 
 QUICK_US = 15_000  # of an election: the cell takes a step for each message and each sync

@@ -8,7 +8,7 @@ from tests.core.store.probes import KINDS
 from tests.kit.moves import AWAITED, MOVING, OTHER, OWN, THEIRS, WANTED, Owner, error, map_with
 
 from fastpaxos_live.codec.ops import op_encode
-from fastpaxos_live.host._cluster.reign import Step, steps_encode
+from fastpaxos_live.host.cluster.reign import Step, steps_encode
 from fastpaxos_live.spec import errors, events, pushes
 from fastpaxos_live.spec.cluster import (
     PHASE_IDLE,

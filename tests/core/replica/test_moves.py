@@ -10,7 +10,7 @@ from tests.kit.moves import AWAITED, OWN, THEIRS, WANTED, Owner
 
 from fastpaxos_live.codec.chunks import entries_of, entry_encode, piece_encode
 from fastpaxos_live.codec.ops import op_encode
-from fastpaxos_live.host._cluster.reign import Step
+from fastpaxos_live.host.cluster.reign import Step
 from fastpaxos_live.spec.cluster import (
     PHASE_LOADING,
     PHASE_SWEEPING,

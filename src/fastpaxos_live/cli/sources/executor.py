@@ -7,7 +7,7 @@ from ...reference.commands.apply import run
 from ...reference.commands.dispatch import encode
 from ...reference.commands.dump_items import KINDS, NAMES, fill, items_of
 from ...reference.commands.request import READ, WRITE
-from ...reference.store import _fields
+from ...reference.store import fields
 from ...reference.store.collection import Collection
 from ...reference.store.databases import Databases
 from ...spec.events import EVENT_RESTORE
@@ -72,8 +72,8 @@ class Executor:
     def take(self, key: bytes) -> tuple[bytes | Live | None, bool]:
         """Remove one of those keys; return its value, and whether it has kept its deadline."""
         collection, expires = self._store.peek_collection(key), self._store.deadline(key) > 0
-        if collection is not None and _fields.timed(collection):
-            expires = _fields.key_deadline(collection) > 0
+        if collection is not None and fields.timed(collection):
+            expires = fields.key_deadline(collection) > 0
         value = self._store.string(key) if collection is None else Live(collection)
         self._store.delete(key)
         return value, expires

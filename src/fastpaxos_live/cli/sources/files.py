@@ -13,16 +13,16 @@ from typing import IO, Any
 
 from ...disk.datadir import META
 from ...disk.snapshots import BadSnapshot, Entry
-from ...disk.tools._slots import share_of
+from ...disk.tools.slots import share_of
 from ...text import STANDARD, InputError, Stream, open_bytes
-from .._cell_files import files_in, is_of_cluster
-from .._cells import only_one
+from ..cell_files import files_in, is_of_cluster
+from ..cells import only_one
 from ..compound import Compound, Items
 from ..entries import found_of
 from ..files import ReadFile, is_ours, lack_of_room, read, spooled
 from ..libraries import _keys_in
 from . import records
-from ._extras import LIBRARY
+from .extras import LIBRARY
 from .keyspace import Keyspace, is_command
 from .rdb import MAGIC, Rdb
 from .requests import of_lines, of_resp, parts_of

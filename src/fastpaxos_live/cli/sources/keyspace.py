@@ -25,8 +25,8 @@ from ...spec.limits import BULK_BYTES_MAX
 from ...spec.types import GROUPS
 from ...text import InputError
 from ..compound import Compound
-from ._extras import library_name
 from .executor import Executor, Live
+from .extras import library_name
 from .rdb import MEMBERS_EXPIRE, Rdb, extend
 from .tally import Found, Other, check_deadline, now_ms, shown
 

@@ -14,11 +14,11 @@ from ...codec.rdb_items import HASH, SET, STREAM, TYPES, sound_stream
 from ...codec.rdb_packed import Malformed
 from ...codec.rdb_read import Reader, has_expiring_fields, type_of
 from ...disk.snapshots import Entry
-from ...disk.tools._crc64 import LANE_BYTES as LANE_BYTES
-from ...disk.tools._crc64 import extend
+from ...disk.tools.crc64 import LANE_BYTES as LANE_BYTES
+from ...disk.tools.crc64 import extend
 from ...text import InputError
 from ..compound import Compound, Items
-from ._extras import library_name
+from .extras import library_name
 from .tally import _MODULE, Found, Other
 
 MAGIC = re.compile(rb"REDIS([0-9]{4})|VALKEY([0-9]{3})")

@@ -29,13 +29,13 @@ from ...login import Login, refusal_of
 from ...spec.collections import FIELD_DEADLINE_MAX
 from ...spec.limits import DATABASES_MAX
 from ...text import Address, InputError, Url, parse_address
-from .._cells import check_has_map, is_in_cluster, layout_of, only_one, owners_in, remote_of, surveyed
-from .._cluster.cells import REPAIR
+from ..cells import check_has_map, is_in_cluster, layout_of, only_one, owners_in, remote_of, surveyed
+from ..clusters.cells import REPAIR
 from ..compound import Compound, Items
 from ..errors import CommandFailed
 from ..query import Info, parse_info
 from . import paging
-from ._pipeline import ask_each
+from .pipeline import ask_each
 from .rdb import UNREAD, Rdb
 from .tally import TOO_LONG, Found, Other, Tally, now_ms, shown
 

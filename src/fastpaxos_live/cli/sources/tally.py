@@ -12,7 +12,7 @@ from ...spec.limits import DATABASES_MAX
 from ...text import escape, quoted
 from ..compound import Compound, _end_of
 from ..libraries import LEFT_OUT
-from ._extras import Extras
+from .extras import Extras
 
 DEADLINE_MIN = 10**12  # ms since 1970: September 2001. In seconds it is 30,000 years ahead, as a duration 31 years
 PASSED = "deadline has passed"

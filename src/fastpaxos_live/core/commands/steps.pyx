@@ -1,6 +1,6 @@
 # The steps of a cell in a cluster (spec/cluster.py), and the writes that it keeps for another cell.
 #
-# No request encodes a step. What it may change is decided by host/_cluster/; here it only has its conditions tested.
+# No request encodes a step. What it may change is decided by host/cluster/; here it only has its conditions tested.
 
 cdef bint db_check_cluster(const char *op) noexcept nogil:
     cdef StepRecord step

@@ -13,7 +13,7 @@ from contextlib import closing
 import msgspec
 
 from ...codec.frames import _members_founding, members_decode, members_encode, members_managed
-from ...peers._lineage import RANDOM_BITS, founding_of
+from ...peers.lineage import RANDOM_BITS, founding_of
 from ...peers.seats import Membership, Seat, membership_lines, seat_of
 from ...spec.formats import RETURNING, VOTER
 from ..datadir import Meta, _write_members, read_fields, read_meta, write_meta

@@ -20,7 +20,7 @@ from ..files import Directory, LostState
 from ..groups import CHUNK_BYTES, Progress, group_header, learned_group, reader_of, records
 from ..reconstruct import Damage, LogFiles, LogReader, Reconstruction, foreign_log, reconstruct, replay_config, restore
 from ..snapshots import BadSnapshot, Entry, Handle, SnapshotWriter, check_named, living_in, load_snapshot, read_handle
-from ._slots import MAP_KEY, Share
+from .slots import MAP_KEY, Share
 from .survey import logs_by_disk
 
 RECENT = 2  # chunks of the log that are searched for entries which may not have been chosen

@@ -18,7 +18,7 @@ from ..reconstruct import Damage, LogFiles, foreign_log, log_files, reconstruct,
 from ..removal import log_sets
 from ..segments import SEGMENT_HEADER_BYTES
 from ..snapshots import load_snapshot
-from ._slots import MAP_KEY
+from .slots import MAP_KEY
 
 EPOCHS = 1 << 20  # by which the epoch jumps: more masterships than can have been lost
 

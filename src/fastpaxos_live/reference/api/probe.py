@@ -7,12 +7,12 @@ from ...codec.ops import op_places, op_size
 from ...codec.reply import OK, bulk
 from ...codec.slots import slot
 from ...spec.formats import ACCEPT, OPERATIONS, VALUE_BYTES
-from ..commands._reply_bounds import reply_bound
 from ..commands.apply import reads_expired, run, value_is_sound
 from ..commands.bounds import Growth
 from ..commands.dispatch import encode
 from ..commands.encodings import limit_encodings
 from ..commands.parse import BROKEN, MORE, REQUEST, TOO_LARGE, Parser
+from ..commands.reply_bounds import reply_bound
 from ..commands.request import CALL, REPLY, SELECT, WRITE
 from ..log.disk import LogDisk
 from ..log.machines import M_ACCEPT, Action, Machines, Message, acceptor_step

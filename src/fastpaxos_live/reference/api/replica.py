@@ -21,7 +21,7 @@ from ..replica.client import IN_READY, IN_TOUCHED, Client
 from ..replica.state import ReplicaState
 from ..replica.stopping import backlog
 from ..store.scrub import flip, flip_fact
-from ._cluster import ReplicaCluster
+from .cluster import ReplicaCluster
 from .log import LogInterface
 from .tools import ReplicaTools
 

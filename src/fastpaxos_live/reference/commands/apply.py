@@ -38,15 +38,15 @@ from ...spec.operations import (
 from ...spec.types.hashes import OP_HTTL
 from ..store.databases import Databases
 from ..store.entry import WrongType
-from ._ownership import refusal
-from ._reply_bounds import note_work
-from ._steps import export_write
 from .bounds import handled_bytes
 from .call import Call, Engine
 from .collections import end_call
 from .groups import functions
+from .ownership import refusal
+from .reply_bounds import note_work
 from .request import Refused
 from .scan import scan_reads_expired
+from .steps import export_write
 
 # After the header of a log entry that opens an epoch: with the number only, and with features.
 EPOCH_BYTES = 8

@@ -14,10 +14,10 @@ from ...spec.types.sorted_sets import OP_BZMPOP, OP_BZPOP, OP_ZADD
 from ...spec.types.streams import OP_XADD, OP_XADD_REFS, OP_XREAD, OP_XREADGROUP, OP_XREADGROUP_CLAIM
 from ..store.databases import Databases
 from ..store.store import Store
-from ._streams_idle import longest_idle
 from .call import Call, Engine
 from .lists import visits_lmpop
 from .sorted_sets_pops import visits_zmpop
+from .streams_idle import longest_idle
 from .streams_read import _options, stream_unread, xread_group
 
 _OF_GROUPS = OP_XREADGROUP, OP_XREADGROUP_CLAIM

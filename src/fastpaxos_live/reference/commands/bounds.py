@@ -17,9 +17,9 @@ from ...spec.levels import LEVEL_CHANGES
 from ...spec.limits import DATABASES_MAX, GROWN_BYTES, GROWN_ENTRY, GROWN_PLACES, SESSION_REPLY_BYTES_MAX
 from ..store.databases import Databases
 from ..store.store import Store
-from ._rehash import Changes
 from .call import Handled
 from .groups import functions
+from .rehash import Changes
 from .sessions import has_long_reply
 from .weights import Gains, members_handled, note_gains
 

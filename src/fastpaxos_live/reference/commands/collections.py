@@ -11,7 +11,7 @@ from ...spec.collections import TYPE_HASH, TYPE_STREAM
 from ...spec.errors import ERR_WRONGTYPE
 from ...spec.events import EVENT_HEXPIRED
 from ...spec.operations import READS
-from ..store import _fields
+from ..store import fields as timed_fields
 from ..store.collection import Collection
 from ..store.databases import Databases
 from ..store.entry import WrongType, type_of
@@ -66,7 +66,7 @@ def commit(call: Call, c: Collection, event: int) -> None:
     if not c.changed:
         return
     key = next(key for key, opened in call.opened.items() if opened is c)
-    stays = c.count > _fields.hidden(c, call.all.shared.time_ms) or c.type == TYPE_STREAM
+    stays = c.count > timed_fields.hidden(c, call.all.shared.time_ms) or c.type == TYPE_STREAM
     if stays:
         call.store.put_collection(key, c, call.store.deadline(key), event)
     elif c.exists:
@@ -77,18 +77,18 @@ def commit(call: Call, c: Collection, event: int) -> None:
 
 def _remove_hidden(call: Call, c: Collection, fields: list[bytes]) -> None:
     """Remove those of these fields that are hidden. A write on a hash begins so, and need not look for them again."""
-    for field in fields if _fields.hidden(c, call.all.shared.time_ms) else ():
-        if _fields.is_hidden(c, field, call.all.shared.time_ms):
-            call.all.shared._expired_fields += _fields.delete(c, field)
+    for field in fields if timed_fields.hidden(c, call.all.shared.time_ms) else ():
+        if timed_fields.is_hidden(c, field, call.all.shared.time_ms):
+            call.all.shared._expired_fields += timed_fields.delete(c, field)
     commit(call, c, EVENT_HEXPIRED)
 
 
 def _visible(call: Call, c: Collection) -> Collection:
     """Return the collection of the first key without hidden fields, for a read of all of it. Raises Refused."""
-    if not (hidden := _fields.hidden(c, call.all.shared.time_ms)):
+    if not (hidden := timed_fields.hidden(c, call.all.shared.time_ms)):
         return c
     call.afford(hidden, hidden, 0)
-    view = call.all.shared.used[call.store, call.keys[0]] = _fields.visible(c, call.all.shared.time_ms)
+    view = call.all.shared.used[call.store, call.keys[0]] = timed_fields.visible(c, call.all.shared.time_ms)
     return view
 
 
@@ -142,7 +142,7 @@ def field_named(call: Call, key: bytes, field: bytes) -> bytes | None:
     """Return the value of a field in the hash of any key, or None."""
     there = _store_with(call, key)
     c = None if there is None else there.collection(key)
-    value = _fields.get(c, field, call.all.shared.time_ms) if c is not None and c.type == TYPE_HASH else None
+    value = timed_fields.get(c, field, call.all.shared.time_ms) if c is not None and c.type == TYPE_HASH else None
     if there is not None:
         there.check_used()
     return value

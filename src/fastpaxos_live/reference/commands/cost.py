@@ -26,11 +26,11 @@ from ...spec.limits import CHECKED_BYTES, DATABASES_MAX
 from ...spec.types.streams import OP_XCLAIM
 from ..store.databases import Databases
 from ..store.store import Store
-from ._rehash import Changes, may_shorten
-from ._reply_bounds import _BOUND
 from .bounds import Growth, _lengths, _returns_values, length, made_bytes
 from .call import span_bound
 from .groups import functions
+from .rehash import Changes, may_shorten
+from .reply_bounds import _BOUND
 from .weights import members_handled
 
 _COST: dict[int, Callable[[Store, Operation, list[int], int], int]] = functions("cost")

@@ -8,9 +8,9 @@ from ...spec import operations as spec
 from ...spec.errors import ERR_FREQ, ERR_IDLETIME, ERR_NO_KEY, ERR_NO_TEXT, ERR_REPLY, ERR_SYNTAX
 from ...spec.limits import REQUEST_KEYS_MAX
 from ..store.entry import Entry, weight
-from ._options import Options
 from .call import Call
 from .encodings import encoding_of
+from .options import Options
 from .request import REPLY, Encoded, Refused, Request, encode_call, on_keys, operation, option_of
 from .scan import cursor_of
 from .strings import fit_reply

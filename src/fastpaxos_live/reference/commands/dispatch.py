@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from ...codec.ops import op_place
 from ...codec.reply import unknown
 from ...spec import commands
-from ...spec._absent import lacked_by
+from ...spec.absent import lacked_by
 from ...spec.limits import VALUE_BYTES_MAX
 from .groups import function
 from .request import ALIEN, CALL, READ, REPLY, WATCH, WRITE, Command, Encoded, Refused, Request, encode_call, may_call

@@ -36,11 +36,11 @@ from ...spec.types.dump import (
     RESTORE_TYPE_AT,
     RESTORE_TYPE_MASK,
 )
-from ..store import _fields
-from ._options import Options
+from ..store import fields
 from .call import Call
 from .collections import _visible, new_collection, store
 from .dump_items import KINDS, NAMES, _fields_of_words, _words_of_field, fill, items_of, items_of_words, words_of
+from .options import Options
 from .request import Encoded, Refused, Request, option_of
 from .strings import run_set
 
@@ -143,7 +143,7 @@ def run_restore_words(call: Call) -> bytes:
     if 0 < deadline <= call.time_ms:
         call.changed(call.store.delete(key))
     else:
-        call.all.shared._timed_fields += _fields.timed(c)
+        call.all.shared._timed_fields += fields.timed(c)
         store(call, 0, c, EVENT_RESTORE, deadline)
         call.changed()
     return OK

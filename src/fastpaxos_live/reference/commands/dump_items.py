@@ -28,7 +28,7 @@ from ...spec.types.dump import (
     RESTORE_PENDING,
     RESTORE_STATE,
 )
-from ..store import _fields as timed_fields
+from ..store import fields as timed_fields
 from ..store.collection import Collection
 from . import streams_records as records
 

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 from ...codec.integer import parse_integer
 from ...spec.collections import LAYOUT_PACKED, TYPE_HASH, TYPE_LIST, TYPE_SET, TYPE_STREAM
-from ..store import _fields
+from ..store import fields
 from ..store.collection import Collection
 
 INSPECTED_MAX = 4096  # members: a collection with more has the large encoding, whatever the settings are
@@ -49,7 +49,7 @@ def encoding_of(c: Collection) -> bytes:
     is_hash = c.type == TYPE_HASH
     count, size = (LIMITS.hash_entries, LIMITS.hash_bytes) if is_hash else (LIMITS.zset_entries, LIMITS.zset_bytes)
     if c.count <= min(count, INSPECTED_MAX) and all(max(len(r.member), len(r.value)) <= size for r in c.walk()):
-        return b"listpackex" if _fields.timed(c) else b"listpack"
+        return b"listpackex" if fields.timed(c) else b"listpack"
     return b"hashtable" if is_hash else b"skiplist"
 
 

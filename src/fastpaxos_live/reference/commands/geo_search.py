@@ -33,13 +33,13 @@ from ...spec.types.geo import (
     OP_GEOSEARCHSTORE,
 )
 from ..store.store import Store
-from ._geo_polygon import centroid, encloses, polygon_cells
-from ._options import Options
 from .call import Call
 from .collections import collection, new_collection
 from .geo import distance_reply, position_reply, word_position, word_unit_m
 from .geo_grid import Position, covering, position_of_score, whole
+from .geo_polygon import centroid, encloses, polygon_cells
 from .geo_sphere import distance_m, meridian_m
+from .options import Options
 from .request import Encoded, Refused, Request, option_of
 from .sorted_sets import store_result, word_score
 

@@ -7,7 +7,7 @@ from typing import Any
 from ...spec.operations import FUNCTIONS
 from . import __path__
 
-_CALLERS = {"_rehash", "_reply_bounds", "apply", "bounds", "cost", "dispatch", "groups", "parse", "scratch", "weights"}
+_CALLERS = {"apply", "bounds", "cost", "dispatch", "groups", "parse", "rehash", "reply_bounds", "scratch", "weights"}
 _GROUPS = [import_module(f".{one.name}", __package__) for one in iter_modules(__path__) if one.name not in _CALLERS]
 
 

@@ -1,4 +1,4 @@
-"""Commands on hashes. _hashes_sets.py has those that they share with sets."""
+"""Commands on hashes. hashes_sets.py has those that they share with sets."""
 
 from ...codec.integer import INTEGER_MAX, INTEGER_MIN, parse_integer
 from ...codec.ops import Operation
@@ -16,7 +16,7 @@ from ...spec.types.hashes import (
     ERR_HSET_ARITY,
     HSET_OK,
 )
-from ..store import _fields
+from ..store import fields as timed_fields
 from ..store.collection import Collection
 from ..store.store import Store
 from .call import Call
@@ -24,7 +24,7 @@ from .collections import _remove_hidden, collection, commit
 
 
 def _value(call: Call, field: bytes) -> bytes | None:
-    return _fields.get(collection(call, 0, TYPE_HASH), field, call.all.shared.time_ms)
+    return timed_fields.get(collection(call, 0, TYPE_HASH), field, call.all.shared.time_ms)
 
 
 def _open_for(call: Call, fields: list[bytes]) -> Collection:
@@ -53,7 +53,7 @@ def run_hset(call: Call) -> bytes:
     if len(call.words) % 2:
         return ERR_HMSET_ARITY if call.flags & HSET_OK else ERR_HSET_ARITY
     c = _open_for(call, call.words[::2])
-    added = sum(_fields.put(c, *pair) for pair in zip(call.words[::2], call.words[1::2], strict=True))
+    added = sum(timed_fields.put(c, *pair) for pair in zip(call.words[::2], call.words[1::2], strict=True))
     commit(call, c, EVENT_HSET)
     call.changed(len(call.words) // 2)
     return OK if call.flags & HSET_OK else integer(added)

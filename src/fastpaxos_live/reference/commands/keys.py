@@ -7,9 +7,9 @@ from ...spec.errors import ERR_NO_KEY, ERR_SAME, ERR_SYNTAX
 from ...spec.operations import FLAG_ABSOLUTE, FLAG_GT, FLAG_LT, FLAG_NX, FLAG_XX, OP_COPY, OP_EXPIRE, OP_MOVE
 from ..store.entry import type_of
 from ..store.store import Store
-from ._options import Options
 from .call import Call
 from .databases import database_of
+from .options import Options
 from .request import Encoded, Refused, Request, on_keys, option_of
 
 _CONDITIONS = {b"NX": FLAG_NX, b"XX": FLAG_XX, b"GT": FLAG_GT, b"LT": FLAG_LT}

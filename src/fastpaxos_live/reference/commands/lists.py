@@ -11,10 +11,10 @@ from ...spec.errors import ERR_COUNT, ERR_NO_KEY, ERR_NUMKEYS, ERR_POSITIVE, ERR
 from ...spec.operations import CHANGED_MAX, FLAG_BLOCKS, VISITED_MAX
 from ...spec.types import lists as spec
 from ..store.collection import Collection
-from ._options import Options
 from .blocking import is_woken, nothing
 from .call import Call
 from .collections import collection, commit, report, type_at
+from .options import Options
 from .request import Encoded, Refused, Request, encode_words
 
 _PUSHED = events.EVENT_LPUSH, events.EVENT_RPUSH  # by `right`

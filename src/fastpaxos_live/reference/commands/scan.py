@@ -45,8 +45,8 @@ from ...spec.operations import (
 )
 from ..store.entry import type_of
 from ..store.store import PLACES, Listed, Store, scan
-from ._options import Options
 from .call import Call, Handled
+from .options import Options
 from .request import Encoded, Refused, Request, on_keys, option_of
 
 CURSOR_BITS = 48  # few enough for clients that read a cursor as a 64-bit floating point number

@@ -16,8 +16,8 @@ from ...spec.types.sort import OP_SORT
 from ..store.databases import _POSITION_KEY, Databases
 from ..store.entry import Entry, type_of
 from ..store.store import Store
-from ._rehash import Changes
 from .apply import run
+from .rehash import Changes
 
 
 class Scratch:

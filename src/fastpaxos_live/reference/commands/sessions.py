@@ -23,8 +23,8 @@ from ...spec.operations import OP_BITFIELD, OP_SESSION, OP_SESSION_CLOSE, OP_SES
 from ...spec.types.blocking import FRUITLESS
 from ..store.databases import Databases
 from ..store.store import Store
-from ._ownership import gone, is_elsewhere, slot_of
 from .call import Call
+from .ownership import gone, is_elsewhere, slot_of
 from .request import CALL, REPLY, WRITE, Encoded, Refused, Request, on_keys, operation, option_of
 
 _RECORD = packing(SessionRecord)

@@ -1,4 +1,4 @@
-"""Commands on sets. _hashes_sets.py has those that they share with hashes."""
+"""Commands on sets. hashes_sets.py has those that they share with hashes."""
 
 from ...codec.integer import INTEGER_MAX, parse_integer
 from ...codec.reply import array, bulk, integer, set_head
@@ -16,10 +16,10 @@ from ...spec.operations import CHANGED_MAX, LOOKUP_VISITS, REPLY_BYTES_MAX, VISI
 from ...spec.types.hashes import SHOWS_MEMBERS
 from ...spec.types.sets import ERR_SETS_LIMIT, ERR_SETS_NUMKEYS, SETS_DIFF, SETS_INTER, SETS_UNION
 from ..store.collection import Collection
-from ._hashes_sets import all_members
-from ._options import Options
 from .call import Call
 from .collections import collection, commit, new_collection, store, type_at
+from .hashes_sets import all_members
+from .options import Options
 from .request import Encoded, Refused, Request
 
 

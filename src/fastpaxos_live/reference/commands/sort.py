@@ -13,9 +13,9 @@ from ...spec.operations import READS
 from ...spec.types import sort as spec
 from ..store.collection import Collection
 from ..store.store import Store
-from ._options import Options
 from .call import Call, Handled
 from .collections import collection, field_named, new_collection, store, string_named, type_at
+from .options import Options
 from .request import Encoded, Refused, Request, option_of
 
 _TAKES = {b"LIMIT": 2, b"BY": 1, b"GET": 1, b"STORE": 1}  # arguments after an option

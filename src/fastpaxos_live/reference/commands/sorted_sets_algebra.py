@@ -22,9 +22,9 @@ from ...spec.types.sorted_sets import (
     ZSET_INTER,
 )
 from ..store.collection import Collection
-from ._options import Options
 from .call import Call
 from .collections import collection, new_collection, type_at
+from .options import Options
 from .request import Encoded, Refused, Request, option_of
 from .sorted_sets import members_reply, store_result, word_score
 

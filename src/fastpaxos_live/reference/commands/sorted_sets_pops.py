@@ -9,10 +9,10 @@ from ...spec.events import EVENT_ZPOPMAX, EVENT_ZPOPMIN
 from ...spec.properties import FLAG_BLOCKS
 from ...spec.types.sorted_sets import OP_BZMPOP, ZSET_COUNTED, ZSET_REVERSE
 from ..store.collection import Collection, Record
-from ._options import Options
 from .blocking import is_woken, nothing
 from .call import Call
 from .collections import collection, commit, type_at
+from .options import Options
 from .request import Encoded, Refused, Request
 from .sorted_sets import afford_range, members_reply
 

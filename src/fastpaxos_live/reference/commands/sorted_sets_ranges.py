@@ -24,9 +24,9 @@ from ...spec.types.sorted_sets import (
     ZSET_REVERSE,
 )
 from ..store.collection import Collection
-from ._options import Options
 from .call import Call
 from .collections import collection, commit, new_collection
+from .options import Options
 from .request import Refused
 from .sorted_sets import afford_range, members_reply, store_result
 

@@ -9,13 +9,12 @@ from ...spec.events import EVENT_XADD, EVENT_XDEL, EVENT_XSETID, EVENT_XTRIM
 from ...spec.operations import CHANGED_MAX
 from ...spec.types import streams as spec
 from ..store.collection import Collection
-from ._options import Options
-from ._streams_args import edge_id, entry_bytes, entry_replies, id_reply, limited, one_more, parse_id, strict_id
-from ._streams_refs import REFS, all_groups, release
 from .call import Call
 from .collections import collection, commit, report
 from .encodings import LIMITS
+from .options import Options
 from .request import Encoded, Refused, Request, option_of
+from .streams_args import edge_id, entry_bytes, entry_replies, id_reply, limited, one_more, parse_id, strict_id
 from .streams_records import (
     ID_MAX,
     SEQUENCES,
@@ -29,6 +28,7 @@ from .streams_records import (
     put_entry,
     put_head,
 )
+from .streams_refs import REFS, all_groups, release
 
 
 @dataclass

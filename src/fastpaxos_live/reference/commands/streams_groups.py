@@ -10,8 +10,11 @@ from ...spec.errors import ERR_SYNTAX
 from ...spec.types import streams as spec
 from ..store.collection import Collection
 from . import streams_records as records
-from ._options import Options
-from ._streams_args import (
+from .call import Call
+from .collections import collection, commit
+from .options import Options
+from .request import Encoded, Refused, Request, encode_call
+from .streams_args import (
     edge_id,
     entry_reply,
     id_reply,
@@ -21,9 +24,6 @@ from ._streams_args import (
     parse_id,
     strict_id,
 )
-from .call import Call
-from .collections import collection, commit
-from .request import Encoded, Refused, Request, encode_call
 from .streams_records import Consumer, Group, Pending
 
 _XGROUP = {  # the opcode and the arity

@@ -10,10 +10,10 @@ from ...spec.operations import VISITED_MAX
 from ...spec.types import streams as spec
 from ..store.collection import Collection
 from . import streams_records as records
-from ._streams_args import edge_id, entry_bytes, entry_replies, id_reply, limited, naming
 from .call import Call
 from .collections import collection
 from .request import Encoded, Refused, Request
+from .streams_args import edge_id, entry_bytes, entry_replies, id_reply, limited, naming
 from .streams_groups import is_idle, named_group, subcommand, subcommand_group
 from .streams_lag import Extent, extent_of
 from .streams_records import Group

@@ -3,7 +3,7 @@
 from typing import NamedTuple
 
 from ..store.collection import Collection
-from ._streams_args import one_more
+from .streams_args import one_more
 from .streams_records import Group, Head, head_of, id_at
 
 

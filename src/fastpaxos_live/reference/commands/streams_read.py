@@ -13,8 +13,12 @@ from ...spec.types import streams as spec
 from ...spec.types.blocking import TRY_FIRST
 from ..store.collection import Collection
 from . import streams_records as records
-from ._options import Options
-from ._streams_args import (
+from .blocking import is_woken, nothing
+from .call import Call
+from .collections import collection, commit, type_at
+from .options import Options
+from .request import Encoded, Refused, Request
+from .streams_args import (
     entry_bytes,
     entry_replies,
     entry_reply,
@@ -25,12 +29,8 @@ from ._streams_args import (
     one_more,
     strict_id,
 )
-from ._streams_idle import find_idle, reclaim, searched
-from .blocking import is_woken, nothing
-from .call import Call
-from .collections import collection, commit, type_at
-from .request import Encoded, Refused, Request
 from .streams_groups import attend
+from .streams_idle import find_idle, reclaim, searched
 from .streams_lag import extent_of
 from .streams_records import ID_MAX, Consumer, Group, Pending
 

@@ -54,9 +54,9 @@ from ...spec.operations import (
 )
 from ..store.entry import Entry
 from ..store.store import Store
-from ._conditions import CONDITIONS, assign, set_if
-from ._options import Options
 from .call import Call, Handled, span, span_bound
+from .conditions import CONDITIONS, assign, set_if
+from .options import Options
 from .request import Encoded, Refused, Request, on_keys, operation, option_of, pack_range
 
 _TIMES = {

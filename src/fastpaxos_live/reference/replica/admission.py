@@ -5,7 +5,7 @@
 3. `admit_level`, if it is above the level that the cell is known to have: refuse it, wait, or let the master decide.
    Then `route`, at a replica that is not the master: redirect it, forward it, or wait for a master.
 4. `admit_write`, at the master: the disk is full; the memory is full; it has a script, or scripts wait
-   (`scripts.py`); the batch or its replies are full, or others wait for room (`_room.py`), so it waits, up to
+   (`scripts.py`); the batch or its replies are full, or others wait for room (`room.py`), so it waits, up to
    write_timeout.
 5. `admit_read`, `admit_deferred_read`: the replies of the batch are full.
 
@@ -51,17 +51,14 @@ from ...spec.operations import (
     OP_BITFIELD,
 )
 from ...spec.pushes import MARK_LISTENS
-from ..commands._reply_bounds import change_bound, reply_bound, takes_long
 from ..commands.bounds import Growth, handled_bytes, made_bytes
 from ..commands.cost import cost, is_cheap
+from ..commands.reply_bounds import change_bound, reply_bound, takes_long
 from ..commands.request import READ, WRITE
 from ..commands.sessions import is_settled
 from ..log.paxos import PaxosLog
 from ..store.databases import Databases
 from . import connection as machine
-from ._marks import mark_write
-from ._room import RoomQueue
-from ._watched_keys import renew
 from .batch import Batches
 from .client import (
     _NEEDS_COPIES,
@@ -78,7 +75,10 @@ from .client import (
 )
 from .clock import Clock
 from .forward import Forwarding
+from .marks import mark_write
 from .replies import CUT_OFF, ERR_DISK_FULL, ERR_NOT_DONE, MASTER_CHANGED, NOT_READ, TIMED_OUT, Replies
+from .room import RoomQueue
+from .watched_keys import renew
 
 AUTO, MOVED, ALWAYS_FORWARD = range(3)  # values of `redirect`
 LEVEL_PASSED_ON, LEVEL_AWAITED, LEVEL_LACKING = range(3)  # verdicts of `admit_level`
@@ -108,7 +108,7 @@ class Admission:
         self.memory_max = config.get("memory_bytes_max", 0) or INSTANCE_MAX  # for the store
         self.refused_memory = 0  # requests
         self.masterless = 0  # since when no master is known; 0: one is known
-        self._is_stranded = False  # _stranded.py
+        self._is_stranded = False  # stranded.py
         self.outage = b""  # the driver's error in place of ERR_NO_MASTER
         self.admitted_at = 0  # when a request last got into the open batch
         self.with_scripts: Callable[[Client], bool | None]  # `Scripts` sets it

@@ -12,11 +12,11 @@ from ..commands.apply import EPOCH_BYTES, reads_expired, run
 from ..commands.bounds import Growth
 from ..log.paxos import PaxosLog
 from ..store.databases import Databases
-from ._clustering import Clustering
-from ._marks import Applier, marks_of
 from .client import LATE_READ_HOOK, LITERAL_HOOK, READ_HOOK, SCRIPT_HOOK, WRITE_HOOK, Batch, Client
 from .clock import Clock
+from .clustering import Clustering
 from .counts import Counts
+from .marks import Applier, marks_of
 from .replies import DISK_FULL, ERR_DISK_FULL, ERR_NOT_DONE, MASTER_CHANGED, TIMED_OUT, Replies
 
 

@@ -26,11 +26,11 @@ from ...spec.types.blocking import (
 from ..commands.dispatch import encode
 from ..commands.request import NOTHING, READ, WRITE
 from . import connection as machine
-from ._client_pause import Postponing
-from ._hints import Hints
 from .access import Access
 from .admission import Admission
 from .client import _NEEDS_TRIES, _WAITS_KEY, _WAITS_REPLIES, _WAITS_TURN, ANSWERED, DUE, PARKED, TRYING, Client, Waiter
+from .client_pause import Postponing
+from .hints import Hints
 from .tap import Tap
 from .waiters import Waiters
 

@@ -21,10 +21,10 @@ from ...spec.limits import (
 )
 from ...spec.operations import MULTIOP_PLAIN, MULTIOPS
 from ...spec.rights import LOGIN_ANONYMOUS, LOGIN_UNNAMED
-from ..commands._rehash import Changes
 from ..commands.bounds import Growth
 from ..commands.dispatch import COMMANDS
 from ..commands.parse import Parser
+from ..commands.rehash import Changes
 from ..commands.request import NOTHING, REPLY
 from . import connection as machine
 from .counts import Counts
@@ -94,7 +94,7 @@ class Stream:
     sent_bytes: int = 0  # of replies
     read_bytes: int = 0  # of these, read by the client
     end_reason: int = 0  # why the connection ends, for the origin
-    # If its writes are marked (_marks.py, _resuming.py).
+    # If its writes are marked (marks.py, resuming.py).
     _number: int = 0  # as in StreamRecord; 0: they are not
     _origin: int = 0  # as in StreamRecord, at the master
     _replies: deque[bytes] = field(default_factory=deque)  # that the origin has made for the first unanswered requests
@@ -297,7 +297,7 @@ class Client:
     needs: int = 0  # bits: _NEEDS_SCRIPT and so on
     has_read: bool = False  # its script may have read keys, which CLIENT TRACKING must note
     awaits_script: bool = False  # it is in `Scripts.waiting`
-    is_held_back: bool = False  # it is in the queue for room (_room.py)
+    is_held_back: bool = False  # it is in the queue for room (room.py)
     # Its reads at a follower (follower_reads.py).
     read_index: int = 0  # they wait until this instance is applied
     indexed_at: int = 0  # when that was taken; 0: there is none, or the master may have shown this client more

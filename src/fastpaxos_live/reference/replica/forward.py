@@ -1,7 +1,7 @@
 """Forwarding: a replica that is not the master sends the requests of a connection to the master as a numbered stream.
 
 The first request of a stream has number 0. A gap ends the stream, and duplicates are ignored. Replies are numbered,
-too. If a stream ends with requests unanswered, `_resuming.py` may find out from the log what became of them. Otherwise
+too. If a stream ends with requests unanswered, `resuming.py` may find out from the log what became of them. Otherwise
 their outcome is unknown, and the connection ends. Requests that still waited for the channel were not executed.
 """
 
@@ -65,7 +65,7 @@ def _relay(client: Client, payload: bytes, count: int) -> None:
 
 
 class _Resuming(Protocol):
-    """See `_resuming.Resuming`."""
+    """See `resuming.Resuming`."""
 
     def number_for(self, master: int) -> int: ...
     def keep(self, client: Client, request: bytes) -> None: ...

@@ -3,19 +3,19 @@
 from ...codec.ops import asks_time, op_code, op_counts, op_database, op_decode, op_has
 from ...spec.limits import SHOWN_AHEAD_MS
 from ...spec.operations import DUE_TAKES_LONG, MULTIOPS, OP_KEYS, PUBLISHES
-from ..commands._reply_bounds import reply_bound
 from ..commands.apply import reads_expired, shows_time_left
+from ..commands.reply_bounds import reply_bound
 from ..commands.scan import list_step
 from ..log.paxos import PaxosLog
 from ..store.databases import Databases
 from . import connection as machine
-from ._watched_keys import renew
 from .admission import Admission
 from .batch import Batches
 from .client import _WAITS_TURN, LATE_READ_HOOK, READ_HOOK, Client, Clients, Listing, Scheduler, is_exec
 from .clock import Clock
 from .forward import Forwarding
 from .replies import ERR_DISK_FULL, MASTER_CHANGED, Replies
+from .watched_keys import renew
 
 
 def _publishes_after_tests(read: bytes) -> bool:

@@ -17,14 +17,13 @@ from ...spec.errors import ERR_EXEC_LEVEL, ERR_LEVEL
 from ...spec.levels import LEVEL_MARKS
 from ...spec.limits import OUTPUT_BYTES_MAX, WORK_ARGUMENT, WORK_CALL, WORK_HEAVY, WORK_REFUSED, WORK_REQUEST, WORK_TRY
 from ...spec.operations import SCRIPTS
-from ..commands._reply_bounds import reply_bound, takes_long
 from ..commands.dispatch import COMMANDS, encode
 from ..commands.parse import BROKEN, MORE, TOO_LARGE
+from ..commands.reply_bounds import reply_bound, takes_long
 from ..commands.request import ALIEN, CALL, NOTHING, READ, REPLY, SELECT, UNWATCH, WATCH, WRITE
 from ..log.paxos import PaxosLog
 from ..store.databases import Databases
 from . import connection as machine
-from ._client_pause import Postponing
 from .access import Access
 from .admission import LEVEL_AWAITED, LEVEL_PASSED_ON, Admission
 from .blocking import Blocking, may_block
@@ -43,6 +42,7 @@ from .client import (
     is_exec,
     is_reset,
 )
+from .client_pause import Postponing
 from .follower_reads import FollowerReads
 from .forward import Forwarding
 from .reads import Reads

@@ -14,9 +14,6 @@ from ...spec.operations import COST_MAX, OP_SCRIPT, SCRIPTS_COST_MAX
 from ..commands.request import NOTHING
 from ..log.paxos import PaxosLog
 from ..store.databases import Databases
-from ._long_steps import ANNOUNCED, READY, LongSteps
-from ._marks import mark_script
-from ._watched_keys import renew
 from .admission import Admission
 from .batch import Batches
 from .client import (
@@ -32,7 +29,10 @@ from .client import (
 )
 from .clock import Clock
 from .connection import DO_RUN, connection_hears, connection_read
+from .long_steps import ANNOUNCED, READY, LongSteps
+from .marks import mark_script
 from .reads import _awaits_heartbeat
+from .watched_keys import renew
 from .workspace import Workspace, _Driver
 
 GATHERING, RUNNING, ENDED, JOINING = range(4)  # the phases. Only the first one lasts beyond a turn

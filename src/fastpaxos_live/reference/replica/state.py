@@ -14,27 +14,27 @@ from ...spec.limits import FEED_BYTES, WORK_MAX
 from ..commands.apply import operations_level, value_is_sound
 from ..log.paxos import PaxosLog
 from ..store.databases import Databases
-from ._client_pause import Postponing
-from ._eviction import Eviction
-from ._feed_readers import Watchers
-from ._handover import Pause
-from ._resuming import Resuming
-from ._stranded import Stranding
 from .access import Access
 from .admission import Admission, ClientLimits
 from .batch import Batches
 from .blocking import Blocking
 from .client import Clients, Scheduler
+from .client_pause import Postponing
 from .clock import Clock
 from .compare import Comparing
 from .counts import Counts
+from .eviction import Eviction
+from .feed_readers import Watchers
 from .follower_reads import FollowerReads
 from .forward import Forwarding
+from .handover import Pause
 from .pushes import Pushes
 from .reads import Reads
 from .replies import MASTER_CHANGED, Replies
 from .requests import Requests
+from .resuming import Resuming
 from .scripts import Scripts
+from .stranded import Stranding
 from .tap import Tap
 from .transaction import Transactions
 from .waiters import Waiters

@@ -8,7 +8,7 @@ After the operation come the numbers of its commands, for the error counters.
 
 The master keeps the tests of watched keys. For the client of another replica it keeps them with the stream of its
 requests. Once that stream has ended, the next EXEC replies as if a key had changed, unless the tests came back before
-a hand-over (_handover.py).
+a hand-over (handover.py).
 """
 
 from ...codec.ops import (
@@ -275,7 +275,7 @@ class Transactions:
         queue = client.queue
         master = 0 if self.log.serving() else self.log.master()
         if master and master == client.stream.master and client.stream.id == queue.watch_stream:
-            if client.away() or not machine.connection_pass(client):  # _resuming.py expects it to be the first
+            if client.away() or not machine.connection_pass(client):  # resuming.py expects it to be the first
                 return False
             if not self.forwarding.forward(client, master):
                 return False

@@ -22,8 +22,8 @@ from ...spec.types.blocking import (
     TIMEOUT_S_MAX,
     UNBLOCK_TIMEOUT,
 )
-from ..commands._ownership import is_elsewhere
 from ..commands.awaited import _claims_after_ms, _longest_idle, _wanted, awaited, offered, servable
+from ..commands.ownership import is_elsewhere
 from ..log.paxos import PaxosLog
 from ..store.databases import Databases
 from .batch import Batches

@@ -28,12 +28,12 @@ from ...spec.limits import (
     USERS_AT,
 )
 from ...spec.operations import HANDLED_CHANGE
-from ._cluster import MAP_KEY, RECORD_KEY, Export, Record
-from ._uses import Uses
+from .cluster import MAP_KEY, RECORD_KEY, Export, Record
 from .feed import HISTORY_KEY
 from .snapshot import Snapshot, Step
 from .store import Store
 from .table import Shared
+from .uses import Uses
 
 _MASK = (1 << 64) - 1
 _CLUSTER = packing(ClusterRecord)

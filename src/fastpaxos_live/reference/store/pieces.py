@@ -7,7 +7,7 @@ from struct import Struct
 from ...codec.chunks import StoredEntry, records_of
 from ...spec.collections import TREE_EXTRA, TREE_MAIN, TYPE_HASH, TYPE_LIST, TYPE_STREAM, TYPE_ZSET
 from ...spec.formats import FORM_COLLECTION
-from . import _fields
+from . import fields
 from .collection import Collection, is_large, is_sound
 
 _SCORE = Struct("<d")
@@ -26,7 +26,7 @@ def _add_raw(c: Collection, tree: int, key: bytes, value: bytes) -> bool:
     if c.type == TYPE_STREAM:
         return c.ordered_put(tree, key, value)
     if c.type == TYPE_HASH and tree == TREE_EXTRA:
-        return _fields.load(c, key, value)
+        return fields.load(c, key, value)
     if tree != TREE_MAIN or c.type != TYPE_HASH and len(value) != _SCORE.size * (c.type == TYPE_ZSET):
         return False
     if c.type == TYPE_ZSET:
@@ -75,7 +75,7 @@ class Loading:
             return None
         if c.value() != value or not (c.count or kind == TYPE_STREAM):
             raise ValueError("a collection does not fit its head")
-        if _fields.timed(c) and _fields.last_moment(c, _fields.key_deadline(c)) != entry.deadline:
+        if fields.timed(c) and fields.last_moment(c, fields.key_deadline(c)) != entry.deadline:
             raise ValueError("the deadline of a hash does not fit those of its fields")
         c.changed = False
         return c

@@ -50,7 +50,7 @@ from ...spec.limits import (
     SWEPT_SLOTS,
 )
 from ...spec.operations import FORM_SET, SCAN_COUNT_BITS
-from . import _fields
+from . import fields as timed_fields
 from .collection import Collection, is_large, is_sound
 from .entry import (
     Entry,
@@ -77,7 +77,7 @@ _MASK = (1 << 64) - 1
 
 
 def _trees_of(c: Collection) -> Trees:
-    return Trees(c, _due=_fields.first_deadline(c))
+    return Trees(c, _due=timed_fields.first_deadline(c))
 
 
 def _due(entry: Entry | None) -> int:
@@ -86,7 +86,7 @@ def _due(entry: Entry | None) -> int:
 
 def _key_deadline(entry: Entry) -> int:
     # That of the entry itself may be the deadline of its last field.
-    return _fields.key_deadline(entry.trees.collection) if entry.trees and entry.trees._due else entry.deadline
+    return timed_fields.key_deadline(entry.trees.collection) if entry.trees and entry.trees._due else entry.deadline
 
 
 class Store(Tables):
@@ -280,7 +280,7 @@ class Store(Tables):
         self._put_settled(key, c, deadline_ms)
 
     def _put_settled(self, key: bytes, c: Collection, of_key: int) -> None:
-        deadline = _fields.settle(c, of_key)
+        deadline = timed_fields.settle(c, of_key)
         self._put(key, c.value(), deadline, FORM_COLLECTION, None, None if c.is_packed else _trees_of(c))
 
     def report(self, key: bytes, event: int) -> None:
@@ -543,8 +543,8 @@ class Store(Tables):
             return fields - 1, room - self._drop_expired(key, self._entries[key])
         if (c := self.collection(key, writes=True)) is not None:
             end = c.total_bytes - room
-            while fields and c.total_bytes > end and 0 < _fields.first_deadline(c) <= shared.time_ms:
-                _fields.delete(c, _fields.at_rank(c, 0)[1])
+            while fields and c.total_bytes > end and 0 < timed_fields.first_deadline(c) <= shared.time_ms:
+                timed_fields.delete(c, timed_fields.at_rank(c, 0)[1])
                 fields -= 1
                 shared._expired_fields += 1
             room = c.total_bytes - end - len(key)
@@ -599,7 +599,7 @@ class Store(Tables):
             return False
         is_valid = _add_piece(c, entry._replace(key=b"")) if entry.is_piece else c.value() == value
         if c.count or kind == TYPE_STREAM:
-            self._put_settled(key, c, _fields.key_deadline(c) if _fields.timed(c) else entry.deadline)
+            self._put_settled(key, c, timed_fields.key_deadline(c) if timed_fields.timed(c) else entry.deadline)
         self._shared.check_used()
         return is_valid and key in self._entries
 

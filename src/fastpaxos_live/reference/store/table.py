@@ -17,7 +17,7 @@ from ...spec.limits import (
     SPARSE_SLOTS,
     STORES_MAX,
 )
-from ._cluster import Cluster
+from .cluster import Cluster
 from .collection import Collection
 from .created import Created
 from .entry import Fault

@@ -8,7 +8,7 @@ from msgspec import Struct, field
 
 from ...codec.users import Grant, Rule, table_encode
 from ...spec import rights as spec
-from ...spec._absent import CATEGORIES_ABSENT, is_absent
+from ...spec.absent import CATEGORIES_ABSENT, is_absent
 from ...spec.commands import COMMANDS
 from ...spec.levels import LEVEL_USER_NAMES
 

@@ -36,7 +36,7 @@ from ..sockets import Binding, Listener, is_ip_address
 from ..tls.certificates import Certificates
 from ..tls.stream import Stream
 from . import metrics, page
-from ._cluster import cluster_status
+from .cluster import cluster_status
 from .rights import CHALLENGE, PUBLIC, refusal
 
 log = structlog.get_logger()

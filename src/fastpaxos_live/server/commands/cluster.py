@@ -10,8 +10,8 @@ from typing import NamedTuple
 from ..._api import Status
 from ...codec.slots import SLOTS_OF_CLUSTER as SLOTS_OF_CLUSTER
 from ...codec.slots import key_slot
-from ...host._cluster.slots import ALL_SLOTS, Slots, count, owned, owners, slots_text
-from ...host._cluster.state import Cell, State
+from ...host.cluster.slots import ALL_SLOTS, Slots, count, owned, owners, slots_text
+from ...host.cluster.state import Cell, State
 from ...host.pushes.audience import SHARD
 from ...spec.cluster import OWNER_SELF
 from ...spec.errors import ERR_CROSSSLOT, ERR_SUSPENDED, ERR_UNSERVED

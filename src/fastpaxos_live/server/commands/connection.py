@@ -6,13 +6,13 @@ from functools import partial
 from math import inf
 
 from ..access.users import DEFAULT
-from ._remote_clients import KILL, control_client, is_elsewhere
 from .access import WRONG_PASSWORD as WRONG_PASSWORD
 from .access import authenticate, is_stranger, log_in, with_users_for
 from .arguments import SYNTAX, c_text, option, parse_integer, parse_name, text
 from .context import Args, Client, Context
 from .info import VERSION_OF_REDIS
 from .pubsub import described, is_subscriber
+from .remote_clients import KILL, control_client, is_elsewhere
 from .reply import OK, CommandError, NotQueued, Simple, Verbatim
 from .tools import with_state
 

@@ -12,8 +12,8 @@ import structlog
 
 from ..._api import Counts as CoreCounts
 from ..._api import ReplicaDriver
-from ...host._cluster.agent import Agent
-from ...host._cluster.state import State
+from ...host.cluster.agent import Agent
+from ...host.cluster.state import State
 from ...host.context import Context as HostContext
 from ...host.handover import Failover
 from ...host.host import Host
@@ -25,9 +25,9 @@ from ...peers.secret import Secret
 from ...spec.eviction import POLICIES
 from ...spec.limits import SCRIPTED
 from ...spec.rights import LOGIN_ANONYMOUS
-from .._cells import Lines
 from ..access.changes import Loopback, UserChanges
 from ..access.gate import Gate
+from ..cells import Lines
 from ..config import CellConfig, ReplicaConfig
 from ..logging import RateLimit
 from ..readiness import Readiness

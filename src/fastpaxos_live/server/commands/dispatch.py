@@ -15,19 +15,15 @@ import structlog
 from ..._api import TAPPED, ReplicaDriver
 from ...codec.reply import unknown
 from ...codec.users import Users
-from ...spec._absent import lacked_by
+from ...spec.absent import lacked_by
 from ...spec.commands import COMMANDS, HINTS, Command
 from ...spec.errors import ERR_SCRIPT_ARITY, ERR_SCRIPT_BARRED, ERR_SCRIPT_DENIED, ERR_SCRIPT_UNKNOWN
 from ...spec.limits import SCRIPTED
 from ..access.users import Book
 from ..config import CellConfig
 from . import (
-    _cluster_calls,
-    _memory,
-    _modules,
-    _sentinel,
-    _sync,
     cluster,
+    cluster_calls,
     connection,
     debug,
     failover,
@@ -35,10 +31,14 @@ from . import (
     introspection,
     joining,
     members,
+    memory,
+    modules,
     pubsub,
     scripting,
+    sentinel,
     server,
     shutdown,
+    sync,
     tools,
     tracking,
     upgrade,
@@ -60,7 +60,7 @@ HANDLERS: dict[str, Handler] = {
     name: one
     for group in (
         connection, introspection, server, debug, scripting, cluster, upgrade, failover, members, joining, users,
-        feed, pubsub, tracking, tools, shutdown, _memory, _modules, _sentinel, _sync, _cluster_calls)
+        feed, pubsub, tracking, tools, shutdown, memory, modules, sentinel, sync, cluster_calls)
     for name, one in vars(group).items()
     if isinstance(one, FunctionType) and one.__module__ == group.__name__
 }

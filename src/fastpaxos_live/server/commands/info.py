@@ -19,8 +19,8 @@ from typing import NamedTuple
 from ... import __version__
 from ..._api import Checks, Levels, Memory, Status, Waiting
 from ..._api import Counts as CoreCounts
-from ...host._cluster.slots import Range, Slots, count, owned, slots_text
-from ...host._cluster.state import PHASES, State
+from ...host.cluster.slots import Range, Slots, count, owned, slots_text
+from ...host.cluster.state import PHASES, State
 from ...host.pushes.hub import NO_PUSHES, PushCounts
 from ...host.saving import Saving
 from ...host.tolerance import Assessment

@@ -4,10 +4,10 @@ from collections.abc import Container
 
 from ...spec.limits import PAUSE_ALL, PAUSE_WRITE
 from ...spec.types.blocking import UNBLOCK_ERROR, UNBLOCK_TIMEOUT
-from ._remote_clients import control_client
 from .arguments import BAD_INTEGER, c_text, option, parse_integer, parse_timeout_ms, text
 from .context import Args, Client, Context
 from .info import command_calls, view_of
+from .remote_clients import control_client
 from .reply import OK, CommandError, Encoded, Verbatim
 
 ENTRIES_SHOWN = 10  # by a plain SLOWLOG GET

@@ -11,8 +11,8 @@ from collections import Counter, deque
 from collections.abc import Callable, Collection
 from typing import Protocol
 
-from ...peers._lineage import REFUSED, Dispute
 from ...peers.handshake import CHANNELS, Handshake, Hello, Inquiry, Refused
+from ...peers.lineage import REFUSED, Dispute
 from ...peers.notes import Forgotten
 from ...spec.formats import FETCH, FETCHED, LEARN
 from ..checks.invariants import Violation

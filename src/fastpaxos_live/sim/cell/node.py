@@ -1,8 +1,8 @@
 """A machine with its replica: how a process starts, stops and dies, and what it does in a turn.
 
-Like the real edge it feeds all input, ends the turn, and drains. Its parts have the rest: the clocks (`_clock.py`),
-when a turn begins (`_turns.py`), the connections (`_peer_side.py`, `_client_side.py`), the disk's writes (`writer.py`),
-and its place among the members (`_place.py`).
+Like the real edge it feeds all input, ends the turn, and drains. Its parts have the rest: the clocks (`clock.py`),
+when a turn begins (`turns.py`), the connections (`peer_side.py`, `client_side.py`), the disk's writes (`writer.py`),
+and its place among the members (`place.py`).
 """
 
 from collections import Counter
@@ -31,27 +31,27 @@ from ...spec.limits import APPLY_WORK_MAX, FETCH_BYTES
 from ..cell.plan import draw_settings
 from ..checks import trace as t
 from ..checks.invariants import Violation
-from ._client_side import ClientSide
-from ._clock import PPM as PPM
-from ._clock import WALL_MS as WALL_MS
-from ._clock import Clock
-from ._long_steps import LongSteps
-from ._peer_side import PeerSide
-from ._place import Place
-from ._tokens import Watcher
-from ._turns import CLIENT_ITEMS as CLIENT_ITEMS
-from ._turns import SPINS_MAX as SPINS_MAX
-from ._turns import Turns
+from .client_side import ClientSide
+from .clock import PPM as PPM
+from .clock import WALL_MS as WALL_MS
+from .clock import Clock
 from .disk import Died, Disk
 from .effort import Effort
+from .long_steps import LongSteps
 from .machine import Machine, founder_seat
 from .memory import Memory
 from .outbound import Cell
+from .peer_side import PeerSide
+from .place import Place
 from .program import Program
 from .pushes import Pushes
 from .replay import Replay
 from .runtime import NOTES_US as NOTES_US
 from .runtime import VirtualRuntime, small_limits
+from .tokens import Watcher
+from .turns import CLIENT_ITEMS as CLIENT_ITEMS
+from .turns import SPINS_MAX as SPINS_MAX
+from .turns import Turns
 from .writer import Writer
 
 STOP_POLL_US = 1000  # between two checks whether a replica that stops has finished its write

@@ -114,7 +114,7 @@ class Plan:
     counters: float = 0.0  # share of the commands that read or change one counter, or its time to live
     watchers: int = field(default=0, repr=False)  # clients of `sim/load/watchers.py`; other draws depend on the repr
     feed_bytes: int = field(default=FEED_BYTES, repr=False)  # for the changes at each replica
-    slips: int = field(default=0, repr=False)  # acts of `sim/faults/_slips.py`, on a cell of its own after the run
+    slips: int = field(default=0, repr=False)  # acts of `sim/faults/slips.py`, on a cell of its own after the run
     heavy_us: int = 0  # mean pause of the client of `sim/load/heavy.py`; 0: there is no such client
     pushes_us: int = field(default=0, repr=False)  # mean pause of the clients of `sim/load/pushes.py`; 0: none
     collections_us: int = field(default=0, repr=False)  # the same for `sim/load/collections.py`
@@ -136,11 +136,11 @@ class Plan:
     slow_readers: float = 0.0  # share of all clients that take their replies late
     window_bytes: int = 4000  # on their way to a slow reader, or unread, at most
     nap_us: int = 50_000  # mean time until it reads the bytes that have arrived
-    # Long steps: `sim/cell/_long_steps.py`.
+    # Long steps: `sim/cell/long_steps.py`.
     busy_us: int = field(default=0, repr=False)  # the longest time of one at each replica; 0: there are none
     step_cost_max: int = field(default=SCRIPT_COST_MAX, repr=False)  # a script that costs more needs one
     eviction: int = field(default=0, repr=False)  # the policy (spec/eviction.py)
-    cells: int = field(default=0, repr=False)  # of a cluster (`sim/_cluster/`), each with this plan; 0: no cluster
+    cells: int = field(default=0, repr=False)  # of a cluster (`sim/cluster/`), each with this plan; 0: no cluster
 
     @property
     def drift_bound_ppm(self) -> int:

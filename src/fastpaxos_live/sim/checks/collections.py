@@ -9,8 +9,8 @@ from typing import NamedTuple
 from ..._api import Change
 from ...codec import ops
 from ...reference.commands.apply import run
-from ...reference.store import _fields
 from ...reference.store import entry as reference
+from ...reference.store import fields
 from ...reference.store.collection import Collection
 from ...reference.store.databases import Databases
 from ...reference.store.pieces import raw_records
@@ -78,7 +78,7 @@ def contents(value: bytes) -> object:
 # --- deadlines of fields. That of an Entry is when the whole key expires, which may be with its last field.
 def _timed_hash(entry: Entry | None) -> Collection | None:
     trees = entry[0].entry.trees if entry and isinstance(entry[0], Stored) else None
-    return trees.collection if trees and _fields.timed(trees.collection) else None
+    return trees.collection if trees and fields.timed(trees.collection) else None
 
 
 def _hidden_until(entry: Entry | None) -> int:
@@ -87,20 +87,20 @@ def _hidden_until(entry: Entry | None) -> int:
 
 def _first_field(entry: Entry | None) -> int:
     c = _timed_hash(entry)
-    return _fields.first_deadline(c) if c else 0
+    return fields.first_deadline(c) if c else 0
 
 
 def _key_deadline(entry: Entry | None) -> int:
     c = _timed_hash(entry)
-    return _fields.key_deadline(c) if c else entry[1] if entry else 0
+    return fields.key_deadline(c) if c else entry[1] if entry else 0
 
 
 def _next_expiry(entry: Entry | None) -> int:
     """Return when the key, or a field that is not hidden, expires; 0: never."""
     c, deadline = _timed_hash(entry), entry[1] if entry else 0
-    if c is None or (rank := _fields.hidden(c, _hidden_until(entry))) == _fields.timed(c):
+    if c is None or (rank := fields.hidden(c, _hidden_until(entry))) == fields.timed(c):
         return deadline
-    return min(filter(None, (deadline, _fields.at_rank(c, rank)[0])))
+    return min(filter(None, (deadline, fields.at_rank(c, rank)[0])))
 
 
 def _hiding(entry: Entry, time_ms: int) -> Entry:
@@ -116,8 +116,8 @@ def _without_hidden(key: bytes, entry: Entry, time_ms: int) -> Entry:
     c, store = _timed_hash(entry), Databases(0).of(0)
     assert c is not None
     c = c.share()
-    while 0 < _fields.first_deadline(c) <= time_ms:
-        _fields.delete(c, _fields.at_rank(c, 0)[1])
+    while 0 < fields.first_deadline(c) <= time_ms:
+        fields.delete(c, fields.at_rank(c, 0)[1])
     store._put_settled(key, c, _key_deadline(entry))
     return _entry(store.peek(key), time_ms) or entry
 

@@ -18,8 +18,6 @@ from ...disk.startup import Started
 from ...reference.replica.clock import CLOCK_BOUND_MS
 from ...spec.levels import LEVEL_MAX
 from ...spec.limits import REPLICAS_MAX
-from .._cluster.cells import Cells
-from .._cluster.run import Run
 from ..cell.disk import kept_lease_us
 from ..cell.machine import Machine, founder_seat
 from ..cell.members import Members
@@ -45,10 +43,12 @@ from ..checks.requests import FOREVER, TYPED_DATABASE, Request
 from ..checks.restarted import RestartedCheck
 from ..checks.tolerance import ToleranceCheck
 from ..checks.trace import FAULT, Trace
-from ..faults._slips import Operator
+from ..cluster.cells import Cells
+from ..cluster.run import Run
 from ..faults.permanent import PERIODS, PERMANENT, draw_broken, pairs_cut, start_flapping
 from ..faults.runbook import check_backup, restore
 from ..faults.schedule import Schedule
+from ..faults.slips import Operator
 from ..faults.upgrade import ask_to_finish, may_finish, upgrade_outdated
 from ..load.clients import Client
 from ..load.heavy import HeavyClient

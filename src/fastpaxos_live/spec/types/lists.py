@@ -37,12 +37,12 @@ ERR_LPOS_MAXLEN = b"-ERR MAXLEN can't be negative\r\n"
 
 _TAKES = "RW access delete"
 _MOVES = f"{_TAKES}|RW insert"
-_MOVE = "source:key destination:key <wherefrom=LEFT|RIGHT> <whereto=LEFT|RIGHT>"
+MOVE = "source:key destination:key <wherefrom=LEFT|RIGHT> <whereto=LEFT|RIGHT>"
 _POP = "numkeys:integer key... <where=LEFT|RIGHT> [COUNT count:integer]"
 
 COMMANDS = [
     Command(
-        "blmove", f"{_MOVE} timeout:double", "write denyoom blocking", "6.2.0", "LMOVE, which waits for an element.",
+        "blmove", f"{MOVE} timeout:double", "write denyoom blocking", "6.2.0", "LMOVE, which waits for an element.",
         Core("blocking", OP_BLMOVE), "O(log M)", key_flags=_MOVES),
     Command(
         "blmpop", f"timeout:double {_POP}", "write blocking movablekeys", "7.0.0", "LMPOP, which waits for an element.",
@@ -68,7 +68,7 @@ COMMANDS = [
         key_flags="RW insert"),
     Command("llen", "key", READ, "1.0.0", "Returns the length.", Core("words", OP_LLEN), "O(1)", key_flags="RO"),
     Command(
-        "lmove", _MOVE, "write denyoom", "6.2.0", "Moves an element from an end of one list to an end of another.",
+        "lmove", MOVE, "write denyoom", "6.2.0", "Moves an element from an end of one list to an end of another.",
         Core("words", OP_LMOVE), "O(log M)", key_flags=_MOVES),
     Command(
         "lmpop", _POP, "write movablekeys", "7.0.0", "Removes elements from an end of the first list that has any.",

@@ -1,0 +1,124 @@
+"""`python -m bench failover --beside valkey`: the same clients in Sentinel mode, while each master is killed."""
+
+import time
+from collections.abc import Callable, Sequence
+from contextlib import ExitStack, suppress
+from pathlib import Path
+from typing import Any
+
+from rich.console import Console
+
+from fastpaxos_live.testing import Cell, Connection, connect, wait_until
+
+from ..load.measuring import Steps
+from ..report import results
+from ..report.tables import new_table, print_notes
+from ..systems import sentinels
+from ..systems.contestants import REPLICAS, SHIPPED
+from ..systems.programs import Program
+from .failover import INTERVAL_S, SETTLE_S, TIMEOUT_S, Writer, acknowledged_by, all_write_since, distribution, gap, lost
+
+CELL = "cell of 3"
+PATIENCE_S = 60  # Sentinels that could not agree try again only after seconds
+
+
+class SentinelWriter(Writer):
+    """Writes at the master that a Sentinel names, and asks the next one after any error. `ports` are the Sentinels'."""
+
+    def _run(self) -> None:
+        n = asked = 0
+        while not self._stop.wait(INTERVAL_S):
+            asked += 1
+            with suppress(OSError), Connection(_master(self._ports[asked % len(self._ports)]), TIMEOUT_S) as connection:
+                failed = self.failed
+                while self.failed == failed and not self._stop.wait(INTERVAL_S):
+                    n += 1
+                    self._write(connection, f"{self._name}:{n}", str(n))
+
+    def _write(self, connection: Connection, key: str, value: str) -> None:
+        try:
+            super()._write(connection, key, value)
+        except OSError:
+            self.failed += 1
+
+
+def _master(sentinel: int) -> int:
+    with Connection(sentinel, TIMEOUT_S) as connection:
+        if connection.ask(b"SENTINEL", b"GET-MASTER-ADDR-BY-NAME", sentinels.NAME.encode()) != b"*2":
+            raise ConnectionError("it names no master")
+        connection.reply()
+        return int(connection.reply())
+
+
+def _measure(
+    ports: Sequence[int], fail_over: Callable[[], Callable[[], int]], times: int, step: Callable[[], None]
+) -> dict[str, Any]:
+    # `fail_over` kills the master. What it returns makes the system whole again, and returns the master's port.
+    gaps, master = [], 0
+    with ExitStack() as stack:
+        writers = [stack.enter_context(SentinelWriter(f"w{n}", ports)) for n in range(REPLICAS)]
+        for _ in range(times):
+            step()
+            _await_writes(writers, SETTLE_S)
+            struck, mend = time.monotonic(), fail_over()
+            _await_writes(writers, 5 * INTERVAL_S)
+            gaps.append(1000 * gap(acknowledged_by(writers), struck))
+            master = mend()
+    acknowledged = acknowledged_by(writers)
+    missing = lost(acknowledged, lambda keys: [value and value.decode() for value in connect(master).mget(keys)])
+    errors = sum(writer.failed for writer in writers)
+    return {**distribution(gaps), "gaps_ms": gaps, "errors": errors, "acknowledged": len(acknowledged), "lost": missing}
+
+
+def _await_writes(writers: Sequence[Writer], after_s: float) -> None:
+    moment = time.monotonic() + after_s
+    wait_until(lambda: all_write_since(writers, moment), "writes by all writers", PATIENCE_S)
+
+
+def _of_cell(directory: Path, times: int, step: Callable[[], None]) -> dict[str, Any]:
+    def fail_over() -> Callable[[], int]:
+        victim = cell.master()
+        cell.kill(victim)
+        return lambda: mend(victim)
+
+    def mend(victim: int) -> int:
+        cell.start(victim)
+        wait_until(lambda: cell.info(cell.master())["failures_tolerated"] == 1, "the replica that failed to be back")
+        return cell.ports[cell.master()]
+
+    with Cell(directory, limits=SHIPPED, with_parent=True) as cell:
+        return _measure([*cell.ports.values()], fail_over, times, step)
+
+
+def _of_valkey(directory: Path, program: str, times: int, step: Callable[[], None]) -> dict[str, Any]:
+    def fail_over() -> Callable[[], int]:
+        victim = system.master()
+        system.kill(victim)
+        return lambda: mend(victim)
+
+    def mend(victim: int) -> int:
+        master = wait_until(lambda: (named := system.master()) != victim and named, "another master", PATIENCE_S)
+        system.start(victim, master)
+        wait_until(system.is_whole, "the server that failed to be back", PATIENCE_S)
+        return master
+
+    with sentinels.watched(directory, program) as system:
+        return _measure(system.sentinels, fail_over, times, step)
+
+
+def run(valkey: Program, times: int, console: Console) -> dict[str, dict[str, Any]]:
+    """Return the pauses, errors and lost writes, by system."""
+    with results.workspace() as (directory, _), Steps(2 * times, console) as step:
+        ours = _of_cell(directory / "cell", times, lambda: step("the cell in Sentinel mode"))
+        theirs = _of_valkey(directory / "valkey", valkey.path, times, lambda: step(str(valkey)))
+    return {CELL: ours | {"settings": "the defaults"}, str(valkey): theirs | {"settings": sentinels.SETTINGS}}
+
+
+def show(result: dict[str, Any], console: Console) -> None:
+    """Print the comparison."""
+    title = f"clients in Sentinel mode, at the master: kill -9, {result['settings']['times']} times"
+    table = new_table(title, "system", "median pause, ms", "longest", "writes without OK", "acknowledged and lost")
+    for name, of in result["beside"].items():
+        table.add_row(name, f"{of['median_ms']:,.0f}", f"{of['max_ms']:,.0f}", f"{of['errors']}", f"{len(of['lost'])}")
+    console.print(table)
+    print_notes(console, *(f"{name}: {of['settings']}" for name, of in result["beside"].items()))

@@ -1,0 +1,73 @@
+"""Which keys of a snapshot are its cell's own.
+
+During a move of slots, a cell of a cluster also stores keys that it has given away, or has not been given yet. These
+may be stale or half-loaded. The map in the same snapshot tells them apart.
+"""
+
+from collections.abc import Iterator
+from typing import NamedTuple
+
+from ...codec.chunks import entries_of
+from ...codec.slots import key_slot
+from ...spec.cluster import OWNER_SELF, PHASE_IDLE, SLOTS_OF_CLUSTER, ClusterRecord
+from ...spec.formats import CHUNK_BYTES, SECTION_END, SECTION_ENTRIES, SNAPSHOT_BYTES, packing
+from ...spec.limits import DATABASES_MAX, USERS_AT
+from ..files import Readable
+from ..snapshots import _CHUNK, BadSnapshot, Handle, _chunk, cell_of, keys_in
+from .walk import walk
+
+MAP_KEY, RECORD_KEY = b"map", b"cluster"  # beside the table of users
+_RECORD = packing(ClusterRecord)
+
+
+class Share(NamedTuple):
+    """What a cell has of its cluster. A single cell has all slots, and no map."""
+
+    map: bytes = b""  # see spec/cluster.py
+    phase: int = PHASE_IDLE
+    is_suspended: bool = False
+
+    @property
+    def slot_count(self) -> int:
+        """The number of its slots."""
+        return self.map.count(OWNER_SELF, 0, SLOTS_OF_CLUSTER) if self.map else SLOTS_OF_CLUSTER
+
+    def has(self, database: int, key: bytes) -> bool:
+        """Return whether an entry is its own. Sessions, users and scripts are."""
+        return not self.map or database >= DATABASES_MAX or self.map[key_slot(key)] == OWNER_SELF
+
+
+def share_of(file: Readable) -> Share:
+    """Return that of a snapshot, without reading its keys. Raises BadSnapshot, OSError."""
+    try:
+        found = dict(_beside_users(file))
+    except ValueError as error:
+        raise BadSnapshot(str(error)) from None
+    map, record = found.get(MAP_KEY, b""), found.get(RECORD_KEY, b"")
+    if len(map) < SLOTS_OF_CLUSTER or len(record) != _RECORD.size:
+        return Share()
+    *_, phase, is_suspended = _RECORD.unpack(record)
+    return Share(map, phase, bool(is_suspended))
+
+
+def _beside_users(file: Readable) -> Iterator[tuple[bytes, bytes]]:
+    # It ends at a damaged head of a chunk. Whoever reads the keys gets the error there.
+    cell_id, at, number = cell_of(file), SNAPSHOT_BYTES, 0
+    while len(head := file.pread(CHUNK_BYTES, at)) == CHUNK_BYTES:
+        _, length, section, _, database, found, _ = _CHUNK.unpack(head)
+        if section == SECTION_END or found != number:
+            return
+        if (section, database) == (SECTION_ENTRIES, USERS_AT):
+            chunk = _chunk(file, at, number, cell_id)
+            yield from ((entry.key, entry.value) for entry in entries_of(chunk.payload, chunk.records, chunk.version))
+        at, number = at + CHUNK_BYTES + length, number + 1
+
+
+def own_keys(file: Readable, handle: Handle) -> int:
+    """Return how many keys of its own slots a snapshot has. Raises BadSnapshot, OSError."""
+    if (share := share_of(file)).phase == PHASE_IDLE:
+        return keys_in(file, handle)
+    try:
+        return sum(database < DATABASES_MAX and share.has(database, entry.key) for database, entry, _ in walk(file))
+    except ValueError as error:
+        raise BadSnapshot(str(error)) from None

@@ -1,0 +1,208 @@
+"""What a cell's log says about its cluster, and how each step changes that. `spec/move.py` allows the steps.
+
+All of it is immutable and pure, so the model check explores these very functions.
+"""
+
+from collections.abc import Callable
+from dataclasses import dataclass
+from typing import NamedTuple
+
+import msgspec
+from msgspec import Struct
+from msgspec.structs import replace
+
+from ...generated import move as machine
+from ...spec import cluster as spec
+from .slots import NOBODY, Range, Ranges, Slots, assigned, combined, owned, owners
+
+PHASES = {
+    spec.PHASE_IDLE: "idle", spec.PHASE_LOADING: "loading", spec.PHASE_READY: "ready", spec.PHASE_SWEEPING: "sweeping"}
+assert all(getattr(machine, f"MOVE_{name.upper()}") == phase for phase, name in PHASES.items())
+
+
+class Member(Struct, frozen=True):
+    """A replica of a cell. Its addresses are "host:port"."""
+
+    id: int
+    name: str
+    client: str
+    peer: str = ""
+    admin: str = ""
+
+
+class Cell(Struct, frozen=True):
+    """A cell, as one of its masters has described it."""
+
+    id: int
+    name: str = ""
+    epoch: int = 0
+    members: tuple[Member, ...] = ()  # that master comes first
+
+
+class Move(Struct, frozen=True):
+    """The last move that a cell has opened as its target."""
+
+    id: int  # random
+    source: int
+    slots: Slots
+    stamp: int = 0  # of the source's last write before the end of the stream, once that is loaded
+
+
+class Gift(Struct, frozen=True):
+    """The last move to which a cell has given slots, of those with that target."""
+
+    target: int
+    move: int
+    revision: int
+
+
+class Map(Struct, frozen=True):
+    """The cluster as one cell knows it. Only what it says about that cell's own slots is certain."""
+
+    cluster: str  # its id
+    key: str  # with which its cells log in at each other
+    own: int  # the id of the cell
+    ranges: Ranges
+    cells: tuple[Cell, ...] = ()  # the others that own slots, by id
+    gifts: tuple[Gift, ...] = ()
+    move: Move | None = None
+
+    def cell(self, id: int) -> Cell | None:
+        return next((cell for cell in self.cells if cell.id == id), None)
+
+    def gift(self, target: int, move: int) -> Gift | None:
+        """Return the answer "given" to that move, if it is that."""
+        return next((gift for gift in self.gifts if (gift.target, gift.move) == (target, move)), None)
+
+
+class State(NamedTuple):
+    """A map, and the phase of its cell."""
+
+    map: Map
+    phase: int = spec.PHASE_IDLE
+    is_suspended: bool = False
+
+
+# --- steps. Each returns None if the cell does not take it now
+@dataclass(slots=True)
+class _Asked:
+    # What the machine asks and changes.
+    state: State
+    slots: Slots
+    move: int
+
+    def suspended(self) -> bool:
+        return self.state.is_suspended
+
+    def owns_any(self) -> bool:
+        return self.state.map.own in owners(self.state.map.ranges, self.slots)
+
+    def owns_all(self) -> bool:
+        return owners(self.state.map.ranges, self.slots) == {self.state.map.own}
+
+
+def _after(
+    state: State, event: Callable[[_Asked], int], slots: Slots = (), revision: int = 0, target: int = NOBODY
+) -> State | None:
+    asked, map = _Asked(state, slots, state.phase), state.map
+    effects = event(asked)
+    if effects & (machine.DO_GAIN | machine.DO_LOSE):
+        owner = map.own if effects & machine.DO_GAIN else target
+        map = replace(map, ranges=assigned(map.ranges, slots, owner, revision))
+    is_suspended = state.is_suspended and not effects & machine.DO_RESUME
+    return State(map, asked.move, is_suspended) if effects & machine.DO_STEP else None
+
+
+def _with(state: State | None, **changes: object) -> State | None:
+    return state and state._replace(map=_pruned(replace(state.map, **changes), state.phase))
+
+
+def _pruned(map: Map, phase: int) -> Map:
+    # A cell that has no slots can be switched off. While an owner is unknown, any cell may be the one to name it.
+    wanted = owners(map.ranges)
+    if NOBODY in wanted:
+        return map
+    if map.move is not None and phase in (spec.PHASE_LOADING, spec.PHASE_READY):
+        wanted.add(map.move.source)
+    return replace(
+        map, cells=tuple(cell for cell in map.cells if cell.id in wanted),
+        gifts=tuple(gift for gift in map.gifts if gift.target in wanted))
+
+
+def _cells_with(map: Map, *cells: Cell) -> tuple[Cell, ...]:
+    by_id = {cell.id: cell for cell in (*map.cells, *cells) if cell.id != map.own}
+    return tuple(by_id[id] for id in sorted(by_id))
+
+
+def opened(state: State, move: Move) -> State | None:
+    return _with(_after(state, machine.move_open, move.slots), move=move)
+
+
+def ended(state: State, stamp: int) -> State | None:
+    move = state.map.move
+    return _with(_after(state, machine.move_end), move=replace(move, stamp=stamp)) if move else None
+
+
+def abandoned(state: State) -> State | None:
+    return _with(_after(state, machine.move_abandon))
+
+
+def answered(state: State, move: int, revision: int) -> State | None:
+    """Take the source's answer to that move: the revision of the slots, or 0 for "refused"."""
+    if state.map.move is None or state.map.move.id != move:
+        return None
+    event = machine.move_given if revision else machine.move_refused
+    return _with(_after(state, event, state.map.move.slots, revision))
+
+
+def given(state: State, move: int, slots: Slots, target: Cell) -> State | None:
+    map = state.map
+    revision = 1 + max(one.revision for one in map.ranges)
+    gifts = (*(gift for gift in map.gifts if gift.target != target.id), Gift(target.id, move, revision))
+    after = _after(state, machine.move_give, slots, revision, target.id) if target.id != map.own else None
+    return _with(after, cells=_cells_with(map, target), gifts=gifts)
+
+
+def swept(state: State) -> State | None:
+    return _after(state, machine.move_swept)
+
+
+def repaired(state: State, slots: Slots, revision: int, cells: tuple[Cell, ...]) -> State | None:
+    """Give a suspended cell exactly these slots. The other cells tell it who has the rest."""
+    map = state.map
+    ranges = assigned(assigned(map.ranges, owned(map.ranges, map.own), NOBODY, 0), slots, map.own, revision)
+    return _with(_after(state, machine.move_repair), ranges=ranges, cells=_cells_with(map, *cells))
+
+
+def learned(state: State, ranges: Ranges | None, cells: tuple[Cell, ...]) -> State:
+    """Take hints of another cell, and these descriptions. Neither can change which slots are this cell's."""
+    map = state.map
+
+    def choose(ours: Range, theirs: Range) -> Range:
+        return theirs if map.own not in (ours.owner, theirs.owner) and theirs.revision > ours.revision else ours
+
+    merged = map.ranges if ranges in (None, map.ranges) else combined(map.ranges, ranges or (), choose)
+    return state._replace(map=_pruned(replace(map, ranges=merged, cells=_cells_with(map, *cells)), state.phase))
+
+
+# --- as the cores have it (spec/cluster.py)
+_AWAITED = bytes(code | spec.OWNER_AWAITED for code in range(256))
+_TEXT_AT = b"\n\n"  # after the addresses, of which none is empty
+
+
+def map_encode(state: State) -> bytes:
+    map, table = state.map, bytearray(spec.SLOTS_OF_CLUSTER)
+    cells = [cell for cell in map.cells if cell.members][: spec.OWNER_AWAITED - spec.OWNER_FIRST]
+    codes = {cell.id: spec.OWNER_FIRST + line for line, cell in enumerate(cells)} | {map.own: spec.OWNER_SELF}
+    for one in map.ranges:
+        table[one.first : one.last + 1] = bytes([codes.get(one.owner, spec.OWNER_UNKNOWN)]) * (
+            one.last + 1 - one.first)
+    for first, last in map.move.slots if map.move and state.phase in (spec.PHASE_LOADING, spec.PHASE_READY) else ():
+        table[first : last + 1] = table[first : last + 1].translate(_AWAITED)
+    # As Redis writes addresses in MOVED: an IPv6 address has no brackets.
+    lines = "\n".join("".join(cell.members[0].client.split()).replace("[", "").replace("]", "") for cell in cells)
+    return bytes(table) + lines.encode() + _TEXT_AT + msgspec.json.encode(map)
+
+
+def map_decode(data: bytes) -> Map:
+    return msgspec.json.decode(data[spec.SLOTS_OF_CLUSTER :].rpartition(_TEXT_AT)[2], type=Map)

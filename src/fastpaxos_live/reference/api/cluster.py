@@ -1,0 +1,76 @@
+"""The reference core's `_api._ReplicaCluster`."""
+
+from ..._api import SnapshotStep, _ClusterState
+from ...spec import cluster as spec
+from ...spec.formats import SNAPSHOT_LAST, SNAPSHOT_MORE, ItemHead, packing
+from ...spec.limits import DATABASES_MAX, SCAN_BYTES_MAX, SCAN_SLOTS_MAX
+from ...spec.operations import PUBLISH_RELAYED
+from ..replica.state import ReplicaState
+from ..store.cluster import Export
+from ..store.store import _FOREIGN_KEYS, scan
+
+_ITEM, _WRITE = packing(ItemHead), packing(spec.WriteRecord)
+
+
+class ReplicaCluster(ReplicaState):
+    """The methods of `Replica` for a cell in a cluster."""
+
+    def _cluster_state(self) -> _ClusterState:
+        shared = self.dbs.shared
+        record, export = shared.cluster.record, shared.cluster.export
+        kept = shared.snapshot.kept_bytes if export and export.is_copying and shared.snapshot else 0
+        return _ClusterState(
+            record.steps, record.phase, bool(record.is_suspended), max(record.epoch, shared.epoch), shared.stamp,
+            shared.time_ms, self.times.master_ms(), export is not None and not export.is_broken,
+            export.bytes if export else 0, kept, shared._is_time_held)
+
+    def _cluster_map(self) -> bytes:
+        return self.dbs.shared.cluster.map
+
+    def _propose_steps(self, steps: bytes) -> None:
+        self._clustering.propose(steps)
+
+    def _hold_writes(self, is_on: bool) -> None:
+        self._clustering.holds_writes = is_on and self.log.serving()
+
+    def _begin_export(self, slots: bytes, bytes_max: int) -> bool:
+        if len(slots) != spec.SLOTS_OF_CLUSTER:
+            raise ValueError("there must be a byte for each slot")
+        cluster, export = self.dbs.shared.cluster, Export(slots, bytes_max)
+        if cluster.export is not None or not self.dbs._begin_export(export):
+            return False
+        cluster.export = export
+        return True
+
+    def _step_export(self) -> SnapshotStep:
+        export = self.dbs.shared.cluster.export
+        if export is None or not export.is_copying:
+            return SnapshotStep(SNAPSHOT_LAST, 0, 0, 0, b"")
+        step = SnapshotStep(*self.dbs.step_snapshot())
+        if step[0] != SNAPSHOT_MORE:
+            export.is_copying = False
+            self.dbs.end_snapshot()
+        return step
+
+    def _take_writes(self, bytes_max: int) -> bytes:
+        export, writes, weight = self.dbs.shared.cluster.export, [], 0
+        while export is not None and export.writes and weight < bytes_max:
+            writes.append(export.writes.popleft())
+            export.bytes -= len(writes[-1])
+            weight += len(writes[-1]) + _WRITE.unpack_from(writes[-1])[3]
+        return b"".join(writes)
+
+    def _end_export(self) -> None:
+        cluster = self.dbs.shared.cluster
+        if cluster.export is not None and cluster.export.is_copying:
+            self.dbs.end_snapshot()
+        cluster.export = None
+
+    def _foreign_keys(self, database: int, cursor: int) -> tuple[int, bytes]:
+        store = self.dbs.of(database % DATABASES_MAX)
+        cursor, keys = scan(store, cursor, spec.SWEPT_KEYS, SCAN_BYTES_MAX, SCAN_SLOTS_MAX, _FOREIGN_KEYS)
+        return cursor, b"".join(_ITEM.pack(len(key), 0) + key for key in keys)
+
+    def _publish(self, channel: bytes, message: bytes) -> None:
+        if self.log.serving():
+            self.pushes.publish(channel, message, PUBLISH_RELAYED)

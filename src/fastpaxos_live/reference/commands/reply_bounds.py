@@ -1,0 +1,85 @@
+"""Bounds on the size of a reply, and the work of applied writes.
+
+They decide what a batch or a turn takes, and never the effect of an entry. So no level freezes them, unlike those of
+bounds.py, on which they build.
+"""
+
+from collections.abc import Callable, Sequence
+
+from xxhash import xxh64_intdigest
+
+from ...codec.ops import Operation, gives_value, op_code, op_count, op_database, op_decode, op_has, op_parts, op_size
+from ...spec import operations as spec
+from ...spec.limits import CHECKED_BYTES, LOOKUP_BYTES, SESSION_REPLY_BYTES_MAX, SESSIONS_AT
+from ..store.databases import Databases
+from ..store.store import Store
+from .bounds import Grown, Growth, _handled, _place, handled_bytes, longest, made_bytes
+from .groups import functions
+from .rehash import Changes
+
+REPLY_SHORT = 64  # bytes of a reply without values, or around the values of another one
+
+_BOUND: dict[int, Callable[[Store, Operation, int], int]] = functions("bound")
+
+
+# --- replies. Work that grows with the values counts as if it were a part of the reply.
+def takes_long(operation: bytes) -> bool:
+    """Return whether the time of this operation grows with its values."""
+    return op_has(operation, spec.TAKES_LONG)
+
+
+def kept_bound(all: Databases, id: bytes, growths: Sequence[Growth]) -> int:
+    """Return an upper bound for the reply that a session keeps; `growths` as for `longest`."""
+    size = len(all.of(SESSIONS_AT).get(id) or b"")
+    for growth in growths:
+        size = max(size, growth.places.get(_place(id), Grown()).made)
+    return min(size, SESSION_REPLY_BYTES_MAX)
+
+
+def reply_bound(all: Databases, operation: bytes, growths: Sequence[Growth] = ()) -> int:
+    """Return an upper bound for the reply to this operation, plus the cost of its lookups.
+
+    `growths` covers all writes that can be applied before it.
+    """
+    op = op_decode(operation, 0)
+    if op.opcode == spec.OP_SESSION:  # the reply is that of the operation in it, or one that was kept
+        bound = REPLY_SHORT + LOOKUP_BYTES + len(operation) + kept_bound(all, op.items[0][0], growths)
+        return bound + reply_bound(all, op.items[0][1], growths)
+    if op.opcode in spec.CONTAINERS:  # a MultiOp that handles more does nothing
+        bound = sum(REPLY_SHORT + LOOKUP_BYTES * op_count(part) for part in op_parts(operation))
+        handled = handled_bytes(all, op_parts(operation), growths)
+        return REPLY_SHORT + op_size(operation, 0) + bound + min(handled, spec.HANDLED_BYTES_MAX)
+    bound = REPLY_SHORT + LOOKUP_BYTES * len(op.items)
+    if op.opcode in _BOUND:
+        largest = max((growth.largest for growth in growths), default=0)
+        return bound + _BOUND[op.opcode](all.of(op_database(operation, 0)), op, largest)
+    return bound + sum(_handled(all, operation, op, growths))
+
+
+def change_bound(all: Databases, operation: bytes, growths: Sequence[Growth], changes: Changes) -> int:
+    """Return `reply_bound` for a change in place that follows `changes`, and note it there."""
+    filled, read = _handled(all, operation, op_decode(operation, 0), growths, changes)
+    return REPLY_SHORT + LOOKUP_BYTES + filled + read // 2  # so that the longest value leaves room for more changes
+
+
+# --- the work of applied writes that their size in the log does not show: bytes of stored values read or written.
+# It ends a turn, so both cores count that of the compiled one.
+def note_work(all: Databases, operation: bytes) -> None:
+    """Count a write, or a part of one, before it runs."""
+    opcode = op_code(operation, 0)
+    on_values = opcode in spec.TAKES_LONG or opcode in spec.GIVES_VALUE or gives_value(operation)
+    if on_values and opcode not in spec.CONTAINERS and opcode not in spec.ON_MEMBERS:  # these count their own work
+        in_place = opcode in spec.IN_PLACE
+        all.handled += _in_place(all, operation) if in_place else reply_bound(all, operation)
+
+
+def _in_place(all: Databases, operation: bytes) -> int:
+    # A long value is hashed once for a series of changes, unless too many others change in between.
+    key = op_decode(operation, 0).items[0][0]
+    size = longest(all, operation, key, ())
+    work = 2 * min(size, CHECKED_BYTES) + max(made_bytes(operation) - size, 0)
+    hash = xxh64_intdigest(key, op_database(operation, 0))
+    if size <= CHECKED_BYTES or hash in all.changed:
+        return work
+    all.changed.append(hash)
+    return work + 2 * size

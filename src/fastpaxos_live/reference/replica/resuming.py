@@ -1,0 +1,156 @@
+"""Forwarded requests outlive their master (docs/internals/failover.md).
+
+The origin keeps each request of a marked stream until its reply has come. If the stream ends before, it is undecided
+until the origin applies an epoch that began above the stream's number. By then `marks.py` has made the replies up to
+the last write that took effect. The other requests have done nothing, and never will, so the next master gets them.
+"""
+
+from itertools import islice
+
+from ...codec.ops import op_has, op_size
+from ...codec.reply import null_array
+from ...spec.levels import LEVEL_MARKS
+from ...spec.limits import PROCESS_BITS
+from ...spec.operations import PUBLISHES
+from ..commands.request import READ, WATCH
+from . import connection as machine
+from .batch import Batches
+from .client import _KEPT_PLAIN, _KEPT_TESTED, _KEPT_WATCH, DUE, TRYING, Client, Stream, _Kept, is_exec
+from .forward import Forwarding
+from .replies import CUT_OFF, MASTER_CHANGED
+
+
+def _is_resumable(client: Client) -> bool:
+    # Another replica may answer otherwise, so nothing can follow a part of a reply.
+    waiter = client.waiter
+    has_part = client.sending == machine.SENDING_CUT or waiter and waiter.state == TRYING and waiter.fruitless
+    return bool(client.stream._number and client.away() and machine.connection_hears(client) and not has_part)
+
+
+def _may_have_published(stream: Stream) -> bool:
+    sent = islice(stream._kept, stream.sent - stream.answered)
+    return any(kept.read and op_has(kept.read, PUBLISHES) for kept in sent)
+
+
+class Resuming:
+    """The marked streams that begin at one replica."""
+
+    def __init__(self, forwarding: Forwarding, batches: Batches) -> None:
+        self.forwarding, self.batches = forwarding, batches
+        self.clock, self.log, self.clients = forwarding.clock, forwarding.log, forwarding.clients
+        self.has_undecided = False  # perhaps
+        self.seen = 0, 0, 0  # by the last look at these: the applied instance, the master, and its number
+        self._settled_at = 0  # a lease after that master came, when an election would have brought its epoch
+        self._is_settled = False  # `_settled_at` had passed at the last look
+
+    def number_for(self, master: int) -> int:
+        """Return the number for requests that begin now, or 0 if their writes can't be marked."""
+        settings = self.log._settings()
+        if self.log.level() < LEVEL_MARKS or master == settings.replica:
+            return 0
+        if not self.clients._origin:  # the numbers of streams begin anew in each process
+            self.clients._origin = ((settings.seed + self.clock.now) << 8 | settings.replica) & 0xFFFFFFFFFFFFFFFF
+        return self.log._reign_of(master)
+
+    def keep(self, client: Client, request: bytes) -> None:
+        """Keep the client's request, which was just added to its stream."""
+        kind = _KEPT_WATCH if client.kind == WATCH else _KEPT_PLAIN
+        if client.queue.watch_stream == client.stream.id and is_exec(client):
+            kind = _KEPT_TESTED
+        read = client.data[: op_size(client.data, 0)] if client.kind == READ else b""
+        client.stream._keep(_Kept(request, read, kind))
+
+    def on_users(self) -> None:
+        """Keep `marks.py` from running reads that the master may refuse now."""
+        for client in self.clients.local.values():
+            client.stream._has_new_users = True
+
+    def suspend(self, client: Client, lost_link: int) -> bool:
+        """End the client's stream, and let the log decide its requests; return False if it can't."""
+        if not _is_resumable(client):
+            return False
+        self.forwarding.hang_up(client)
+        stream = client.stream
+        stream.unanswered, stream.unsent = stream.unanswered + stream.unsent, 0
+        stream.outbox.clear()
+        stream._is_undecided, stream._lost_link = True, lost_link
+        stream._lost_number = max(stream._number, self.log._reign_of(lost_link))  # it may have boosted
+        self.clients.account(client)
+        self.has_undecided, self.seen = True, (0, *self.seen[1:])
+        return True
+
+    def turn(self) -> None:
+        """Go on with the streams that are decided."""
+        if not self.has_undecided:
+            return
+        master = self.log.master()
+        number = self.batches.opened if self.log.serving() else self.log._reign_of(master)
+        if self.seen[1:] != (master, number):
+            self._settled_at = self.clock.now + self.log._settings().lease_us + self.log._settings().beat_us
+        is_settled = self.clock.now >= self._settled_at
+        if self.seen == (self.log.applied(), master, number) and is_settled == self._is_settled:
+            return
+        self._is_settled = is_settled
+        self.has_undecided, self.seen = False, (self.log.applied(), master, number)
+        for client in self.clients.by_id():
+            if client.stream._is_undecided and machine.connection_hears(client):
+                self._decide(client, master, number)
+                self.has_undecided |= client.stream._is_undecided
+                self.clients.account(client)
+
+    def _decide(self, client: Client, master: int, number: int) -> None:
+        stream = client.stream
+        self._relay_own(client)
+        is_decided = self._is_decided(stream)
+        if not client.away() or stream._replies or is_decided and _may_have_published(stream):
+            self.forwarding._end(client, MASTER_CHANGED)
+            self.forwarding.replies.resume(client)
+        elif not is_decided:
+            if self._keeps_its_epoch(stream, master, number):
+                self.forwarding._end(client, CUT_OFF)
+        elif master and (number < self.batches.opened or number <= stream._number and master != stream._lost_link):
+            return  # it is the one that has stepped down
+        elif client.waiter is not None:  # its try passes the stages again, since the client may have gone meanwhile
+            stream.unanswered, client.waiter.state = 0, DUE
+            stream._release_all()
+            self.forwarding.replies.resume(client)
+        elif master:
+            self._send_again(client, master)
+
+    def _keeps_its_epoch(self, stream: Stream, master: int, number: int) -> bool:
+        # Whether no other epoch will come: the stream's master lives, or this epoch's has boosted past its number.
+        if master == stream._lost_link and number == stream._lost_number:
+            return True
+        is_same_process = (number ^ self.batches.opened) & PROCESS_BITS == 0
+        return self._is_settled and is_same_process and number > stream._number
+
+    def _is_decided(self, stream: Stream) -> bool:
+        return self.batches.opened > stream._number or stream.answered >= stream.sent
+
+    def _relay_own(self, client: Client) -> None:
+        replies = client.stream._replies
+        while replies and replies[0]:
+            self.forwarding._take_replies(client, replies[0], 1, self.log.applied())
+
+    def _send_again(self, client: Client, master: int) -> None:
+        if client.stream._kept[0].kind == _KEPT_TESTED:
+            self.forwarding._take_replies(client, null_array(client.resp), 1, 0)
+        rest = client.stream._kept
+        self.forwarding._begin(client, master)
+        stream = client.stream
+        stream._number, stream.unsent, stream.progress_at = self.number_for(master), len(rest), self.clock.now
+        for kept in rest:
+            stream.outbox += kept.request
+            if stream._number:
+                stream._keep(kept)
+        self.forwarding.flush(client)
+        self.forwarding.replies.resume(client)
+
+    def give_up(self, client: Client) -> None:
+        """Answer what is known of a stream that has ended for good. Requests that did nothing count as not sent."""
+        stream = client.stream
+        if _is_resumable(client):
+            self._relay_own(client)
+            if not stream._replies and self._is_decided(stream) and not _may_have_published(stream):
+                stream.unanswered, stream.unsent = 0, stream.unsent + stream.unanswered
+        stream._release_all()

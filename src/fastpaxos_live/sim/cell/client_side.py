@@ -1,0 +1,120 @@
+"""What an edge does with the connections of clients, for one process of a node."""
+
+from collections.abc import Iterable
+from typing import Protocol
+
+from ..._api import COMPLAINTS
+from ...host.changes import parse_query
+from ..checks import trace as t
+from ..checks.invariants import Violation
+from .effort import Effort
+from .link import Link
+from .outbound import Cell, Outbound
+from .peer_side import Traced
+from .pushes import Pushes
+
+
+class Serving(Traced, Protocol):
+    """What its clients need of a node."""
+
+    effort: Effort
+    pushes: Pushes
+
+
+class ClientSide:
+    """The connections that the replica knows of, with the back-pressure in both directions."""
+
+    def __init__(self, world: Cell, node: Serving, outbound: Outbound) -> None:
+        self._world, self._node, self._outbound = world, node, outbound
+        self.links: dict[int, Link] = {}
+        self.stopped: dict[int, list[bytes]] = {}  # client id -> data that arrives while the replica refuses it
+        self.undrained: dict[int, Link] = {}  # have output, or are to be closed, and a full window
+        self.drainable: list[int] = []  # their windows have opened again
+
+    def on_open(self, link: Link) -> None:
+        """Accept a connection, unless the replica is stopping."""
+        node = self._node
+        if node.drain:
+            self._world.after(self._world.network.delay(), link.client.on_closed, link)
+            return
+        link.id = next(id for id in range(len(self.links) + 1) if id not in self.links)
+        self.links[link.id] = link
+        node._event(t.OPEN_CLIENT, link.id)
+        node.replica.open_client(link.id)
+        if link.resp != 2 or link.redirect:  # as HELLO and CLUSTER do, and READONLY of every other client
+            node.replica.set_client(link.id, link.resp, link.redirect, link.redirect and link.client.id % 2 == 1)
+
+    def on_data(self, link: Link, data: bytes) -> None:
+        """Feed the bytes of a client, or keep them until the replica wants more."""
+        node = self._node
+        if self.links.get(link.id) is not link:
+            return
+        if link.id in self.stopped or not node.replica.wants_client(link.id):
+            self.stopped.setdefault(link.id, []).append(data)
+            return
+        node.note(self._world.now, node.id, t.FEED_CLIENT, link.id, 0, data)
+        node.effort.feed(len(data))
+        node.replica.feed_client(link.id, data)
+
+    def on_close(self, link: Link) -> None:
+        """Tell the replica that a connection has ended."""
+        node = self._node
+        if self.links.get(link.id) is link:
+            del self.links[link.id]
+            self.stopped.pop(link.id, None)
+            self.undrained.pop(link.id, None)
+            node._event(t.CLOSE_CLIENT, link.id)
+            node.replica.close_client(link.id)
+            node.pushes.hub.forget(link.id)
+
+    def on_room(self, link: Link) -> None:
+        """Note that a client has read, so that its replies can be sent again."""
+        if self.undrained.get(link.id) is link:
+            del self.undrained[link.id]
+            self.drainable.append(link.id)
+
+    def drain(self, outputs: list[tuple]) -> None:
+        """Add the calls that deliver the replies of a turn, and answer what the replica hands up. Raises Violation."""
+        node = self._node
+        replica = node.replica
+        if replica.has_notices():
+            node.pushes.hub.poll()
+        clients: Iterable[int] = replica.drain_clients()
+        if self.drainable:
+            drainable, self.drainable = self.drainable, []
+            clients = dict.fromkeys([*drainable, *clients])
+        for id in clients:
+            self._drain_client(id, outputs)
+        while calls := replica.drain_calls():
+            [(id, args)] = calls
+            if not node.pushes.take(id, args, self.links[id].resp):
+                self._on_call(id, args)
+        for _, what in replica.drain_complaints():
+            raise Violation(f"replica {node.id} ended a connection of a simulated client: {COMPLAINTS[what]}")
+
+    def _on_call(self, id: int, args: list[bytes]) -> None:
+        node = self._node
+        if args[0] != b"FPL.CHANGES":
+            raise Violation(f"replica {node.id} hands up a request that the simulated clients never send")
+        node.replica.watch_changes(id, parse_query(args[1:]))
+
+    def _drain_client(self, id: int, outputs: list[tuple]) -> None:
+        node = self._node
+        replica, link = node.replica, self.links.get(id)
+        if link is None:
+            return
+        if link.full:
+            self.undrained[id] = link
+            return
+        data = replica.drain_client(id)
+        if data:
+            node.note(self._world.now, node.id, t.TO_CLIENT, id, 0, data)
+            outputs.append((link.deliver, data))
+        if replica.is_closing(id):
+            link.ended = True
+            outputs += self._outbound.ends()
+            outputs.append((link.hang_up,))
+            node.post(("close_client", link))
+        elif id in self.stopped and replica.wants_client(id):
+            node._turns.inbox[:0] = [("feed_client", link, data) for data in self.stopped.pop(id)]
+            node._turns.schedule_now()
