@@ -1,4 +1,4 @@
-# From the root of the checkout: docker build -f deploy/Dockerfile -t fastpaxos-live:0.3.0 .
+# From the root of the checkout: docker build -f deploy/Dockerfile -t fastpaxos-live:0.4.0 .
 
 FROM docker.io/library/python:3.11-bookworm AS build
 WORKDIR /source

@@ -79,7 +79,7 @@ spec:
       containers:
         - name: replica
           # .invalid is never a registry: put the name of yours here.
-          image: registry.invalid/fastpaxos-live:0.3.0
+          image: registry.invalid/fastpaxos-live:0.4.0
           env:
             - name: FASTPAXOS_NAME
               valueFrom:

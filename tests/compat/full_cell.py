@@ -135,10 +135,10 @@ FILLS = {
 }
 
 
-def contents(cell, i):
+def contents(cell, i, databases=16):
     """Return all that clients can learn at replica i of keys, functions and users, as JSON has it."""
     found = {}
-    for database in range(16):
+    for database in range(databases):
         with cell.client(i, db=database, protocol=2) as client:
             ask = asker(client)
             found |= {f"{database} {key.decode()}": _described(ask, key) for key in ask("KEYS", "*")}

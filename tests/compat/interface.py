@@ -18,7 +18,6 @@ from enum import EnumType
 from functools import cache, partial
 from http.client import HTTPConnection
 from importlib import import_module
-from importlib.util import find_spec
 from itertools import pairwise
 from pathlib import Path
 from typing import get_args
@@ -33,21 +32,22 @@ ROUTES = ("/", "/healthz", "/livez", "/metrics", "/page", "/page.json", "/profil
 
 
 def modules():
+    """Yield the name and the file of each module that lies below no underscore."""
     bench = import_module("bench")
     for package in (fastpaxos_live, bench):
         root = Path(package.__file__).parent
-        for path in sorted([*root.rglob("*.py"), *root.rglob("_*.pyx")]):
+        for path in sorted(root.rglob("*.py")):
             parts = path.relative_to(root.parent).with_suffix("").parts
-            if "generated" not in parts and not parts[-1].startswith(("test_", "conftest")):
-                yield ".".join(parts).removesuffix(".__init__"), path
+            name = ".".join(parts).removesuffix(".__init__")
+            if "._" not in name and "generated" not in parts and not parts[-1].startswith(("test_", "conftest")):
+                yield name, path
 
 
 def names():
     """Yield a line for each module: `CONSTANT function(a,b=) Class(a) Class.method(*a) Class.attribute`."""
     for module, path in modules():
-        if not module.endswith("__main__") and not _is_for_the_compiler(path):
-            items = _items(import_module(module), path) if path.suffix == ".py" else _compiled(module)
-            yield " ".join(["module", module, *items])
+        if not _is_for_the_compiler(path):
+            yield " ".join(["module", module, *_items(import_module(module), path)])
 
 
 def _items(module, path):
@@ -60,13 +60,6 @@ def _items(module, path):
             yield name + (_call(thing) if is_definition else "")
             if isinstance(node, ast.ClassDef):
                 yield from (f"{name}.{key}{_call(member(thing, key))}" for key in sorted(attributes(thing)))
-
-
-def _compiled(module):
-    for name, thing in vars(import_module(module)).items() if find_spec(module) else ():  # some are built on demand
-        if name[0] != "_" and (name.isupper() or getattr(thing, "__module__", None) == module):
-            yield name
-            yield from (f"{name}.{key}" for key in sorted(attributes(thing) if inspect.isclass(thing) else ()))
 
 
 def _assigned(node):
@@ -104,8 +97,18 @@ def member(kind, name):
 
 
 def _call(thing):
-    words = parameters(thing)
-    return "" if words is None else f"({','.join(words)})"
+    """Return the parameters that a program may use: no private one, and those behind it only by their names."""
+    if (words := parameters(thing)) is None:
+        return ""
+    public, star = [], ""
+    for word in words:
+        if not word.lstrip("*").startswith("_"):
+            public.append(word if word[0] == "*" else star + word)
+        elif word.endswith("="):
+            star = "*"
+        else:
+            return ""  # it can't be called without the private one
+    return f"({','.join(public)})"
 
 
 def _is_for_the_compiler(path):
@@ -126,7 +129,7 @@ def parameters(function):
 
 
 def flags():
-    """Yield the commands of the program and of the benchmarks, with their options and the choices of these."""
+    """Yield the commands of the program and of the benchmarks, with their options, and their defaults and choices."""
     try:
         program = import_module("fastpaxos_live.cli.application").application([])
     except ModuleNotFoundError:
@@ -139,6 +142,7 @@ def flags():
                     yield from (f"flag {prefix} {name} {one}" for one in _choices(parameter.type_descriptor.annotation))
                 for option in (one for one in (*parameter.opts, *parameter.secondary_opts) if one.startswith("-")):
                     yield f"flag {prefix} {name} {option}"
+                    yield from _default(f"{prefix} {name} {option}", parameter.default)
                     for choice in _choices(parameter.type_descriptor.annotation):
                         yield f"flag {prefix} {name} {option} {choice}"
     for scope in import_module("fastpaxos_live.check.scopes").SCOPES:
@@ -149,6 +153,11 @@ def flags():
     bugs = _first("mutants.bugs", "sim.planted")
     for name in getattr(bugs, "BY_NAME", None) or [one.name for one in bugs.PLANTED]:
         yield f"flag fastpaxos-live sim --mutant {name}"
+
+
+def _default(name, value):
+    if isinstance(value, int | float | str):
+        yield f"default {name} {json.dumps(value)}"
 
 
 def _choices(annotation):
@@ -171,6 +180,8 @@ def settings():
     tables = {"cell": config._Cell, "replica": config._Replica, "limits": config.Limits, "lease": config.Lease}
     for table, kind in tables.items():
         yield from (f"setting {table}.{key}" for key in kind.__struct_fields__)
+        for key, value in zip(kind.__struct_fields__[::-1], kind.__struct_defaults__[::-1], strict=False):
+            yield from _default(f"{table}.{key}", value)
 
 
 def keys(value, path=""):
@@ -266,6 +277,7 @@ def answers(directory):
         yield from _printed("export", "export", directory / "backup")
         (directory / "keys").write_text('{"key": "other", "value": "1"}\n')
         yield from _printed("import", "import", directory / "keys", address)
+        yield from _printed("compare", "compare", directory / "backup", address, codes=(1,))
         for i in cell.ids:
             cell.stop(i)
     data = cell.data(master)
@@ -282,6 +294,25 @@ def answers(directory):
     yield from _printed("inspect-snapshot", "inspect", "snapshot", directory / "backup")
     yield from _printed("sim", "sim", "--seeds", "0:1", "--seconds", "1", "--coverage")
     yield from _printed("check", "check", "--scope", "held reads, wide", "--seconds", "0.1", "--jobs", "1")
+
+
+def cluster_answers(directory):
+    """Do the same for what a cluster adds; each line begins with `cluster`."""
+    cells = [Cell(directory / f"c{n}", 1, settings={"name": f"c{n}", "id": 4710 + n}) for n in (1, 2)]
+    with cells[0] as first, cells[1] as second:
+        address = first.addresses()
+        lines = [
+            *_printed("add", "cluster", "add", address, second.addresses()),
+            *_printed("move", "cluster", "move", address, "16383"),
+            *_printed("call", "cluster", "call", address, "PING"),
+            *_printed("repair", "cluster", "repair", address, second.addresses()),
+            *_printed("status", "status", address),
+            *_printed("backup", "backup", address, directory / "cells"),
+            *(f"info {name}" for name in _info(first, 1) if name.startswith("cluster_")),
+            *(line for line in _routes(f"127.0.0.1:{first.admin_ports[1]}") if "cluster" in line),
+            *_printed("remove", "cluster", "remove", second.addresses()),
+        ]
+    return [f"cluster {line}" for line in lines]
 
 
 def result(bench_result):

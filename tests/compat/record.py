@@ -12,6 +12,7 @@ import tarfile
 import tempfile
 import threading
 import time
+from importlib.util import find_spec
 from pathlib import Path
 
 import interface
@@ -25,6 +26,7 @@ PARTS = {one.name for one in pkgutil.iter_modules(fastpaxos_live.__path__)}
 IS_FIRST = "embed" not in PARTS  # the first release has one database, and neither snapshots nor sessions
 
 HAS_TYPES = "scripts" in PARTS  # the release of level 2 brought collections, scripts, users and changes of members
+HAS_CLUSTERS = find_spec("fastpaxos_live.cli.cluster") is not None  # that of level 3, with eviction and expiring fields
 
 
 def write(client, round):
@@ -134,6 +136,32 @@ def store_full_cell(directory):
     directory.with_suffix(".export").write_text(exported)
 
 
+def store_cluster(directory):
+    """Store evictions, expiring fields and a move of a slot in snapshots, and again in the logs after them."""
+    import full_cell
+    import full_cluster
+
+    cells = full_cluster.cells(directory, full_cell.PORTS.start)
+    with full_cell.fixed_ports(), cells[0], cells[1]:
+        interface.program("cluster", "add", *(cell.addresses() for cell in cells))
+        for round, (owner, tag) in enumerate(full_cluster.TAGS):
+            with cells[owner].client(1, protocol=2) as client:
+                slot = full_cluster.write(client, tag)
+            if round < 2:
+                interface.program("cluster", "move", cells[1 - owner].addresses(), slot)
+            if round == 0:
+                interface.program("cluster", "call", cells[0].addresses(), "SAVE")
+        found = [full_cluster.described(cell) | {"contents": full_cell.contents(cell, 1, 1)} for cell in cells]
+        interface.program("backup", cells[0].addresses(), directory.with_suffix(".backup"))
+        exported = interface.program("export", directory.with_suffix(".backup"))
+        assert cells[0].stop(1) == 0  # the other one is killed
+    for cell in cells:
+        cell.config.unlink()
+        cell.log(1).unlink()
+    directory.with_suffix(".json").write_text(json.dumps(found))
+    directory.with_suffix(".export").write_text(exported)
+
+
 def store_embedded(directory):
     """Store the values 0 to 29, with snapshots of their list after 9 and 19."""
     from fastpaxos_live.embed import Log
@@ -173,10 +201,13 @@ def main(name, *results):
             store_embedded(stored / "embedded")
         if HAS_TYPES:
             store_full_cell(stored / "full")
+        if HAS_CLUSTERS:
+            store_cluster(stored / "cluster")
         with tarfile.open(out / "stored.tar.xz", "w:xz") as archive:
             for path in sorted(stored.iterdir()):
                 archive.add(path, path.name, filter=anonymous)
         lines = {*interface.names(), *interface.flags(), *interface.settings(), *interface.answers(Path(temporary))}
+        lines.update(interface.cluster_answers(Path(temporary)) if HAS_CLUSTERS else ())
     for path in results:
         lines.update(interface.result(json.loads(Path(path).read_text())))
     (out / "interface.txt").write_text("".join(f"{line}\n" for line in sorted(lines)))

@@ -1,11 +1,20 @@
 """The records of the releases, which `record.py` wrote."""
 
+import lzma
+import subprocess
 from pathlib import Path
 
 from tests.compat import interface
 
 FOLDER = Path(__file__).parent / "releases"
-RELEASES = sorted(path for path in FOLDER.iterdir() if path.is_dir())
+RELEASES = [FOLDER / name for name in ("d43b661", "11d03f4", "bb7e9002", "d5a4933f")]  # the oldest first
+
+
+def unpack(release, directory):
+    """Put all that a release has stored into a directory."""
+    # Not tarfile: newer Pythons want a `filter`, which that of Debian 12 lacks.
+    archive = lzma.decompress((release / "stored.tar.xz").read_bytes())
+    subprocess.run(["tar", "--extract", "--no-same-owner", "--directory", directory], input=archive, check=True)
 
 
 def recorded(release, *kinds):

@@ -1,7 +1,7 @@
 """Nothing that replicas must agree on changes within a level: opcodes, frames, layouts, numbers, and effects.
 
-levels/ has a record of each level; those of levels 1 and 2 are of 11d03f4 and bb7e9002. If a test here fails, raise
-LEVEL_MAX in spec/levels.py, and make the change depend on the new level. FPL_REWRITE=1 then writes the record of the
+levels/ has a record of each level; those of levels 1 to 3 are of 11d03f4, bb7e9002 and d5a4933f. If a test here fails,
+make the change depend on a level that no release has had (spec/levels.py). FPL_REWRITE=1 then writes the record of the
 highest level. Never do that for a level that a release has had.
 """
 

@@ -19,8 +19,6 @@ from fastpaxos_live._aliases import RENAMED, _Attribute
 from fastpaxos_live.server.config import CellConfig, Lease, Limits, parse_fsync
 from fastpaxos_live.smc.__main__ import main as smc
 
-each_release = pytest.mark.parametrize("release", RELEASES, ids=lambda path: path.name)
-
 NOT_KEPT = tomllib.loads((FOLDER / "not_kept.toml").read_text())["group"]
 
 
@@ -141,15 +139,24 @@ def test_a_configuration_takes_the_positions_of_either_release():
     assert CellConfig(*first, limits, lease) == CellConfig(*first, limits=limits, lease=lease)
 
 
-@each_release
-def test_commands_flags_and_settings_remain(release):
-    assert sorted(set(recorded(release, "flag", "setting")) - {*interface.flags(), *interface.settings()}) == []
+def promised(*kinds):
+    lines = {line for release in RELEASES for line in recorded(release, *kinds)}
+    assert {line.split()[0] for line in lines} == set(kinds)
+    return lines
+
+
+def test_commands_flags_settings_and_their_defaults_remain():
+    assert sorted(promised("flag", "setting", "default") - {*interface.flags(), *interface.settings()}) == []
 
 
 def test_replies_have_the_same_keys(tmp_path):
     kinds = ("command", "config", "info", "json", "metric", "route")
-    promised = {line for release in RELEASES for line in recorded(release, *kinds)}
-    assert sorted(promised - set(interface.answers(tmp_path))) == []
+    assert sorted(promised(*kinds) - set(interface.answers(tmp_path))) == []
+
+
+@pytest.mark.long
+def test_the_replies_of_a_cluster_have_the_same_keys(tmp_path):
+    assert sorted(promised("cluster") - set(interface.cluster_answers(tmp_path))) == []
 
 
 def test_an_old_path_is_the_module_of_today():
@@ -175,6 +182,7 @@ def test_a_path_with_an_underscore_is_the_module_of_today(old, today):
 def test_nothing_below_an_underscore_is_recorded():
     modules = [name for name, _ in interface.modules()]
     assert "fastpaxos_live.client" in modules and [name for name in modules if "._" in name] == []
+    assert (interface._call(lambda a, _b=0, c=0: a), interface._call(lambda a, _b: a)) == ("(a,*c=)", "")
 
 
 def test_a_name_that_never_existed_is_an_error():

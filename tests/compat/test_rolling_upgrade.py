@@ -26,7 +26,7 @@ from fastpaxos_live.testing import HOST, WAIT_S, Cell, wait_until
 
 pytestmark = pytest.mark.long
 
-COMMITS = {"0.1.0": "11d03f4", "0.2.0": "bb7e9002"}
+COMMITS = {"0.1.0": "11d03f4", "0.2.0": "bb7e9002", "0.3.0": "d5a4933f"}
 NEW = __version__
 SMALL = {"segment_bytes": 1 << 16, "snapshot_log_bytes": 1 << 18}  # so that the logs are compacted all the time
 PROGRESS = 20  # acknowledged requests that show that a client is served

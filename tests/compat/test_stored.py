@@ -3,7 +3,6 @@
 import json
 import struct
 import subprocess
-import tarfile
 import threading
 import time
 from base64 import b64decode
@@ -12,28 +11,26 @@ from hashlib import sha1
 import pytest
 import redis
 from tests.cell.pauses_machines import CLOCK_SOURCE
-from tests.compat import full_cell
+from tests.compat import full_cell, full_cluster
 from tests.compat.interface import called
-from tests.compat.recorded import RELEASES
+from tests.compat.recorded import FOLDER, RELEASES, unpack
 
 from fastpaxos_live.embed import Log
 from fastpaxos_live.testing import Cell, free_ports
 
 
-def having(name):
-    """Return a mark that runs a test with each release that stored something under this name."""
-    releases = []
-    for release in RELEASES:
-        with tarfile.open(release / "stored.tar.xz") as archive:
-            releases += [release] * (name in archive.getnames())
-    assert releases
-    return pytest.mark.parametrize("release", releases, ids=lambda path: path.name)
+def since(first):
+    """Return a mark that runs a test with this release and each later one."""
+    return pytest.mark.parametrize("release", RELEASES[RELEASES.index(FOLDER / first) :], ids=lambda path: path.name)
+
+
+def test_each_recorded_release_is_listed():
+    assert {path for path in FOLDER.iterdir() if path.is_dir()} == set(RELEASES)
 
 
 @pytest.fixture
 def stored(release, tmp_path):
-    with tarfile.open(release / "stored.tar.xz") as archive:
-        archive.extractall(tmp_path, filter="tar")
+    unpack(release, tmp_path)
     return tmp_path
 
 
@@ -59,8 +56,8 @@ def listed(lines):
     return found
 
 
-@pytest.mark.sample(2)
-@having("three")
+@pytest.mark.long(but=2)
+@since("d43b661")
 @pytest.mark.parametrize(("name", "replicas"), [("one", 1), ("three", 3)], ids=["stopped", "killed"])
 def test_a_cell_serves_all_keys_and_goes_on(stored, name, replicas):
     expected = json.loads((stored / f"{name}.json").read_text())
@@ -77,13 +74,13 @@ def test_a_cell_serves_all_keys_and_goes_on(stored, name, replicas):
     assert list((stored / name).glob("r*/lost.*")) == []
 
 
-@having("one")
+@since("d43b661")
 def test_the_tools_read_a_directory(stored):
     called("verify", stored / "one/r1")
     assert listed(called("replay", stored / "one/r1", "--dump")) == json.loads((stored / "one.json").read_text())
 
 
-@having("one.backup")
+@since("11d03f4")
 def test_a_backup_is_exported_and_restored(stored):
     expected = json.loads((stored / "one.json").read_text())
     assert listed(called("export", stored / "one.backup")) == expected
@@ -124,7 +121,7 @@ def assert_whole(cell, full):
 
 
 @pytest.mark.long
-@having("full")
+@since("bb7e9002")
 def test_a_cell_with_all_types_and_changed_members_opens_whole(stored, full, back_then):
     assert [(name, standing) for name, _, standing, *_ in full["members"]] == [
         ("r1", "voter"), ("r2", "voter"), ("r4", "voter"), ("r7", "learner")]
@@ -139,7 +136,7 @@ def test_a_cell_with_all_types_and_changed_members_opens_whole(stored, full, bac
     assert list((stored / "full").glob("r*/lost.*")) == []
 
 
-@having("full.backup")
+@since("bb7e9002")
 def test_a_backup_with_all_types_is_exported_and_restored(stored, full, back_then):
     expected = sorted((stored / "full.export").read_text().splitlines())
     assert sorted(called("export", stored / "full.backup").splitlines()) == expected
@@ -149,7 +146,7 @@ def test_a_backup_with_all_types_is_exported_and_restored(stored, full, back_the
         assert_whole(cell, full)
 
 
-@having("full")
+@since("bb7e9002")
 def test_the_tools_read_directories_with_all_types(stored):
     expected = sorted((stored / "full.export").read_text().splitlines())
     for name in ("r1", "r7"):  # one was killed, the other stopped
@@ -157,7 +154,40 @@ def test_the_tools_read_directories_with_all_types(stored):
         assert sorted(called("replay", stored / "full" / name, "--dump").splitlines()) == expected
 
 
-@having("embedded")
+@pytest.mark.long(but=1)
+@since("d5a4933f")
+@pytest.mark.parametrize("source", ["directories", "backup"])
+def test_a_cluster_with_evictions_and_expiring_fields_opens_whole_and_goes_on(stored, source, capsys):
+    def exported(what):
+        return sorted(called("export", what).splitlines())
+
+    keys = sorted((stored / "cluster.export").read_text().splitlines())
+    cells = full_cluster.cells(stored / ("cluster" if source == "directories" else "restored"), full_cell.PORTS.start)
+    first, second = (cell.addresses() for cell in cells)
+    if source == "backup":
+        assert exported(stored / "cluster.backup") == keys
+        for number, cell in enumerate(cells, 1):
+            called("restore", stored / f"cluster.backup/c{number}.fpl", "--config", cell.config, "--name", "r1")
+    with full_cell.fixed_ports(), cells[0], cells[1]:
+        if source == "backup":
+            called("cluster", "repair", first, second)
+        found = [full_cluster.described(cell) | {"contents": full_cell.contents(cell, 1, 1)} for cell in cells]
+        assert found == json.loads((stored / "cluster.json").read_text())
+        assert all(one["fields"] and one["settings"] == full_cluster.SETTINGS for one in found)
+        called("cluster", "move", first, "0-16383")  # at the release's level
+        with Cell(stored / "new", 1, settings={"name": "c3", "id": 4713}) as new:
+            called("cluster", "add", first, new.addresses(), codes=(1,))
+            assert "upgrade finish" in capsys.readouterr().err and "cluster_id" not in new.info(1)
+        called("upgrade", "finish", first)
+        called("cluster", "move", second, "0-16383", codes=(1,))
+        assert "upgrade finish" in capsys.readouterr().err
+        called("upgrade", "finish", second)
+        called("cluster", "move", second, "0-16383")
+        assert exported(second) == keys
+    assert list(stored.glob("*/c*/r1/lost.*")) == []
+
+
+@since("11d03f4")
 def test_an_embedded_log_has_all_values(stored):
     values = []
     members = {"a": f"127.0.0.1:{free_ports(1)[0]}"}

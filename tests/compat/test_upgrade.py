@@ -1,12 +1,11 @@
 """`upgrade`, `status --check` and FPL.UPGRADE, on the data that 11d03f4 has stored."""
 
 import json
-import tarfile
 from pathlib import Path
 
 import pytest
 import redis
-from tests.compat.recorded import FOLDER
+from tests.compat.recorded import FOLDER, unpack
 from tests.compat.test_stored import served
 from tests.kit import PATIENT
 
@@ -26,8 +25,7 @@ def test_a_stored_cell_keeps_its_level_until_the_upgrade_is_finished(
     def formats() -> set[int]:
         return {json.loads((cell.data(i) / "meta.json").read_text())["format"] for i in cell.ids}
 
-    with tarfile.open(FOLDER / "11d03f4/stored.tar.xz") as archive:
-        archive.extractall(tmp_path, filter="tar")
+    unpack(FOLDER / "11d03f4", tmp_path)
     with Cell(tmp_path / "three", lease=PATIENT) as cell:
         address = ",".join(f"{HOST}:{port}" for port in cell.ports.values())
         assert "the upgrade is not finished" in said(0, "status", "--wait", "1m")

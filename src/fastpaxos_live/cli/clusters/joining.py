@@ -32,6 +32,11 @@ def check_new(cluster: Cluster, given: Sequence[Remote], is_agreed: bool) -> Non
             raise CommandFailed(
                 f"{cell} has level {cell.view.level}, and a cluster needs {LEVELS[OP_CLUSTER]}: see "
                 "`fastpaxos-live upgrade status`")
+    lowest, *others = sorted(cluster.cells.values(), key=lambda cell: cell.view.level)
+    if others and lowest.view.level < others[-1].view.level:
+        raise CommandFailed(
+            f"{lowest} has level {lowest.view.level}, and {others[-1]} has {others[-1].view.level}. Slots move only "
+            "within a level: first run `fastpaxos-live upgrade finish` for each cell")
     if cluster.map is not None and given[0].view.map is None:
         joined = next(cell for cell in given if cell.view.map)
         raise CommandFailed(

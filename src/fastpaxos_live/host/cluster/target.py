@@ -99,7 +99,8 @@ class Target:
 
     async def _check(self, part: Part, asked_ms: int) -> None:
         if part.level != (level := self._replica.levels().current):
-            raise Refusal(f"ERR the source has level {part.level}, and the target {level}")
+            raise Refusal(
+                f"ERR the source has level {part.level}, and the target {level}: run `upgrade finish` for each cell")
         has_bad_step = any(kind not in _LOADS or not 0 <= at < DATABASES_MAX for kind, at, *_ in part.steps)
         if has_bad_step or not 0 <= part.stamp < _STAMPS or not 0 <= part.epoch < _STAMPS:
             raise Refusal("ERR the source has sent an invalid part")
