@@ -478,11 +478,13 @@ cdef size_t snapshot_free(Store *s, size_t count) noexcept nogil:
 
 # The snapshot of all databases.
 cdef bint db_prepare_snapshot(Databases *all) noexcept nogil:
-    # Begin one without any store. Return False if the previous snapshot is not freed yet.
+    # Begin one without any store. Return False if the previous snapshot takes more than a step to free.
+    cdef size_t budget = TIDIED_SLOTS
     cdef uint32_t i
     if all.taking:
         return False
     for i in range(STORES_MAX):
+        budget = snapshot_free(&all.stores[i], budget)   # a small one has asked for no turn to be freed in
         if all.stores[i].snapshot != NULL:
             return False
     db_update_digests(&all.shared)

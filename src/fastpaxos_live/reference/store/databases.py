@@ -251,7 +251,8 @@ class Databases:
             return False
         stores = [(number, store) for number, store in self._used() if number < DATABASES_MAX]
         entries = [entry for number, store in stores for entry in store.taken(number, export.has)]
-        self.shared.snapshot = Snapshot(b"", entries, self.shared.memory)
+        searched = [number for number, store in stores if store.all_keys]
+        self.shared.snapshot = Snapshot(b"", entries, self.shared.memory, searched)
         return True
 
     def _is_copying(self) -> bool:

@@ -100,11 +100,15 @@ class Part:
 class Snapshot:
     """A snapshot in progress."""
 
-    def __init__(self, state: bytes, entries: Iterable[Taken], memory: int) -> None:
-        """Begin with the first chunk, and with the entries of all databases in any order, which take that memory."""
+    def __init__(self, state: bytes, entries: Iterable[Taken], memory: int, searched: Iterable[int] = ()) -> None:
+        """Begin with the first chunk, and with the entries of all databases in any order, which take that memory.
+
+        Each of the `searched` databases takes a step even if it has no such entry, as in the compiled core.
+        """
         self._state = state
         self._names_pieces = not state  # it is for another cell
         self._rest = deque(sorted(entries))
+        self._databases = deque(sorted({*searched, *(taken.place.database for taken in self._rest)}))  # unfinished
         self._records: Iterator[tuple[int, bytes, bytes]] | None = None  # left of the first one, once it is begun
         self._old = {taken.place for taken in self._rest}  # entries that have not changed since
         self._borrowed: set[Place] = set()  # large entries whose values have not, unlike their deadlines
@@ -156,9 +160,9 @@ class Snapshot:
         if self._state:
             state, self._state = self._state, b""
             return Step(SNAPSHOT_MORE if self._rest else SNAPSHOT_LAST, SECTION_STATE, data=state)
-        if not self._rest:
+        if not self._databases:
             return Step(SNAPSHOT_LAST)
-        database = self._rest[0].place.database
+        database = self._databases[0]
         chunk, count = bytearray(), 0
         while self._rest and self._rest[0].place.database == database and len(chunk) < SNAPSHOT_CHUNK_BYTES:
             if self._records is None:
@@ -179,7 +183,9 @@ class Snapshot:
             self._old.discard(place)
             self._borrowed.discard(place)
             self._kept_bytes -= self._kept.pop(place, 0)
-        return Step(SNAPSHOT_MORE if self._rest else SNAPSHOT_LAST, SECTION_ENTRIES, database, count, bytes(chunk))
+        if not self._rest or self._rest[0].place.database != database:
+            self._databases.popleft()
+        return Step(SNAPSHOT_MORE if self._databases else SNAPSHOT_LAST, SECTION_ENTRIES, database, count, bytes(chunk))
 
     def _take(self) -> None:
         place, entry, part = self._rest[0]
