@@ -136,19 +136,21 @@ cdef void node_normalize(Node *n) noexcept nogil:
 
 cdef size_t world_pack(World *w, uint8_t *to) noexcept nogil:
     cdef size_t i, n = 0
+    cdef uint64_t bits = 0
     cdef uint32_t r
     cdef Node *node
     for r in range(1, bounds.replicas + 1):
         node = &w.nodes[r]
         machines_values(&node.machines, values)
-        for i in range(value_count):
-            if values[i] > 255:
-                fail(b"a value does not fit a byte")
-            to[n] = <uint8_t>values[i]
-            n += 1
+        for i in range(value_count):   # without a branch, so that the compiler uses vector instructions
+            bits |= values[i]
+            to[n + i] = <uint8_t>values[i]
+        if bits > 255:
+            fail(b"a value does not fit a byte")
+        n += value_count
         memcpy(to + n, &node.log, sizeof(Node) - (<char *>&node.log - <char *>node))
         n += sizeof(Node) - (<char *>&node.log - <char *>node)
-    i = <char *>&w.set[w.count] - <char *>&w.proposed   # all fields after the nodes
+    i = world_shared_bytes(w)
     memcpy(to + n, &w.proposed, i)
     return n + i
 
@@ -168,6 +170,22 @@ cdef void world_unpack(World *w, const uint8_t *data) noexcept nogil:
     i = <char *>&w.set[0] - <char *>&w.proposed
     memcpy(&w.proposed, data + n, i)
     memcpy(w.set, data + n + i, w.count * sizeof(uint64_t))
+
+
+cdef inline size_t world_shared_bytes(const World *w) noexcept nogil:
+    # Return the size of all fields after the nodes, without the unused part of the set of messages.
+    return <const char *>&w.set[w.count] - <const char *>&w.proposed
+
+
+cdef void world_copy(World *to, const World *w) noexcept nogil:
+    memcpy(&to.nodes[1], &w.nodes[1], bounds.replicas * sizeof(Node))
+    memcpy(&to.proposed, &w.proposed, world_shared_bytes(w))
+
+
+cdef bint world_is_same(const World *a, const World *b) noexcept nogil:
+    return not (
+        memcmp(&a.proposed, &b.proposed, world_shared_bytes(a))
+        or memcmp(&a.nodes[1], &b.nodes[1], bounds.replicas * sizeof(Node)))
 
 
 cdef void world_init(World *w) noexcept nogil:
@@ -433,6 +451,7 @@ cdef class Explorer:
     cdef Bytes frontier, coming    # states, each: size (4 bytes), id (4 bytes), bytes
     cdef Bytes trail               # for each state: parent (4 bytes), action (4 bytes)
     cdef World world
+    cdef World origin              # the state whose successors are being visited
     cdef uint8_t packed[STATE_BYTES_MAX]
     cdef Bounds limits
     cdef tuple opening             # steps that were taken before the exploration begins
@@ -527,21 +546,19 @@ cdef class Explorer:
         if bounds.until_lost and self.world.nodes[1].machines.reign.state == REIGN_IDLE:
             return True
         count = self.world.count
+        world_copy(&self.origin, &self.world)
         for arg in range(count):
-            world_unpack(&self.world, state)
             if not self.follow(id, DELIVER, 0, arg):
                 return False
-        world_unpack(&self.world, state)
         for kind in range(SYNC, INSTALL + 1):
             for r in range(1, bounds.replicas + 1):
                 for arg in range(bounds.replicas + 1 if kind in (TEACH, CHALLENGE, RESIGN, REQUEST, INSTALL) else 1):
-                    if possible(&self.world, kind, r, arg):
-                        if not self.follow(id, kind, r, arg):
-                            return False
-                        world_unpack(&self.world, state)
+                    if possible(&self.world, kind, r, arg) and not self.follow(id, kind, r, arg):
+                        return False
         return True
 
     cdef bint follow(self, uint32_t id, uint32_t kind, uint32_t r, uint32_t arg) noexcept nogil:
+        # Take one step from the origin, visit its result, and go back.
         cdef uint32_t action = kind | r << 8 | arg << 16
         global beyond
         self.transitions += 1
@@ -550,6 +567,9 @@ cdef class Explorer:
         if beyond:
             beyond = False
             self.discarded += 1
+            world_copy(&self.world, &self.origin)
+            return True
+        if broken == NULL and world_is_same(&self.world, &self.origin):   # as after most repeated messages
             return True
         if self.visit(id, action) < 0:
             fail(b"no memory")
@@ -559,6 +579,7 @@ cdef class Explorer:
                 bytes_add(&self.trail, &action, 4)
                 self.last = <uint32_t>self.states
             return False
+        world_copy(&self.world, &self.origin)
         return True
 
     def run(self, double seconds=1e9, uint64_t states_max=1 << 62, report=None):

@@ -232,8 +232,7 @@ class _Lint:
     def gaps(self, machine: Machine, event: str, result: Result) -> None:
         states: dict[str, list[str]] = {}  # states, by the values that no row takes
         for state, witness in result.gaps.items():
-            if (state, event) not in machine.ignored:
-                states.setdefault(f" when {witness.text}" if witness.text else "", []).append(state)
+            states.setdefault(f" when {witness.text}" if witness.text else "", []).append(state)
         for when, some in states.items():
             quoted = "".join(f'"{state}", ' for state in some)
             self.add(machine.file, machine.line, f"no row for ({' | '.join(some)}, {event}){when}: add a row, "

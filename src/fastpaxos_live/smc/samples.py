@@ -27,7 +27,7 @@ class Witness:
 
 @dataclass(slots=True)
 class Result:
-    """The findings: `overlaps` by the names of two rows, `gaps` by state."""
+    """The findings: `overlaps` by the names of two rows, `gaps` by state, unless that ignores the event."""
 
     overlaps: dict[tuple[str, str], Witness] = field(default_factory=dict)
     gaps: dict[str, Witness] = field(default_factory=dict)
@@ -168,15 +168,17 @@ class Sampler:
         self.message.type = self.code["M_" + constant(event)]
         own = getattr(self.machines, machine.key)
         result = Result()
+        in_state = [(state, [row for row in rows if state in row.states]) for state in machine.states]
         count = 0
         # Without guards there is nothing to vary: one sample shows which states have a row.
         samples = SAMPLES if any(row.guard for row in rows) else 1
         while count < samples or samples > 1 and count < PATIENCE and any(row.name not in fired for row in rows):
             count += 1
             values = self.draw(places)
-            for index, state in enumerate(machine.states):
+            for index, (state, here) in enumerate(in_state):
+                if not here and count > 1:  # no value makes a difference
+                    continue
                 own.state = index
-                here = [row for row in rows if state in row.states]
                 took = [row for row in here if not row.otherwise and self.holds(machine, row)]
                 if not took:
                     took = [row for row in here if row.otherwise and self.holds(machine, row)][:1]
@@ -185,7 +187,7 @@ class Sampler:
                     seen = self.witness(state, places, values, reads[pair[0]] | reads[pair[1]])
                     if pair not in result.overlaps or seen.cost < result.overlaps[pair].cost:
                         result.overlaps[pair] = seen
-                if not took:
+                if not took and (state, event) not in machine.ignored:
                     seen = self.witness(state, places, values, set().union(*(reads[row.name] for row in here)))
                     if state not in result.gaps or seen.cost < result.gaps[state].cost:
                         result.gaps[state] = seen
