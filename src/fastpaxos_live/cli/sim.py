@@ -11,8 +11,9 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from ..sim.checks.excuses import overused
 from ..sim.checks.outcome import Outcome
-from ..sim.runs.campaign import Campaign
+from ..sim.runs.campaign import LARGE, Campaign
 from ..sim.runs.case import Case, check_settings, parse_names, parse_setting
 from ..sim.runs.plans import FORMER_PLANS, PLANS
 from ..sim.runs.shrink import ShrinkFailed, shrink
@@ -91,6 +92,10 @@ def sim(
         raise _failure(campaign, case)
     if calm := campaign.calm(min_operations, min_faults):
         raise CommandFailed(f"the runs were too quiet: {calm}")
+    # The bounds are those of the default runs: other plans and settings aim at what needs an excuse.
+    if case == Case(case.seed, case.core) and campaign.seeds >= LARGE:
+        if excused := overused(campaign.excuses, campaign.seeds):
+            raise CommandFailed(f"the checks excused too much: {excused}")
 
 
 def _check_modes(given: list[str], seed: int | None, rows: bool) -> None:

@@ -54,6 +54,7 @@ def campaign_json(campaign: Campaign, coverage: bool) -> dict[str, Any]:
         "trace_hash": campaign.trace_hash,
         "faults": dict(sorted(campaign.faults.items())),
         "changes": dict(sorted(campaign.changes.items())),
+        "excuses": {str(excuse): runs for excuse, runs in sorted(campaign.excuses.items())},
         "failed": [
             {"seed": one.seed, "violation": one.violation, "schedule": schedule_json(one.schedule)}
             for one in campaign.violations

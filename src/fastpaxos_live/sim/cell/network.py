@@ -15,6 +15,7 @@ from ...peers.handshake import CHANNELS, Handshake, Hello, Inquiry, Refused
 from ...peers.lineage import REFUSED, Dispute
 from ...peers.notes import Forgotten
 from ...spec.formats import FETCH, FETCHED, LEARN
+from ..checks.excuses import Excuse
 from ..checks.invariants import Violation
 from ..checks.trace import Fields, frames_of
 from .disk import Died
@@ -240,8 +241,10 @@ class Network:
             judge(self.handshakes.greeters[receiver], handshake, conn.dialled if receiver == conn.low else None)
         except Refused as error:
             is_inquiry = isinstance(error, Inquiry) and conn.ids[conn.low] > conn.dialled
-            if not is_inquiry and not self._may_refuse(conn, receiver):
-                raise Violation(f"replica {receiver} refuses replica {other}: {error}") from None
+            if not is_inquiry:
+                if (excuse := self._excuse_for_refusal(conn, receiver)) is None:
+                    raise Violation(f"replica {receiver} refuses replica {other}: {error}") from None
+                self.world.outcome.excuses.add(excuse)
             self.world.after(2 * self.delay(), self._hang_up, conn, other)
             if receiver == conn.high and str(error).endswith(REFUSED[Dispute.RECOVERED]):
                 self._look_for_recovery(receiver, other)
@@ -281,21 +284,23 @@ class Network:
         else:
             self.close(conn)
 
-    def _may_refuse(self, conn: Connection, receiver: int) -> bool:
+    def _excuse_for_refusal(self, conn: Connection, receiver: int) -> Excuse | None:
         node, other = self.world.nodes[receiver], self.world.nodes[conn.other(receiver)]
-        if conn.damaged or other.damage or other.is_non_voting():
-            return True  # also a disk that was put back, or the end of the last connection that was not noticed
+        if conn.damaged:
+            return Excuse.DAMAGED_HANDSHAKE
+        if other.damage or other.is_non_voting():
+            return Excuse.DAMAGED_PEER  # the end of its last connection may not have been noticed, either
         if node.data_dir.meta.generation < other.data_dir.meta.generation:
-            return True  # it must find a recovery by its own call
+            return Excuse.RECOVERED_PEER
         if node.machine.was_removed or other.machine.was_removed:
-            return True
+            return Excuse.REMOVED_MEMBER
         if conn.dialled != conn.ids[conn.high] and self.world.members.changes:
-            return True  # the caller had missed that this member was added again, with another id
+            return Excuse.MEMBER_ADDED_AGAIN
         if min(conn.programs.values()) < self.world.levels.allowed:
-            return True
+            return Excuse.OUTDATED_PROGRAM
         if node.damage and node.program.needed > conn.needs[other.id]:
-            return True  # its abandoned log has the higher level, so it yields only to a majority
-        return bool(node.program.starts_as_new and not node.replica.highest())  # it waits for all others
+            return Excuse.ABANDONED_LEVEL
+        return Excuse.NEW_CELL if node.program.starts_as_new and not node.replica.highest() else None
 
     def _tells_apart(self, called: int, hello: Hello, key: bytes | None) -> bool:
         if key is None and hello.replica in self.handshakes.reused and not hello.name.endswith("x"):

@@ -4,6 +4,8 @@ from collections import Counter
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
+from .excuses import Excuse
+
 
 class Happened(NamedTuple):
     """A fault that happened."""
@@ -35,3 +37,4 @@ class Outcome:
     rows: Counter[str] = field(default_factory=Counter)  # of the replicas' machines: how often each was taken
     changes: Counter[str] = field(default_factory=Counter)  # of members that were chosen, by kind
     follower_reads: int = 0  # reads that were answered under a sub-lease
+    excuses: set[Excuse] = field(default_factory=set)  # without which it might not have passed

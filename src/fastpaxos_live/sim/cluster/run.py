@@ -5,6 +5,7 @@ from functools import partial
 from random import Random
 
 from ...host.runtime import Task
+from ..checks.excuses import Excuse
 from .cells import Cells
 from .clients import draw_clients
 from .operator import Operator, unsettled
@@ -38,7 +39,11 @@ class Run:
             self._last = self._cells.spawn(self._finish)
         if not self._last.ended.is_set:
             return "the last move or the last reads wait"
-        return f"no move succeeds: {self._operators[0].error}" if has_right_clocks() and not self._has_moved else None
+        if not self._has_moved:
+            if has_right_clocks():
+                return f"no move succeeds: {self._operators[0].error}"
+            self._cells.all[0].outcome.excuses.add(Excuse.WRONG_CLOCKS)
+        return None
 
     async def _finish(self) -> None:
         for _ in range(_TRIES):

@@ -23,6 +23,7 @@ from ...codec.ops import op_level
 from ...spec.eviction import POLICY_VOLATILE
 from ..cell.link import Error, Link, decode, encode
 from ..cell.plan import ALWAYS_MOVED
+from ..checks.excuses import Excuse
 from ..checks.handover import check_unnoticed
 from ..checks.invariants import Violation
 from ..checks.requests import ACCOUNTS, COMMANDS, DATABASES, SHUFFLED, Kind, Request, begin_value
@@ -318,9 +319,11 @@ class Client:
             return setting == ALWAYS_MOVED or setting == 0 and link.redirect or link.dead
         if reply == DISK_FULL:
             return world.outcome.faults["no_room"] > 0
-        if word in (b"TRYAGAIN", b"UNKNOWN") and world.plan.may_overload():
-            return True  # with that many requests, the last may wait too long for a batch
-        return word in ERRORS and not (world.is_settled(request.asked) and world.members.has(link.node))
+        if word in ERRORS and not (world.is_settled(request.asked) and world.members.has(link.node)):
+            return True
+        if is_overloaded := word in (b"TRYAGAIN", b"UNKNOWN") and world.plan.may_overload():
+            world.outcome.excuses.add(Excuse.OVERLOAD)
+        return is_overloaded
 
     def _refused(self, word: bytes, reply: Error) -> None:
         if word == b"MOVED":

@@ -6,6 +6,7 @@ from dataclasses import dataclass, field
 
 from xxhash import xxh64
 
+from ..checks.excuses import Excuse
 from ..checks.outcome import Outcome
 from ..faults import permanent
 from .case import Case, run_case
@@ -52,6 +53,7 @@ class Campaign:
     _hash: xxh64 = field(default_factory=xxh64)
     changes: Counter[str] = field(default_factory=Counter)
     follower_reads: int = 0
+    excuses: Counter[Excuse] = field(default_factory=Counter)  # the runs that needed each
 
     def add(self, outcome: Outcome) -> None:
         """Add one run."""
@@ -65,6 +67,7 @@ class Campaign:
             self.slowest = outcome
         self.faults.update(outcome.faults)
         self.changes.update(outcome.changes)
+        self.excuses.update(outcome.excuses)
         self.rows.update(outcome.rows)
         self._hash.update(outcome.trace_hash.encode())
         if outcome.violation:

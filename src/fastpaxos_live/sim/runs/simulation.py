@@ -29,6 +29,7 @@ from ..cell.runtime import PART_BYTES
 from ..cell.streams import Streams
 from ..cell.world import Backup, Restart
 from ..cell.writer import RETRY_US
+from ..checks.excuses import Excuse
 from ..checks.feed import Events, check_feed
 from ..checks.history import Clocks, Log, applied_values, check_answers, check_scans
 from ..checks.invariants import CellCheck, ReplicaView, Violation
@@ -230,14 +231,15 @@ class Simulation:
     def is_settled(self, since: int) -> bool:
         """Return whether the cell was healthy at `since` (us), and had been for a while, under the current master."""
         settled = self._settled_at()
-        # After lost frames, the time-outs of catch-up may be longer than the time to settle, and a majority may lag.
-        if self.plan.loss and all(node.served_at < self.heal_at for node in self.nodes[1:]):
-            return False
-        return (
+        is_healthy = (
             not self.faulty and since > settled and not self.plan.doomed and not self.broken
             and not self.members.request and not self.members.possible()
             and self.elected[-1:] < [(settled, 0)] and not any(node.damage for node in self.nodes[1:])
         )  # fmt: skip
+        if is_healthy and self.plan.loss and all(node.served_at < self.heal_at for node in self.nodes[1:]):
+            self.outcome.excuses.add(Excuse.LOST_FRAMES)
+            return False
+        return is_healthy
 
     def count_election(self, replica: int) -> None:
         """Record that a replica began to serve."""
@@ -330,6 +332,8 @@ class Simulation:
             allowed = max(allowed, patience + excused())
             if self.now >= self.heal_at + allowed:
                 raise Violation(f"{verdict} {allowed / 1e6:.0f} s after the last fault: {problem}")
+            if self.now >= self.heal_at + patience:
+                self.outcome.excuses.add(Excuse.TRANSFER_OR_BACKLOG)
             self._advance(self.now + STEP_US)
 
     def _transfer_us(self) -> int:
@@ -391,11 +395,11 @@ class Simulation:
         voters = [self.nodes[id] for id in self.members.voters]
         well = [node for node in voters if node.id not in self.broken and not node.damage]
         fit = [node for node in well if node.slow * sync_us < lease_us]
-        if len(fit) <= len(voters) // 2:
-            return  # a majority needs a disk that takes longer than a lease for each promise
         settled = self._settled_at()
         changes = sum(time > settled and replica not in self.broken for time, replica in self.elected)
-        if changes > CHANGES_MAX:
+        if changes > CHANGES_MAX and len(fit) <= len(voters) // 2:
+            self.outcome.excuses.add(Excuse.SLOW_DISKS)
+        elif changes > CHANGES_MAX:
             raise Violation(f"the mastership changed {changes} times since {settled / 1e6:.6f}, without a fault")
 
     def _askers(self) -> list[Client | Watcher]:
@@ -439,7 +443,8 @@ class Simulation:
             self.count("finish_repeated")
             against = ask_to_finish(self, master)
             if against and (self.broken or all(self.nodes[id].refused for id in against)):
-                return None  # a finish needs every voter
+                self.outcome.excuses.add(Excuse.FINISH_LACKS_VOTER)
+                return None
         return f"the upgrade is not finished at replica {master.id}"
 
     def _check_answers(self) -> None:
@@ -473,6 +478,7 @@ class Simulation:
             return check_history(history, self._expiry_error_us()) if is_searched else None
         except GaveUp:
             self.outcome.searches_given_up += 1
+            self.outcome.excuses.add(Excuse.SEARCH_GIVEN_UP)
             return None
 
     def _check_state(self, model: Model) -> str | None:
@@ -544,7 +550,7 @@ class SecondPhase(Simulation):
     def _build(self, takes: Callable[[str], bool] | None) -> None:
         first, restart = self._first, self._restart
         self.cell_id, self.hash_seed, self.trace = first.cell_id, first.hash_seed, first.trace
-        self.happened = first.happened
+        self.happened, self.outcome.excuses = first.happened, first.outcome.excuses
         self.check = check = RestartedCheck(self.check, first.check, restart.kept, restart.stale)
         self.written += [check.groups, *first.written]
         self._stale = check.stale
