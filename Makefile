@@ -5,79 +5,92 @@ PYTHON ?= python3
 VENV := .venv
 BIN := $(VENV)/bin
 SOURCES := $(shell find src -name '*.pyx' -o -name '*.pxd' -o -name '*.pxi' ! -path '*/generated/*') \
-	$(wildcard src/fastpaxos_live/spec/*.py src/fastpaxos_live/smc/*.py src/fastpaxos_live/_generate.py \
-	src/fastpaxos_live/mutants/*.py) tests/mutants/scopes.py tests/mutants/specification.py
+	$(shell find $(addprefix src/fastpaxos_live/,spec smc mutants _generate.py) tests/mutants -name '*.py' ! -name 'test_*')
 PIP := $(BIN)/pip install --quiet --disable-pip-version-check
 # $(call install,EXPRESSION[,OPTIONS]): install requirements from pyproject.toml (p), without the project itself.
 install = $(PYTHON) -c 'import tomllib; p = tomllib.load(open("pyproject.toml", "rb")); print(*$(1), sep="\n")' > $@.txt \
 	&& $(PIP) $(2) -r $@.txt
 # The variables of setup.py that change the libraries.
-VARIANT := $(strip $(foreach name,FPL_SYMBOLS FPL_NATIVE FPL_DEBUG,$(if $(filter-out 0,$($(name))),$(name))))
+VARIANT := $(strip $(foreach name,FPL_QUICK FPL_SYMBOLS FPL_NATIVE FPL_DEBUG,$(if $(filter-out 0,$($(name))),$(name))))
 # For two jobs that need nothing of each other, such as pip and the compiler.
 TOGETHER = --no-print-directory --jobs=2
 # With bytecode, a worker of pytest need not rewrite the assertions of a file that another one has collected.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: build run test test-long soak pauses memory masterships compat manners fuzz asan lint docs site wheels bench annotate trace clean
+.PHONY: build quick run test test-long soak pauses memory masterships compat manners fuzz asan lint docs site wheels bench annotate trace clean
 
 build:
 	@$(MAKE) $(TOGETHER) $(VENV)/built
 
-# Only what a replica needs: no packages for tests and benchmarks, and three of the six extensions.
+# For editing: build without optimisation, and run the tests that ARGS chooses. The other targets go back to the
+# optimised build.
+quick:
+	@$(MAKE) --no-print-directory FPL_QUICK=1 $(if $(ARGS),test,build)
+
+# Only what a replica needs: no packages for tests and benchmarks, and three of the five extensions.
 run:
 	@$(MAKE) $(TOGETHER) $(VENV)/serving
 	$(BIN)/fastpaxos-live up $(ARGS)
 
 $(VENV)/compiler: pyproject.toml
-	$(PYTHON) -m venv $(VENV)
-	$(call install,p["build-system"]["requires"])
-	touch $@
+	@echo "installing Cython in $(VENV); a first build takes about two minutes on two cores"
+	@$(PYTHON) -m venv $(VENV)
+	@$(call install,p["build-system"]["requires"])
+	@touch $@
 
 $(VENV)/dependencies: $(VENV)/compiler
-	$(call install,p["project"]["dependencies"])
-	FPL_EXTENSIONS=none $(PIP) --no-build-isolation --no-deps -e .
-	touch $@
+	@echo "installing the dependencies"
+	@$(call install,p["project"]["dependencies"])
+	@FPL_EXTENSIONS=none $(PIP) --no-build-isolation --no-deps -e .
+	@touch $@
 
 # Most modules of these packages are never imported, and their bytecode would take longer than all else.
 $(VENV)/installed: $(VENV)/dependencies
-	$(call install,sum((v for k, v in p["project"]["optional-dependencies"].items() if k not in ("fuzz", "site", "wheels")), []),--no-compile)
-	touch $@
+	@echo "installing the packages for tests and benchmarks"
+	@$(call install,sum((v for k, v in p["project"]["optional-dependencies"].items() if k not in ("fuzz", "lint", "site", "wheels")), []),--no-compile)
+	@touch $@
 
 # Apart from the other extras: Atheris has wheels only for x86-64, and needs clang elsewhere.
 $(VENV)/fuzzer: $(VENV)/dependencies
-	$(call install,p["project"]["optional-dependencies"]["fuzz"])
-	touch $@
+	@$(call install,p["project"]["optional-dependencies"]["fuzz"])
+	@touch $@
 
-# The tools of `make site` and `make wheels`, which need no build.
-$(VENV)/site $(VENV)/wheels: $(VENV)/compiler
-	$(call install,p["project"]["optional-dependencies"]["$(@F)"])
-	touch $@
+# The tools of `make lint`, `make site` and `make wheels`.
+$(VENV)/lint $(VENV)/site $(VENV)/wheels: $(VENV)/compiler
+	@echo "installing the tools of make $(@F)"
+	@$(call install,p["project"]["optional-dependencies"]["$(@F)"])
+	@touch $@
 
 $(VENV)/variant: $(VENV)/compiler FORCE
 	@echo '$(VARIANT)' | cmp -s - $@ || echo '$(VARIANT)' > $@
 
 FORCE:
 
-# setup.py compiles only the extensions whose files have changed.
+# setup.py compiles only the extensions whose files have changed. A stamp has the time at which its build began, so
+# that the next one sees a file that was saved meanwhile.
 $(VENV)/server-extensions: $(SOURCES) setup.py $(VENV)/variant
-	FPL_EXTENSIONS=core,edge,lua $(BIN)/python setup.py --quiet build_ext --inplace
-	touch $@
+	@touch $@.begun
+	@FPL_EXTENSIONS=core,edge,lua $(BIN)/python setup.py --quiet build_ext --inplace
+	@mv $@.begun $@
 
 $(VENV)/extensions: $(SOURCES) setup.py $(VENV)/variant
-	$(BIN)/python setup.py --quiet build_ext --inplace
-	touch $(VENV)/server-extensions $@
+	@touch $@.begun
+	@$(BIN)/python setup.py --quiet build_ext --inplace
+	@touch -r $@.begun $(VENV)/server-extensions && mv $@.begun $@
 
 # The environment may forbid Python to write bytecode. Then each process would compile all modules again, which takes
 # longer than their import.
 $(VENV)/serving: $(VENV)/server-extensions $(VENV)/dependencies
-	$(BIN)/python -m compileall -q src
-	touch $@
+	@$(BIN)/python -m compileall -q src
+	@touch $@
 
 $(VENV)/built: $(VENV)/extensions $(VENV)/installed
-	$(BIN)/python -m compileall -q -j0 -x tests/data src bench tests
-	touch $@
+	@$(BIN)/python -m compileall -q -j0 -x 'tests/data|/test_' src bench tests
+	@touch $@
 
-# One worker more than there are processors, since tests with real cells often wait.
+# One worker more than there are processors, since tests with real cells often wait. The seed fixes the order of
+# sets, and so of the inputs that tests draw from them.
+test: export PYTHONHASHSEED ?= 0
 test: build
 ifdef ARGS
 	$(BIN)/python -m pytest $(ARGS)
@@ -88,7 +101,7 @@ endif
 # The long tests: packages built from scratch, every scope and mutant of the model check, sanitizers, many inputs, a
 # thousand connections, real pauses. tests/long.py has the parts; PART=asan runs one.
 test-long: build
-	$(BIN)/python -m tests.long $(PART)
+	MAKEFLAGS= ARGS= $(BIN)/python -m tests.long $(PART) $(ARGS)
 
 # Simulate cells with new seeds until Ctrl-C; violations go to soak-failures.txt.
 soak: build
@@ -127,11 +140,11 @@ SANITIZED = LD_PRELOAD="$$(gcc -print-file-name=libasan.so) $$(gcc -print-file-n
 	ASAN_OPTIONS=detect_leaks=0 UBSAN_OPTIONS=print_stacktrace=1:halt_on_error=1 PYTHONPATH=build/asan/lib
 ASAN_TESTS = tests/core tests/spec/test_machines.py tests/disk/test_restarts.py tests/server/test_edge.py
 asan: build $(VENV)/fuzzer
+	test "$$(ls build/fuzz 2>/dev/null)" = "$$(ls tests/fuzz/corpus)" || $(BIN)/python -m tests.fuzz --seconds 10
 	FPL_SANITIZE=1 $(BIN)/python setup.py --quiet build --build-base build/asan/base --build-lib build/asan/lib
 	$(SANITIZED) $(BIN)/python -c "import fastpaxos_live._core as core; assert 'build/asan' in core.__file__, core"
 	$(SANITIZED) $(BIN)/python -m pytest --capture=no -p no:cacheprovider --numprocesses $$(nproc) --dist worksteal \
-		$(ASAN_TESTS)
-	$(BIN)/python -m tests.fuzz --seconds 10
+		--reference=none $(LEDGER) $(ASAN_TESTS)
 	$(SANITIZED) $(BIN)/python -m tests.fuzz --seconds 10 --unguided
 	$(SANITIZED) $(BIN)/python -m fastpaxos_live sim --seeds 0:40 --jobs $$(nproc)
 	$(SANITIZED) $(BIN)/python -m fastpaxos_live sim --plan snapshots --seeds 0:10 --jobs $$(nproc)
@@ -141,7 +154,7 @@ asan: build $(VENV)/fuzzer
 	$(SANITIZED) $(BIN)/python -m fastpaxos_live sim --plan eviction --seeds 0:2
 	$(SANITIZED) $(BIN)/python -m fastpaxos_live sim --plan moves --seconds 6 --seeds 0:10 --jobs $$(nproc)
 
-lint: build
+lint: build $(VENV)/lint
 	@$(MAKE) $(TOGETHER) --output-sync lint/cython lint/python
 
 lint/python: FORCE

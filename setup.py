@@ -3,6 +3,7 @@
 Environment variables:
 
 * FPL_EXTENSIONS=NAME,... builds only these of EXTENSIONS, or `none`: then nothing is generated, either.
+* FPL_QUICK=1 compiles without optimisation, for editing (`make quick`). Benchmarks refuse such a build.
 * FPL_SYMBOLS=1 adds debug information to the usual build, so that profilers show lines and inlined functions.
 * FPL_NATIVE=1 compiles for the processor of this machine.
 * FPL_DEBUG=1 compiles for a debugger, with the expensive assertions (macro FPL_DEBUG).
@@ -11,9 +12,15 @@ Environment variables:
 * FPL_SANITIZE=1 adds GCC's address and undefined behaviour sanitizers and the expensive assertions (`make asan`).
 """
 
+import filecmp
 import os
+import shutil
 import subprocess
 import sys
+import threading
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 
 from setuptools import Extension, setup
@@ -24,24 +31,37 @@ from setuptools.errors import CompileError
 # The slowest first: they are compiled in parallel, in this order. A replica needs `core`, `edge` and `lua`.
 EXTENSIONS = {
     "core": "fastpaxos_live._core",
-    "probe": "fastpaxos_live._probe",
     "check": "fastpaxos_live.check._explore",
     "mutants": "fastpaxos_live.mutants._explore",
     "edge": "fastpaxos_live.server.edge._edge",
     "lua": "fastpaxos_live.scripts.lua._lua",
 }
 
-# Modules for work on the project itself: single steps of the core, planted bugs, the code generator. Builds in place
-# and those in separate directories (FPL_TRACE, FPL_SANITIZE) include them; wheels do not.
+# Modules for work on the project itself: single steps of the reference, planted bugs, the code generator. Builds in
+# place and those in separate directories (FPL_TRACE, FPL_SANITIZE) include them; wheels do not.
 WORKSHOP = {
-    "fastpaxos_live._generate", "fastpaxos_live._probe", "fastpaxos_live.mutants",
-    "fastpaxos_live.reference.api.probe", "fastpaxos_live.spec.sound",
+    "fastpaxos_live._generate", "fastpaxos_live.mutants", "fastpaxos_live.reference.api.probe",
+    "fastpaxos_live.spec.sound",
 }  # fmt: skip
 
 # Wheels have bench/ as fastpaxos_live.bench, with its Cython modules compiled. It is not in `package-dir`: a second
 # entry there would make an editable install hook into every import.
 BENCH = Path("bench")
 BENCH_TESTS = {"conftest.py", "test_hotpath.py"}
+
+PROCESSORS = len(os.sched_getaffinity(0))
+PROGRESS_S = 15  # between two lines about a step that still runs
+QUICK_SYMBOL = "fastpaxos_quick_build"  # bench/systems/builds.py looks for it
+
+# Cython's tree lives until its process ends. Searching it for garbage, and freeing it, would take half of the time.
+CYTHON = """
+import gc, os, sys
+gc.disable()
+from Cython.Compiler.Main import setuptools_main
+setuptools_main()
+sys.stdout.flush()
+os._exit(0)
+"""
 
 
 def is_set(name: str) -> bool:
@@ -79,7 +99,9 @@ class BuildExtensions(build_ext):
 
     def finalize_options(self) -> None:
         super().finalize_options()
-        self.parallel = self.parallel or len(os.sched_getaffinity(0))
+        self.parallel = self.parallel or PROCESSORS
+        if self.inplace and is_set("FPL_QUICK"):  # beside the optimised build, so that going back is only a copy
+            self.build_lib, self.build_temp = "build/quick/lib", "build/quick/temp"
 
     def run(self) -> None:
         if is_workshop(self):
@@ -89,27 +111,84 @@ class BuildExtensions(build_ext):
         super().run()
 
     def build_extension(self, ext: Extension) -> None:
-        translated = self._translate(Path(ext.sources[0]))
+        name = ext.name.removeprefix("fastpaxos_live.")
+        if ext.name == EXTENSIONS["mutants"]:
+            generate(mutants=True)  # takes seconds, for which the core need not wait
+        translated = self._translate(Path(ext.sources[0]), name)
+        if "-O0" not in ext.extra_compile_args and self._has_gcc():
+            shorten_optimisation(ext)
         # Other flags make another library, which setuptools does not notice.
-        flags, text = translated.with_suffix(".flags"), " ".join(ext.extra_compile_args)
+        flags, text = Path(self.build_temp, f"{name}.flags"), " ".join(ext.extra_compile_args)
         if not flags.exists() or flags.read_text() != text:
+            flags.parent.mkdir(parents=True, exist_ok=True)
             flags.write_text(text)
-        ext.sources, ext.depends = [str(translated)], [str(flags)]
-        super().build_extension(ext)
+        ext.sources = [str(translated)]
+        library = Path(self.get_ext_fullpath(ext.name))
+        if self.force or is_older(library, [translated, flags]):
+            library.unlink(missing_ok=True)
+            with progress(f"compiling {name}"):
+                super().build_extension(ext)
 
-    def _translate(self, source: Path) -> Path:
+    def copy_extensions_to_source(self) -> None:
+        """Put this build's libraries in place, also over newer ones. Running processes keep their files."""
+        for ext in self.extensions:
+            file = self.get_ext_filename(ext.name)
+            built, placed = Path(self.build_lib, file), Path("src", file)
+            if not placed.exists() or not filecmp.cmp(built, placed):
+                os.replace(shutil.copy2(built, placed.with_name("incomplete.so")), placed)
+
+    def _has_gcc(self) -> bool:
+        try:
+            return b"Free Software Foundation" in subprocess.check_output([*self.compiler.compiler_so, "--version"])
+        except (OSError, subprocess.CalledProcessError):  # compiling will say what is wrong
+            return False
+
+    def _translate(self, source: Path, name: str) -> Path:
         """Return the C file of a source; Cython runs if a file that it read the last time has changed."""
-        variant = "trace/" if is_set("FPL_TRACE") else "asan/" if is_set("FPL_SANITIZE") else ""
-        target = Path(f"build/{variant}cython") / source.with_suffix(".c")
+        target = Path("build/trace/cython" if is_set("FPL_TRACE") else "build/cython") / source.with_suffix(".c")
         if self.force or is_stale(target):
             target.parent.mkdir(parents=True, exist_ok=True)
             # Cython holds the GIL, so the threads of a parallel build each need a process.
-            command = [sys.executable, "-m", "cython", "-3", "--depfile", "-Isrc", "-o", str(target), str(source)]
+            command = [sys.executable, "-c", CYTHON, "-3", "--depfile", "-Isrc", "-o", str(target), str(source)]
             command += ["-Xlinetrace=True"] * is_set("FPL_TRACE") + ["--annotate"] * is_set("FPL_ANNOTATE")
             depfile(target).unlink(missing_ok=True)  # written last: an interrupted run leaves none
-            if subprocess.run(command).returncode:
-                raise CompileError(f"{source} does not compile")
+            begun = time.time()
+            with progress(f"translating {name} to C"):
+                if subprocess.run(command).returncode:
+                    raise CompileError(f"{source} does not compile")
+            os.utime(target, (begun, begun))  # a file that was saved meanwhile counts as changed
         return target
+
+
+def shorten_optimisation(ext: Extension) -> None:
+    """Add the flags with which GCC optimises an extension in less time."""
+    # The code that sets a module up runs once, and its few functions are by far the longest.
+    ext.extra_compile_args.append('-DCYTHON_SMALL_CODE=__attribute__((cold, optimize("O0")))')
+    if ext.name == EXTENSIONS["core"]:
+        # At link time GCC first decides what to inline in the whole unit, and then compiles its parts in parallel.
+        ext.extra_compile_args.append("-flto")
+        ext.extra_link_args += [*ext.extra_compile_args, f"-flto={PROCESSORS}"]
+
+
+@contextmanager
+def progress(step: str) -> Iterator[None]:
+    """Print a line when a step begins, and further ones while it lasts."""
+    begun, ended = time.monotonic(), threading.Event()
+
+    def remind() -> None:
+        while not ended.wait(PROGRESS_S):
+            sys.stderr.write(f"  still {step} ({time.monotonic() - begun:.0f} s)\n")
+
+    sys.stderr.write(f"{step}\n")
+    threading.Thread(target=remind, daemon=True).start()
+    try:
+        yield
+    finally:
+        ended.set()
+
+
+def is_older(target: Path, sources: list[Path]) -> bool:
+    return not target.exists() or max(path.stat().st_mtime_ns for path in sources) > target.stat().st_mtime_ns
 
 
 def depfile(target: Path) -> Path:
@@ -120,14 +199,14 @@ def is_stale(target: Path) -> bool:
     try:
         lines = depfile(target).read_text().splitlines()[1:]  # a rule for make, with a file on each line
         read = [Path(line.strip(" \\").replace("\\ ", " ")) for line in lines]
-        return not read or max(path.stat().st_mtime_ns for path in read) > target.stat().st_mtime_ns
+        return not read or is_older(target, read)
     except OSError:
         return True
 
 
 def extension(name: str) -> Extension:
     # Frames are read through pointers into byte buffers: no strict aliasing.
-    flags = ["-std=gnu11", "-fno-strict-aliasing", "-Wall", "-fstack-protector-strong"]
+    flags = ["-std=gnu11", "-pipe", "-fno-strict-aliasing", "-Wall", "-fstack-protector-strong"]
     flags.append("-ffp-contract=off")  # all replicas must compute the same scores, with or without fused multiply-add
     # In `for i in range(CONSTANT)` Cython compares an unsigned variable with the constant, which is an int; the warning
     # finds nothing else here. -Wconversion is off for a similar reason: a bint made from a wider 0 or 1 triggers it.
@@ -135,9 +214,11 @@ def extension(name: str) -> Extension:
     flags.append("-Wno-unused-function")  # extensions share files, and each uses only some functions
     sanitizers = ["-fsanitize=address,undefined"] if is_set("FPL_SANITIZE") else []
     if sanitizers:
-        flags += [*sanitizers, "-O1", "-g", "-fno-omit-frame-pointer", "-DFPL_DEBUG"]
+        flags += [*sanitizers, "-O1", "-g1", "-fno-omit-frame-pointer", "-DFPL_DEBUG"]
     elif is_set("FPL_DEBUG"):
         flags += ["-O0", "-g3", "-DFPL_DEBUG"]
+    elif is_set("FPL_QUICK"):
+        flags += ["-O0", "-g" if is_set("FPL_SYMBOLS") else "-g0"]
     else:
         flags += ["-O3", "-g" if is_set("FPL_SYMBOLS") else "-g0"]
         if name == EXTENSIONS["core"]:
@@ -150,7 +231,7 @@ def extension(name: str) -> Extension:
         [f"src/{name.replace('.', '/')}.pyx"],
         define_macros=[("CYTHON_TRACE_NOGIL", "1")] if is_set("FPL_TRACE") else [],
         extra_compile_args=flags,
-        extra_link_args=sanitizers,
+        extra_link_args=sanitizers + [f"-Wl,--defsym={QUICK_SYMBOL}=0"] * is_set("FPL_QUICK"),
     )
 
 
@@ -165,6 +246,7 @@ def bench_extensions() -> list[Extension]:
 def wanted() -> list[str]:
     """Return the keys of the extensions to build."""
     names = os.environ.get("FPL_EXTENSIONS", "").replace(",", " ").split()
+    names = ["core" if name == "probe" else name for name in names]  # which contains it
     if unknown := set(names) - {*EXTENSIONS, "none"}:
         sys.exit(f"FPL_EXTENSIONS: there is no extension {min(unknown)}; there are: {', '.join(EXTENSIONS)}")
     return [name for name in EXTENSIONS if not names or name in names]
@@ -180,7 +262,7 @@ try:
     from fastpaxos_live._generate import generate
 
     if wanted():
-        generate(mutants="mutants" in wanted())
+        generate(mutants=False)
 except (SpecError, ValueError) as error:
     sys.exit(str(error))
 

@@ -53,7 +53,7 @@ from .runs import stages as stages_run
 from .runs import tls as tls_run
 from .runs.cost_core import OnMembers
 from .runs.hotpath import HotpathError
-from .systems import programs
+from .systems import builds, programs
 from .systems.commits import CommitError
 from .systems.faults import Fault
 
@@ -172,6 +172,7 @@ def _run(
             _fail(f"{tool} is not installed (Debian: apt install redis)", 1)
     logs = Cell._log_output = io.StringIO()
     try:
+        builds.require_optimised()
         result = measure(Console(stderr=True))
         save(result, out)
     except ConfigError as error:
@@ -206,10 +207,10 @@ def _fail(text: str, code: int) -> NoReturn:
 
 
 def _need_checkout(what: str, built: bool = False) -> None:
-    """Fail outside of a checkout; with `built`, also without the extensions that `make run` leaves out."""
+    """Fail outside of a checkout; with `built`, also without the packages that `make run` leaves out."""
     if CHECKOUT is None:
         _fail(f"{what} needs a checkout of the source, built with `make build`", 1)
-    if built and not find_spec("fastpaxos_live._probe"):
+    if built and not find_spec("pytest_benchmark"):
         _fail(f"{what} needs the whole build: run `make build`", 1)
 
 
@@ -458,7 +459,7 @@ def stalls(
     keys: Annotated[int, typer.Option(min=1000, help="Keys of the largest store; about 100 bytes each.")] = 10_000_000,
 ) -> None:
     """Measure the longest time to apply one batch while the store grows, expires and is cleared."""
-    _need_checkout("`stalls`", built=True)
+    _need_checkout("`stalls`")
     from .runs import stalls as stalls_run  # imports the probe
 
     _run(lambda console: stalls_run.run(keys, console), stalls_run.show, as_json, out, ())
@@ -471,7 +472,7 @@ def large(
     members: Annotated[int, typer.Option(min=1000, help="Of each collection; up to 60 bytes each.")] = 10_000_000,
 ) -> None:
     """Measure the longest step of a change, COPY, a snapshot and DEL of a huge collection, and how its cost grows."""
-    _need_checkout("`large`", built=True)
+    _need_checkout("`large`")
     from .runs import large as large_run  # imports the probe
 
     _run(lambda console: large_run.run(members, console), large_run.show, as_json, out, ())

@@ -8,12 +8,18 @@ from rich.console import Console
 
 from bench.report.results import Row
 from bench.runs import hotpath
+from bench.systems.builds import require_optimised
+from bench.systems.commits import CommitError
 
 ROWS = pytest.StashKey[list[Row]]()
 
 
 def pytest_configure(config: pytest.Config) -> None:
     config.stash[ROWS] = []
+    try:
+        require_optimised()
+    except CommitError as error:
+        raise pytest.UsageError(str(error)) from None
 
 
 @pytest.fixture

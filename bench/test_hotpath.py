@@ -14,7 +14,7 @@ from typing import Any
 import pytest
 
 from bench.runs.hotpath import Measure
-from fastpaxos_live import _probe
+from fastpaxos_live import _core
 from fastpaxos_live._api import Config
 from fastpaxos_live._select import load_core
 from fastpaxos_live.codec import frames as log_frame
@@ -38,7 +38,7 @@ CALL_COUNT = 1000  # and most operations
 FRAMES = 500  # to a follower, per call
 
 CORES = {"compiled": "cython", "reference": "python"}
-PROBES = {"compiled": _probe.Probe, "reference": reference_probe.Probe}
+PROBES = {"compiled": _core.Probe, "reference": reference_probe.Probe}
 
 
 @pytest.fixture(params=CORES)

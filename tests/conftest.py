@@ -1,30 +1,55 @@
 """Settings for all tests: with FPL_REQUIRE_REDIS=1, a test that would be skipped for lack of Redis's tools fails.
 
-Some seeds, and the cases of sampled tests, are new each time. To repeat them, set FPL_SIM_SEED to the value in the
-header of the output.
+The mark `long` divides the tests between `make test` and `make test-long`. Generated inputs follow from FPL_SIM_SEED,
+which is fixed unless the environment has it, as in `make test-long`.
 """
 
 import gc
 import os
 import signal
-import time
 from collections import defaultdict
-from collections.abc import Generator, Iterable
+from collections.abc import Generator, Iterable, Iterator
+from functools import partial
+from pathlib import Path
+from random import Random
 
 import pytest
-from tests.kit.sampling import ALL_CASES, draw, is_repeated, repeats
+from tests.kit.ledger import Ledger
+from tests.kit.sampling import ALL_CASES, is_repeated, repeats, spread
+from tests.kit.sharing import once_in
 
 REQUIRED = os.environ.get("FPL_REQUIRE_REDIS", "0") not in ("", "0")
-
-FRESH_SEED = int(os.environ.get("FPL_SIM_SEED") or time.time())
-os.environ["FPL_SIM_SEED"] = str(FRESH_SEED)  # the same in all processes of pytest-xdist
+SEED = int(os.environ.get("FPL_SIM_SEED") or 2007)
 
 if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:  # as in a shell's background job: child processes inherit it
     signal.signal(signal.SIGINT, signal.default_int_handler)
 
 
+def pytest_addoption(parser: pytest.Parser) -> None:
+    parser.addoption(
+        "--reference", choices=("all", "some", "none"),
+        help="which repetitions on the reference core are quick (default: all, if you choose tests; else some)")
+    parser.addoption("--ledger", type=Path, help="record each test in this file, and leave out those that have passed")
+
+
+@pytest.hookimpl(tryfirst=True)  # before Hypothesis reads its option
+def pytest_configure(config: pytest.Config) -> None:
+    if config.option.ledger:
+        config.pluginmanager.register(Ledger(config.option.ledger))
+    if config.pluginmanager.hasplugin("hypothesispytest"):
+        from hypothesis import HealthCheck, settings
+        from hypothesis.internal.conjecture import providers
+
+        config.option.hypothesis_seed = config.option.hypothesis_seed or str(SEED)
+        settings.register_profile("seeded", deadline=None, database=None, suppress_health_check=[HealthCheck.too_slow])
+        settings.load_profile("seeded")
+        if "FPL_SIM_SEED" not in os.environ:
+            # It would also draw constants from the modules that earlier tests of this worker happen to have imported.
+            providers.is_local_module_file = lambda path: False
+
+
 def pytest_report_header() -> str:
-    return f"FPL_SIM_SEED={FRESH_SEED} draws the sampled cases, and is the first of the new simulated seeds"
+    return f"FPL_SIM_SEED={SEED} decides the generated inputs"
 
 
 @pytest.hookimpl(wrapper=True)
@@ -42,24 +67,37 @@ def pytest_collection() -> Generator[None, object, object]:
 
 @pytest.hookimpl(tryfirst=True)  # before `-m` selects
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    """Draw n cases by the run's seed: the others of `long(n)` are left out, and those of `sample(n)` become long.
-
-    So do most cases that repeat a quick one on the reference core, unless the user has chosen tests.
-    """
+    """Leave the mark `long` on exactly the cases that `make test` leaves out, and mark those that SEED decides."""
     if not (ALL_CASES or config.option.keyword):
-        left_out = _undrawn(items, "long")
+        left_out = {
+            cases[case] for test, cases, count in _limited(items, "only")
+            for case in Random(f"{SEED} {test}").sample(sorted(cases), max(0, len(cases) - count))}
         items[:] = [item for item in items if item not in left_out]
         config.hook.pytest_deselected(items=[*left_out])
-    quick = [item for item in items if not item.get_closest_marker("long")]
-    for item in _undrawn(quick, "sample"):
-        item.add_marker(pytest.mark.long)
     has_paths = config.args_source != config.ArgsSource.TESTPATHS
     is_chosen = has_paths or config.option.keyword or config.getoption("lf", False)
-    for test, cases in _by_test(item for item in quick if not item.get_closest_marker("sample")).items():
+    reference = config.option.reference or ("all" if is_chosen else "some")
+    for test, cases in _by_test(item for item in items if not item.get_closest_marker("long")).items():
         for case, item in cases.items():
-            if repeats(case, cases):
-                is_quick = is_chosen or is_repeated(test, case, FRESH_SEED)
-                item.add_marker(pytest.mark.sample if is_quick else pytest.mark.long)  # `make test-long` has both
+            if reference != "all" and repeats(case, cases) and (reference == "none" or not is_repeated(test, case)):
+                item.add_marker(pytest.mark.long)
+    partly = [(cases, spread(list(cases), count)) for _, cases, count in _limited(items, "but")]
+    for cases, quick in partly:
+        for case, item in cases.items():
+            for node in item, item.parent:  # a module may have the mark for all its tests
+                node.own_markers[:] = [mark for mark in node.own_markers if mark.name != "long"]
+            if case not in quick:
+                item.add_marker(pytest.mark.long)
+    for item in items:
+        if "fresh_seed" in item.fixturenames or hasattr(item.function, "hypothesis"):
+            item.add_marker(pytest.mark.seeded)
+
+
+def _limited(items: list[pytest.Item], option: str) -> Iterator[tuple[str, dict[str, pytest.Item], int]]:
+    """Yield each test with `long(option=n)`, its cases that have no plain `long` of their own, and n."""
+    counts = {item: [mark.kwargs.get(option) for mark in item.iter_markers("long")] for item in items}
+    for test, cases in _by_test(item for item in items if counts[item] and all(counts[item])).items():
+        yield test, cases, counts[next(iter(cases.values()))][0]
 
 
 def _by_test(items: Iterable[pytest.Item]) -> dict[str, dict[str, pytest.Item]]:
@@ -70,20 +108,17 @@ def _by_test(items: Iterable[pytest.Item]) -> dict[str, dict[str, pytest.Item]]:
     return tests
 
 
-def _undrawn(items: list[pytest.Item], mark: str) -> set[pytest.Item]:
-    marked: defaultdict[int, list[pytest.Item]] = defaultdict(list)
-    for item in items:
-        if (marker := item.get_closest_marker(mark)) and marker.args:
-            marked[marker.args[0]].append(item)
-    return {
-        cases[case] for count, some in marked.items() for test, cases in _by_test(some).items()
-        for case in cases.keys() - draw(test, list(cases), count, FRESH_SEED)}
+@pytest.fixture(scope="session")
+def fresh_seed() -> int:
+    """Return the first seed for generated inputs: always the same in `make test`, a new one in `make test-long`."""
+    return SEED
 
 
 @pytest.fixture(scope="session")
-def fresh_seed() -> int:
-    """Return the first of the seeds that are new in this run."""
-    return FRESH_SEED
+def once(tmp_path_factory: pytest.TempPathFactory, pytestconfig: pytest.Config):
+    """Return a function `once(name, work)`, by which all workers of this run share the result of `work()`."""
+    own = tmp_path_factory.getbasetemp()
+    return partial(once_in, own.parent if hasattr(pytestconfig, "workerinput") else own)
 
 
 @pytest.hookimpl(wrapper=True)

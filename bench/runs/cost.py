@@ -20,7 +20,7 @@ from ..load.redis_benchmark import KEYS, VALUE_BYTES, Shape
 from ..report import machine, results
 from ..report.results import Row
 from ..report.tables import new_table, print_notes
-from ..systems import commits
+from ..systems import builds, commits
 from ..systems.contestants import REPLICAS
 from . import cost_cell, cost_core
 from .cost_core import ROLES, Counts, OnMembers
@@ -166,6 +166,7 @@ def _other(against: str, console: Console) -> tuple[str, Path]:
         source = Path(against, "src").resolve()
         if not any(source.glob("fastpaxos_live/_core.*.so")):
             raise commits.CommitError(f"{against} is not built: run `make build` there")
+        builds.require_optimised(source / "fastpaxos_live")
         return str(source.parent), source
     commit = commits.resolve(against)
     print_notes(console, f"building {commit[:12]}, unless it is cached")

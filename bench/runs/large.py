@@ -13,7 +13,7 @@ from typing import Any, TypeVar
 
 from rich.console import Console
 
-from fastpaxos_live._probe import Probe
+from fastpaxos_live._core import Probe
 from fastpaxos_live.server.memory import give_back
 from fastpaxos_live.spec.formats import SNAPSHOT_LAST, SNAPSHOT_MORE
 from fastpaxos_live.spec.levels import LEVEL_MAX

@@ -12,7 +12,7 @@ from typing import Any
 
 from rich.console import Console
 
-from fastpaxos_live._probe import Probe
+from fastpaxos_live._core import Probe
 from fastpaxos_live.codec import ops
 from fastpaxos_live.codec.frames import value_encode
 from fastpaxos_live.server.memory import give_back

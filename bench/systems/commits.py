@@ -11,7 +11,7 @@ import sys
 import tempfile
 import tomllib
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from importlib.metadata import PackageNotFoundError, distribution
 from pathlib import Path
 
@@ -22,6 +22,7 @@ BUILDS = BUILD / "against"  # a directory for each commit, named by it
 KEPT = 6  # builds, of some 20 MB each; the least recently used is deleted first
 PLACE = re.compile(r"^\S+:\d+:\d+: .+|^\S*error.*|^fastpaxos_live: .+", re.M | re.I)  # an error, as a build reports it
 SHOWN = 300
+SERVING = r'"(core|edge|lua)": "fastpaxos_live\.'  # what a replica needs, among the EXTENSIONS of a setup.py
 
 
 class CommitError(Exception):
@@ -69,6 +70,9 @@ def _compile(tree: Path) -> None:
     # distort the comparison.
     environment = {key: value for key, value in os.environ.items() if not key.startswith(("FPL_", "FASTPAXOS_"))}
     command = [sys.executable, "setup.py", "--quiet", "build_ext", "--inplace", f"--parallel={os.cpu_count()}"]
+    with suppress(FileNotFoundError):  # the command below reports that
+        if names := re.findall(SERVING, (tree / "setup.py").read_text()):
+            environment["FPL_EXTENSIONS"] = ",".join(names)
     environment["PYTHONPATH"] = str(tree / "src")
     done = subprocess.run(command, cwd=tree, env=environment, capture_output=True, text=True)
     if done.returncode != 0:

@@ -11,6 +11,7 @@ from typing import Any
 
 # A module of a release, and the modules that have its names today. If it still exists, they have those that it lacks.
 MOVED = {
+    "_probe": "_core",
     "check._mutants": "mutants._explore",
     "check.mutants": "mutants.scopes",
     "check.run": "mutants.model_check",
@@ -220,7 +221,7 @@ MOVED = {
 #   "Class.name": "today"       a method or an attribute; "module:path" is a method or a property to add
 #   "function(name)": "today"   a keyword; also of "Class" and "Class.method"; "*": each function that takes it first
 RENAMED: dict[str, dict[str, object]] = {
-    "_core": {"Face": "LogInterface", "Probe": "_probe:Probe"},
+    "_core": {"Face": "LogInterface"},
     "_probe": {"MemoryProbe": "Probe", "SnapshotProbe": "Probe"},
     "check.connection": {"World.say": "reply", "Exploration.told": "path_to"},
     "cli.asking": {"progress": "rebuild_progress", "names": "_former:names", "report": "_former:report"},

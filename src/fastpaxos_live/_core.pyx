@@ -1,9 +1,637 @@
 # cython: language_level=3, boundscheck=False, wraparound=False, cdivision=True, initializedcheck=False
-"""The compiled core. It includes the files below in order of dependency, lowest first.
+"""The compiled core: the class Replica, on top of the layers in core/.
 
-The core makes no system call, and only the classes at the end need the GIL.
+A driver feeds a replica bytes and the time, lets it take a turn, and drains bytes for clients, peers and the disk. The
+core makes no system call. The simulator drives it through the class below; the server calls the same C functions
+without the GIL, through _core.pxd.
+
+The hot path, in the order in which a write takes it:
+
+  request     replica_run      core/replica/requests.pyx   parses RESP in place, and encodes an operation
+  batching    admit_write      core/replica/admission.pyx  adds the operation to the open batch
+              replica_seal     core/replica/batch.pyx      makes one log entry of the batch, at the end of a turn
+  checksum    value_seal       core/codec/frames.pyx       hashes the entry once, for the disk and for all followers
+              xxh3             core/base/xxh3.pyx          is that hash, with the processor's vector instructions
+  log append  log_propose      core/log/paxos.pyx          gives the entry the next instance, in an ACCEPT frame
+              disk_append      core/log/disk.pyx           adds the frame to the open write group
+              log_drain        core/log/disk.pyx           hands the group out: one write and one sync for all of it
+  acceptor    log_fed          core/log/arrival.pyx        verifies a follower's frames where they were received
+              accept           spec/acceptor.py            is the rule; the build compiles it into acceptor_step
+              log_durable      core/log/events.pyx         releases the ACK once its group is synced
+  commit      replica_deliver  core/replica/batch.pyx      applies what a majority has, and writes the replies
+
+All layers are one C unit, so that the compiler inlines across them. They are included lowest first.
 """
+from libc.stdint cimport int64_t, uint8_t, uint16_t, uint32_t, uint64_t
+from libc.stdio cimport fprintf, snprintf, stderr
+from libc.stdlib cimport abort, calloc, free, qsort, realloc
+from libc.string cimport memchr, memcmp, memcpy, memmove, memset, strlen
+from posix.mman cimport MADV_DONTNEED, MADV_HUGEPAGE, madvise
 
-include "core/layers.pxi"
+include "core/base/all.pxi"
+include "core/codec/all.pxi"
+include "core/log/all.pxi"
+include "core/store/all.pxi"
+include "core/commands/all.pxi"
 include "core/replica/all.pxi"
 include "core/api/all.pxi"
+
+
+cdef class Replica(LogInterface):
+    """One replica of a cell; `_api.Replica` documents its methods."""
+    cdef ReplicaState state
+    cdef object count_receivers  # of set_audience
+    cdef object script_driver    # of _answer_scripts
+
+    def __cinit__(self, config: dict):
+        cdef Settings *s = &self.state.settings
+        self.log = &self.state.log
+        settings_from_config(&s.log, config)
+        s.hash_seed = config.get("hash_seed", s.log.cell_id)
+        s.window = config["window"]
+        s.batch_bytes = config["batch_bytes"]
+        s.value_bytes_max = config["value_bytes_max"]
+        s.wait_master_us = config["wait_master_us"]
+        s.write_timeout_us = config["write_timeout_us"]
+        s.work_max = config.get("work_max", WORK_MAX)
+        s.step_cost_max = config.get("step_cost_max", SCRIPT_COST_MAX)
+        s.busy_us_max = config.get("busy_us_max", 0)
+        s.request_bytes_max = config.get("request_bytes_max", s.value_bytes_max + REQUEST_SLACK)
+        s.client_bytes_max = config.get("client_bytes_max", CLIENT_BYTES_MAX)
+        s.clients_bytes_max = config.get("clients_bytes_max", <uint64_t>INSTANCE_MAX)
+        s.memory_bytes_max = config.get("memory_bytes_max", 0) or <uint64_t>INSTANCE_MAX
+        s.redirect = config["redirect"]
+        s.quorum_reads = config.get("quorum_reads", False)
+        for id, address in enumerate(config["clients"], 1):
+            self.set_address(id, address)
+        self.state.access.users.configured = config.get("login", LOGIN_ANONYMOUS)
+        replica_init(&self.state)
+        eviction_choose(&self.state, config.get("eviction", POLICY_NONE), 0)
+        self.state.clustering.needs_map = config.get("needs_map", False)
+        clustering_review(&self.state)
+        workspace_init(&self.state, config.get("interpreter", {}))
+        self.state.dbs.shared.feed.bytes_max = config.get("feed_bytes", FEED_BYTES)
+        texts_from_config(self.log, config)
+
+    def __dealloc__(self):
+        replica_free(&self.state)
+
+    cdef Client *client(self, uint32_t conn) except NULL:
+        cdef Client *c = clients_get(&self.state.clients, conn)
+        if c == NULL:
+            raise KeyError(conn)
+        return c
+
+    def feed_log(self, data) -> int:
+        consumed = LogInterface.feed_log(self, data)
+        db_give_back(&self.state.dbs.shared)   # a replay has no turns
+        return consumed
+
+    def start(self, uint64_t boot_us, uint64_t wall_ms):
+        replica_clock(&self.state, boot_us, wall_ms)
+        access_load(&self.state)
+        log_start(&self.state.log)
+        self.state.masterless = boot_us
+
+    def clock(self, uint64_t boot_us, uint64_t wall_ms):
+        replica_clock(&self.state, boot_us, wall_ms)
+
+    def turn(self, uint64_t boot_us, uint64_t wall_ms):
+        with nogil:
+            replica_turn(&self.state, boot_us, wall_ms)
+
+    def wakeup(self) -> int:
+        return replica_wakeup(&self.state)
+
+    def open_client(self, uint32_t conn):
+        replica_client_open(&self.state, conn)
+
+    def feed_client(self, uint32_t conn, bytes data):
+        cdef Client *c = self.client(conn)
+        cdef size_t size = len(data)
+        buf_add(&c.input, <const char *>data, size)
+        with nogil:
+            replica_fed(&self.state, c, size)
+
+    def end_client(self, uint32_t conn):
+        self.client(conn)
+        with nogil:
+            replica_client_end(&self.state, conn)
+
+    def close_client(self, uint32_t conn):
+        replica_client_close(&self.state, self.client(conn).id)
+
+    def cut_client(self, uint32_t conn):
+        replica_cut(&self.state, self.client(conn))
+
+    def wants_client(self, uint32_t conn) -> bool:
+        return replica_client_wants(&self.state, self.client(conn).id)
+
+    def is_closing(self, uint32_t conn) -> bool:
+        return replica_client_closing(&self.state, self.client(conn).id)
+
+    def drain_clients(self) -> list:
+        cdef uint32_t conn
+        touched = []
+        while replica_touched_next(&self.state, &conn):
+            touched.append(conn)
+        return touched
+
+    def drain_client(self, uint32_t conn, size_t most=0) -> bytes:
+        cdef const char *data = NULL
+        cdef size_t size
+        if self.client(conn).sending == SENDING_HELD or replica_has_fault(&self.state):
+            return b""
+        size = replica_client_output(&self.state, conn, &data)
+        size = min(size, most) if most else size
+        output = data[:size] if size else b""
+        replica_client_sent(&self.state, conn, size)
+        return output
+
+    def drain_complaints(self) -> list:
+        cdef Buf *noted = &self.state.complaints
+        cdef Complaint complaint
+        complaints = []
+        while buf_size(noted):
+            memcpy(&complaint, noted.data + noted.start, sizeof(Complaint))
+            buf_take(noted, sizeof(Complaint))
+            complaints.append(_api.Complaint(complaint.conn, complaint.what))
+        return complaints
+
+    def drain_calls(self) -> list:
+        cdef Client *c
+        cdef const char *data
+        cdef uint32_t i
+        if tap_has_news(&self.state.tap):
+            return [new_record(_api.Call, (_api.TAPPED, []))]
+        calls = []
+        while not calls and self.state.call_work < self.state.settings.work_max:
+            c = client_pop(&self.state.calls)
+            if c == NULL:
+                break
+            c.lists &= ~IN_CALLS
+            if c.connection == CONNECTION_CALLING:
+                self.state.call_work += WORK_CALL
+                data = c.input.data + c.input.start
+                arguments = [resp_arg(&c.parser, data, i)[:c.parser.args[i].size] for i in range(c.parser.argc)]
+                calls.append(new_record(_api.Call, (c.id, arguments)))
+            client_unref(c)
+        return calls
+
+    def answer(self, uint32_t conn, bytes reply, bint close=False, bint refused=False):
+        replica_answer_call(&self.state, self.client(conn), reply, len(reply), close, refused)
+
+    def set_client(self, uint32_t conn, int resp, bint redirect, bint readonly=False):
+        cdef Client *c = self.client(conn)
+        c.resp = resp
+        c.redirect = redirect
+        c.readonly = readonly
+
+    def set_login(self, uint32_t conn, uint64_t login, bint packs=False):
+        cdef Client *c = self.client(conn)
+        c.packs = packs
+        access_log_in(&self.state, c, login, STRANGER_US)
+
+    def watch_changes(self, uint32_t conn, query):
+        cdef bytes pattern = query.pattern
+        cdef Watcher *w = watchers_add(&self.state, self.client(conn))
+        w.history, w.position.instance, w.position.number = query.history, query.instance, query.number
+        w.most, w.block_us = query.most, query.block_us
+        if pattern is not None:
+            w.pattern_size = len(pattern)
+            w.has_pattern = glob_read(&w.glob, pattern, w.pattern_size)
+
+    def listen_to_changes(self, bint is_heard):
+        feed_listen(&self.state.dbs.shared.feed, is_heard)
+
+    def drain_changes(self, size_t most) -> list:
+        cdef const Change *c
+        changes = []
+        while <size_t>len(changes) < most:
+            c = feed_next_unheard(&self.state.dbs.shared.feed)
+            if c == NULL:
+                break
+            key = change_key(c)[:c.key_size]
+            changes.append(_api.Change(c.after.instance, c.after.number, c.event, c.database, key, c.version))
+        return changes
+
+    def users(self) -> bytes:
+        cdef const Buf *table = &self.state.access.users.table
+        return table.data[:buf_size(table)] if buf_size(table) else b""
+
+    def users_revision(self) -> int:
+        return users_revision(self.state.access.users.table.data, buf_size(&self.state.access.users.table))
+
+    def drain_denials(self) -> list:
+        cdef Buf *noted = &self.state.access.denials
+        cdef Denial one
+        denials = []
+        while buf_size(noted):
+            memcpy(&one, noted.data + noted.start, sizeof(Denial))
+            buf_take(noted, sizeof(Denial))
+            denials.append(_api.Denial(
+                one.conn, one.user, one.reason, one.command.decode("latin-1"), one.key[:one.key_size], one.database,
+                one.in_multi, self.state.now - one.at, one.in_script))
+        return denials
+
+    def mute_client(self, uint32_t conn, int how):
+        replica_mute(&self.state, self.client(conn), how)
+
+    def push(self, uint32_t conn, bytes data not None) -> int:
+        cdef Client *c = self.client(conn)
+        if len(data) > PUSH_BYTES_LONG and self.state.clients_bytes > self.state.settings.clients_bytes_max:
+            replica_cut(&self.state, c)
+        return replica_push(&self.state, c, data, len(data))
+
+    def mark_client(self, uint32_t conn, uint8_t marks):
+        cdef Client *c = self.client(conn)
+        c.marks = marks & ~MARK_CACHING
+        if marks & MARK_CACHING or not marks & MARK_TRACKED:
+            c.caching = CACHING_NEXT if marks & MARK_CACHING else CACHING_NONE
+
+    def is_caching(self, uint32_t conn) -> bool:
+        return self.client(conn).caching == CACHING_NEXT
+
+    def set_audience(self, count, bint is_here):
+        self.count_receivers = count
+        self.state.pushes.count_receivers = NULL if count is None else <void *>count
+        self.state.pushes.has_subscribers = is_here
+
+    def _answer_scripts(self, answer not None):
+        self.script_driver = answer
+        self.state.scripts.driver = <void *>answer
+
+    def _is_muted(self, uint32_t conn) -> bool:
+        return self.client(conn).hearing != HEARING_ALL
+
+    def _watched_keys(self, uint32_t conn) -> int:
+        return self.client(conn).queue.watching
+
+    def announce_commits(self, bint is_on):
+        self.state.pushes.announces = is_on
+
+    def has_notices(self) -> bool:
+        return replica_has_notices(&self.state)
+
+    def drain_notices(self) -> list:
+        cdef Buf *noted = &self.state.pushes.notices
+        cdef const char *key
+        cdef Notice one
+        pushes_take_changes(&self.state, NOBODY_ID)
+        notices = []
+        while buf_size(noted) and len(notices) < NOTICES_MAX:
+            memcpy(&one, noted.data + noted.start, sizeof(Notice))
+            key = noted.data + noted.start + sizeof(Notice)
+            notices.append(new_record(_api.Notice, (
+                one.kind, one.conn, one.detail, one.database, key[:one.key_size],
+                (key + one.key_size)[:one.data_size])))
+            buf_take(noted, sizeof(Notice) + one.key_size + one.data_size)
+        buf_rest(noted, MESSAGES_BYTES)
+        return notices
+
+    def omitted_bytes(self, uint32_t conn) -> int:
+        return self.client(conn).omitted
+
+    def select_client(self, uint32_t conn, uint32_t database):
+        self.client(conn).database = database % DATABASES_MAX
+
+    def client_seen(self, uint32_t conn):
+        cdef Client *c = self.client(conn)
+        queued = c.queue.counts[1] if transaction_queues(c) else -1
+        fields = resp_command_name(c.request.command), self.state.now - c.active_at, c.database, queued
+        return new_record(_api.ClientInfo, fields)
+
+    def set_address(self, uint32_t id, str address):
+        cdef bytes text = address.encode()[:sizeof(self.state.addresses[0]) - 1]
+        if not 1 <= id <= REPLICAS_MAX:
+            raise IndexError("no such replica")
+        memcpy(self.state.addresses[id], <const char *>text, len(text) + 1)
+
+    def limit_idle(self, uint64_t us):
+        self.state.idle_us = us
+        self.state.idle_at = self.state.now
+
+    def limit_encodings(self, dict limits not None):
+        limit_encodings(limits)
+
+    def choose_eviction(self, uint32_t policy, uint64_t revision):
+        eviction_choose(&self.state, policy, revision)
+
+    def limit_memory(self, uint64_t size):
+        self.state.settings.memory_bytes_max = size or <uint64_t>INSTANCE_MAX
+
+    def explain_outage(self, bytes error not None):
+        if len(error) >= OUTAGE_BYTES_MAX:
+            raise ValueError("the error is too long")
+        memcpy(self.state.outage, <const char *>error, len(error) + 1)
+
+    def refuse_requests(self):
+        self.state.stopping = True
+        client_pause_begin(&self.state, PAUSE_NONE)
+        log_retire(&self.state.log)
+
+    def tap_all(self, bint on):
+        self.state.tap.shows_all = on
+        tap_arm(&self.state.tap)
+
+    def tap_client(self, uint32_t conn, bint on):
+        tap_mark(&self.state.tap, self.client(conn), on)
+
+    def drain_tap(self) -> list:
+        return tap_drain_shown(&self.state.tap.shown)
+
+    def time_requests(self, uint64_t period_us, uint64_t slow_us):
+        self.state.tap.period_us = period_us
+        self.state.tap.slow_us = slow_us
+        tap_begin_period(&self.state)
+
+    def drain_timed(self) -> list:
+        tap_settle(&self.state)
+        return tap_drain_timed(&self.state.tap.timed)
+
+    def pause_clients(self, uint8_t mode):
+        client_pause_begin(&self.state, mode)
+
+    def limit_clients(self, uint64_t each, uint64_t all):
+        self.state.settings.client_bytes_max = each
+        self.state.settings.clients_bytes_max = all
+
+    def client_buffers(self, uint32_t conn):
+        return client_buffers(self.client(conn))
+
+    def postponed(self) -> list:
+        cdef Clients *clients = &self.state.clients
+        return [id for id in range(clients.capacity) if client_is_postponed(clients.items[id])]
+
+    def blocked(self) -> list:
+        cdef Waiter *w = <Waiter *>self.state.waiters.all.next.owner
+        conns = []
+        while w != NULL:
+            if w.is_blocked:
+                conns.append(w.client.id)
+            w = <Waiter *>w.listed.next.owner
+        return conns
+
+    def waiting(self):
+        cdef Waiters *all = &self.state.waiters
+        return new_record(_api.Waiting, (all.blocked, deadlines_count(all), all.own_keys))
+
+    def unblock_client(self, uint32_t conn, int how) -> bool:
+        return blocking_unblock(&self.state, self.client(conn), how)
+
+    def backlog(self):
+        cdef Backlog backlog = replica_backlog(&self.state)
+        return new_record(_api.Backlog, (backlog.taken, backlog.unsent))
+
+    def memory(self) -> dict:
+        cdef ReplicaState *replica = &self.state
+        cdef uint64_t used = replica_memory_used(replica), limit = replica.settings.memory_bytes_max
+        return {
+            "used": used,
+            "peak": u64_max(replica.memory_peak, used),
+            "store": replica.dbs.shared.memory,
+            "entries": replica.dbs.shared.memory - db_tables_memory(&replica.dbs),
+            "stored": db_stored(&replica.dbs),
+            "log": log_memory(&replica.log),
+            "clients": replica.clients_bytes,
+            "limit": limit if limit < <uint64_t>INSTANCE_MAX else 0,
+            "uses": uses_memory(&replica.dbs.uses),
+            "refused": replica.refused_memory,
+        }
+
+    def weighed(self):
+        return self.state.dbs.shared.memory, db_all_weighed(&self.state.dbs)
+
+    def counts(self) -> dict:
+        cdef ReplicaState *replica = &self.state
+        cdef Counts *n = &replica.counts
+        cdef uint16_t i
+        calls, rejected, failed = {}, {}, {}
+        for i in range(RESP_ROWS + 1):
+            if n.calls[i]:
+                calls[resp_command_name(i)] = n.calls[i]
+            if n.rejected[i]:
+                rejected[resp_command_name(i)] = n.rejected[i]
+            if n.failed[i]:
+                failed[resp_command_name(i)] = n.failed[i]
+        return {
+            "requests": n.requests,
+            "requests_per_s": n.rate,
+            "calls": calls,
+            "rejected": rejected,
+            "failed": failed,
+            "errors": {COUNTED_ERRORS[i].decode(): n.errors[i] for i in range(ERROR_CODES) if n.errors[i]},
+            "hits": replica.dbs.shared.hits,
+            "misses": replica.dbs.shared.misses,
+            "changes": replica.dbs.shared.changes,
+            "expired": n.expired,
+            "expired_fields": replica.dbs.shared.fields_gone,
+            "evicted": replica.dbs.shared.evicted,
+            "bytes_in": n.bytes_in,
+            "bytes_out": n.bytes_out,
+        }
+
+    def close_peer(self, uint32_t peer, uint32_t channel):
+        self.check(peer, channel)
+        replica_peer_close(&self.state, peer, channel)
+
+    def status(self) -> dict:
+        cdef ReplicaState *replica = &self.state
+        cdef LogStatus seen
+        cdef bint serving = replica_serving(replica)
+        cdef uint32_t me = replica.settings.log.replica, id
+        log_status(&replica.log, &seen)
+        ids = range(1, log_replicas(&replica.log) + 1)
+        databases = {number: new_record(_api.DatabaseSize, size) for number, size in db_sizes(&replica.dbs).items()}
+        timed_hashes = {}
+        for number in databases:
+            timed_hashes[number] = replica.dbs.of[<uint32_t>number].by_field.sum.count
+        peers = [id for id in ids if serving and id != me and seen.named[id]]
+        return {
+            "role": "master" if serving else "candidate" if log_candidate(&replica.log) else "replica",
+            "serving": bool(serving),
+            "master": log_master(&replica.log),
+            "last_master": replica.last_master,
+            "sequence_number": seen.number,
+            "epoch": replica.dbs.shared.epoch,
+            "instance_committed": seen.chosen,
+            "instance_applied": log_applied(&replica.log),
+            "lease_us_left": log_lease_left(&replica.log),
+            "granted_us": seen.granted_us,
+            "voting": bool(seen.voting),
+            "caught_up": bool(seen.caught_up),
+            "instances_behind": seen.behind,
+            "incarnation": seen.incarnation,
+            "quorum": log_quorum(&replica.log),
+            "heard": [id for id in ids if seen.heard[id]],
+            "lagging": [id for id in ids if seen.heard[id] and seen.lags[id]],
+            "followers": {id: new_record(_api.Follower, (seen.acked[id], seen.silent_us[id])) for id in peers},
+            "linked": [id for id in ids if seen.linked[id]],
+            "databases": databases,
+            "timed_hashes": timed_hashes,
+            "keys": sum([keys for keys, _ in databases.values()]),
+            "keys_expiring": sum([expiring for _, expiring in databases.values()]),
+            "sessions": db_size(replica.dbs.of[SESSIONS_AT]),
+            "state_sum": db_state_sum(&replica.dbs),
+            "operations": replica.operations,
+            "apply_work": replica.dbs.handled,
+            "reads": replica.reads,
+            "follower_reads": replica.follower_reads,
+            "sub_lease_us_left": seen.sub_lease_us_left,
+            "holders": [id for id in ids if seen.holders >> id & 1],
+            "clients": replica.clients_count,
+            "log_position": seen.position,
+            "log_begins": log_compacted(&replica.log),
+            "snapshot_kept_percent": db_kept_percent(&replica.dbs, eviction_snapshot_bytes(replica)),
+            "disk_full": bool(seen.disk_full),
+            "time_ms": replica.time_ms,
+            "promised": seen.promised,
+            "elections": replica.elections,
+            "long_steps": replica.long_steps.count,
+            "clock_refused_ms": replica.clock.refused_ms,
+            "disk_stalled_ms": seen.disk_stalled_us // 1000,
+            "disk_sync_us": seen.disk_sync_us,
+        }
+
+    def effort(self):
+        return new_record(_api.Effort, (self.state.effort, self.state.heaviest))
+
+    def glance(self):
+        cdef Log *log = &self.state.log
+        return new_record(_api.Progress, (
+            log_applied(log), log_chosen(log), log_promised(log), self.state.dbs.shared.epoch,
+            db_state_sum(&self.state.dbs), bool(replica_serving(&self.state)), log_lease_left(log),
+        ))
+
+    def work(self):
+        cdef Work *work = &self.state.dbs.shared.work
+        fields = self.state.operations, work.added, work.moved, work.swept, work.removed, work.bytes
+        return new_record(_api.StoreWork, fields)
+
+    def begin_snapshot(self):
+        cdef ReplicaState *state = &self.state
+        if not db_begin_snapshot(&state.dbs):
+            return None
+        return _api.SnapshotHandle(
+            log_applied(&state.log), log_hash(&state.log), state.time_ms, state.dbs.shared.epoch, state.opened,
+            db_entries(&state.dbs), db_state_sum(&state.dbs),
+        )
+
+    def step_snapshot(self):
+        return new_record(_api.SnapshotStep, db_next_chunk(&self.state.dbs))
+
+    def end_snapshot(self):
+        if not cluster_is_copying(&self.state.dbs.shared.cluster):
+            db_end_snapshot(&self.state.dbs)
+
+    def _cluster_state(self):
+        return cluster_state(&self.state)
+
+    def _cluster_map(self) -> bytes:
+        cdef const Buf *map = &self.state.dbs.shared.cluster.map
+        return map.data[:map.end] if map.end else b""
+
+    def _propose_steps(self, bytes steps not None):
+        if not clustering_propose(&self.state, steps, len(steps)):
+            raise ValueError("these are no steps")
+
+    def _hold_writes(self, bint is_on):
+        self.state.clustering.holds_writes = is_on and replica_serving(&self.state)
+        clustering_review(&self.state)
+
+    def _begin_export(self, bytes slots not None, uint64_t bytes_max) -> bool:
+        if len(slots) != SLOTS_OF_CLUSTER:
+            raise ValueError("there must be a byte for each slot")
+        return bool(db_begin_export(&self.state.dbs, slots, bytes_max))
+
+    def _step_export(self):
+        return new_record(_api.SnapshotStep, cluster_step_export(&self.state.dbs))
+
+    def _take_writes(self, uint64_t bytes_max) -> bytes:
+        return cluster_take_writes(self.state.dbs.shared.cluster.export, bytes_max)
+
+    def _end_export(self):
+        db_end_copy(&self.state.dbs)
+        cluster_drop_export(&self.state.dbs.shared.cluster)
+
+    def _foreign_keys(self, uint32_t database, uint64_t cursor) -> tuple:
+        return cluster_foreign_keys(self.state.dbs.of[database % DATABASES_MAX], cursor)
+
+    def _publish(self, bytes channel not None, bytes message not None):
+        cluster_publish(&self.state, channel, message)
+
+    def newest(self) -> int:
+        return log_newest(&self.state.log) or self.state.opened
+
+    def load_snapshot(self, uint64_t instance, uint64_t time_ms, uint64_t epoch, uint64_t opened):
+        self.state.loaded = instance
+        feed_begin_entry(&self.state.dbs.shared.feed, instance)
+        self.state.time_ms = self.state.dbs.shared.time_ms = time_ms
+        self.state.dbs.shared.epoch = epoch
+        self.state.opened = opened
+
+    def feed_snapshot(self, int section, int version, uint32_t database, uint32_t count, bytes chunk) -> bool:
+        cdef const char *data = chunk
+        cdef size_t size = len(chunk)
+        cdef bint whole
+        with nogil:
+            whole = db_load_chunk(&self.state.dbs, section, version, database, data, size, count)
+        clustering_review(&self.state)
+        return bool(whole)
+
+    def get(self, bytes key, uint32_t database=0):
+        cdef Store *s = self.state.dbs.of[database % STORES_MAX]
+        cdef Entry *entry = slot_entry(db_slot_of(s, key, len(key), db_hash(s, key, len(key)))[0])
+        return None if entry == NULL or db_hidden(s, entry) else db_value(entry)[:entry.value_size]
+
+    def fault(self):
+        fault = db_fault(&self.state.dbs)
+        return None if fault is None else new_record(_api.MemoryFault, fault)
+
+    def checks(self) -> dict:
+        cdef Comparing *c = &self.state.comparing
+        return {
+            "sweeps": c.scrubber.sweeps,
+            "entries": c.scrubber.entries,
+            "compared": c.equal,
+            "doubted": c.diverged,
+            "same_us": c.same_at,
+        }
+
+    def flip(self, uint32_t database, uint64_t place, uint64_t bit):
+        cdef Entry *entry = db_flip(self.state.dbs.of[database % STORES_MAX], place, bit)
+        return None if entry == NULL else (db_key(entry)[:db_key_size(entry)], db_deadline_of(entry))
+
+    def flip_fact(self, uint32_t database, uint64_t place, uint64_t bit):
+        cdef Entry *entry = db_flip_fact(self.state.dbs.of[database % STORES_MAX], place, bit)
+        return None if entry == NULL else db_key(entry)[:db_key_size(entry)]
+
+    def flip_sum(self, uint32_t database, int bit):
+        self.state.dbs.of[database % STORES_MAX].state_sum ^= <uint64_t>1 << bit
+        self.state.dbs.shared.flipped = True
+
+    def pretend_deposed(self):
+        log_pretend_deposed(self.log)
+
+    def applied(self) -> list:
+        cdef ReplicaState *state = &self.state
+        cdef uint64_t at = u64_max(
+            state.applied_taken, state.applied_count - APPLIED_MAX if state.applied_count > APPLIED_MAX else 0)
+        applied = []
+        while at < state.applied_count:
+            applied.append((state.applied_log[at % APPLIED_MAX].instance, state.applied_log[at % APPLIED_MAX].checksum))
+            at += 1
+        state.applied_taken = at
+        return applied
+
+
+cdef ReplicaState *state_of(object replica) except NULL:
+    return &(<Replica?>replica).state
+
+
+cdef str resp_command_name(uint16_t command):
+    cdef RespName *name
+    if not command:
+        return ""
+    name = &resp_commands[command - 1].name
+    return (<char *>name)[:sizeof(RespName)].rstrip(b"\0").lower().decode()

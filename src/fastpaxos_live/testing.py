@@ -49,7 +49,7 @@ def wait_until(condition: Callable[[], T], what: str, timeout: float = WAIT_S) -
     """
     deadline = time.monotonic() + timeout
     while True:
-        last_error = ""
+        last_error, begun = "", time.thread_time()
         try:
             if value := condition():
                 return value
@@ -57,7 +57,8 @@ def wait_until(condition: Callable[[], T], what: str, timeout: float = WAIT_S) -
             last_error = f" (last: {error})"
         if time.monotonic() > deadline:
             raise AssertionError(f"waited {timeout:g} s for {what}{last_error}")
-        time.sleep(0.02)
+        # An expensive condition is polled less often: it would take the processor from what it waits for.
+        time.sleep(min(max(0.02, 8 * (time.thread_time() - begun)), 0.1))
 
 
 def free_ports(count: int, offsets: Sequence[int] = (0,)) -> list[int]:

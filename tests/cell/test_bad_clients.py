@@ -103,7 +103,7 @@ HOSTILE = [
 ]
 
 
-@pytest.mark.sample(1)
+@pytest.mark.long(but=1)
 @pytest.mark.parametrize("where", ["master", "follower"])
 def test_each_hostile_request_gets_one_answer(cell: Cell, port: int, where: str) -> None:
     follower = next(i for i in cell.ids if cell.ports[i] != port)
@@ -196,7 +196,7 @@ def pipeline_without_reading(connection: Connection, requests: bytes) -> int:
     return taken
 
 
-@pytest.mark.sample(1)
+@pytest.mark.long(but=1)
 @pytest.mark.parametrize("where", ["master", "follower"])
 def test_a_client_that_never_reads_its_replies(cell: Cell, port: int, where: str) -> None:
     follower = next(i for i in cell.ids if cell.ports[i] != port)

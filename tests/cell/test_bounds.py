@@ -88,7 +88,7 @@ def test_memory_of_many_requests_goes_back(cell: Cell, me: int) -> None:
     wait_until(lambda: cell.memory(me) < before + 20 * MIB, "their memory is back")
 
 
-@pytest.mark.sample(1)
+@pytest.mark.long(but=1)
 @pytest.mark.parametrize("cell", ["cython"], indirect=True)  # as above
 def test_memory_of_large_requests_goes_back(cell: Cell, me: int) -> None:
     for before, after in grown(cell, me, 24, 4 * MIB):

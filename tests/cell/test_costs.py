@@ -30,7 +30,7 @@ def longest_turn(case: Case) -> float:
     return max(seconds, refusal)
 
 
-@pytest.mark.long(60)
+@pytest.mark.long(only=60)
 @pytest.mark.parametrize("case", list(cases()), ids=Case.name)
 def test_the_largest_accepted_request_is_shorter_than_the_election_timeout(case: Case) -> None:
     # A wrong estimate is slow each time, and a busy machine only now and then.
@@ -38,6 +38,7 @@ def test_the_largest_accepted_request_is_shorter_than_the_election_timeout(case:
 
 
 @pytest.mark.long
+@pytest.mark.timed
 def test_the_master_stays(tmp_path: Path) -> None:
     keys = [b"%d" % number for number in range(REQUEST_KEYS_MAX)]
     with Cell(tmp_path, 3) as cell:

@@ -193,24 +193,20 @@ def run_rounds(
         pytest.param("python", {"master": 2, "all": 1, "follower": 1}, marks=pytest.mark.long),
     ],
 )
-def test_nothing_acknowledged_is_lost(tmp_path: Path, core: str, kinds: dict[str, int]) -> None:
-    seed = random.SystemRandom().getrandbits(32)
-    print(f"seed {seed}")
+def test_nothing_acknowledged_is_lost(tmp_path: Path, core: str, kinds: dict[str, int], fresh_seed: int) -> None:
     rounds = [kind for kind, count in kinds.items() for _ in range(count)]
-    random.Random(seed).shuffle(rounds)
+    random.Random(fresh_seed).shuffle(rounds)
     with Cell(tmp_path, core=core) as cell:
-        run_rounds(cell, rounds, seed)
+        run_rounds(cell, rounds, fresh_seed)
 
 
 @pytest.mark.long
-def test_nothing_is_lost_while_snapshots_replace_the_log(tmp_path: Path) -> None:
+def test_nothing_is_lost_while_snapshots_replace_the_log(tmp_path: Path, fresh_seed: int) -> None:
     """All replicas are killed at once, after a snapshot of each, and often in the middle of the next one."""
-    seed = random.SystemRandom().getrandbits(32)
-    print(f"seed {seed}")
     # With that many, a snapshot is still under way when the writers have begun.
     keys = [b"before:%d" % number for number in range(100_000)]
     with Cell(tmp_path, limits={"segment_bytes": 1 << 17, "snapshot_s": 1}) as cell:
         with cell.client(cell.master()) as client:
             client.mset({key: value_of(key) for key in keys})
-        run_rounds(cell, ["all"] * ROUNDS, seed, [Record(acknowledged=set(keys))], take_snapshots)
+        run_rounds(cell, ["all"] * ROUNDS, fresh_seed, [Record(acknowledged=set(keys))], take_snapshots)
         assert all(cell.info(i)["instance_compacted"] for i in cell.ids)

@@ -9,7 +9,6 @@ from pathlib import Path
 
 import pytest
 from bench.systems.disks import Call, Disks, Fault
-from tests.kit import quick_and_long
 
 from fastpaxos_live.testing import Cell, wait_until
 
@@ -53,7 +52,7 @@ def write_and_restart(cell: Cell, check: Callable[[], None]) -> None:
 
 @pytest.mark.long
 @pytest.mark.parametrize(("fsync", "direct"), [("always", True), ("never", False)])
-@quick_and_long("replicas", 1, 3)
+@pytest.mark.parametrize("replicas", [1, pytest.param(3, marks=pytest.mark.long)])
 def test_only_synced_groups_use_direct_io(tmp_path: Path, fsync: str, direct: bool, replicas: int) -> None:
     with Cell(tmp_path, replicas, fsync=fsync, limits={"segment_bytes": SEGMENT_BYTES}) as cell:
 

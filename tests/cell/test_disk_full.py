@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 import redis
 from bench.systems.disks import NEW_LOGS, Call, Disks, Fault
-from tests.kit import CORES, PATIENT, quick_and_long
+from tests.kit import CORES, PATIENT
 
 from fastpaxos_live.testing import Cell, Connection, request, wait_until
 
@@ -139,7 +139,7 @@ def idle_sockets(stack: contextlib.ExitStack, port: int) -> None:
             sock.connect(("127.0.0.1", port))
 
 
-@quick_and_long("replicas", 1, 3)
+@pytest.mark.parametrize("replicas", [1, pytest.param(3, marks=pytest.mark.long)])
 def test_no_descriptor_left(tmp_path: Path, core: str, replicas: int) -> None:
     """The log continues from file to file, and connected clients are served."""
     with Cell(tmp_path, replicas, core=core, limits={"segment_bytes": SEGMENT_BYTES}) as cell:

@@ -95,7 +95,7 @@ def test_up_restarts_replicas_although_its_output_is_not_read(tmp_path: Path) ->
             os.close(writer)
 
 
-@pytest.mark.sample(1)
+@pytest.mark.long(but=1)
 @pytest.mark.parametrize("number", [signal.SIGHUP, signal.SIGUSR1, signal.SIGUSR2], ids=lambda number: number.name)
 def test_a_replica_survives_a_request_to_reload(trio: Cell, number: signal.Signals) -> None:
     master = trio.master()

@@ -69,7 +69,7 @@ def save(cell: Cell, i: int) -> str:
         return str(client.info()["rdb_last_bgsave_status"])
 
 
-@pytest.mark.sample(1)
+@pytest.mark.long(but=1)
 @pytest.mark.parametrize(
     ("error", "calls"),
     [(errno.EIO, [Call.WRITE, Call.SYNC, Call.READ]), (errno.ENOSPC, [Call.WRITE, Call.SYNC])],

@@ -88,7 +88,7 @@ def test_clients_of_followers_get_no_error_and_each_write_counts_once(tmp_path, 
             assert client.lrange("scripted", 0, -1) == [b"%d" % n for n in range(clients.done["script"])]
 
 
-@pytest.mark.sample(1)
+@pytest.mark.long(but=1)
 @pytest.mark.parametrize("tls", [False, True])
 def test_the_token_ends_the_lease_and_the_watcher_exits(tmp_path, tls):
     with Cell(tmp_path, lease=LONG_LEASE, tls=tls) as cell:

@@ -48,7 +48,7 @@ def held_ids(cell: Cell, held: str) -> list[int]:
     }[held]
 
 
-@pytest.mark.sample(1)
+@pytest.mark.long(but=1)
 @pytest.mark.parametrize("held", ["followers", "master and follower"])
 def test_no_write_is_answered_while_two_of_three_disks_are_held(cell: Cell, disks: Disks, held: str) -> None:
     ids = held_ids(cell, held)

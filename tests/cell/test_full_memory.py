@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 import redis
-from tests.kit import CORES, PATIENT, quick_and_long
+from tests.kit import CORES, PATIENT
 
 from fastpaxos_live.client import Client
 from fastpaxos_live.spec.limits import GROWN_SHARE
@@ -69,7 +69,7 @@ def test_a_full_memory(tmp_path: Path, core: str) -> None:
             assert client.set("more", "1")
 
 
-@quick_and_long("replicas", 1, 3)
+@pytest.mark.parametrize("replicas", [1, pytest.param(3, marks=pytest.mark.long)])
 def test_clients_with_sessions_can_free_memory(tmp_path: Path, core: str, replicas: int) -> None:
     with Cell(tmp_path, replicas, core=core, limits={"memory_bytes_max": LIMIT}) as cell:
         cell.wait_ready()

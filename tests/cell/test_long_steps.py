@@ -37,6 +37,7 @@ def count_until(cell, id, done, counts):
             assert connection.ask(b"EXISTS", b"n") == b":1"
 
 
+@pytest.mark.timed
 def test_the_master_stays(cell):
     master, done, counts, sizes = cell.master(), Event(), [], [24] * len(LARGEST)
     accepted = set()

@@ -17,6 +17,7 @@ from fastpaxos_live.testing import HOST, LONG_LEASE, wait_until
 
 
 @pytest.mark.long
+@pytest.mark.timed
 def test_the_master_stays_under_load(tmp_path: Path) -> None:
     sizes = Sizes(clients=10, mget_mib=4, seconds=2.0, due=20_000, flushed=30_000)
     run = Run(tmp_path, sizes, lease=LONG_LEASE).run()
@@ -28,6 +29,7 @@ def test_the_master_stays_under_load(tmp_path: Path) -> None:
 
 
 @pytest.mark.long
+@pytest.mark.timed
 @pytest.mark.parametrize("in_phase", [True, False])
 def test_a_pause_of_the_master_is_seen(tmp_path: Path, in_phase: bool) -> None:
     run = Run(tmp_path, Sizes(), lease=LONG_LEASE)
@@ -45,6 +47,7 @@ def test_a_pause_of_the_master_is_seen(tmp_path: Path, in_phase: bool) -> None:
 
 
 @pytest.mark.long
+@pytest.mark.timed
 def test_a_mastership_that_follows_another_at_the_same_replica_is_seen(tmp_path: Path) -> None:
     run = Run(tmp_path, Sizes(), lease={"replica_ms": 1000, "master_ms": 900})
 

@@ -3,13 +3,12 @@
 import json
 import re
 import signal
-import tarfile
 from collections.abc import Callable
 from pathlib import Path
 
 import pytest
 import redis
-from tests.compat.recorded import FOLDER
+from tests.compat.recorded import FOLDER, unpack
 from tests.kit import CORES
 from tests.kit.programs import command
 from tests.kit.terminal import Terminal
@@ -154,8 +153,7 @@ def test_an_operator_grows_repairs_and_shrinks_a_cell(tmp_path: Path, member: Me
 
 @pytest.mark.long
 def test_wrong_requests_change_nothing_and_an_old_cell_needs_its_upgrade(tmp_path: Path, member: Member) -> None:
-    with tarfile.open(FOLDER / "11d03f4/stored.tar.xz") as archive:
-        archive.extractall(tmp_path, filter="tar")
+    unpack(FOLDER / "11d03f4", tmp_path)
     with Cell(tmp_path / "three", lease=LONG_LEASE) as cell:
         assert "upgrade finish" in member("remove", at(cell, 1), "r2", "r3", code=1)
         assert "upgrade finish" in member("transfer", at(cell, 1), code=1)

@@ -47,7 +47,7 @@ def flip(pid: int, core: str, in_key: bool) -> None:
     assert changed
 
 
-@pytest.mark.sample(1)
+@pytest.mark.long(but=1)
 @pytest.mark.parametrize("core, in_key", [("cython", False), ("cython", True), ("python", False)])
 def test_no_client_sees_a_bit_that_changed(tmp_path: Path, core: str, in_key: bool) -> None:
     with Cell(tmp_path, core=core, lease=PATIENT) as cell:

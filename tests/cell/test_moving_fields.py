@@ -36,7 +36,7 @@ def state(ask):
     return {key: fields(key) for key in ask("KEYS", "*")}
 
 
-@pytest.mark.sample(2)
+@pytest.mark.long(but=2)
 @pytest.mark.parametrize("format", ["json", "resp", "rdb", "rdb-valkey", "backup", "pieces"])
 def test_out_and_in_again(port, capsysbinary, tmp_path, monkeypatch, format):  # noqa: F811
     ask, cell, file = asker(port), f"{HOST}:{port}", tmp_path / "keys"

@@ -7,6 +7,7 @@ from tests.cell.pauses import SCRIPT, Options, run
 
 
 @pytest.mark.long
+@pytest.mark.timed
 def test_pauses(tmp_path: Path) -> None:
     found = run(Options(), tmp_path)
     assert found["violations"] == {}, found["examples"]

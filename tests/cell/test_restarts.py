@@ -261,7 +261,7 @@ def test_each_change_has_one_line_at_each_replica(tmp_path: Path, end: str) -> N
         assert [len(lines(cell.log(i), "level raised")) for i in cell.ids] == [1, 1, 1]
 
 
-@pytest.mark.sample(1)
+@pytest.mark.long(but=1)
 @pytest.mark.parametrize(("arguments", "said"), [
     (["--log-format=json", "--nonsense"], "No such option"),
     (["--name", "r1", "--config", "no\nfile", "--log-format", "JSON"], "no"),

@@ -141,7 +141,7 @@ def test_a_cell_without_a_secret_works_and_says_so_and_may_be_given_one(tmp_path
             assert {int(client.get(f"key {number}")) for number in range(100)} == set(range(100))
 
 
-@pytest.mark.sample(1)
+@pytest.mark.long(but=1)
 @pytest.mark.parametrize("trouble", ["missing", "mode", "size"])
 def test_a_replica_does_not_start_without_its_secret(tmp_path: Path, trouble: str) -> None:
     with Cell(tmp_path, replicas=1) as cell:

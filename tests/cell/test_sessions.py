@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 import redis
-from tests.kit import quick_and_long, sampling
+from tests.kit import sampling
 
 from fastpaxos_live.client import AsyncClient, Client
 from fastpaxos_live.testing import HOST, Cell, wait_until
@@ -105,7 +105,7 @@ def test_counters_that_are_incremented_through_all_faults(tmp_path: Path) -> Non
         assert cell.info(1)["sessions"] > 0
 
 
-@quick_and_long("replicas", 1, 3)
+@pytest.mark.parametrize("replicas", [1, pytest.param(3, marks=pytest.mark.long)])
 def test_sessions_survive_in_snapshots(tmp_path: Path, replicas: int) -> None:
     with Cell(tmp_path, replicas) as cell:
         with cell.client(cell.master()) as client:

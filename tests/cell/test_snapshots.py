@@ -8,7 +8,6 @@ from threading import Event, Thread
 
 import pytest
 from bench.systems.disks import FOREVER_MS, SNAPSHOTS, Call, Disks, Fault
-from tests.kit import quick_and_long
 
 from fastpaxos_live.cli.application import run
 from fastpaxos_live.disk.files import OBSOLETE, UNFINISHED
@@ -39,7 +38,7 @@ def fill(cell: Cell, mark: bytes) -> None:
         client.mset({b"key %d" % key: mark + VALUE for key in range(begin, begin + 500)})
 
 
-@quick_and_long("replicas", 1, 3)
+@pytest.mark.parametrize("replicas", [1, pytest.param(3, marks=pytest.mark.long)])
 def test_a_start_uses_the_snapshot_and_the_log_after_it(tmp_path: Path, replicas: int) -> None:
     with Cell(tmp_path, replicas) as cell:
         cell.wait_ready()
@@ -108,7 +107,7 @@ def test_replicas_take_turns(tmp_path: Path, core: str) -> None:
         wait_until(lambda: all(cell.info(i)["rdb_saves"] for i in others), "snapshots of the others")
 
 
-@quick_and_long("replicas", 1, 3)
+@pytest.mark.parametrize("replicas", [1, pytest.param(3, marks=pytest.mark.long)])
 def test_a_snapshot_that_is_cancelled_leaves_nothing(tmp_path: Path, replicas: int) -> None:
     disks = Disks(tmp_path, replicas)
     with Cell(tmp_path / "cell", replicas, env=disks.env) as cell:

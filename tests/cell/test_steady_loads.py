@@ -250,7 +250,7 @@ def test_all_write_commands_in_turn(tmp_path: Path) -> None:
     observe(tmp_path, [*LOADS], [100_000] * 10 + [MIB] * 2, rounds=len(LOADS))
 
 
-@pytest.mark.long(2)
+@pytest.mark.long(only=2)
 @pytest.mark.parametrize("name", LOADS)
 def test_one_write_command(tmp_path: Path, name: str) -> None:
     observe(tmp_path, [name], [100_000] * 100 + [4 * MIB] * 2, rounds=30)

@@ -106,7 +106,7 @@ def test_followers_of_the_last_release_learn_each_outcome(tmp_path: Path) -> Non
         assert int(cell.client(master).get("n")) == replies[b":"]
 
 
-@pytest.mark.sample(1)
+@pytest.mark.long(but=1)
 @pytest.mark.parametrize("core", CORES)
 def test_requests_in_the_kernel_are_answered(tmp_path: Path, core: str) -> None:
     """Also those of connections that were not accepted yet."""

@@ -197,7 +197,7 @@ STEPS = ["write", "write_replica", "write_replica", "write_replica", "write", "w
 EFFECT = 5  # the first step after the change of cell.toml
 
 
-@pytest.mark.sample(3)
+@pytest.mark.long(but=3)
 @pytest.mark.parametrize("passes", range(len(STEPS)))
 @pytest.mark.parametrize("kill", [False, True], ids=["signal", "kill"])
 def test_an_interrupted_restore(
@@ -276,7 +276,7 @@ def test_a_backup_of_a_diverged_log(left: tuple[Cell, Path], capsys: Capture, tm
     assert asked(capsys, "replay", places(data)[0], "--get", "key 1") == "later\n"
 
 
-@pytest.mark.sample(2)
+@pytest.mark.long(but=2)
 @pytest.mark.parametrize("step", ["link", "fsync", "rename"])
 @pytest.mark.parametrize("passes", [0, 1, 4])
 def test_an_interrupted_restore_of_a_new_cell(

@@ -293,7 +293,7 @@ def test_a_command_under_nohup_outlives_its_terminal() -> None:
         signal.signal(signal.SIGHUP, before)
 
 
-@pytest.mark.sample(1)
+@pytest.mark.long(but=1)
 @pytest.mark.parametrize("command", ["strlen", "get", "pttl"])
 def test_a_redis_server_that_refuses_to_show_a_key(target: Cell, capsys: Capture, tmp_path: Path, command: str) -> None:
     """That is no key that has gone meanwhile."""

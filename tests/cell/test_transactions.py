@@ -41,7 +41,7 @@ class Counter:
             assert pipe.execute() == [True, 2 * n + 2]
 
 
-@pytest.mark.sample(1)
+@pytest.mark.long(but=1)
 @pytest.mark.parametrize("core", ["cython", "python"])
 def test_no_transaction_is_lost_or_done_twice(tmp_path: Path, core: str) -> None:
     with Cell(tmp_path, core=core) as cell:

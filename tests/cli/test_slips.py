@@ -99,7 +99,7 @@ def access(home: Path) -> list[str]:
     return ["--password-file", str(home / "password"), "--tls-dir", str(home / "tls")]
 
 
-@pytest.mark.sample(3)
+@pytest.mark.long(but=3)
 @pytest.mark.parametrize("line", [
     "status @", "snapshot @", "backup @ file", "export @", "member list @", "member transfer @ a", "upgrade status @",
 ])  # fmt: skip

@@ -48,7 +48,8 @@ def build(machine: Machine, instructions: list[tuple[str, str]], earlier: Machin
                 machine.run(["mkdir", "-p", target])
                 earlier.copy(".", machine, target, cwd=source)
             case ["RUN", *_]:
-                machine.run(rest, cwd=directory, env=FOR_PIP, timeout=BUILD_S)
+                # The optimised wheel is built in tests/compat/packaging.
+                machine.run(rest, cwd=directory, env=FOR_PIP | {"FPL_QUICK": "1"}, timeout=BUILD_S)
             case _:
                 assert word in ("FROM", "ENV", "USER", "EXPOSE", "ENTRYPOINT", "CMD")
     return directory

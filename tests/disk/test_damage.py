@@ -115,7 +115,7 @@ def test_whole_files(disks: dict[int, Disk], name: str, how: str) -> None:
     assert check(disk, sound, how)
 
 
-@pytest.mark.sample(2)
+@pytest.mark.long(but=2)
 @pytest.mark.parametrize("core", CORES)
 @pytest.mark.parametrize("align", [GROUP_ALIGN, GROUP_ALIGN_MAX])
 @pytest.mark.parametrize("size", [10, 100, 300, 700, 3000])
@@ -137,7 +137,7 @@ def test_sectors_of_the_last_write_that_are_zero(core: str, align: int, size: in
     assert sum(map(len, cell.records(1))) == sealed  # an idle log does not grow
 
 
-@pytest.mark.sample(1)
+@pytest.mark.long(but=1)
 @pytest.mark.parametrize("core", ["cython", "python"])
 @pytest.mark.parametrize("align", [GROUP_ALIGN, GROUP_ALIGN_MAX])
 def test_a_value_that_comes_when_the_log_is_due_to_be_sealed(core: str, align: int) -> None:

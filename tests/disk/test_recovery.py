@@ -3,7 +3,6 @@
 from struct import Struct
 
 import pytest
-from tests.kit import quick_and_long
 from xxhash import xxh64_intdigest
 
 from fastpaxos_live.codec.frames import BadFrame, frame_decode, frame_encode, frame_length, zero_sectors
@@ -120,7 +119,7 @@ def test_a_torn_last_group_is_cut_at_its_start(cut):
     assert len(parser.payloads) == 3
 
 
-@quick_and_long("stride", 7, 1)
+@pytest.mark.parametrize("stride", [7, pytest.param(1, marks=pytest.mark.long)])
 def test_each_bit_of_the_last_group_counts(stride):
     values = b"\0" * 1500 + b"\1" + b"\0" * 700 + b"\2\2"  # with sectors that a flipped bit clears, or hardly fills
     first = group(0, 0, b"a" * 100)

@@ -11,7 +11,6 @@ from threading import Thread
 from typing import Any
 
 import pytest
-from tests.kit import quick_and_long
 
 from fastpaxos_live.disk.datadir import DataDirError, format_of
 from fastpaxos_live.disk.files import LostState
@@ -156,7 +155,7 @@ def test_a_signal_handler_may_stop_it_at_any_time(tmp_path: Path) -> None:
             log.stop()
 
 
-@quick_and_long("size", 7 * VALUE_COST, 0)
+@pytest.mark.parametrize("size", [7 * VALUE_COST, pytest.param(0, marks=pytest.mark.long)])
 def test_many_small_values_are_refused_in_time(tmp_path: Path, size: int) -> None:
     log = make(tmp_path / "data", lambda *_: None)
     results = [log.submit(bytes(size)) for _ in range(WAITING_BYTES_MAX // (size + VALUE_COST) + 10)]

@@ -101,7 +101,7 @@ def addresses(*names: str) -> dict[str, str]:
     return {name: f"{HOST}:{port}" for name, port in zip(names, free_ports(len(names)), strict=True)}
 
 
-@pytest.mark.sample(1)
+@pytest.mark.long(but=1)
 def test_a_start_gets_the_newest_snapshot_and_the_values_after_it(tmp_path: Path, core: str) -> None:
     members = addresses("a")
     with Program(members, "a", tmp_path, core, new=True).running() as program:
@@ -121,7 +121,7 @@ def test_a_start_gets_the_newest_snapshot_and_the_values_after_it(tmp_path: Path
         assert program.state == [*expected, "six"]
 
 
-@pytest.mark.sample(1)
+@pytest.mark.long(but=1)
 def test_the_log_ends_before_the_older_of_two_snapshots(tmp_path: Path, core: str) -> None:
     members = addresses("a")
     with Program(members, "a", tmp_path, core, new=True).running() as program:
@@ -146,7 +146,7 @@ def test_the_log_ends_before_the_older_of_two_snapshots(tmp_path: Path, core: st
         without.run()
 
 
-@pytest.mark.sample(1)
+@pytest.mark.long(but=1)
 def test_a_member_that_was_away_gets_a_snapshot(tmp_path: Path, core: str) -> None:
     """It replaces its state while it runs, and none of the values that it submits is lost or doubled."""
     members = addresses("a", "b", "c")
@@ -214,7 +214,7 @@ def test_a_snapshot_while_a_damaged_log_is_learned_again(tmp_path: Path, core: s
         assert found[0].instance == a.last < last
 
 
-@pytest.mark.sample(1)
+@pytest.mark.long(but=1)
 def test_few_snapshots_wait_for_the_disk(tmp_path: Path, core: str) -> None:
     """A start may replay a long log, and the program reports hundreds before the first one can be written."""
     members = addresses("a")

@@ -18,7 +18,7 @@ from fastpaxos_live.sim.runs.plans import PLANS
 from fastpaxos_live.sim.runs.simulation import Simulation
 
 
-@pytest.mark.sample(1)
+@pytest.mark.long(but=1)
 @pytest.mark.parametrize("seed", range(10))
 def test_a_stop_during_a_snapshot_is_clean_and_leaves_no_file(seed):
     def draw(random):

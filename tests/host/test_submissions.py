@@ -97,7 +97,7 @@ def test_a_log_is_replayed_to_who_starts_again(core: str) -> None:
     cell.until(lambda: cell.seen[1] == before)
 
 
-@pytest.mark.sample(2)
+@pytest.mark.long(but=2)
 @pytest.mark.parametrize("seed", range(6))
 def test_each_value_is_there_once_whatever_happens(core: str, seed: int) -> None:
     """Members are killed and cut off while all submit; a killed member never learns the outcome of its last values."""

@@ -9,8 +9,3 @@ CORES = ["cython", pytest.param("python", marks=pytest.mark.long)]
 """For tests that take long on the reference core, which the simulator compares with the compiled one anyway."""
 PATIENT = {"election_timeout_ms": 3000}
 """A `lease` with which a master outlasts a stall of the machine. Unlike `LONG_LEASE`, it does not delay a start."""
-
-
-def quick_and_long(name: str, quick: object, long: object) -> pytest.MarkDecorator:
-    """Return a mark that gives a test one value of this argument in `make test`, and another in `make test-long`."""
-    return pytest.mark.parametrize(name, [quick, pytest.param(long, marks=pytest.mark.long)])

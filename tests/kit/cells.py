@@ -88,7 +88,7 @@ class Cell:
         for _ in range(ms):
             self.step()
             for id in self.ids:
-                if id not in self.down and self.replicas[id].status()["serving"]:
+                if id not in self.down and self.replicas[id].glance().serving:
                     return id
         raise AssertionError("no master")
 

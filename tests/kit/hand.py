@@ -183,6 +183,8 @@ class Cell:
             self.replicas[me].durable(position + len(data))
 
     def carry(self, me: int) -> None:
+        if not (self.slow or self.replicas[me].drain_peers()) and type(self).passed is Cell.passed:
+            return  # as in most steps
         drain = self.replicas[me].drain_peer
         for other in self.replicas.keys() - {me}:
             for channel in (0, 1):
@@ -221,7 +223,7 @@ class Cell:
             self.step()
 
     def serving(self) -> list[int]:
-        return [me for me, replica in self.replicas.items() if replica.status()["serving"]]
+        return [me for me, replica in self.replicas.items() if replica.glance().serving]
 
     def master(self, *among: int) -> int:
         """Wait until one of these replicas (or any) serves, and no other one does; return its id."""

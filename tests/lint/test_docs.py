@@ -9,12 +9,12 @@ from typing import Any
 import pytest
 import typer
 from bench.__main__ import app as bench
-from fastpaxos_live.generated.machines import ROWS
 from tests.kit import ROOT
 from tests.kit.scenario import scenarios
 from tests.lint.tables import PAGES, command_line, regenerated
 
 from fastpaxos_live import __version__
+from fastpaxos_live.generated.machines import ROWS
 from fastpaxos_live.server import config
 from fastpaxos_live.smc.__main__ import main as smc
 from fastpaxos_live.spec import MACHINES

@@ -33,7 +33,7 @@ MAY_IMPORT = {
     "generated": set(),
     "spec": {"smc", "spec"},
     "check": {"check", "host", "smc", "spec"},
-    "mutants": {"check", "mutants", "reference", "sim", "smc", "spec"},
+    "mutants": {"_select", "check", "mutants", "reference", "sim", "smc", "spec"},
     "_generate": {"mutants", "smc", "spec"},
     "smc": {"smc"},
     "codec": {"codec", "spec"},
@@ -82,6 +82,7 @@ C_ONLY = {
     "store/field_expiry", "store/moved",  # as store/typed, parts of store.py there
 }  # fmt: skip
 PYTHON_ONLY = {"log/machines", "replica/connection"}  # the compiled core includes the generated files itself
+PYTHON_ONLY |= {"api/replica"}  # its twin is _core.pyx
 PYTHON_ONLY |= {"codec/words"}  # the compiled core has this in commands/args
 PYTHON_ONLY |= {"commands/groups", "codec/chunks"}  # the build links its groups, and its store reads chunks in place
 PYTHON_ONLY |= {"codec/rdb_items", "codec/rdb_write"}  # `import` shares these; in C they are in commands/dump_items
@@ -327,8 +328,14 @@ def included(path: Path) -> Iterator[Path]:
 
 def test_every_file_of_the_core_is_included_once() -> None:
     files = {*CORE.rglob("*.p*"), *GENERATED.glob("*.pxi")}
-    elsewhere = {CORE / "api/probe.pyx", CORE / "api/collection_probe.pyx", GENERATED / "mutants.pxi"}
-    assert sorted(included(PACKAGE / "_core.pyx")) == sorted(files - elsewhere)
+    assert sorted(included(PACKAGE / "_core.pyx")) == sorted(files - {GENERATED / "mutants.pxi"})
+
+
+def test_the_map_of_the_hot_path_names_functions_where_they_are() -> None:
+    steps = re.findall(r"(\w+) +((?:core|spec)/\S+)  ", _core.__doc__)
+    assert len(steps) > 10
+    for name, file in steps:
+        assert re.search(rf"def .*\b{name}\(", (PACKAGE / file).read_text()), name
 
 
 def test_no_function_of_compiled_code_is_dead() -> None:
@@ -445,6 +452,7 @@ def test_the_log_is_used_through_its_interface() -> None:
     for root, reaches in ((CORE, reaches_of_the_core), (REFERENCE, reaches_of_the_reference)):
         for path in [*root.glob("replica/*.py*"), *root.glob("api/*.py*")]:
             assert path.stem == "probe" or reaches(path.read_text()) == [], path
+    assert reaches_of_the_core((PACKAGE / "_core.pyx").read_text()) == []
 
 
 def test_who_goes_round_the_door_is_seen() -> None:

@@ -5,9 +5,9 @@ import re
 from collections.abc import Iterator
 from pathlib import Path
 
-from fastpaxos_live.generated.machines import STEPS
 from tests.kit import ROOT
 
+from fastpaxos_live.generated.machines import STEPS
 from fastpaxos_live.spec import MACHINES
 
 

@@ -5,13 +5,13 @@ import re
 import subprocess
 import sys
 import tomllib
-from pathlib import Path
 
 import pytest
 from tests import long
 from tests.kit import ROOT
-from tests.kit.sampling import UNEVEN, draw, is_compiled
+from tests.kit.sampling import is_compiled, spread
 
+PYTEST = [sys.executable, "-m", "pytest", "--disable-plugin-autoload", "-p", "tests.conftest"]
 CASES = ["cython-master", "cython-follower", "python-master", "python-follower", "7-reference"]
 
 
@@ -23,43 +23,77 @@ def test_each_directory_is_in_make_test_and_make_test_long() -> None:
     assert sorted(directories) == sorted(word for word in words if word.startswith("tests/"))
 
 
-def test_the_long_tests_go_on_after_a_failure_and_name_what_was_skipped(
-    tmp_path: Path, capsys: pytest.CaptureFixture[str]
-) -> None:
-    (file := tmp_path / "test_it.py").write_text(
-        "import pytest\ndef test_red(): assert 0\ndef test_tool(): pytest.skip('no helm')\n"
-    )
+def python(text, kind=long.Kind.WAITS):
+    return long.Part([sys.executable, "-c", text], kind=kind)
+
+
+@pytest.mark.parametrize("workers", [0, 1])
+def test_the_long_tests_go_on_after_a_failure_and_resume_with_what_has_not_passed(tmp_path, capsys, workers):
+    (file := tmp_path / "test_it.py").write_text("""import pathlib, pytest
+HERE = pathlib.Path(__file__).parent
+@pytest.fixture(autouse=True)
+def noted(request, fresh_seed): print(request.node.name, fresh_seed, file=(HERE / "ran").open("a"), flush=True)
+@pytest.fixture
+def spoiled():
+    yield
+    assert (HERE / "fixed").exists()
+def test_green(): pass
+def test_red(): assert (HERE / "fixed").exists()
+def test_late(spoiled): pass
+def test_tool(): pytest.skip("no helm")
+""")
     parts = {
-        "first": long.Part([sys.executable, "-m", "pytest", "--disable-plugin-autoload", str(file)]),
-        "second": long.Part(["true"]),
+        "first": long.Part([*PYTEST, "-p", "xdist", f"-n{workers}", str(file)]),
+        "second": python(f"print('second', file=open('{tmp_path}/ran', 'a'), flush=True)"),
         "third": long.Part(["false"], needs="no-such-program"),
     }
-    assert long.main([], parts) == 1
+
+    def ran(code, *words):
+        (tmp_path / "ran").write_text("")
+        assert long.main(words, parts, tmp_path / "long") == code
+        return (tmp_path / "ran").read_text().splitlines()
+
+    green, *left, second = ran(1)
     said = capsys.readouterr().out
     for row in ("first: FAILED .*test_red", "first.*FAILED.*1: no helm", "second.*passed", "third.*skipped.*no-such"):
         assert re.search(row, said), said
-    assert long.main(["second,third"], parts) == 0
+    assert ran(0, "second,third") == [second]
+    (tmp_path / "fixed").touch()
+    assert ran(0) == left  # with the same seed
+    assert len(ran(0)) == 5
     with pytest.raises(SystemExit):
-        long.main(["fourth"], parts)
+        ran(2, "fourth")
     assert "there are: first, second, third" in capsys.readouterr().err
 
 
+def test_parts_that_wait_and_compute_run_together_and_timed_ones_alone(tmp_path, capsys):
+    os.mkfifo(pipe := tmp_path / "pipe")  # it opens only if both have begun
+    parts = {
+        "waits": python(f"import signal; signal.alarm(60); open('{pipe}')"),
+        "timed": python("", long.Kind.TIMED),
+        "computes": python(
+            f"import os, signal; signal.alarm(60); open('{pipe}', 'w'); assert os.nice(0)", long.Kind.COMPUTES),
+    }
+    assert long.main([], parts, tmp_path) == 0
+    assert re.findall(r"min  (\w+)", capsys.readouterr().out)[4:] == ["timed", "timed"]
+
+
+def test_ctrl_c_ends_the_running_part_and_keeps_the_finished_ones(tmp_path, capsys):
+    stop = "import os, signal; os.kill(os.getppid(), signal.SIGINT); signal.pause()"
+    parts = {"first": python(""), "second": python(stop), "third": python("")}
+    assert long.main([], parts, tmp_path) == 1
+    assert re.search("first.*passed.*\n.*second.*interrupted.*\n.*third.*not run", capsys.readouterr().out)
+    assert "KeyboardInterrupt" in (tmp_path / "second.log").read_text()
+    assert long.main([], parts | {"first": python("assert 0"), "second": python("")}, tmp_path) == 0
+
+
 @pytest.mark.parametrize("count", [1, 2, 9])
-def test_a_sample_has_the_compiled_core_and_varies_with_the_seed(count: int) -> None:
-    samples = [draw("test", CASES, count, seed) for seed in range(40)]
-    assert samples == [draw("test", CASES[::-1], count, seed) for seed in range(40)]
-    assert all(len(sample) == min(count, len(CASES)) and any(map(is_compiled, sample)) for sample in samples)
-    assert set().union(*samples) == set(CASES if count > 1 else CASES[:2])
+def test_the_quick_cases_have_the_compiled_core(count: int) -> None:
+    for quick in spread(CASES, count), spread(CASES[::-1], count):
+        assert len(quick) == min(count, len(CASES)) and any(map(is_compiled, quick))
 
 
-@pytest.mark.parametrize("test", sorted(UNEVEN))
-def test_an_uneven_test_exists_and_keeps_its_cases(test: str) -> None:
-    file, name = test.split("::")
-    assert f"def {name}(" in (ROOT / file).read_text()
-    assert all(draw(test, CASES, 2, seed) == {CASES[0], CASES[-1]} for seed in range(9))
-
-
-def test_only_cases_that_repeat_a_quick_one_on_the_reference_core_are_left_to_the_long_tests(tmp_path):
+def test_the_quick_cases_are_always_the_same_and_the_long_tests_have_the_others(tmp_path):
     (tmp_path / "pytest.ini").write_text("[pytest]\ntestpaths = test_it.py\n")
     (tmp_path / "test_it.py").write_text("""from pytest import mark, param
 pytestmark = mark.parametrize("number", range(50))
@@ -69,17 +103,24 @@ def test_repeated(core, number): pass
 def test_alone(core, number): pass
 @mark.parametrize("cores", ["cython-cython", "cython-python"])
 def test_mixed(cores, number): pass
+@mark.long(but=3)
+@mark.parametrize("size", ["small", param("large", marks=mark.long)])
+def test_some(size, number): pass
+@mark.long(only=4)
+@mark.parametrize("size", ["huge"])
+def test_drawn(size, number): pass
 """)
 
     def chosen(seed, *words):
-        options = ["--disable-plugin-autoload", "-p", "tests.conftest", "--collect-only", "-q", "-m", "not long"]
         done = subprocess.run(
-            [sys.executable, "-m", "pytest", *options, *words], cwd=tmp_path, capture_output=True, text=True,
-            env=os.environ | {"FPL_SIM_SEED": seed, "PYTHONPATH": str(ROOT)}, check=True)
+            [*PYTEST, "--collect-only", "-q", "-m", "not long", *words], cwd=tmp_path, capture_output=True, text=True,
+            env=os.environ | {"FPL_SIM_SEED": seed, "FPL_ALL_CASES": "0", "PYTHONPATH": str(ROOT)}, check=True)
         return set(re.findall(r"::test_(\w+)\[([a-z-]+)-(\d+)\]", done.stdout))
 
     quick, of_file = chosen("1"), chosen("1", "test_it.py")
-    assert len(of_file) == 250 and of_file == chosen("1", "-k", "test") == chosen("1", "--lf")
+    assert len(of_file) == 253 and of_file == chosen("1", "-k", "test") == chosen("1", "--lf")
     assert {case[:2] for case in of_file - quick} == {("repeated", "python")} and 25 < len(of_file - quick) < 50
-    assert quick != chosen("2")
-    assert len(quick | chosen("2", "-m", long.SELECTED, "test_it.py")) == 300
+    assert {case[1:] for case in quick if case[0] == "some"} == {("small", "0"), ("small", "24"), ("small", "49")}
+    assert quick == chosen("2")
+    others = chosen("2", "-m", long.SELECTED, "--reference=some", "test_it.py")
+    assert len(quick | others) == len(quick) + len(others) == 404

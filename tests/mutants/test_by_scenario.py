@@ -7,8 +7,10 @@ import pytest
 from tests.cell import test_failover as failover
 from tests.core.log import test_tokens as tokens
 from tests.core.replica import test_blocking as blocking
+from tests.core.replica import test_boost as boost
 from tests.core.replica import test_cluster as cluster
 from tests.core.replica import test_moves as moves
+from tests.core.replica import test_reads as reads
 from tests.core.replica import test_resuming as resuming
 from tests.kit import cells, hand
 from tests.pushes import test_pushes as pushes
@@ -16,11 +18,22 @@ from tests.pushes import test_pushes as pushes
 from fastpaxos_live.mutants.core_mutant import PACKAGE, load_mutant
 from fastpaxos_live.mutants.spec_mutant import changed_source
 
+BATCH = "reference/replica/batch"
+LATE_READ = reads.test_a_read_behind_a_write_in_flight_is_not_answered_without_a_lease
 RESUMING = "reference/replica/resuming"
 STEPS = "reference/commands/steps"
 
 # By name: the file, the right text, the wrong one, and the scenario.
 MISTAKES = {
+    "what an older master left open ends a boost": (
+        "spec/boost", "b.newest > own.reign.number", "b.newest > 0",
+        boost.test_what_an_older_master_left_open_ends_no_mastership),
+    "a read behind a write in flight needs no lease": (
+        BATCH, "hold=kind == LATE_READ_HOOK", "hold=False", lambda core: LATE_READ(core, "late acknowledgements")),
+    "a deposed master answers the read behind its write": (
+        BATCH, "elif kind == LATE_READ_HOOK and not self.log.serving():",
+        "elif not self.log.serving() and (kind := READ_HOOK) is None:",
+        lambda core: LATE_READ(core, "the next master")),
     "a master that is elected again goes on with old streams": (
         "reference/replica/requests", "self.admission.batches.opened <= client.stream._number and", "True and",
         resuming.test_a_master_that_is_elected_again_does_not_run_an_old_stream),
@@ -96,7 +109,7 @@ IN_PROGRAMS = {
 }  # fmt: skip
 
 
-@pytest.mark.sample(2)
+@pytest.mark.long(but=2)
 @pytest.mark.parametrize("name", MISTAKES)
 def test_the_scenario_finds_the_mistake(name, monkeypatch):
     module, right, wrong, scenario = MISTAKES[name]

@@ -30,14 +30,16 @@ def violation(core: ModuleType, seed: int, mutant: Mutant) -> str | None:
     return Simulation(seed, core, SECONDS, draw=PLANS[mutant.plan]).run().violation
 
 
-@pytest.mark.sample(1)
+@pytest.mark.long(but=1)
 @pytest.mark.parametrize("mutant", PLANTED, ids=lambda mutant: mutant.name.replace(" ", "-"))
-def test_a_planted_bug_is_found(mutant: Mutant) -> None:
+def test_a_planted_bug_is_found(mutant: Mutant, once, record_property) -> None:
     caught = catch(mutant)
+    record_property("seed", caught.seed)
     assert caught.planting_error is None
     assert caught.seed is not None and caught.violation, f"not found within {len(SEEDS)} seeds"
     assert caught.violation.startswith("a replica raised ") == bool(mutant.raises), "declared for nothing"
-    assert violation(load_core("cython"), caught.seed, mutant) is None
+    control = f"control-{mutant.plan}-{caught.seed}"  # many bugs are found by the same run
+    assert once(control, lambda: violation(load_core("cython"), caught.seed, mutant)) is None
 
 
 def unknown_names(source, planted, known):
@@ -92,7 +94,7 @@ def test_a_separate_build_finds_the_bugs_of_its_checkout(tmp_path: Path) -> None
     subprocess.run([sys.executable, "-S", "-c", "import mutants.bugs"], env={"PYTHONPATH": package.parent}, check=True)
 
 
-@pytest.mark.sample(2)
+@pytest.mark.long(but=2)
 @pytest.mark.parametrize("text, raised", [
     ("covered = covered", "UnboundLocalError"), ("covered = no_such_name", "NameError"),
     ("from os import no_such_name", "ImportError"), ("raise RuntimeError", "RuntimeError"),

@@ -59,7 +59,7 @@ def send_until_stopped(connection: Connection, data: bytes, bytes_max: int) -> i
     return sent
 
 
-@pytest.mark.sample(1)
+@pytest.mark.long(but=1)
 def test_replies_in_many_small_pieces(port: int) -> None:
     with Connection(port, receive_buffer=4096) as small, Connection(port) as other:
         values = [bytes([97 + i]) * (MIB + i) for i in range(3)]
@@ -71,7 +71,7 @@ def test_replies_in_many_small_pieces(port: int) -> None:
             assert small.reply() == value
 
 
-@pytest.mark.sample(1)
+@pytest.mark.long(but=1)
 def test_a_client_that_reads_nothing_is_ended(cell: Cell, port: int) -> None:
     with Connection(port, receive_buffer=4096) as stalled, Connection(port) as other:
         assert other.ask(b"SET", b"large", b"x" * MIB) == b"+OK"
@@ -87,7 +87,7 @@ def test_a_client_that_reads_nothing_is_ended(cell: Cell, port: int) -> None:
         reset(stalled)
 
 
-@pytest.mark.sample(1)
+@pytest.mark.long(but=1)
 def test_a_client_that_reads_late_goes_on(port: int) -> None:
     with Connection(port, receive_buffer=4096) as late:
         assert late.ask(b"SET", b"large", b"x" * MIB) == b"+OK"
@@ -136,7 +136,7 @@ def test_the_end_in_the_middle_of_a_request(port: int) -> None:
         assert half.is_closed()
 
 
-@pytest.mark.sample(1)
+@pytest.mark.long(but=1)
 def test_thousands_of_connections_one_after_the_other(port: int) -> None:
     for i in range(2000):
         with Connection(port) as connection:
@@ -227,7 +227,7 @@ def test_no_descriptor_left(cell: Cell, port: int) -> None:
             resource.prlimit(pid, resource.RLIMIT_NOFILE, limits)
 
 
-@pytest.mark.sample(1)
+@pytest.mark.long(but=1)
 @pytest.mark.parametrize("core", ["cython", "python"])
 @pytest.mark.parametrize("how", [signal.SIGTERM, signal.SIGINT])
 def test_a_stop_under_load_is_clean(tmp_path: Path, core: str, how: signal.Signals) -> None:
@@ -245,7 +245,7 @@ def test_a_stop_under_load_is_clean(tmp_path: Path, core: str, how: signal.Signa
         assert "cutting" not in cell.log(1).read_text()
 
 
-@pytest.mark.sample(1)
+@pytest.mark.long(but=1)
 @pytest.mark.parametrize("core", ["cython", "python"])
 def test_a_failed_write_ends_the_process_once(tmp_path: Path, core: str) -> None:
     with Cell(tmp_path, replicas=1, core=core) as cell:

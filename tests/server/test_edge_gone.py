@@ -163,7 +163,7 @@ def test_a_slow_reader_after_a_half_close(cell: Cell) -> None:
         assert client.is_closed()
 
 
-@pytest.mark.sample(1)
+@pytest.mark.long(but=1)
 @pytest.mark.parametrize("how", [b"OFF", b"SKIP"])
 def test_all_writes_of_a_client_that_wants_no_replies(cell: Cell, how: bytes) -> None:
     """It closes long before its last request is executed, and takes nothing meanwhile."""

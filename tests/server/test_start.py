@@ -46,7 +46,7 @@ def refused(cell: Cell) -> str:
     return line.removeprefix("fastpaxos-live: ")
 
 
-@pytest.mark.sample(1)
+@pytest.mark.long(but=1)
 @pytest.mark.parametrize("which", ["ports", "peer_ports", "admin_ports"])
 def test_an_address_in_use(tmp_path: Path, which: str) -> None:
     cell = Cell(tmp_path, replicas=1)

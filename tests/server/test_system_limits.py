@@ -18,8 +18,8 @@ from fastpaxos_live.testing import HOST, WAIT_S, free_ports
 
 OUT_OF_MEMORY = """
 import resource
-from fastpaxos_live import _probe
-probe = _probe.Probe(3, 1 << 29, 2)
+from fastpaxos_live import _core
+probe = _core.Probe(3, 1 << 29, 2)
 resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
 resource.setrlimit(resource.RLIMIT_AS, (300 << 20, 300 << 20))
 probe.feed(b"SETRANGE a 400000000 x\\r\\n", 1)

@@ -217,7 +217,7 @@ MIXES = {
 }
 
 
-@pytest.mark.sample(1)
+@pytest.mark.long(but=1)
 @pytest.mark.parametrize("mix", MIXES)
 def test_search_agrees_with_the_definition(mix):
     random = Random(1)

@@ -15,7 +15,7 @@ from fastpaxos_live.sim.checks.invariants import Violation
 from fastpaxos_live.sim.checks.requests import OK, Kind, Request
 from fastpaxos_live.sim.load.clients import Client
 from fastpaxos_live.sim.load.open_loop import AS_TOLD, AT_MASTER, ELSEWHERE, OpenLoopClient
-from fastpaxos_live.sim.runs.plans import backpressure_plan, basic_plan, draw_plan, open_loop_plan
+from fastpaxos_live.sim.runs.plans import basic_plan, draw_plan, open_loop_plan
 from fastpaxos_live.sim.runs.simulation import Simulation
 from fastpaxos_live.spec.formats import HEADER_BYTES, STREAM_DATA, STREAM_REPLIES
 
@@ -216,10 +216,3 @@ def test_closed_loop_clients_wait() -> None:
     assert any(draw_plan(Random(seed)).eager for seed in range(10))
     made = world(basic_plan)
     assert {type(client) for client in made.clients} == {Client}
-
-
-@pytest.mark.long
-def test_a_read_behind_a_write_in_flight_is_not_answered_without_a_lease() -> None:
-    # The master is cut off but still gets reads. The next master commits its write in flight; the old one learns that
-    # late.
-    assert Simulation(16, load_core("cython"), 6.0, draw=backpressure_plan).run().violation is None

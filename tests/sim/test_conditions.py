@@ -1,6 +1,7 @@
 """Harsh conditions for replicas of a simulated cell: hanging disks, wrong clocks, different settings, narrow links."""
 
 from dataclasses import replace
+from functools import cache
 from random import Random
 
 import pytest
@@ -13,7 +14,11 @@ from fastpaxos_live.sim.runs.plans import BASIC_CELLS, CELLS, NOT_IN_BASIC, PLAN
 from fastpaxos_live.sim.runs.simulation import Simulation
 
 CORE = load_core("cython")
-DRAWN = [draw_plan(Random(seed)) for seed in range(600)]
+
+
+@cache
+def drawn_plans() -> list[Plan]:
+    return [draw_plan(Random(seed)) for seed in range(600)]
 
 
 def calm(random: Random) -> Plan:
@@ -30,20 +35,20 @@ def calm_world(**settings: object) -> Simulation:
 
 # --- the drawn plans
 def test_every_size_of_a_cell_is_drawn() -> None:
-    assert {plan.replicas for plan in DRAWN} == CELLS.keys() == {1, 2, 3, 5, 7, 9}
-    for plan in DRAWN:
+    assert {plan.replicas for plan in drawn_plans()} == CELLS.keys() == {1, 2, 3, 5, 7, 9}
+    for plan in drawn_plans():
         for name in ("drift_ppm", "wall_offset_ms", "slow", "lease_percent", "windows", "batches", "timeouts_us"):
             assert len(getattr(plan, name)) in (0 if name not in ("drift_ppm", "wall_offset_ms") else -1, plan.replicas)
 
 
 def test_each_condition_is_seldom_and_does_happen() -> None:
     for name in ("bandwidth", "slow", "lease_percent", "changes"):
-        assert 0.02 * len(DRAWN) < sum(bool(getattr(plan, name)) for plan in DRAWN) < 0.25 * len(DRAWN), name
-    wrong = [sum(abs(offset) >= DAY_MS // 2 for offset in plan.wall_offset_ms) for plan in DRAWN]
-    assert 0.03 * len(DRAWN) < sum(map(bool, wrong)) < 0.2 * len(DRAWN)
-    most = [count > (plan.replicas - 1) // 2 for count, plan in zip(wrong, DRAWN, strict=True)]
+        assert 0.02 * len(drawn_plans()) < sum(bool(getattr(plan, name)) for plan in drawn_plans()) < 0.25 * len(drawn_plans()), name
+    wrong = [sum(abs(offset) >= DAY_MS // 2 for offset in plan.wall_offset_ms) for plan in drawn_plans()]
+    assert 0.03 * len(drawn_plans()) < sum(map(bool, wrong)) < 0.2 * len(drawn_plans())
+    most = [count > (plan.replicas - 1) // 2 for count, plan in zip(wrong, drawn_plans(), strict=True)]
     assert 0 < sum(most) < sum(map(bool, wrong)) / 3
-    assert any(min(plan.wall_offset_ms) < -WRONG_MS[1] // 2 for plan in DRAWN)
+    assert any(min(plan.wall_offset_ms) < -WRONG_MS[1] // 2 for plan in drawn_plans())
 
 
 def test_the_basic_mix_has_none_of_them() -> None:

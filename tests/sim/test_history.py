@@ -6,7 +6,6 @@ from itertools import combinations, count, permutations
 from random import Random
 
 import pytest
-from tests.kit import quick_and_long
 
 from fastpaxos_live._select import load_core
 from fastpaxos_live.codec.frames import frame_encode, value_encode, value_header
@@ -520,7 +519,7 @@ def by_some_log(history):
     return False
 
 
-@quick_and_long("histories", 1000, 3000)
+@pytest.mark.parametrize("histories", [1000, pytest.param(3000, marks=pytest.mark.long)])
 def test_the_history_check_agrees_with_the_definition_on_operations_of_several_keys(histories):
     random = Random(7)
     verdicts = []

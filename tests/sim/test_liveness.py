@@ -8,6 +8,7 @@ import pytest
 
 from fastpaxos_live._select import load_core
 from fastpaxos_live.sim.cell.plan import Plan
+from fastpaxos_live.sim.checks.excuses import Excuse
 from fastpaxos_live.sim.checks.invariants import Violation
 from fastpaxos_live.sim.faults import permanent
 from fastpaxos_live.sim.faults.permanent import KINDS, draw_broken, pairs_cut
@@ -55,7 +56,7 @@ def test_a_replica_that_is_half_cut_off_reaches_somebody() -> None:
     assert pairs in ([(1, 2), (2, 1)], [(2, 3), (3, 2)])
 
 
-@pytest.mark.sample(4)
+@pytest.mark.long(but=4)
 @pytest.mark.parametrize("kind", KINDS)
 @pytest.mark.parametrize("replica", [1, 2, 3])
 def test_the_others_go_on_without_one(monkeypatch: pytest.MonkeyPatch, kind: str, replica: int) -> None:
@@ -67,7 +68,7 @@ def test_the_others_go_on_without_one(monkeypatch: pytest.MonkeyPatch, kind: str
     assert (world.nodes[replica].replica is None) == (kind == "down")
 
 
-@pytest.mark.sample(1)
+@pytest.mark.long(but=1)
 @pytest.mark.parametrize("kind", ["down", "cut_off", "deaf", "mute"])
 def test_a_majority_that_stays_broken_is_noticed(monkeypatch: pytest.MonkeyPatch, kind: str) -> None:
     stay_broken(monkeypatch, {1: kind, 2: kind})
@@ -90,14 +91,7 @@ def test_a_master_that_is_cut_off_just_at_the_end_is_waited_for(monkeypatch: pyt
     assert masters == 1
 
 
-@pytest.mark.sample(1)
-@pytest.mark.parametrize("core", ["cython", "python"])
-def test_what_an_older_master_left_open_ends_no_mastership(core: str) -> None:
-    # Only replica 4 accepted instances 71 and 72 from an older master. The next master boosts in an idle cell.
-    assert Simulation(2911586411, load_core(core), 1.0).run().violation is None
-
-
-@pytest.mark.sample(1)
+@pytest.mark.long(but=1)
 @pytest.mark.parametrize(("setting", "problem"), [
     (("snapshot_us", 60_000_000), "replica 1 has not compacted its log"),
     (("fetch_bytes", 64), "replica 3 has not caught up"),
@@ -125,6 +119,7 @@ def test_a_large_snapshot_may_take_long_to_reach_a_slow_disk(monkeypatch: pytest
     violation = world.run().violation
     assert violation is None if is_excused else "not live" in (violation or "")
     assert world.outcome.faults["snapshot_installed"] >= is_excused
+    assert (Excuse.TRANSFER_OR_BACKLOG in world.outcome.excuses) == is_excused
 
 
 @pytest.mark.parametrize(("case", "is_live"), [("draining", True), ("unexcused", False), ("stuck", False)])

@@ -16,7 +16,7 @@ def without_snapshots(random: Random) -> Plan:
     return replace(memory_plan(random), snapshot_us=0)
 
 
-@pytest.mark.sample(1)
+@pytest.mark.long(but=1)
 @pytest.mark.parametrize("seed", range(4))
 def test_both_cores_find_the_same_faults_at_the_same_time(seed: int) -> None:
     compiled, reference = (

@@ -25,6 +25,7 @@ from fastpaxos_live.sim.cell.machine import Machine, founder_seat
 from fastpaxos_live.sim.cell.network import DIAL_US, Network
 from fastpaxos_live.sim.checks.invariants import Violation
 from fastpaxos_live.sim.checks.levels import LevelCheck
+from fastpaxos_live.sim.checks.outcome import Outcome
 from fastpaxos_live.sim.runs.plans import basic_plan
 from fastpaxos_live.spec.formats import FETCH, HEARTBEAT, STREAM_DATA
 
@@ -101,6 +102,7 @@ class Bed:
         self.now = 0
         self.faulty = True
         self.levels = LevelCheck()
+        self.outcome = Outcome(0)
         self.counts: Counter[str] = Counter()
         self.events: list[tuple] = []
         self.sequence = count()

@@ -34,7 +34,7 @@ def test_nothing_that_is_left_can_be_left_out(seed: int) -> None:
     assert not any(violates([*left[:at], *left[at + 1 :]]) for at in range(len(left)))
 
 
-@pytest.mark.sample(1)
+@pytest.mark.long(but=1)
 @pytest.mark.parametrize("seed", range(0, 8))
 @pytest.mark.parametrize("plan", ["swarm", "restart", "disk", "drift"])
 def test_what_did_not_happen_can_be_left_out(seed: int, plan: str) -> None:

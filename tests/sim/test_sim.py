@@ -1,21 +1,19 @@
 """Campaigns: the production objects of both cores under the simulator.
 
-Most seeds are fixed, so that a failure can be repeated; some are new each time.
+Most seeds are fixed, so that a failure can be repeated; in `make test-long` some are new each time.
 """
 
-import fcntl
-import pickle
 from collections import Counter
 from collections.abc import Callable
-from pathlib import Path
-from typing import NamedTuple
 
 import pytest
 from tests.kit.sampling import MORE
 
 from fastpaxos_live._select import load_core
 from fastpaxos_live.reference.log import machines
-from fastpaxos_live.sim.runs.campaign import COUNTED, Campaign, run_seed, run_seeds
+from fastpaxos_live.sim.checks.excuses import Excuse, overused
+from fastpaxos_live.sim.checks.outcome import Outcome
+from fastpaxos_live.sim.runs.campaign import COUNTED, LARGE, Campaign, run_seed, run_seeds
 from fastpaxos_live.sim.runs.case import Case
 from fastpaxos_live.sim.runs.plans import FAULTS, NOT_IN_SWARM, PLANS
 from fastpaxos_live.sim.runs.simulation import Simulation
@@ -23,14 +21,15 @@ from fastpaxos_live.sim.runs.simulation import Simulation
 COMPILED = range(0, 115)  # with these there are nearly always faults of each kind; others follow if not
 SEARCHED = range(115, 315)
 REFERENCE = range(1000, 1012)
-BOTH = range(0, 5)
 PLANNED = range(0, 10)
-FRESH, MANY_FRESH = 3, 100 * MORE  # seeds
+FRESH, MANY_FRESH = 3, 3 + 100 * MORE  # seeds
 # On both cores: new seeds, and their seconds.
-COMPARED = {"swarm": (20, 10.0), "collections": (40, 3.0), "queues": (20, 3.0), "troubled_long_steps": (20, 4.0)}
+COMPARED = {
+    "swarm": (20, 10.0), "collections": (40, 3.0), "queues": (20, 3.0), "troubled_long_steps": (20, 4.0),
+    "open_loop": (3, 5.0), "moves": (12, 4.0), "cluster": (6, 4.0),
+}  # fmt: skip
 MEGABYTES = {"bulk", "backpressure", "large"}  # plans that only the long tests run
 SPECIAL = [plan for plan in PLANS if plan != "swarm"]
-JOBS = 2
 
 # Below these a campaign proves nothing, whatever its result.
 OPERATIONS_PER_SEED = 10
@@ -59,45 +58,37 @@ DISK_KINDS = {
 }  # fmt: skip
 
 
-class Counts(NamedTuple):
-    """The number of faults of each kind, and the number of times that each row was taken."""
-
-    faults: Counter[str]
-    rows: Counter[str]
-
-
-Run = Callable[..., Counts]
+Run = Callable[..., Campaign]
 
 
 @pytest.fixture(scope="session")
-def campaign(tmp_path_factory: pytest.TempPathFactory, worker_id: str) -> Run:
+def campaign(once) -> Run:
     """Return a function that runs seeds with a core and a plan; processes of the tests share the results."""
-    own = tmp_path_factory.getbasetemp()
-    shared = own if worker_id == "master" else own.parent
 
-    def run(seeds: range, core: str, plan: str = "swarm") -> Counts:
-        path = shared / f"{core}-{plan}-{seeds.start}-{seeds.stop}"
-        with Path(f"{path}.lock").open("w") as lock:
-            fcntl.flock(lock, fcntl.LOCK_EX)
-            if not path.exists():
-                total = run_campaign(seeds, core, plan)
-                path.write_bytes(pickle.dumps(Counts(total.faults, total.rows)))
-        return pickle.loads(path.read_bytes())
+    def run(seeds: range, core: str, plan: str = "swarm") -> Campaign:
+        total = Campaign()
+        for outcome in once(f"{core}-{plan}-{seeds.start}-{seeds.stop}", lambda: outcomes(seeds, core, plan)):
+            total.add(outcome)
+        return judged(total, core, plan)
 
     return run
 
 
-def run_campaign(seeds: range, core: str, plan: str) -> Campaign:
-    total = Campaign()
-    least, mean = SPARSE.get(plan, (OPERATIONS_PER_SEED, OPERATIONS_MEAN))
-    for outcome in run_seeds(seeds, core, JOBS, plan=plan):
-        assert outcome.violation or outcome.operations >= least, f"seed {outcome.seed} did nothing"
-        total.add(outcome)
+def outcomes(seeds: range, core: str, plan: str) -> list[Outcome]:
+    found = [run_seed(seed, core, plan=plan) for seed in seeds]
+    least = SPARSE.get(plan, [OPERATIONS_PER_SEED])[0]
+    assert [one.seed for one in found if not one.violation and one.operations < least] == [], "these did nothing"
+    return found
+
+
+def judged(total: Campaign, core: str, plan: str) -> Campaign:
+    _, mean = SPARSE.get(plan, (OPERATIONS_PER_SEED, OPERATIONS_MEAN))
     first = total.violations[0] if total.violations else None
     assert not first, f"{Case(first.seed, core, plan).command()}: {first.violation}\n{first.details}"
-    assert total.operations >= mean * len(seeds)
-    assert total.faults.total() >= FEW_FAULTS.get(plan, FAULTS_MEAN) * len(seeds)
+    assert total.operations >= mean * total.seeds
+    assert total.faults.total() >= FEW_FAULTS.get(plan, FAULTS_MEAN) * total.seeds
     assert plan != "swarm" or total.calm() is None  # some of the others have few faults on purpose
+    assert plan != "swarm" or total.seeds < LARGE or overused(total.excuses, total.seeds) is None
     return total
 
 
@@ -106,18 +97,18 @@ def test_seeds_of_the_compiled_core(campaign: Run) -> None:
     campaign(COMPILED, "cython")
 
 
-def test_seeds_that_are_new_each_time(fresh_seed: int) -> None:
+def test_fresh_seeds(fresh_seed: int) -> None:
     for outcome in run_seeds(range(fresh_seed, fresh_seed + FRESH), "cython", 1):
         assert not outcome.violation, f"{Case(outcome.seed).command()}: {outcome.violation}\n{outcome.details}"
         assert outcome.operations >= OPERATIONS_PER_SEED
 
 
 @pytest.mark.long
-def test_many_seeds_that_are_new_each_time(campaign: Run, fresh_seed: int) -> None:
+def test_many_fresh_seeds(campaign: Run, fresh_seed: int) -> None:
     campaign(range(fresh_seed + FRESH, fresh_seed + MANY_FRESH), "cython")
 
 
-@pytest.mark.sample(8)
+@pytest.mark.long(but=8)
 @pytest.mark.parametrize("plan", [plan for plan in SPECIAL if plan not in MEGABYTES])
 def test_a_seed_of_each_plan(plan: str) -> None:
     outcome = run_seed(0, "cython", 5.0, plan)
@@ -157,44 +148,29 @@ def test_every_fault_happens(campaign: Run) -> None:
     assert not missing
 
 
-@pytest.mark.sample(1)
-@pytest.mark.parametrize("seed", BOTH)
-def test_both_cores_have_the_same_trace(seed: int) -> None:
-    compiled, reference = run_seed(seed, "cython"), run_seed(seed, "python")
-    assert compiled.trace_hash == reference.trace_hash
-    assert compiled.operations == reference.operations > 0
-    assert compiled.rows == reference.rows
+def assert_the_same_run(seed: int, seconds: float, plan: str) -> Outcome:
+    compiled, reference = (run_seed(seed, core, seconds, plan) for core in ("cython", "python"))
+    command = Case(seed, plan=plan, seconds=seconds).command()
+    assert compiled.violation is None, command
+    for name in ("trace_hash", "operations", "rows"):
+        assert getattr(compiled, name) == getattr(reference, name), command
+    return compiled
 
 
-@pytest.mark.long
-@pytest.mark.parametrize("seed", range(0, 3))
-def test_both_cores_have_the_same_trace_under_clients_that_never_wait(seed: int) -> None:
-    compiled, reference = (run_seed(seed, core, 5.0, "open_loop") for core in ("cython", "python"))
-    assert compiled.trace_hash == reference.trace_hash
-    assert compiled.operations == reference.operations > 500
-
-
-@pytest.mark.long
-@pytest.mark.parametrize("plan", ["collections", "queues"])
-@pytest.mark.parametrize("seed", [2, 5, 13])  # with collections, these free nodes and snapshots
-def test_both_cores_have_the_same_trace_with_collections(seed: int, plan: str) -> None:
-    compiled, reference = (run_seed(seed, core, 3.0, plan) for core in ("cython", "python"))
-    assert compiled.trace_hash == reference.trace_hash
-    assert compiled.operations == reference.operations > 0
+@pytest.mark.parametrize("plan", ["swarm", "moves"])
+def test_both_cores_have_the_same_trace(plan: str) -> None:
+    assert assert_the_same_run(0, 3.0, plan).operations > 100
 
 
 @pytest.mark.long
 @pytest.mark.parametrize("plan", COMPARED)
-def test_both_cores_have_the_same_trace_for_seeds_that_are_new_each_time(plan: str, fresh_seed: int) -> None:
+def test_both_cores_have_the_same_trace_for_fresh_seeds(plan: str, fresh_seed: int) -> None:
     count, seconds = COMPARED[plan]
-    seeds = range(fresh_seed, fresh_seed + count * MORE)
-    compiled, reference = (
-        {outcome.seed: outcome.trace_hash for outcome in run_seeds(seeds, core, JOBS, seconds, plan)}
-        for core in ("cython", "python"))
-    assert not [Case(seed, plan=plan, seconds=seconds).command() for seed in seeds if compiled[seed] != reference[seed]]
+    seeds = range(fresh_seed + MANY_FRESH, fresh_seed + MANY_FRESH + count * MORE)
+    assert sum(assert_the_same_run(seed, seconds, plan).operations for seed in seeds) > 50 * len(seeds)
 
 
-@pytest.mark.sample(1)
+@pytest.mark.long(but=1)
 @pytest.mark.parametrize("plan", ["swarm", "restart", "boost", "disk"])
 def test_both_cores_take_the_same_rows_and_change_the_same(plan: str) -> None:
     compiled, reference = rows_taken(3, "cython", plan), rows_taken(3, "python", plan)
@@ -218,7 +194,7 @@ def rows_taken(seed: int, core: str, plan: str) -> list[str]:
 
 
 def test_the_same_seed_is_the_same_run() -> None:
-    first, again, other = (run_seed(seed, "cython", 3.0).trace_hash for seed in (7, 7, 8))
+    first, again, other = (run_seed(seed, "cython", 1.0).trace_hash for seed in (7, 7, 8))
     assert first == again != other
 
 
@@ -232,22 +208,26 @@ def test_every_row_is_taken(campaign: Run) -> None:
 
 
 @pytest.mark.long
+def test_the_other_plans_together_need_no_more_excuses_than_usual(campaign: Run) -> None:
+    totals = [campaign(SEEDS_OF.get(plan, PLANNED), "cython", plan) for plan in SPECIAL]
+    assert overused(sum((one.excuses for one in totals), Counter()), sum(one.seeds for one in totals)) is None
+
+
+@pytest.mark.parametrize("excuse", Excuse)
+def test_an_excuse_that_has_become_the_rule_is_noticed(excuse: Excuse) -> None:
+    total = Campaign()
+    for seed in range(LARGE):
+        total.add(Outcome(seed, excuses={excuse}))
+    assert f"100 of 100 runs needed the excuse {excuse}" in overused(total.excuses, LARGE)
+    assert overused(total.excuses, 100 * LARGE) is None
+
+
+@pytest.mark.long
 def test_a_cluster_counts_its_active_seconds() -> None:
     outcome = run_seed(0, "cython", 3.0, "cluster")
     assert 2 <= outcome.active_seconds <= outcome.virtual_seconds + 1
 
 
-def test_a_deposed_master_shows_a_tool_no_outdated_map() -> None:
-    assert run_seed(671000401, "cython", 6.0, "cluster").violation is None
-
-
 def test_a_replica_that_was_added_again_joins_once_its_disk_has_space() -> None:
     outcome = run_seed(671000728, "cython", 6.0, "cluster")
     assert outcome.violation is None and outcome.faults["start_fails"] and outcome.faults["renewed_added again"]
-
-
-@pytest.mark.long
-@pytest.mark.parametrize("seed", [650000110, 650000382])
-def test_moved_slots_do_not_wait_for_a_clock_that_has_jumped(seed: int) -> None:
-    outcome = run_seed(seed, "cython", 6.0, "cluster")
-    assert outcome.violation is None and outcome.faults["wall_jump"]

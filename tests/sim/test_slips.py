@@ -51,7 +51,7 @@ def stop_all(operator):
         server.stop()
 
 
-@pytest.mark.sample(2)
+@pytest.mark.long(but=2)
 @pytest.mark.parametrize("others_are_down", [False, True])
 @pytest.mark.parametrize("acts", ["restore_cell resize", "restore_cell resize recover_cell"])
 def test_a_wiped_founder_gives_way_to_a_generation_that_is_ahead_of_the_clock(monkeypatch, acts, others_are_down):

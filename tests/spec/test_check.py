@@ -52,7 +52,7 @@ def test_an_interrupt_ends_an_exploration(arguments: list[str]) -> None:
             os.killpg(process.pid, signal.SIGKILL)
 
 
-@pytest.mark.sample(1)
+@pytest.mark.long(but=1)
 @pytest.mark.parametrize(
     ("one", "states"),
     [
@@ -89,7 +89,7 @@ def test_a_mutant_is_caught_among_interchangeable_replicas() -> None:
     assert run.explore(Scope("five", "", limits), mutant=number).violation == "two values are chosen at one instance"
 
 
-@pytest.mark.sample(2)
+@pytest.mark.long(but=2)
 @pytest.mark.parametrize(
     ("one", "violation"),
     [(BEYOND, "a stale read"), (PAPER, "two values are chosen"),

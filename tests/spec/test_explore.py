@@ -331,7 +331,7 @@ def test_two_runs_are_equal(example: ModuleType) -> None:
     assert first.states > 1000
 
 
-@pytest.mark.sample(1)
+@pytest.mark.long(but=1)
 @pytest.mark.parametrize("mutant, error", [
     ("hasty", "a crash now would lose the commit of transaction 1, which was reported"),
     ("eager", "transaction 1 was committed, and 2 has no yes to it on its disk"),

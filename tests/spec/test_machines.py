@@ -9,13 +9,12 @@ from types import ModuleType
 from typing import Any
 
 import pytest
-from fastpaxos_live.generated import machines as made
 from fastpaxos_live.mutants.scopes import MUTANTS
 from hypothesis import given, settings
 from hypothesis import strategies as st
-from tests.kit import quick_and_long
 
 from fastpaxos_live.check import _explore
+from fastpaxos_live.generated import machines as made
 from fastpaxos_live.mutants.spec_mutant import SpecMutant
 from fastpaxos_live.smc.emit_cython import emit_cython
 from fastpaxos_live.smc.emit_python import emit_python
@@ -258,7 +257,7 @@ ANY_LOG = st.lists(st.tuples(st.sampled_from(WIDE["Number"]), st.sampled_from(WI
 ANY_EVENTS = st.lists(st.one_of(one_event(), st.integers(1, 3)), min_size=1, max_size=40)
 
 
-@quick_and_long("examples", 150, 1000)
+@pytest.mark.parametrize("examples", [150, pytest.param(1000, marks=pytest.mark.long)])
 def test_sequences_end_in_the_same_state(examples: int) -> None:
     settings(max_examples=examples, deadline=None)(given(ANY_SETTINGS, ANY_LOG, ANY_EVENTS)(check_sequence))()
 
@@ -385,7 +384,7 @@ def differs(module: ModuleType) -> bool:
     return False
 
 
-@pytest.mark.sample(4)
+@pytest.mark.long(but=4)
 @pytest.mark.parametrize("mutant", MUTANTS_BY_NAME.values(), ids=lambda mutant: mutant.name)
 def test_a_mutant_changes_the_same_functions_in_both(mutant: SpecMutant) -> None:
     unit = mutant.unit(SPECS)

@@ -4,7 +4,7 @@ import gc
 import sys
 from importlib import import_module
 
-BUILT = ("generated", "_core", "_probe", "_edge")  # modules that a checkout lacks until it is built
+BUILT = ("generated", "_core", "_edge")  # modules that a checkout lacks until it is built
 
 
 def main() -> None:

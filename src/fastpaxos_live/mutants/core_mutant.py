@@ -13,7 +13,7 @@ from pathlib import Path
 from types import CodeType, FunctionType, ModuleType
 
 from .. import reference
-from ..reference.api import replica
+from .._select import load_core
 from ..smc.emit_python import emit_python
 from ..smc.emit_steps import emit_steps
 from ..spec import CONNECTION, MOVE, compiled_with
@@ -22,6 +22,7 @@ from .spec_mutant import SpecMutant, changed_source
 PACKAGE = Path(__file__).parents[1]
 SPEC = "spec/"
 REFERENCE = "reference/"
+AROUND_BOTH = ("host/", "disk/", "peers/", "generated/move")
 _numbers = count(1)
 
 
@@ -74,14 +75,16 @@ def _reference_mutant(source: str, module: str) -> ModuleType:
 
 
 def host_mutant(source: str, module: str) -> ModuleType:
-    """Return a core like the reference core, whose simulations run `source` instead of the code of `module`.
+    """Return a core whose simulations run `source` instead of the code of `module`.
 
-    Only functions, methods and properties are replaced, not constants.
+    Only functions, methods and properties are replaced, not constants. It is the compiled core, which is several times
+    faster, if that uses the module just as the reference does.
     """
     original = import_module(f"..{module.replace('/', '.')}", __package__)
     changed = ModuleType(original.__name__)
     _execute(source, changed)
     codes = {name: function.__code__ for name, function in _functions(changed).items()}
+    replica = load_core("cython" if module.startswith(AROUND_BOTH) else "python")
     core = ModuleType(replica.__name__)
     core.__dict__.update(Replica=replica.Replica, around=partial(_replaced, _functions(original), codes))
     return core

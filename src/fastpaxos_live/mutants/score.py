@@ -45,9 +45,9 @@ def is_planting_error(mutant: Mutant, outcome: Outcome) -> bool:
 
 
 def seeds_for(mutant: Mutant) -> list[int]:
-    """Return SEEDS, beginning with the one that found this bug last. A change of the protocol may need another one."""
-    stored = json.loads(SEEDS_FILE.read_text()).get(mutant.name)
-    return sorted(SEEDS, key=lambda seed: seed != stored)
+    """Return the seed that found this bug last, and then SEEDS. A change of the protocol may need another one."""
+    stored = json.loads(SEEDS_FILE.read_text()).get(mutant.name, 0)
+    return [stored, *(seed for seed in SEEDS if seed != stored)]
 
 
 def store_seeds(catches: Iterable[Catch]) -> None:

@@ -216,7 +216,7 @@ def library(request: pytest.FixtureRequest, first: int) -> Iterator[Library]:
     library.close()
 
 
-@pytest.mark.sample(3)
+@pytest.mark.long(but=3)
 def test_each_operation(cell: Cell, first: int, library: Library) -> None:
     library.exercise()
     with cell.client(first, db=library.database) as client:
@@ -226,7 +226,7 @@ def test_each_operation(cell: Cell, first: int, library: Library) -> None:
     library.clear()
 
 
-@pytest.mark.sample(1)
+@pytest.mark.long(but=1)
 def test_the_master_dies(cell: Cell, library: Library) -> None:
     """Requests are under way when it is killed: each has its result in the end, and no write is lost."""
     master = cell.master()
@@ -244,7 +244,7 @@ def test_the_master_dies(cell: Cell, library: Library) -> None:
             cell.start(master)
 
 
-@pytest.mark.sample(1)
+@pytest.mark.long(but=1)
 def test_sessions_of_django(cell: Cell, first: int) -> None:
     """A session outlives the master."""
     library = Django()

@@ -160,7 +160,7 @@ def test_no_difference_over_sockets(cell: Cell) -> None:
     assert comparison.undocumented == []
 
 
-@pytest.mark.sample(1)
+@pytest.mark.long(but=1)
 @pytest.mark.parametrize("core", ["cython", "python"])
 def test_idle_clients_are_disconnected(tmp_path: Path, core: str) -> None:
     with Cell(tmp_path, replicas=1, core=core) as cell, Connection(cell.ports[1]) as idle:

@@ -24,7 +24,7 @@ def run(redis_py: Path, program: list[str]) -> subprocess.CompletedProcess[str]:
     )
 
 
-@pytest.mark.sample(3)
+@pytest.mark.long(but=3)
 @pytest.mark.parametrize("protocol", ["default", "2", "3"])
 @pytest.mark.parametrize("mode", ["sync", "asyncio", "cluster", "asyncio-cluster"])
 def test_an_application(cell: Cell, redis_py: Path, mode: str, protocol: str) -> None:

@@ -125,7 +125,7 @@ def test_redirection_of_a_cluster_client(cell: Cell) -> None:
     assert told[1].endswith(f" {HOST}:{cell.ports[cell.master()]}")
 
 
-@pytest.mark.sample(2)
+@pytest.mark.long(but=2)
 @pytest.mark.parametrize("extra", [[], ["-3"], ["--threads", "2"]])
 def test_benchmark(port: int, extra: list[str]) -> None:
     require_tool("redis-benchmark")

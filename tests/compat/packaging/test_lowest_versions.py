@@ -1,4 +1,7 @@
-"""The lower bounds in pyproject.toml are true: the package builds and works with exactly those versions."""
+"""The lower bounds in pyproject.toml are true: the package builds and works with exactly those versions.
+
+The build is the quick one, which benchmarks must refuse.
+"""
 
 import shutil
 import subprocess
@@ -25,7 +28,11 @@ def test_the_oldest_dependencies(tmp_path):
     run(sys.executable, "-m", "venv", tmp_path / "venv")
     oldest = [bound.replace(">=", "==") for bound in bounds]
     extras = project["project"]["optional-dependencies"]
-    run(python, "-m", "pip", "install", "--quiet", *oldest, "pytest", *extras["bench"])
-    run(python, "-m", "pip", "install", "--quiet", "--no-build-isolation", "--no-deps", "--editable", tree)
+    run(python, "-m", "pip", "install", "--quiet", "--no-compile", *oldest, "pytest", *extras["bench"])
+    run("env", "FPL_QUICK=1", python, "-m", "pip", "install", "--quiet", "--no-build-isolation", "--no-deps", "-e", tree)
     done = subprocess.run([python, "-m", "pytest", *TESTS], cwd=tree, env=clean(), capture_output=True, text=True)
     assert done.returncode == 0, done.stdout + done.stderr
+
+    for words in (["bench", "duels"], ["pytest", "bench/test_hotpath.py"]):
+        done = subprocess.run([python, "-m", *words], cwd=tree, env=clean(), capture_output=True, text=True)
+        assert done.returncode and "has the quick build" in done.stderr, done

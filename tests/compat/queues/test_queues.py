@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 from tests.kit import ROOT
 from tests.kit.programs import require_tool
+from tests.kit.sharing import locked
 
 from fastpaxos_live.testing import Cell, wait_until
 
@@ -37,7 +38,9 @@ pytestmark = pytest.mark.long
 def installed(name):
     """Return the folder of a library. Each has its own, since they need different releases of redis-py."""
     folder = Path(sys.prefix) / "queues" / name
-    if not (folder / "installed").exists():
+    with locked(folder):
+        if (folder / "installed").exists():
+            return folder
         if name in ("bullmq", "node-redis"):
             command = [require_tool("npm"), "install", "--prefix", folder]
         else:

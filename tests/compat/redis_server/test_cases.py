@@ -27,7 +27,7 @@ def expected(port: int) -> Expected:
     return cache(lambda resp, mode: [(talk, ask_redis(port, talk.data())) for talk in talks(resp, mode, version)])
 
 
-@pytest.mark.sample(1)
+@pytest.mark.long(but=1)
 @pytest.mark.parametrize("mode", MODES)
 @pytest.mark.parametrize(("core", "resp", "follower", "each"), PLACES)
 def test_each_case(core: str, resp: int, follower: bool, each: int, mode: Mode, expected: Expected, port: int) -> None:

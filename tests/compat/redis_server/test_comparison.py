@@ -16,7 +16,7 @@ def ports(request: pytest.FixtureRequest) -> Iterator[Witnesses]:
         yield found
 
 
-@pytest.mark.sample(1)
+@pytest.mark.long(but=1)
 @pytest.mark.parametrize(
     ("core", "requests"), [("cython", 1500), pytest.param("cython", 10_000, marks=pytest.mark.long), ("python", 3000)]
 )
@@ -43,7 +43,7 @@ def test_what_ends_a_transaction(core: str, ports: Witnesses) -> None:
     assert comparison.undocumented == []
 
 
-@pytest.mark.sample(1)
+@pytest.mark.long(but=1)
 @CORES
 def test_every_documented_difference_is_there(core: str, ports: Witnesses) -> None:
     comparison = Comparison(InProcess(core), 1, ports)

@@ -8,7 +8,6 @@ from tests.compat.redis_server.comparison import is_documented
 from tests.compat.redis_server.resp_requests import Sensible
 from tests.compat.redis_server.witness import Reader, Redis, alike
 from tests.core.store.probes import PROBES
-from tests.kit import quick_and_long
 
 from fastpaxos_live.codec.glob import Glob
 from fastpaxos_live.spec.commands import COMMANDS
@@ -58,8 +57,8 @@ def number(random: Random) -> bytes:
 
 
 @PROBES
-@quick_and_long("seed", 0, 1)
-@quick_and_long("sums", 500, 1500)
+@pytest.mark.parametrize("seed", [0, pytest.param(1, marks=pytest.mark.long)])
+@pytest.mark.parametrize("sums", [500, pytest.param(1500, marks=pytest.mark.long)])
 def test_sums_of_floating_point_numbers(make, seed: int, redis: Redis, sums: int) -> None:
     random = Random(seed)
     probe = make(1, VALUE_BYTES_MAX, 2)

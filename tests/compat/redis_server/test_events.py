@@ -30,7 +30,7 @@ def differs_as_documented(args: list[bytes], ours: Events, theirs: Events) -> bo
     return args[0] == b"RESTORE" and b"REPLACE" in options
 
 
-@pytest.mark.sample(1)
+@pytest.mark.long(but=1)
 @pytest.mark.parametrize(("letters", "count"), [("An", 2500), ("g", 300), ("$", 300), ("n", 300)])
 def test_the_events_and_their_classes_are_those_of_redis(redis: Redis, port: int, letters: str, count: int) -> None:
     redis.ask(b"CONFIG", b"SET", b"notify-keyspace-events", b"E" + letters.encode())

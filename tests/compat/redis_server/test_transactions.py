@@ -196,7 +196,7 @@ OTHERS = (
 ).split(";")
 
 
-@pytest.mark.sample(1)
+@pytest.mark.long(but=1)
 @pytest.mark.parametrize("seed", range(4))
 def test_any_talk(served: Served, port: int, seed: int) -> None:
     """After SWAPDB, EXEC may reply null although no key has changed: then the rest is not compared."""

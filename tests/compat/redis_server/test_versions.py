@@ -3,10 +3,10 @@
 import time
 from random import Random
 
+import pytest
 from tests.compat.redis_server.resp_requests import KEYS, Sensible
 from tests.compat.redis_server.witness import Redis
 from tests.core.store.probes import PROBES
-from tests.kit import quick_and_long
 
 from fastpaxos_live.spec.errors import ERR_LCS
 from fastpaxos_live.testing import request
@@ -20,7 +20,7 @@ def is_judged(args: list[bytes]) -> bool:
 
 
 @PROBES
-@quick_and_long("writes", 1000, 2500)
+@pytest.mark.parametrize("writes", [1000, pytest.param(2500, marks=pytest.mark.long)])
 def test_versions(make, port: int, writes: int) -> None:
     random = Random(6)
     writer, watcher = Redis(port), Redis(port)

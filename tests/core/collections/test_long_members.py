@@ -2,7 +2,7 @@
 
 import pytest
 
-from fastpaxos_live._probe import ForestProbe, Probe
+from fastpaxos_live._core import ForestProbe, Probe
 from fastpaxos_live.spec.collections import TYPE_LIST
 from fastpaxos_live.spec.operations import REPLY_BYTES_MAX
 from fastpaxos_live.testing import request

@@ -5,7 +5,6 @@ from random import Random
 
 import pytest
 from tests.compat.redis_server.types.beside import NAMES, generator
-from tests.kit import quick_and_long
 from tests.kit.hand import CELL_ID, Cell, config
 
 from fastpaxos_live.disk.recovery import replay
@@ -33,7 +32,7 @@ def works(core: str, *requests: bytes) -> list[int]:
     return [cell.replicas[me].status()["apply_work"] - was for me, was in zip(both, before, strict=True)]
 
 
-@pytest.mark.sample(3)
+@pytest.mark.long(but=3)
 @pytest.mark.parametrize("requests", [
     [b"COPY long other"], [b"BITOP NOT other long"], [b"GETEX long EX 100"], [b"SET long short GET"],
     [b"SETRANGE other %d x" % LONG], [b"MULTI", b"RENAME long other", b"BITCOUNT other", b"EXEC"],
@@ -53,7 +52,7 @@ def test_a_series_of_small_changes_counts_a_long_value_once() -> None:
 
 
 @pytest.mark.parametrize("name", NAMES)
-@quick_and_long("is_large", False, True)
+@pytest.mark.parametrize("is_large", [False, pytest.param(True, marks=pytest.mark.long)])
 def test_any_command_counts_the_same_in_both_cores(name: str, is_large: bool) -> None:
     """The count ends turns and asks for snapshots, so a shortcut of one core must count, too."""
     cells = [Cell(core, 1, level_stored=LEVEL_MAX).start() for core in ("cython", "python")]

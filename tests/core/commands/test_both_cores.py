@@ -7,7 +7,6 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from tests.compat.redis_server.resp_requests import INTEGERS, KEYS, OPTIONS, VALUES, multiop, part_of, wild
 from tests.core.store.probes import pair
-from tests.kit import quick_and_long
 
 from fastpaxos_live.codec import frames, ops
 from fastpaxos_live.reference.commands import dispatch
@@ -80,7 +79,7 @@ def test_long_streams(seed: int) -> None:
     )
 
 
-@pytest.mark.sample(1)
+@pytest.mark.long(but=1)
 @pytest.mark.parametrize("seed", range(4))
 def test_bytes_gone_wrong(seed: int) -> None:
     random = Random(seed)
@@ -118,9 +117,9 @@ def test_operations(name: bytes, args: list[bytes], resp: int) -> None:
         assert compiled.slot(operation) == reference.slot(operation)
 
 
-@pytest.mark.sample(1)
+@pytest.mark.long(but=1)
 @pytest.mark.parametrize("seed", range(4))
-@quick_and_long("count", 600, 3000)
+@pytest.mark.parametrize("count", [600, pytest.param(3000, marks=pytest.mark.long)])
 def test_multiops(seed: int, count: int) -> None:
     """Each one can be applied, and its bounds hold for everything that it consists of."""
     random = Random(seed)
@@ -153,7 +152,7 @@ def test_multiops(seed: int, count: int) -> None:
     assert written > count // 3
 
 
-@pytest.mark.sample(1)
+@pytest.mark.long(but=1)
 @pytest.mark.parametrize("seed", range(4))
 def test_sessions(seed: int) -> None:
     """Both cores do the same, and so does a replica that has no client for the replies."""

@@ -5,7 +5,7 @@ from collections.abc import Callable
 import pytest
 from tests.compat.redis_server.witness import Reader
 
-from fastpaxos_live import _probe
+from fastpaxos_live import _core
 from fastpaxos_live.codec.glob import Glob, PatternTooLong
 from fastpaxos_live.server.commands.arguments import matcher
 from fastpaxos_live.server.commands.reply import CommandError
@@ -21,7 +21,7 @@ def compiled(pattern: bytes) -> Callable[[bytes], bool]:
     """Do the same with the compiled core."""
 
     def matches(name: bytes) -> bool:
-        probe = _probe.Probe(1, 1 << 20, 2)
+        probe = _core.Probe(1, 1 << 20, 2)
         probe.put([name], b"")
         return Reader(probe.feed(request(b"KEYS", pattern), 1)).next() == [name]
 

@@ -142,7 +142,7 @@ def at_once(make: Any, text: str) -> tuple[bytes, bool]:
     return reply, leader.state() != state
 
 
-@pytest.mark.sample(2)
+@pytest.mark.long(but=2)
 @PROBES
 @pytest.mark.parametrize("text", ORDINARY, ids=lambda text: text[:60])
 def test_ordinary_commands_are_all_done(make: Any, text: str) -> None:
@@ -187,7 +187,7 @@ def test_whether_many_scans_find_a_key_that_has_expired_is_not_looked_up(make: A
     assert not probe.reads_expired(op_multiop([], scans, []), 2 * T - 1)
 
 
-@pytest.mark.sample(1)
+@pytest.mark.long(but=1)
 @PROBES
 def test_the_number_of_parts_has_a_bound(make: Any) -> None:
     probe = make(SEED, MIB, 2)
@@ -196,7 +196,7 @@ def test_the_number_of_parts_has_a_bound(make: Any) -> None:
     assert reply == b"-ERR FPL.MULTIOP takes at most 65536 tests and commands of 33554432 bytes in all\r\n"
 
 
-@pytest.mark.sample(1)
+@pytest.mark.long(but=1)
 @PROBES
 @pytest.mark.long
 def test_values_that_come_packed_have_a_bound_together(make: Any) -> None:
@@ -265,7 +265,7 @@ def disturb(cell: Cell, master: int, random: Random) -> None:
         cell.boot(master)
 
 
-@pytest.mark.sample(2)
+@pytest.mark.long(but=2)
 @pytest.mark.parametrize("seed", range(4))
 def test_two_reads_of_the_epoch_agree_if_and_only_if_no_other_master_was_between(core: str, seed: int) -> None:
     """PML 5.3; here the epochs of different replicas differ as well."""

@@ -104,7 +104,7 @@ def request_of(size: int, part: int) -> bytes:
     return data
 
 
-@pytest.mark.sample(1)
+@pytest.mark.long(but=1)
 @PROBES
 @pytest.mark.parametrize("part", [1000, 1, 8, 1 << 16])
 def test_the_largest_request(make, part: int) -> None:

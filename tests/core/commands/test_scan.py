@@ -8,7 +8,6 @@ import pytest
 from tests.compat.redis_server.witness import Reader
 from tests.core.store.probes import KINDS, MIB, PROBES, SEED, T, tidy
 from tests.core.store.test_collisions import colliding_keys
-from tests.kit import quick_and_long
 
 from fastpaxos_live.codec.chunks import state_encode
 from fastpaxos_live.spec.formats import SECTION_STATE
@@ -60,7 +59,7 @@ def change(random: Random, probe: Any, keys: int) -> None:
         probe.tidy()
 
 
-@pytest.mark.sample(2)
+@pytest.mark.long(but=2)
 @PROBES
 @pytest.mark.parametrize("count", [b"7", b"1", b"100"])
 @pytest.mark.parametrize("seed", range(3))
@@ -100,7 +99,7 @@ def test_a_cursor_is_good_for_another_table(make: Any) -> None:
         assert sorted(found) == sorted(keys)
 
 
-@quick_and_long("rounds", 60, 400)
+@pytest.mark.parametrize("rounds", [60, pytest.param(400, marks=pytest.mark.long)])
 def test_both_cores_reply_alike(rounds: int) -> None:
     random = Random(4)
     probes = [new(make) for make in KINDS.values()]

@@ -5,7 +5,6 @@ from random import Random
 import pytest
 from tests.compat.redis_server.types.beside import NAMES, generator
 from tests.core.store.probes import SEED, T, pair
-from tests.kit import quick_and_long
 
 from fastpaxos_live.codec.frames import value_encode
 from fastpaxos_live.codec.ops import op_decode, op_encode, op_multiop
@@ -56,8 +55,8 @@ def altered(random, operation, others):
 
 
 @pytest.mark.parametrize("name", NAMES)
-@quick_and_long("count", 300, 5000)
-@quick_and_long("is_large", False, True)
+@pytest.mark.parametrize("count", [300, pytest.param(5000, marks=pytest.mark.long)])
+@pytest.mark.parametrize("is_large", [False, pytest.param(True, marks=pytest.mark.long)])
 def test_any_sound_operation(name, count, is_large):
     random, both, opcodes = Random(count), probes(), []
     for _, args in zip(range(count), generator(name).requests(random, is_large), strict=False):

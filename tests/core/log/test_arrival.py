@@ -179,7 +179,7 @@ BAD = {
 }
 
 
-@pytest.mark.sample(12)
+@pytest.mark.long(but=12)
 @pytest.mark.parametrize("good", GOOD, ids=range(len(GOOD)))
 @pytest.mark.parametrize(("kind", "owner"), [(ACCEPT, PEER), (LEARN, THIRD), (ENTRY, ME)])
 def test_a_valid_entry_is_accepted(core: str, kind: int, owner: int, good: bytes) -> None:

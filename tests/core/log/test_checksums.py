@@ -10,7 +10,7 @@ from tests.core.store.probes import pair
 from tests.kit.hand import CELL_ID, CLIENT, LEASE_US, config
 from xxhash import xxh3_64_intdigest, xxh64_intdigest
 
-from fastpaxos_live import _core, _probe
+from fastpaxos_live import _core
 from fastpaxos_live._select import load_core
 from fastpaxos_live.codec.frames import frame_encode, value_encode, value_hash, value_header, value_level
 from fastpaxos_live.codec.ops import op_encode
@@ -76,13 +76,13 @@ def test_each_variant_of_xxh3_is_that_of_the_package():
     cases += [(size, start) for size in (3, 8, 16, 128, 240, 241, 1024, 1025, 3000) for start in range(64)]
     for size, start in cases:
         for data, seed in (random.randbytes(start + size), random.getrandbits(64)), (b"\xff" * (start + size), 0):
-            assert set(_probe.xxh3_variants(data, start, seed).values()) == {xxh3_64_intdigest(data[start:], seed)}
+            assert set(_core.xxh3_variants(data, start, seed).values()) == {xxh3_64_intdigest(data[start:], seed)}
 
 
 def test_the_widest_vectors_of_the_processor_are_used():
     wanted = {"x86_64": ["sse2"], "aarch64": ["neon"]}.get(platform.machine(), [])
     wanted += ["avx2"] * ("avx2" in Path("/proc/cpuinfo").read_text().split())
-    assert list(_probe.xxh3_variants(b"", 0, 0)) == ["portable", *wanted]
+    assert list(_core.xxh3_variants(b"", 0, 0)) == ["portable", *wanted]
 
 
 @pytest.mark.parametrize("level", [1, LEVEL_XXH3])

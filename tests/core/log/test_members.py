@@ -132,7 +132,7 @@ def test_a_new_disk_is_not_admitted_with_nothing_however_short_the_log_is(cell: 
 
 
 def test_a_cell_keeps_the_founding_of_its_first_master(core: str) -> None:
-    cell = with_disk_ids(Cell(core, level_stored=LEVEL_FOUNDING))
+    cell = with_disk_ids(Cell(core, level_stored=LEVEL_FOUNDING, level_max=LEVEL_FOUNDING))
     cell.own = {me: {"founding": 500 + me} for me in cell.ids}
     first = cell.start().master()
     write(cell, first, b"key")
@@ -159,7 +159,7 @@ def test_a_disk_that_is_lost_before_all_were_named(core: str) -> None:
     cell.until(lambda: named(cell)[-1] == (5, 2, 1005))
 
 
-@pytest.mark.sample(1)
+@pytest.mark.long(but=1)
 @pytest.mark.parametrize("incarnation", [0, 1])
 def test_a_replica_that_lost_its_disk_votes_again(cell: Cell, incarnation: int) -> None:
     """Incarnation 1: it was started like one of a new cell."""
@@ -191,7 +191,7 @@ def test_a_disk_is_not_replaced_while_it_may_still_answer(cell: Cell) -> None:
     assert 3 * LEASE_US < cell.now_us - stopped < 6 * LEASE_US
 
 
-@pytest.mark.sample(1)
+@pytest.mark.long(but=1)
 def test_a_peer_that_missed_the_naming_elects_nobody_with_a_new_disk(cell: Cell) -> None:
     """The disk was formatted for a new cell by mistake."""
     master = cell.master()
@@ -224,7 +224,7 @@ def test_a_replica_learns_without_a_master_that_its_disk_is_named(cell: Cell) ->
     write(cell, cell.master(), b"other")
 
 
-@pytest.mark.sample(1)
+@pytest.mark.long(but=1)
 def test_a_disk_that_is_not_named_elects_nobody(cell: Cell) -> None:
     master = cell.master()
     write(cell, master, b"key")
@@ -241,7 +241,7 @@ def test_a_disk_that_is_not_named_elects_nobody(cell: Cell) -> None:
     cell.until(lambda: votes(cell, lost), PATIENCE)
 
 
-@pytest.mark.sample(1)
+@pytest.mark.long(but=1)
 def test_a_disk_that_was_replaced_elects_nobody(cell: Cell) -> None:
     """It comes back while the new one, which has more, is away."""
     master = cell.master()
@@ -284,7 +284,7 @@ def test_an_invalid_members_entry_is_refused(core: str, records: list[tuple[int,
         assert not made.feed_peer(2, 0, frame_encode(CELL_ID, ACCEPT, 2, 1, 1 << 24 | 2 << 16 | 1, 1, payload=value))
 
 
-@pytest.mark.sample(1)
+@pytest.mark.long(but=1)
 def test_a_distant_replica_votes_again_under_steady_writes(core: str) -> None:
     """Its answers are late, so it always seems to lack the newest writes."""
     cell = with_disk_ids(Cell(core, window=64, batch_bytes=1))

@@ -245,7 +245,7 @@ def test_52_the_masters_lease_ends_before_the_grants(cell: Cell) -> None:
     cell.until(lambda: any(me != master for me in cell.serving()))
 
 
-@pytest.mark.sample(1)
+@pytest.mark.long(but=1)
 def test_52_a_lease_is_renewed_for_as_long_as_the_master_lives(cell: Cell) -> None:
     """PML 5.2: heartbeats renew the lease even without writes; masters stay for days (here: a minute)."""
     master = cell.master()

@@ -350,7 +350,7 @@ def requests(cell: Cell, me: int, sizes: list[int]) -> None:
         cell.step()
 
 
-@pytest.mark.sample(1)
+@pytest.mark.long(but=1)
 @pytest.mark.parametrize("sizes", [[16_000_000, 20_000_000], [9 << 20, 9 << 20, 1], [33_000_000, 1000]])
 def test_entries_in_flight_fit_into_a_promise(core: str, sizes: list[int]) -> None:
     """The followers' acknowledgements are lost, then the master: another one takes over all values in flight."""

@@ -14,7 +14,7 @@ from fastpaxos_live.spec.levels import LEVEL_MAX
 from fastpaxos_live.spec.limits import PAUSE_NONE, PAUSE_WRITE, REPLIES_BYTES_MAX
 from fastpaxos_live.spec.types.blocking import ERR_UNBLOCKED, SESSION_TRY_US, UNBLOCK_ERROR, UNBLOCK_TIMEOUT
 
-pytestmark = pytest.mark.sample(2)
+pytestmark = pytest.mark.long(but=2)
 
 NULL = b"*-1\r\n"
 SOON_US = BEAT_US // 4  # a wake-up must not wait for a heartbeat
@@ -515,6 +515,6 @@ def random_run(core: str, seed: int) -> list[object]:
 
 
 @pytest.mark.parametrize("seed", range(30))
-@pytest.mark.sample(1)
+@pytest.mark.long(but=1)
 def test_the_cores_agree_and_each_element_is_taken_once(seed: int) -> None:
     assert random_run("python", seed) == random_run("cython", seed)

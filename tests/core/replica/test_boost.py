@@ -13,3 +13,21 @@ def test_the_lease_outlasts_a_boost(core):
     boosts = cell.rows(master, "reign.boosted")
     cell.until(lambda: cell.rows(master, "reign.boosted") > boosts)
     assert cell.replicas[master].status()["lease_us_left"] > 0
+
+
+def test_what_an_older_master_left_open_ends_no_mastership(core):
+    cell = Cell(core, boost_us=1_500_000).ready()
+    old = cell.master()
+    cell.isolate(old)
+    for number in range(4):
+        cell.feed_client(old, b"SET open %d" % number)
+        cell.run(20_000)
+    new = cell.master(*cell.others(old))
+    epoch = cell.replicas[new].status()["epoch"]
+    cell.cut.clear()
+    cell.run(200_000)
+    cell.isolate(6 - old - new)  # so the boost needs the promise of the old master
+    cell.until(lambda: cell.rows(new, "boost.reported"))
+    cell.run(100_000)
+    assert cell.rows(new, "boost.boosted") == 1
+    assert (cell.serving(), cell.replicas[new].status()["epoch"]) == ([new], epoch)

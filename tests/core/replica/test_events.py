@@ -64,7 +64,7 @@ def check_reported(before: State, changes: list[Change], after: State) -> None:
             assert before.get(place) == after.get(place), f"{place} has changed without an event"
 
 
-@pytest.mark.sample(1)
+@pytest.mark.long(but=1)
 @pytest.mark.parametrize("seed", range(10))
 def test_each_change_of_any_command_is_reported_and_both_cores_agree(seed: int) -> None:
     # The requests come from the table of commands, so a new one takes part.
@@ -97,7 +97,7 @@ def test_a_long_value_that_is_changed_in_place_or_relinked_is_reported_once(core
     assert told(cell, "MOVE other 1") == ["new other", "move_from other", "move_to other"]
 
 
-@pytest.mark.sample(2)
+@pytest.mark.long(but=2)
 @pytest.mark.parametrize("write", ["SET", "APPEND", "SETRANGE"])
 def test_a_key_that_is_replaced_before_its_removal_expires_first(core: str, write: str) -> None:
     cell = listening(core)

@@ -75,7 +75,7 @@ def test_loaders_leave_room_for_each_other_and_for_a_single_write(core, where, s
     assert max(cell.waits().values()) <= 12
 
 
-@pytest.mark.sample(6)
+@pytest.mark.long(but=6)
 @pytest.mark.parametrize("seed", range(100))
 def test_no_mix_of_clients_starves_one(core, seed):
     draw = Random(seed)
@@ -116,7 +116,7 @@ def test_writes_take_turns_while_the_memory_is_full(core):
     assert max(cell.waits().values()) <= 12
 
 
-@pytest.mark.sample(4)
+@pytest.mark.long(but=4)
 @pytest.mark.parametrize("work_max", range(2000, 2600, 50))
 def test_the_end_of_a_turn_costs_nobody_the_place(core, work_max):
     cell = Crowd(core, window=1, batch_bytes=400, work_max=work_max)

@@ -82,7 +82,7 @@ def refuses_each_form(cell: Cell, me: int) -> None:
     assert talk(cell, me, f"FPL.SESSION {session} 1 INCR n") == ["1"]
 
 
-@pytest.mark.sample(2)
+@pytest.mark.long(but=2)
 def test_it_is_refused_before_the_log_until_the_level_rises(cell: Leveled, me: int) -> None:
     assert b"`fastpaxos-live upgrade finish`" in ERR_LEVEL
     refuses_each_form(cell, me)
@@ -91,7 +91,7 @@ def test_it_is_refused_before_the_log_until_the_level_rises(cell: Leveled, me: i
     agree(cell)
 
 
-@pytest.mark.sample(2)
+@pytest.mark.long(but=2)
 def test_a_refusal_keeps_its_place_in_a_pipeline(cell: Leveled, me: int) -> None:
     sent = [request(*line.split()) for line in (b"SET a 1", b"DELIFEQ a 1", b"INCR a")]
     assert pipeline(cell, me, *sent, replies=3) == b"+OK\r\n" + ERR_LEVEL + b":2\r\n"
@@ -166,7 +166,7 @@ def test_arrival_takes_what_the_program_supports(core: str, wrap: str, most: int
     assert cell.replicas[follower].feed_peer(master, 0, frame) == taken
 
 
-@pytest.mark.sample(2)
+@pytest.mark.long(but=2)
 def test_delifeq(core: str, where: str) -> None:
     """The replies are those of Valkey 9.1."""
     cell = Leveled(core).ready()

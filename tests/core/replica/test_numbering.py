@@ -44,7 +44,7 @@ def test_a_follower_sends_the_released_numbers(cell: Cell) -> None:
     assert sent.frame.payload.endswith(bytes(map(RELEASED.index, ("append", "set", "unlink"))) + b"\r\n")
 
 
-@pytest.mark.sample(4)
+@pytest.mark.long(but=4)
 @pytest.mark.parametrize("number", [bytes([RELEASED.index("decrby")]), b"\xfe", b"\xff", b"\x11\x01", b"\xff\xff"])
 def test_a_master_counts_an_error_only_under_a_number_that_it_knows(cell: Cell, number: bytes) -> None:
     failed = {"decrby": 1} if number == bytes([RELEASED.index("decrby")]) else {}

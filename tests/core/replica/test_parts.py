@@ -74,7 +74,7 @@ def test_one_stream_at_a_time_has_parts_at_the_master_and_shorter_ones_take_turn
     agree(cell)
 
 
-@pytest.mark.sample(2)
+@pytest.mark.long(but=2)
 @pytest.mark.parametrize("rest", [0, 1, 2])
 def test_a_pipeline_whose_last_frame_is_shorter_than_its_count(cell: Forwarding, rest: int) -> None:
     short = request(b"INCR", b"n") * 50
@@ -112,7 +112,7 @@ def test_a_client_that_leaves_frees_the_master_and_the_channel(cell: Forwarding)
     cell.until(lambda: cell.heard[11] == b":%d\r\n" % len(VALUE))
 
 
-@pytest.mark.sample(2)
+@pytest.mark.long(but=2)
 @pytest.mark.parametrize("lost", [0, 1])
 def test_a_lost_part_ends_the_stream(cell: Forwarding, lost: int) -> None:
     cell.send(10, request(b"SET", b"k", VALUE[: 3 * PART]))

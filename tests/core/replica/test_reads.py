@@ -3,7 +3,7 @@
 from random import Random
 
 import pytest
-from tests.kit.hand import LEASE_US, Cell
+from tests.kit.hand import CLIENT, LEASE_US, Cell
 
 from fastpaxos_live.mutants.core_mutant import load_mutant
 from fastpaxos_live.spec.formats import HEARTBEAT
@@ -113,7 +113,7 @@ def told_by_two_masters(cell: Cell, random: Random) -> list[int]:
     return told
 
 
-@pytest.mark.sample(2)
+@pytest.mark.long(but=2)
 @pytest.mark.parametrize("seed", range(4))
 def test_a_new_master_goes_on_where_the_one_before_was(core: str, seed: int) -> None:
     told = told_by_two_masters(Cell(core), Random(seed))
@@ -130,7 +130,7 @@ PLANTED = {
 }  # fmt: skip
 
 
-@pytest.mark.sample(1)
+@pytest.mark.long(but=1)
 @pytest.mark.parametrize("name", PLANTED)
 def test_a_planted_bug_is_found(name: str) -> None:
     for seed in range(4):
@@ -161,6 +161,26 @@ def test_reads_behind_writes_under_way(core: str) -> None:
     lines = cell.replies[1].split(b"\r\n")
     assert [int(line[1:]) for line in lines if line.startswith(b":")] == pytest.approx(expected, abs=5)
     assert lines[0] == lines[4] == b"+OK"
+
+
+@pytest.mark.parametrize("learns_by", ["late acknowledgements", "the next master"])
+def test_a_read_behind_a_write_in_flight_is_not_answered_without_a_lease(core: str, learns_by: str) -> None:
+    cell = Cell(core).ready()
+    old = cell.master()
+    cell.slow = {(other, old): 0 for other in cell.others(old)}
+    cell.feed_client(old, b"SET key old")
+    cell.run(10_000)
+    paused, acknowledgements = cell.replicas.pop(old), cell.under_way
+    assert cell.ask(cell.master(), b"SET key new GET") == b"$3\r\nold\r\n"
+    cell.replicas[old], cell.slow = paused, {}
+    cell.feed_client(old, b"GET key")
+    if learns_by == "late acknowledgements":
+        for (sender, _, channel), data in acknowledgements.items():
+            cell.feed(old, sender, channel, bytes(data))
+    cell.until(lambda: cell.get(old, b"key") == b"new")
+    cell.run(10_000)
+    assert b"old" not in cell.replies[old]
+    assert cell.replies[old].startswith(b"+OK\r\n-TRYAGAIN") or paused.is_closing(CLIENT)
 
 
 # --- quorum reads

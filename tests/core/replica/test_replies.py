@@ -103,7 +103,7 @@ def test_an_idle_stream_to_an_old_master_restarts(core: str) -> None:
     assert not cell[first].is_closing(0)
 
 
-@pytest.mark.sample(1)
+@pytest.mark.long(but=1)
 def test_requests_wait_for_a_full_channel_to_the_master(core: str) -> None:
     cell, master, first, _ = started(core, value_bytes_max=4 * MIB)
     clients = range(1, 25)
@@ -239,7 +239,7 @@ def test_the_end_waits_for_every_reply_of_the_open_batch(core: str) -> None:
     assert cell[master].is_closing(2)
 
 
-@pytest.mark.sample(1)
+@pytest.mark.long(but=1)
 def test_what_a_client_has_read_is_reported_after_a_full_channel(core: str) -> None:
     """Otherwise the master, which sends only a limited amount ahead, and the client would wait for each other."""
     cell, master, first, _ = started(core)

@@ -110,7 +110,7 @@ def commands(seed: int) -> list[str]:
         " ".join(draw.choice(choices.get(word, [word])) for word in draw.choice(forms).split()) for _ in range(160)]
 
 
-@pytest.mark.sample(2)
+@pytest.mark.long(but=2)
 @pytest.mark.parametrize("seed", range(40))
 def test_a_command_does_in_a_script_what_it_does_alone(core: str, seed: int) -> None:
     """Twenty scripts share a batch, so each one sees copies, and the keys that earlier batches have left."""

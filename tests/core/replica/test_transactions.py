@@ -316,7 +316,7 @@ def test_no_container_is_queued(cell: Cell, me: int, line: str) -> None:
     assert talk(cell, me, "MULTI", line, "EXEC", "EXISTS k") == ["OK", "-ERR", "-EXECABORT", "0"]
 
 
-@pytest.mark.sample(1)
+@pytest.mark.long(but=1)
 def test_long_transactions(cell: Cell, me: int) -> None:
     """One may be longer than any request. Beyond the bound nothing is done, and nothing is kept."""
     value = bytes(7 * MIB)
@@ -362,7 +362,7 @@ KEYS = {  # requests, where `*number` is that many keys, and their replies
 }  # fmt: skip
 
 
-@pytest.mark.sample(4)
+@pytest.mark.long(but=4)
 @pytest.mark.parametrize("case", KEYS)
 @pytest.mark.parametrize(("core", "where"), [
     ("cython", "master"),

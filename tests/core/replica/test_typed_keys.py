@@ -17,7 +17,7 @@ FORMS = (
 )  # fmt: skip
 
 
-@pytest.mark.sample(1)
+@pytest.mark.long(but=1)
 @CORES
 @pytest.mark.parametrize("seed", range(10))
 def test_a_command_on_collections_does_in_a_script_what_it_does_alone(core: str, seed: int) -> None:

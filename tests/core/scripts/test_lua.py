@@ -144,7 +144,7 @@ def test_the_clock_is_seen_after_each_comparison_of_long_strings():
         assert len(looks) >= 6
 
 
-@pytest.mark.sample(4)
+@pytest.mark.long(but=4)
 @pytest.mark.parametrize("size", [5 << 20, (8 << 20) - 25, (5 << 20) - 25], ids=["any", "as an array", "as a hash"])
 @pytest.mark.parametrize("source", [
     "local s = {get} {compare}",

@@ -4,14 +4,14 @@ from typing import Any
 
 import pytest
 
-from fastpaxos_live import _probe
+from fastpaxos_live import _core
 from fastpaxos_live.codec.frames import value_encode
 from fastpaxos_live.codec.ops import op_encode
 from fastpaxos_live.reference.api import probe as reference_probe
 from fastpaxos_live.spec.formats import OPERATIONS
 from fastpaxos_live.spec.operations import FLAG_ABSOLUTE, OP_SET
 
-KINDS = {"reference": reference_probe.Probe, "compiled": _probe.Probe}
+KINDS = {"reference": reference_probe.Probe, "compiled": _core.Probe}
 PROBES = pytest.mark.parametrize("make", KINDS.values(), ids=KINDS)
 SEED = 3
 T = 1_000_000

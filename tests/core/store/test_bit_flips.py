@@ -14,7 +14,7 @@ from tests.core.store.test_block import PLAIN_ALLOCATOR
 from tests.disk.test_datadir import open_dir
 from tests.kit.hand import BEAT_US, LEASE_US, STEP_US, Cell
 
-from fastpaxos_live import _probe
+from fastpaxos_live import _core
 from fastpaxos_live.codec.ops import op_encode
 from fastpaxos_live.disk.memory_faults import KEPT, Fault, blame_memory, is_open, keep_evidence, text_of
 from fastpaxos_live.reference.store.databases import Databases
@@ -189,12 +189,12 @@ def key_of(number: int, more: int = 0) -> bytes:
 
 
 @PLAIN_ALLOCATOR
-@pytest.mark.sample(4)
+@pytest.mark.long(but=4)
 @pytest.mark.parametrize("use", USES_OF_A_KEY)
 @pytest.mark.parametrize("bit", [0, 77, 300])
 def test_a_key_that_changed_is_found(use: str, bit: int) -> None:
     """Only the compiled core has keys in its own memory, twice: as a hash in the table, too."""
-    probe = _probe.Probe(3, 1 << 20, 2)
+    probe = _core.Probe(3, 1 << 20, 2)
     probe.put([key_of(number) for number in range(80)], b"value")
     tidy(probe)
     assert flip_in_heap(key_of(7), bit)
@@ -208,7 +208,7 @@ def test_a_key_that_changed_is_found(use: str, bit: int) -> None:
 @pytest.mark.parametrize("use", ["keys", "scan"])
 def test_a_long_key_that_changed_is_not_listed(use: str) -> None:
     """Its entry has its hash, which is still right."""
-    probe = _probe.Probe(3, 1 << 20, 2)
+    probe = _core.Probe(3, 1 << 20, 2)
     probe.put([key_of(number, ENTRY_SIZE_MAX) for number in range(80)], b"value")
     assert flip_in_heap(key_of(7, ENTRY_SIZE_MAX), 77)
     USES_OF_A_KEY[use](probe)
@@ -257,7 +257,7 @@ def test_a_fault_in_any_entry_is_found(core: str) -> None:
         assert probe.fault()[0] == FAULT_VALUE and probe.fault()[2] == key
 
 
-@pytest.mark.sample(1)
+@pytest.mark.long(but=1)
 @pytest.mark.parametrize("core", KINDS)
 def test_a_replica_with_a_fault_goes_on_until_it_is_written_down(core: str) -> None:
     """Deadlines are not kept in order any more."""
@@ -331,7 +331,7 @@ def found(cell: Cell) -> dict[int, int]:
     return {me: replica.fault()[0] for me, replica in cell.replicas.items() if replica.fault() is not None}
 
 
-@pytest.mark.sample(1)
+@pytest.mark.long(but=1)
 def test_equal_states_stay_equal(core: str) -> None:
     """Under constant load, with expired keys, several databases, restarts and other masters."""
     cell = cell_of(core)
@@ -350,7 +350,7 @@ def test_equal_states_stay_equal(core: str) -> None:
         cell.settle()
 
 
-@pytest.mark.sample(2)
+@pytest.mark.long(but=2)
 @pytest.mark.parametrize("replicas", [3, 5])
 @pytest.mark.parametrize("is_master", [False, True])
 def test_a_replica_that_diverges_from_a_majority_exits(core: str, replicas: int, is_master: bool) -> None:
@@ -373,7 +373,7 @@ def test_a_state_that_was_never_right_is_known(core: str) -> None:
     assert found(cell) == {odd: FAULT_START}
 
 
-@pytest.mark.sample(1)
+@pytest.mark.long(but=1)
 def test_two_alone_do_not_decide(core: str) -> None:
     """Neither ends, and the one with a fault in an entry finds it soon; else the third decides when it is back."""
     cell = cell_of(core)
@@ -391,7 +391,7 @@ def test_two_alone_do_not_decide(core: str) -> None:
     assert found(cell) == {odd: FAULT_STATE}
 
 
-@pytest.mark.sample(1)
+@pytest.mark.long(but=1)
 @pytest.mark.parametrize("is_master", [False, True])
 def test_no_other_replica_confirms_a_wrong_state(core: str, is_master: bool) -> None:
     """So it gets into no snapshot, from which a third one might start, and outvote the right one."""
@@ -411,7 +411,7 @@ def test_no_other_replica_confirms_a_wrong_state(core: str, is_master: bool) -> 
     assert all(replica.checks()["same_us"] < began for replica in cell.replicas.values())
 
 
-@pytest.mark.sample(2)
+@pytest.mark.long(but=2)
 @pytest.mark.parametrize("quorum_reads", [False, True])
 @pytest.mark.parametrize("away_us", [5_000, 25_000, 60_000])
 def test_the_third_one_decides_from_far_away(core: str, away_us: int, quorum_reads: bool) -> None:
@@ -429,7 +429,7 @@ def test_the_third_one_decides_from_far_away(core: str, away_us: int, quorum_rea
     assert found(cell) == {odd: FAULT_STATE}
 
 
-@pytest.mark.sample(1)
+@pytest.mark.long(but=1)
 def test_a_master_that_no_follower_confirms_is_not_right(core: str) -> None:
     cell = cell_of(core, 2)
     master = cell.master()
@@ -441,7 +441,7 @@ def test_a_master_that_no_follower_confirms_is_not_right(core: str) -> None:
     assert not any(replica.checks()["same_us"] for me, replica in cell.replicas.items() if me == master)
 
 
-@pytest.mark.sample(1)
+@pytest.mark.long(but=1)
 def test_a_suspicion_ends_when_the_states_agree_again(core: str) -> None:
     cell = cell_of(core)
     master = cell.master()

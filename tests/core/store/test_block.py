@@ -13,7 +13,7 @@ from tests.core.store.probes import MIB, SEED, T, apply
 from tests.kit.allocator import in_use
 from tests.kit.hand import Cell, config
 
-from fastpaxos_live import _probe
+from fastpaxos_live import _core
 from fastpaxos_live.testing import request
 
 LAST_BIT = 8 * MIB - 1
@@ -52,7 +52,7 @@ def operations(probe: Any, commands: list[str]) -> list[bytes]:
 @pytest.mark.parametrize("load", LOADS)
 def test_no_load_takes_memory_that_is_not_counted(load: str) -> None:
     """Log entries are applied as in a replay or a catch-up: many operations each, and no turn between them."""
-    probe = _probe.Probe(SEED, 8 * MIB, 2)
+    probe = _core.Probe(SEED, 8 * MIB, 2)
     probe.put([b"source"], b"s" * MIB)
     value = operations(probe, LOADS[load].split("|")) * 20
     before = in_use() - probe.weighed()[0]
@@ -63,7 +63,7 @@ def test_no_load_takes_memory_that_is_not_counted(load: str) -> None:
 
 @PLAIN_ALLOCATOR
 def test_small_values_take_the_place_of_large_ones() -> None:
-    probe = _probe.Probe(SEED, 8 * MIB, 2)
+    probe = _core.Probe(SEED, 8 * MIB, 2)
     probe.put([b"source"], b"s" * 10_000)
     apply(probe, T, operations(probe, [f"SETBIT {key} {8 * LAST_BIT} 1" for key in range(4)]))
     before = in_use()
@@ -92,7 +92,7 @@ REMOVALS = {"DEL": (b"DEL", *KEYS), "MSET": (b"MSET", *(word for key in KEYS for
 @pytest.mark.parametrize("command", REMOVALS)
 def test_memory_is_returned_in_steps(command: str) -> None:
     """Each page takes the system about as long as all the rest of a DEL, and the cost of a request has none of them."""
-    probe = _probe.Probe(3, MIB, 2)
+    probe = _core.Probe(3, MIB, 2)
     before = in_use()
     probe.put(KEYS, VALUE)
     levels = [in_use()]
@@ -106,7 +106,7 @@ def test_memory_is_returned_in_steps(command: str) -> None:
 
 
 def child(program: str, **environment: str) -> subprocess.CompletedProcess[str]:
-    head = "from fastpaxos_live import _probe\nprobe = _probe.Probe(3, 1 << 29, 2)\n"
+    head = "from fastpaxos_live import _core\nprobe = _core.Probe(3, 1 << 29, 2)\n"
     command = [sys.executable, "-c", head + program]
     return subprocess.run(command, env=os.environ | environment, capture_output=True, text=True, timeout=60)
 

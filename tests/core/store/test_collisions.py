@@ -12,7 +12,7 @@ import pytest
 from tests.core.store.probes import SEED, T, apply, set_operation
 from xxhash import xxh64_intdigest
 
-from fastpaxos_live import _probe
+from fastpaxos_live import _core
 from fastpaxos_live.codec.ops import op_encode
 from fastpaxos_live.reference.api import probe as reference_probe
 from fastpaxos_live.spec.operations import OP_DEL
@@ -50,7 +50,7 @@ def colliding_keys(stripes: int, least: int) -> list[bytes]:
 def test_any_number_of_equal_deadlines(order: int) -> None:
     keys = colliding_keys(3, 100)
     Random(order).shuffle(keys)
-    compiled, reference = (make(SEED, 1000, 2) for make in (_probe.Probe, reference_probe.Probe))
+    compiled, reference = (make(SEED, 1000, 2) for make in (_core.Probe, reference_probe.Probe))
     for probe in (compiled, reference):
         for key in keys:
             apply(probe, 1, [set_operation(key, key, T)])
@@ -72,7 +72,7 @@ def test_the_order_of_removal_does_not_depend_on_where_a_key_lies(trial: int) ->
     random = Random(trial)
     pair = colliding_keys(1, 2)[:2]
     random.shuffle(pair)
-    busy, idle, reference = (make(SEED, 1000, 2) for make in (_probe.Probe, _probe.Probe, reference_probe.Probe))
+    busy, idle, reference = (make(SEED, 1000, 2) for make in (_core.Probe, _core.Probe, reference_probe.Probe))
     count = random.randrange(5, 60)
     at = random.randrange(count)
     for probe in (busy, idle, reference):

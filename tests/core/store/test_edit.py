@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 from tests.core.store.probes import MIB, T, apply, tidy
 
-from fastpaxos_live import _probe
+from fastpaxos_live import _core
 from fastpaxos_live.reference.api import probe as reference_probe
 from fastpaxos_live.spec.formats import FAULT_VALUE, SNAPSHOT_GIVEN_UP, SNAPSHOT_MORE
 from fastpaxos_live.testing import request
@@ -16,7 +16,7 @@ KEYS = [b"a", b"b", b"another", b"k" * 200]
 
 
 def compiled() -> Any:
-    return _probe.Probe(3, 16 * MIB, 2)
+    return _core.Probe(3, 16 * MIB, 2)
 
 
 def both() -> list[Any]:

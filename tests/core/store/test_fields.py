@@ -80,7 +80,7 @@ class Model:
         }  # fmt: skip
 
 
-@pytest.mark.sample(2)
+@pytest.mark.long(but=2)
 @pytest.mark.parametrize("seed", range(12))
 def test_random_changes_and_times(seed):
     random, model, probes = Random(seed), Model(), [new(core) for core in KINDS]

@@ -110,7 +110,7 @@ def snapshot(probe: Any) -> list[Chunk]:
     return chunks
 
 
-@pytest.mark.sample(3)
+@pytest.mark.long(but=3)
 @pytest.mark.parametrize("core", KINDS)
 @pytest.mark.parametrize(("keys", "seed"), [(3, 1), (40, 2), (2000, 3), (4000, 4), (300, 5)])
 def test_a_snapshot_shows_the_state_in_which_it_began(core: str, keys: int, seed: int) -> None:
@@ -158,7 +158,7 @@ def test_each_key_comes_once_while_the_table_grows(core: str) -> None:
             assert sum(count for *_, count, _ in rest(probe)) == keys
 
 
-@pytest.mark.sample(2)
+@pytest.mark.long(but=2)
 @pytest.mark.parametrize("core", KINDS)
 @pytest.mark.parametrize("left", [1, 40, 900])
 def test_each_key_comes_once_while_the_table_shrinks(core: str, left: int) -> None:

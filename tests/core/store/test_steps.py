@@ -13,7 +13,7 @@ from tests.core.store.test_block import PLAIN_ALLOCATOR
 from tests.kit.allocator import mallinfo
 from xxhash import xxh64_intdigest
 
-from fastpaxos_live import _probe
+from fastpaxos_live import _core
 from fastpaxos_live.codec.ops import op_encode
 from fastpaxos_live.mutants.core_mutant import load_mutant
 from fastpaxos_live.reference.api import probe as reference_probe
@@ -265,7 +265,7 @@ def test_what_is_hidden_is_cleared_as_well(make: Any) -> None:
     assert probe.state() == fresh.state()
 
 
-@pytest.mark.sample(1)
+@pytest.mark.long(but=1)
 @pytest.mark.parametrize("spread", [1, 50, 100_000], ids=lambda spread: f"{spread} deadlines")
 def test_any_number_of_deadlines(spread: int) -> None:
     """Compare the tree of deadlines, wide and deep, with the sorted list of the reference."""
@@ -305,7 +305,7 @@ def tidied(probe: Any) -> int:
 @pytest.mark.parametrize("size", [50_000, 100_000, 250_000])
 def test_much_memory_is_not_given_back_at_once(size: int) -> None:
     give_back()
-    probe, total = _probe.Probe(SEED, 1000, 2), 100 * MIB
+    probe, total = _core.Probe(SEED, 1000, 2), 100 * MIB
     for key in range(total // size):
         apply(probe, T, [set_operation(b"%d" % key, b"v" * size)])
     apply(probe, T, [FLUSH])
@@ -316,7 +316,7 @@ def test_much_memory_is_not_given_back_at_once(size: int) -> None:
 @PLAIN_ALLOCATOR
 def test_memory_of_small_keys_is_given_back_as_well() -> None:
     give_back()
-    probe, first = _probe.Probe(SEED, 1000, 2), resident()
+    probe, first = _core.Probe(SEED, 1000, 2), resident()
     probe.put([b"%d" % key for key in range(400_000)], b"v" * 200)
     full = resident()
     apply(probe, T, [FLUSH])
@@ -328,7 +328,7 @@ def test_memory_of_small_keys_is_given_back_as_well() -> None:
 def test_memory_of_deleted_keys_is_given_back_when_no_key_is_left(left: int) -> None:
     """The last ones are deleted as well, or cleared."""
     give_back()
-    probe, first = _probe.Probe(SEED, 1000, 2), resident()
+    probe, first = _core.Probe(SEED, 1000, 2), resident()
     keys = [b"%d" % key for key in range(400_000)]
     probe.put(keys, b"v" * 200)
     full = resident()
@@ -342,7 +342,7 @@ def test_memory_of_deleted_keys_is_given_back_when_no_key_is_left(left: int) -> 
 
 def test_what_is_left_of_a_large_value_is_given_back_by_turns_as_well() -> None:
     """This also happens without further writes; afterwards no work is left."""
-    probe = _probe.Probe(SEED, 1000, 2)
+    probe = _core.Probe(SEED, 1000, 2)
     apply(probe, T, [set_operation(b"a", b"v" * 30 * MIB)])
     apply(probe, T, [op_encode(OP_DEL, 0, 0, [(b"a", b"")])])
     turns = 1
@@ -354,7 +354,7 @@ def test_what_is_left_of_a_large_value_is_given_back_by_turns_as_well() -> None:
 def test_small_blocks_are_joined_one_by_one() -> None:
     give_back()
     before = mallinfo().fsmblks  # of other threads, from earlier on
-    probe = _probe.Probe(SEED, 1000, 2)
+    probe = _core.Probe(SEED, 1000, 2)
     for first in range(0, 50_000, 100):
         apply(probe, T, [set_operation(b"%d" % key) for key in range(first, first + 100)])
     apply(probe, T, [FLUSH])
@@ -366,7 +366,7 @@ def test_small_blocks_are_joined_one_by_one() -> None:
 @pytest.mark.parametrize("level", range(1, LEVEL_MAX + 1))
 def test_the_removal_of_expired_keys_stays_within_a_level(make: Any, level: int) -> None:
     """Replicas with different effects would diverge, and exit. tests/compat/test_frozen_levels.py has the others."""
-    sums = {1: 6210030151262190589, 2: 6210030151262190589, 3: 6210030151262190589}
+    sums = dict.fromkeys((1, 2, 3, 4), 6210030151262190589)
     probe = make(SEED, limits.VALUE_BYTES_MAX, 2)
     probe.set_level(level)
     apply(probe, T, [set_operation(b"large %d" % number, b"v" * 4 * MIB, T + 1) for number in range(8)])

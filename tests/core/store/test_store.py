@@ -7,7 +7,6 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 from tests.core.store.probes import PROBES, pair, set_operation, tidy
-from tests.kit import quick_and_long
 
 from fastpaxos_live.codec.ops import op_encode
 from fastpaxos_live.reference.store.databases import Databases
@@ -113,9 +112,9 @@ def test_as_a_dictionary(make, steps: list[tuple[str, bytes, bytes, int]]) -> No
     check(probe, model)
 
 
-@pytest.mark.sample(1)
+@pytest.mark.long(but=1)
 @PROBES
-@quick_and_long("turns", 1, 3)
+@pytest.mark.parametrize("turns", [1, pytest.param(3, marks=pytest.mark.long)])
 def test_many_keys_come_and_go(make, turns: int) -> None:
     random = Random(5)
     probe = make(3, 1000, 2)

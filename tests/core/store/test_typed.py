@@ -182,7 +182,7 @@ def changes(random: Random) -> Iterator[str]:
         ))  # fmt: skip
 
 
-@pytest.mark.sample(1)
+@pytest.mark.long(but=1)
 @pytest.mark.parametrize("seed", range(12))
 def test_both_cores_write_the_state_in_which_a_snapshot_began(seed: int) -> None:
     random = Random(seed)

@@ -7,7 +7,7 @@ from tests.fuzz import reseal
 from tests.fuzz.target import Mutate, Target
 from tests.kit.hand import CELL_ID, LEASE_US, WALL_MS, config
 
-from fastpaxos_live import _core, _probe, _reference
+from fastpaxos_live import _core, _reference
 from fastpaxos_live.codec.frames import BadFrame, frame_decode, frame_encode, frame_length, value_encode
 from fastpaxos_live.codec.ops import op_encode, op_multiop
 from fastpaxos_live.reference.api import probe as reference_probe
@@ -132,7 +132,7 @@ class Frames(Target):
         return bytes(out)
 
     def check(self, data: bytes) -> None:
-        counts = [kind(CELL_ID, 100, 2).verify_frames(data) for kind in (reference_probe.Probe, _probe.Probe)]
+        counts = [kind(CELL_ID, 100, 2).verify_frames(data) for kind in (reference_probe.Probe, _core.Probe)]
         assert counts[0] == counts[1]
         at = 0
         with suppress(BadFrame):
@@ -156,7 +156,7 @@ class Values(Target):
         return bytes(out)
 
     def check(self, data: bytes) -> None:
-        probes = [kind(CELL_ID, 1 << 20, 2) for kind in (reference_probe.Probe, _probe.Probe)]
+        probes = [kind(CELL_ID, 1 << 20, 2) for kind in (reference_probe.Probe, _core.Probe)]
         sound = [probe.is_sound(data) for probe in probes]
         assert sound[0] == sound[1]
         kind = int.from_bytes(data[28:32], "little")

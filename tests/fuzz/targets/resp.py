@@ -5,7 +5,7 @@ from random import Random
 from tests.compat.redis_server.resp_requests import KEYS, NAMES, OPTIONS, VALUES
 from tests.fuzz.target import Target
 
-from fastpaxos_live import _probe
+from fastpaxos_live import _core
 from fastpaxos_live.reference.api import probe as reference_probe
 from fastpaxos_live.testing import request
 
@@ -35,7 +35,7 @@ class Resp(Target):
 
     def check(self, data: bytes) -> None:
         resp, size = 2 + len(data) % 2, 1 + (data[len(data) // 2] if data else 0)
-        probes = reference_probe.Probe(7, VALUE_BYTES_MAX, resp), _probe.Probe(7, VALUE_BYTES_MAX, resp)
+        probes = reference_probe.Probe(7, VALUE_BYTES_MAX, resp), _core.Probe(7, VALUE_BYTES_MAX, resp)
         cuts = [*range(0, min(len(data), 4 * size), size), *range(4 * size, len(data), 1 << 15), len(data)]
         for start, end in zip(cuts, cuts[1:], strict=False):
             reference, compiled = (probe.feed(data[start:end], TIME_MS + start) for probe in probes)

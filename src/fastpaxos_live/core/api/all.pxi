@@ -1,4 +1,4 @@
-# The classes that a driver uses; `_api.py` documents them. Only these need the GIL.
+# What drivers and tests use besides the class Replica; `_api.py` documents it. Only classes need the GIL.
 from . import _api
 
 include "../../generated/drop_names.pxi"
@@ -8,4 +8,5 @@ include "member.pyx"
 include "ports.pyx"
 include "tools.pyx"
 include "cluster.pyx"
-include "replica.pyx"
+include "probe.pyx"
+include "collection_probe.pyx"

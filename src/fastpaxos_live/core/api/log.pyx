@@ -1,5 +1,10 @@
 # The driver's interface to a log, for both LogMember and Replica. See `_api.LogInterface`.
 
+cdef extern from *:
+    const int PyBUF_SIMPLE
+    int PyObject_GetBuffer(object owner, Py_buffer *view, int flags) except -1
+    void PyBuffer_Release(Py_buffer *view)
+
 # new_record(kind, fields) makes a named tuple of `_api` without running Python code.
 cdef object new_record = tuple.__new__
 
@@ -69,12 +74,13 @@ cdef class LogInterface:
         return 0
 
     def feed_log(self, data) -> int:
-        cdef const uint8_t[::1] view = data
-        cdef size_t size = view.shape[0]
-        if not size:
-            return 0
-        with nogil:
-            size = log_replay(self.log, <const char *>&view[0], size)
+        cdef Py_buffer view   # a typed memoryview would add seconds to each build
+        cdef size_t size = 0
+        PyObject_GetBuffer(data, &view, PyBUF_SIMPLE)
+        if view.len:
+            with nogil:
+                size = log_replay(self.log, <const char *>view.buf, view.len)
+        PyBuffer_Release(&view)
         return size
 
     def begin_log(self, uint64_t position, uint64_t instance, uint64_t history, bytes members):

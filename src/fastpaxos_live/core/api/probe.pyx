@@ -405,3 +405,10 @@ cdef class Probe(LogSteps):
         """Check some entries; return the work for it, how often all were checked, and the number so far."""
         cdef uint64_t size = db_scrub(&self.dbs, &self.scrubber)
         return size, self.scrubber.sweeps, self.scrubber.entries
+
+
+def xxh3_variants(data: bytes, start: int, seed: int) -> dict[str, int]:
+    """Return XXH3 of data[start:], read in place, by each variant that this processor can run."""
+    cdef const char *at = data
+    cdef size_t first = min(start, len(data)), size = len(data) - first, i
+    return {XX3_VARIANTS[i].name.decode(): xxh3_with(at + first, size, seed, i) for i in range(xx3_variant + 1)}

@@ -1,5 +1,5 @@
 # A replica, between its clients and its log: its state, its turn, and the callbacks of the log. A driver feeds it, lets
-# it take turns, and drains its output, through api/ports.pyx or the class in api/replica.pyx.
+# it take turns, and drains its output, through api/ports.pyx or the class in _core.pyx.
 #
 # A SET takes this way: replica_run (requests.pyx) parses it, admit_write (admission.pyx) adds it to the open batch,
 # replica_seal (batch.pyx) proposes that, and replica_deliver (batch.pyx) applies it and answers the client.

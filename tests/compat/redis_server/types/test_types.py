@@ -4,14 +4,14 @@ import pytest
 from tests.compat.redis_server.types.beside import NAMES, compare
 
 
-@pytest.mark.sample(10)
+@pytest.mark.long(but=10)
 @pytest.mark.parametrize("name", NAMES)
 @pytest.mark.parametrize(("resp", "large"), [(2, False), (3, True)])
 def test_generated_requests(redis, name, resp, large):
     compare(redis, name, 0, 300, resp, large)
 
 
-@pytest.mark.long(6)
+@pytest.mark.long(only=6)
 @pytest.mark.parametrize("name", NAMES)
 @pytest.mark.parametrize("resp", [2, 3])
 @pytest.mark.parametrize("large", [False, True])
