@@ -108,6 +108,17 @@ def _by_test(items: Iterable[pytest.Item]) -> dict[str, dict[str, pytest.Item]]:
     return tests
 
 
+@pytest.fixture(scope="module", autouse=True)
+def forked_replicas(request: pytest.FixtureRequest) -> Iterator[None]:
+    """Let cells fork their replicas, unless the module has the mark `unforked`."""
+    from tests.kit import forking  # late: it notes the environment, to which imports of tests may add
+
+    with pytest.MonkeyPatch.context() as patch:
+        if not request.node.get_closest_marker("unforked"):
+            patch.setattr("fastpaxos_live.testing.Cell._launch", staticmethod(forking.launch))
+        yield
+
+
 @pytest.fixture(scope="session")
 def fresh_seed() -> int:
     """Return the first seed for generated inputs: always the same in `make test`, a new one in `make test-long`."""

@@ -313,13 +313,17 @@ class Cell:
                 command.append("--new")
             self._begun.add(i)
             with self.log(i).open("ab") as log:
-                self._processes[i] = subprocess.Popen(
+                self._processes[i] = self._launch(
                     command,
                     stdin=subprocess.DEVNULL,
                     stdout=log,
                     stderr=log,
                     env={**self._environ, "FASTPAXOS_RESTART": str(self._restarts), **self._env.get(i, {})},
                 )
+
+    @staticmethod
+    def _launch(command: list[str], **options: Any) -> "subprocess.Popen[bytes]":
+        return subprocess.Popen(command, **options)
 
     def kill(self, *ids: int) -> None:
         """Send SIGKILL to these replicas, or to all at once, and wait until they are gone."""

@@ -19,6 +19,8 @@ from fastpaxos_live.server.admin.rights import PUBLIC
 from fastpaxos_live.testing import HOST, LONG_LEASE, WAIT_S, Cell, wait_until
 from fastpaxos_live.text import Address
 
+pytestmark = pytest.mark.unforked
+
 TOP, PW = "top-Passw0rd", "app-Passw0rd"
 
 

@@ -17,7 +17,7 @@ LOG_FILES_MAX = 3  # what two snapshots need, and the next one
 WRITES_MISSED = 1_000_000
 LONG_S = 600.0
 
-pytestmark = pytest.mark.long
+pytestmark = [pytest.mark.long, pytest.mark.unforked]
 
 
 def write(port: int, block: bytes, count: int) -> None:

@@ -12,6 +12,8 @@ from tests.kit import PATIENT
 from fastpaxos_live.host.exits import AGAIN
 from fastpaxos_live.testing import Cell, wait_until
 
+pytestmark = pytest.mark.unforked
+
 KEY, VALUE = b"a key that is nowhere else", b"a value that is nowhere else, either"
 
 

@@ -11,6 +11,8 @@ from tests.kit.programs import assert_one_line, run
 from fastpaxos_live.cli.profile import measure
 from fastpaxos_live.testing import HOST, Cell, connect, free_ports
 
+pytestmark = pytest.mark.unforked
+
 
 @pytest.mark.long
 def test_stages_of_a_cell_under_load_add_up(cell: Cell) -> None:

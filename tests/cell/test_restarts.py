@@ -23,6 +23,8 @@ from fastpaxos_live.host.exits import AGAIN
 from fastpaxos_live.spec.limits import SLOTS
 from fastpaxos_live.testing import LONG_LEASE, Cell, wait_until
 
+pytestmark = pytest.mark.unforked
+
 JSON = {i: {"FASTPAXOS_LOG_FORMAT": "json"} for i in (1, 2, 3)}
 SERVE = [sys.executable, "-m", "fastpaxos_live", "serve"]
 

@@ -10,6 +10,8 @@ import pytest
 
 from fastpaxos_live.testing import HOST, Cell, wait_until
 
+pytestmark = pytest.mark.unforked
+
 CALLED_AGAIN_S = 2.0  # a refused replica is called again several times, at least every half second
 
 

@@ -8,6 +8,8 @@ import pytest
 from fastpaxos_live.spec.limits import SLOTS, SLOTS_BYTES_MAX
 from fastpaxos_live.testing import LONG_LEASE, Cell, Connection, request, wait_until
 
+pytestmark = pytest.mark.unforked
+
 LONG = b"x" * 900_000
 STRIDE = 17  # entries from one long one to the next: each gets another slot, and the cache never has to evict one
 

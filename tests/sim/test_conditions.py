@@ -43,7 +43,7 @@ def test_every_size_of_a_cell_is_drawn() -> None:
 
 def test_each_condition_is_seldom_and_does_happen() -> None:
     for name in ("bandwidth", "slow", "lease_percent", "changes"):
-        assert 0.02 * len(drawn_plans()) < sum(bool(getattr(plan, name)) for plan in drawn_plans()) < 0.25 * len(drawn_plans()), name
+        assert 0.02 < sum(bool(getattr(plan, name)) for plan in drawn_plans()) / len(drawn_plans()) < 0.25, name
     wrong = [sum(abs(offset) >= DAY_MS // 2 for offset in plan.wall_offset_ms) for plan in drawn_plans()]
     assert 0.03 * len(drawn_plans()) < sum(map(bool, wrong)) < 0.2 * len(drawn_plans())
     most = [count > (plan.replicas - 1) // 2 for count, plan in zip(wrong, drawn_plans(), strict=True)]

@@ -29,7 +29,7 @@ def test_the_oldest_dependencies(tmp_path):
     oldest = [bound.replace(">=", "==") for bound in bounds]
     extras = project["project"]["optional-dependencies"]
     run(python, "-m", "pip", "install", "--quiet", "--no-compile", *oldest, "pytest", *extras["bench"])
-    run("env", "FPL_QUICK=1", python, "-m", "pip", "install", "--quiet", "--no-build-isolation", "--no-deps", "-e", tree)
+    run("env", "FPL_QUICK=1", python, "-m", "pip", "install", "-q", "--no-build-isolation", "--no-deps", "-e", tree)
     done = subprocess.run([python, "-m", "pytest", *TESTS], cwd=tree, env=clean(), capture_output=True, text=True)
     assert done.returncode == 0, done.stdout + done.stderr
 
