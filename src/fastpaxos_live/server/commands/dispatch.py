@@ -48,7 +48,7 @@ from .access import collect_denials, refusal
 from .arguments import c_text, text
 from .context import _ID_STEP, Args, Client, Context, Later
 from .info import statm
-from .introspection import described, documented, help_lines, lookup
+from .introspection import fill_caches, help_lines, lookup
 from .reply import LATER, CommandError, NotQueued, encode, encode_error
 
 log = structlog.get_logger()
@@ -115,10 +115,7 @@ class Commands:
         replica._answer_scripts(self._answer_script)
         statm()
         self._local = str(self.context.me.client)
-        for command in COMMANDS.values():  # fill the caches before a client waits for them
-            for resp in (2, 3):
-                described(command, resp)
-                documented(command, resp)
+        fill_caches()
 
     def _on_users(self) -> None:
         self.context._follow_settings()

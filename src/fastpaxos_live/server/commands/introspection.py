@@ -137,6 +137,14 @@ def documented(command: Command, resp: int) -> bytes:
     return encode(command.name, resp) + encode(document(command), resp)
 
 
+def fill_caches() -> None:
+    """Encode the entries of all commands, so that no client waits for that."""
+    for command in COMMANDS.values():
+        for resp in (2, 3):
+            described(command, resp)
+            documented(command, resp)
+
+
 def describe(command: Command) -> list[object]:
     """Return the entry of COMMAND INFO."""
     first, last, step = command.keys
