@@ -258,6 +258,7 @@ def test_the_model_does_what_the_product_does():
     seldom = [Kind.FLUSHALL, Kind.OPEN, Kind.OPEN, Kind.CLOSE]
     writes = [kind for kind, row in COMMANDS.items() if row.opcode in WRITES - {OP_MULTIOP} and kind not in seldom]
     sessions = [b"none"]
+    places = {place_of(database, key): (database, key) for database in (0, 7, 8) for key in (*KEYS, b"c")}
     time, expired, replies, refused = 0, 0, set(), Counter()
     for number in range(20_000):
         time += random.choice((0, 1, 20)) if number % 5000 else SESSION_MS
@@ -274,10 +275,9 @@ def test_the_model_does_what_the_product_does():
         apply.run(dbs, operation, 0, time, 2, out)
         reply = decode(out, 0)[0]
         assert model.run(operation)[0] == reply, asked
-        stores = {place_of(database, key): dbs.of(database) for database in (0, 7, 8) for key in (*KEYS, b"c")}
-        found = {place: (stores[place], place.rpartition(b"/")[2]) for place in model.entries}
-        assert {place: (store.get(key), store.deadline(key)) for place, (store, key) in found.items()} == {
-            place: entry[:2] for place, entry in model.entries.items()}
+        for place, entry in model.entries.items():
+            database, key = places[place]
+            assert (dbs.of(database).get(key), dbs.of(database).deadline(key)) == entry[:2], place
         assert sum(keys for keys, _ in dbs.sizes().values()) == len(model.entries)
         assert dbs.of(SESSIONS_AT).size == len(model.sessions)
         if asked.kind == Kind.OPEN:

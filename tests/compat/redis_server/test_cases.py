@@ -23,8 +23,8 @@ Expected = Callable[[int, Mode], list[tuple[Talk, list[bytes]]]]
 @pytest.fixture(scope="module")
 def expected(port: int) -> Expected:
     """Return a function that gives all cases with the replies of a redis-server, for a version of RESP and a mode."""
-    version = version_at(port)
-    return cache(lambda resp, mode: [(talk, ask_redis(port, talk.data())) for talk in talks(resp, mode, version)])
+    version, kept = version_at(port), cache(talks)  # not the replies: the deadlines in them would age
+    return lambda resp, mode: [(talk, ask_redis(port, talk.data())) for talk in kept(resp, mode, version)]
 
 
 @pytest.mark.long(but=1)

@@ -63,6 +63,7 @@ def run(server, command, count, as_script):
 
 
 @pytest.mark.long(only=10)
+@pytest.mark.timed
 @pytest.mark.parametrize("as_script", [True, False], ids=["script", "transaction"])
 @pytest.mark.parametrize("command", [command.strip() for command in COMMANDS])
 def test_what_redis_runs_quickly_is_not_refused(redis, ours, command, as_script):
