@@ -212,6 +212,7 @@ def extension(name: str) -> Extension:
     # finds nothing else here. -Wconversion is off for a similar reason: a bint made from a wider 0 or 1 triggers it.
     flags.append("-Wno-sign-compare")
     flags.append("-Wno-unused-function")  # extensions share files, and each uses only some functions
+    flags.append("-Wno-misleading-indentation")  # it reads the lines of the C file again, for half a minute
     sanitizers = ["-fsanitize=address,undefined"] if is_set("FPL_SANITIZE") else []
     if sanitizers:
         flags += [*sanitizers, "-O1", "-g1", "-fno-omit-frame-pointer", "-DFPL_DEBUG"]

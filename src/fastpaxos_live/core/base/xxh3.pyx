@@ -38,6 +38,9 @@ cdef extern from *:
     #define XX3_SWAP4(v) ((Words4){v[1], v[0], v[3], v[2]})
     #define XX3_EACH(Vector) _Pragma("GCC unroll 4") for (size_t i = 0; i < XX3_STRIPE / sizeof(Vector); i++)
 
+    /* Unrolls a part of a loop. GCC 12 ignores its pragma for that when it optimises at link time. */
+    #define TWICE(...) __VA_ARGS__ __VA_ARGS__
+
     /* Each accumulator gets a product, and its neighbour gets the word itself. These words are summed apart, and
        change places once for a block. `multiply` takes the low halves of its words. */
     #define XX3_ADD(Vector, multiply, stripe, key) XX3_EACH(Vector) { \
@@ -58,9 +61,9 @@ cdef extern from *:
         memcpy(products, accumulators, XX3_STRIPE); \
         XX3_EACH(Vector) sums[i] = zero; \
         for (; stripes >= XX3_BLOCK_STRIPES; stripes -= XX3_BLOCK_STRIPES) { \
-            _Pragma("GCC unroll 4") \
-            for (size_t n = 0; n < XX3_BLOCK_STRIPES; n++, p += XX3_STRIPE) \
-                XX3_ADD(Vector, multiply, p, secret + 8 * n) \
+            for (size_t n = 0; n < XX3_BLOCK_STRIPES;) { \
+                TWICE(TWICE(XX3_ADD(Vector, multiply, p, secret + 8 * n) n++; p += XX3_STRIPE;)) \
+            } \
             XX3_EACH(Vector) { \
                 memcpy(&key, last_key + i * sizeof(Vector), sizeof(Vector)); \
                 word = products[i] + swap(sums[i]); \

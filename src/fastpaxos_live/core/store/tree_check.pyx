@@ -10,13 +10,17 @@ cdef extern from *:
         words += first; \
         first = (Words4)FLETCHER_SWAP(((Halves8)words)); \
         second += first;
+    #define FLETCHER_STEP FLETCHER_ADD(p) p += sizeof(Words4);
 
     #define FLETCHER(name) \
     static uint64_t name(const char *p, size_t size) { \
         const char *last = p + size - sizeof(Words4); \
         Words4 first = {XXP1, XXP2, XXP3, XXP4}, second = {size}, words; \
-        _Pragma("GCC unroll 8") \
-        for (; p < last; p += sizeof(Words4)) { FLETCHER_ADD(p) } \
+        size_t steps = (size - 1) / sizeof(Words4); \
+        for (size_t n = steps / 8; n; n--) { TWICE(TWICE(TWICE(FLETCHER_STEP))) } \
+        if (steps & 4) { TWICE(TWICE(FLETCHER_STEP)) } \
+        if (steps & 2) { TWICE(FLETCHER_STEP) } \
+        if (steps & 1) { FLETCHER_STEP } \
         FLETCHER_ADD(last) \
         return xx3_fold(first[0], second[1]) + xx3_fold(first[1], second[2]) + xx3_fold(first[2], second[3]) \
             + xx3_fold(first[3], second[0]); \
