@@ -71,7 +71,7 @@ PARTS = {
     "mutants": _tests(Kind.COMPUTES, "mutants"),
     "core": _tests(Kind.COMPUTES, "core", "disk", "fuzz"),
     "spec": _tests(Kind.COMPUTES, "spec"),
-    "check": Part([sys.executable, "-m", "fastpaxos_live", "check", f"--jobs={PROCESSORS}"], kind=Kind.COMPUTES),
+    "check": _tests(Kind.COMPUTES, "check"),
     "timed": _tests(Kind.TIMED),
     "masterships": Part(["make", "masterships"], kind=Kind.TIMED),
     "pauses": Part(["make", "pauses", f"MINUTES={os.environ.get('MINUTES', MORE)}"], kind=Kind.TIMED),

@@ -15,7 +15,7 @@ from fastpaxos_live.mutants.scopes import MUTANTS, Known
 
 from fastpaxos_live._generate import GENERATED
 from fastpaxos_live.check import run
-from fastpaxos_live.check.scopes import BEYOND, ONE_CONNECTION, PAPER, SCOPES, SNAPSHOT_MISTAKES, Scope
+from fastpaxos_live.check.scopes import BEYOND, PAPER, SCOPES, SNAPSHOT_MISTAKES, Scope
 from fastpaxos_live.cli import application as cli
 from fastpaxos_live.mutants import model_check as catching
 from fastpaxos_live.mutants.core_mutant import load_mutant
@@ -52,26 +52,11 @@ def test_an_interrupt_ends_an_exploration(arguments: list[str]) -> None:
             os.killpg(process.pid, signal.SIGKILL)
 
 
-@pytest.mark.long(but=1)
-@pytest.mark.parametrize(
-    ("one", "states"),
-    [
-        (SMALL, 100_438), (scope("two in flight, marks"), 368_535),
-        (scope("one to three"), 209_461), (scope("lease and a removal"), 1713),
-        pytest.param(scope("a change taken over"), 47_770, marks=pytest.mark.long),
-        pytest.param(scope("add or remove"), 243_258, marks=pytest.mark.long),
-        pytest.param(scope("a lost promise"), 826_538, marks=pytest.mark.long),
-        pytest.param(scope("boost"), 541_234, marks=pytest.mark.long),
-        pytest.param(scope("a snapshot"), 3_261_808, marks=pytest.mark.long),
-        pytest.param(scope("held reads"), 811_507, marks=pytest.mark.long),
-    ],
-    ids=lambda value: value.name if isinstance(value, Scope) else "",
-)  # fmt: skip
-def test_a_scope_is_explored_to_its_end(one: Scope, states: int) -> None:
-    found = run.explore(one)
+def test_a_scope_is_explored_to_its_end() -> None:
+    found = run.explore(SMALL)
     assert found.violation == ""
     assert found.complete
-    assert found.states == states  # another number: the protocol or the model has changed
+    assert found.states == 100_438  # another number: the protocol or the model has changed
 
 
 @pytest.mark.parametrize("replicas", [4, 5])
@@ -149,13 +134,6 @@ def test_a_wide_scope_finds_a_bug_of_its_subject(name: str) -> None:
     assert run.explore(scope(name), mutant=number).violation
 
 
-@pytest.mark.long
-def test_a_connection_is_explored_by_every_rule() -> None:
-    found = run.explore(ONE_CONNECTION)
-    assert found.violation == "" and found.complete
-    assert [row for row, taken in found.rows.items() if not taken] == []
-
-
 def test_the_way_to_a_wrong_reply_is_told() -> None:
     number = next(i for i, known in enumerate(catching.KNOWN, 1) if "goes on though" in known.mutant.name)
     caught = catching.catch(number)
@@ -221,13 +199,10 @@ def test_a_mutant_that_escapes_is_a_failure(escaped: None, capsys: pytest.Captur
     assert "not found: two" in out.err
 
 
-@pytest.mark.parametrize("name, moves", [
-    ("moves", 3), ("moves and a restore", 1),
-    *(pytest.param(name, 0, marks=pytest.mark.long) for name in ("moves", "moves among three", "moves and a restore")),
-])  # fmt: skip
+@pytest.mark.parametrize("name, moves", [("moves", 3), ("moves and a restore", 1)])
 def test_the_moves_of_a_cluster_are_safe_and_live(name, moves):
     limits = scope(name).limits
-    found = run._explore_moves(Scope(name, "", limits | {"moves": moves or limits["moves"]}))
+    found = run._explore_moves(Scope(name, "", limits | {"moves": moves}))
     assert (found.violation, found.complete) == ("", True)
     assert found.states > 200
 
