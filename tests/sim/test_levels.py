@@ -4,14 +4,17 @@ import json
 from collections import Counter
 
 import pytest
+from tests.sim.test_faults import Aimed, calm_cell, wipe
 
 from fastpaxos_live.codec import ops
 from fastpaxos_live.codec.frames import Member, frame_encode, members_encode, value_encode
 from fastpaxos_live.disk.names import META, snapshot_name
 from fastpaxos_live.sim.cell.disk import Disk
 from fastpaxos_live.sim.cell.node import Node
+from fastpaxos_live.sim.checks.excuses import Excuse
 from fastpaxos_live.sim.checks.invariants import Violation
 from fastpaxos_live.sim.checks.levels import OPCODE_LEVELS, LevelCheck, check_files, level_of_frames, level_of_value
+from fastpaxos_live.sim.faults.upgrade import ask_to_finish
 from fastpaxos_live.sim.runs import simulation
 from fastpaxos_live.sim.runs.case import Case, run_case
 from fastpaxos_live.spec import operations
@@ -106,22 +109,30 @@ def test_a_master_that_is_deposed_in_its_first_turn_may_found_the_cell(monkeypat
     assert after == [(False, LEVEL_MAX)]
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("is_hopeless", [False, True])
-def test_a_lost_finish_is_repeated_unless_a_member_refuses_to_start(
-    is_hopeless: bool, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    world, start_again = Case(641000024, seconds=10).world(), Node._start_again
+def test_a_lost_finish_is_repeated_unless_a_member_refuses_to_start(is_hopeless: bool) -> None:
+    world = calm_cell(program_level=LEVEL_MAX - 1)
 
-    def spoil(node: Node, error: Exception) -> None:
-        if is_hopeless and node.damage.startswith("finish"):
-            node.disk.put(META, b"no file names its owner")
-        start_again(node, error)
+    def upgrade() -> None:
+        for node in world.nodes[1:]:
+            node.crash()
+            node.program.install(LEVEL_MAX)
+            node.start()
 
-    monkeypatch.setattr(Node, "_start_again", spoil)
+    def lose_a_finish() -> None:
+        master = next(node for node in world.nodes[1:] if node.serving)
+        assert ask_to_finish(world, master) == []
+        master.crash()
+        wipe(Aimed(world, "wipe#0"), world.nodes[2])
+        if is_hopeless:
+            world.nodes[2].disk.put(META, b"no file names its owner")
+
+    world.at(world.heal_at // 2, upgrade)
+    world.at(world.heal_at, lose_a_finish)
     outcome = world.run()
     assert outcome.violation is None and outcome.faults["finish_repeated"]
     assert (world.nodes[2].refused, world.levels.is_in_force(LEVEL_MAX)) == (is_hopeless, not is_hopeless)
+    assert (Excuse.FINISH_LACKS_VOTER in outcome.excuses) == is_hopeless
 
 
 @pytest.mark.parametrize("against, is_excused", [([2], True), ([3], False), ([2, 3], False)])
