@@ -48,6 +48,7 @@ def write(client, tag):
         if client.info()["evicted_keys"] > before["evicted_keys"]:
             break
     ask("CONFIG", "SET", *(word for setting in SETTINGS.items() for word in setting))
+    client.delete(*sorted(client.keys(f"{{{tag}}}cached:*"))[5:])  # not the evicted ones: those must stay away
     return key_slot(tag.encode())
 
 
