@@ -117,17 +117,17 @@ class BuildExtensions(build_ext):
         translated = self._translate(Path(ext.sources[0]), name)
         if "-O0" not in ext.extra_compile_args and self._has_gcc():
             shorten_optimisation(ext)
-        # Other flags make another library, which setuptools does not notice.
+        # Other flags make another library, which setuptools does not notice. They are written last, since a linker that
+        # is interrupted leaves a part of its file.
         flags, text = Path(self.build_temp, f"{name}.flags"), " ".join(ext.extra_compile_args)
-        if not flags.exists() or flags.read_text() != text:
-            flags.parent.mkdir(parents=True, exist_ok=True)
-            flags.write_text(text)
         ext.sources = [str(translated)]
         library = Path(self.get_ext_fullpath(ext.name))
-        if self.force or is_older(library, [translated, flags]):
+        if self.force or not flags.exists() or flags.read_text() != text or is_older(library, [translated]):
+            flags.unlink(missing_ok=True)
             library.unlink(missing_ok=True)
             with progress(f"compiling {name}"):
                 super().build_extension(ext)
+            flags.write_text(text)
 
     def copy_extensions_to_source(self) -> None:
         """Put this build's libraries in place, also over newer ones. Running processes keep their files."""
