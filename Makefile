@@ -139,12 +139,13 @@ fuzz: build $(VENV)/fuzzer
 SANITIZED = LD_PRELOAD="$$(gcc -print-file-name=libasan.so) $$(gcc -print-file-name=libubsan.so)" PYTHONMALLOC=malloc \
 	ASAN_OPTIONS=detect_leaks=0 UBSAN_OPTIONS=print_stacktrace=1:halt_on_error=1 PYTHONPATH=build/asan/lib
 ASAN_TESTS = tests/core tests/spec/test_machines.py tests/disk/test_restarts.py tests/server/test_edge.py
+asan: export FPL_SIM_SEED ?= $(shell date +%s)
 asan: build $(VENV)/fuzzer
 	test "$$(ls build/fuzz 2>/dev/null)" = "$$(ls tests/fuzz/corpus)" || $(BIN)/python -m tests.fuzz --seconds 10
 	FPL_SANITIZE=1 $(BIN)/python setup.py --quiet build --build-base build/asan/base --build-lib build/asan/lib
 	$(SANITIZED) $(BIN)/python -c "import fastpaxos_live._core as core; assert 'build/asan' in core.__file__, core"
 	$(SANITIZED) $(BIN)/python -m pytest --capture=no -p no:cacheprovider --numprocesses $$(nproc) --dist worksteal \
-		--reference=none $(LEDGER) $(ASAN_TESTS)
+		--reference=none --draw $(LEDGER) $(ASAN_TESTS)
 	$(SANITIZED) $(BIN)/python -m tests.fuzz --seconds 10 --unguided
 	$(SANITIZED) $(BIN)/python -m fastpaxos_live sim --seeds 0:40 --jobs $$(nproc)
 	$(SANITIZED) $(BIN)/python -m fastpaxos_live sim --plan snapshots --seeds 0:10 --jobs $$(nproc)

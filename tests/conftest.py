@@ -29,6 +29,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption(
         "--reference", choices=("all", "some", "none"),
         help="which repetitions on the reference core are quick (default: all, if you choose tests; else some)")
+    parser.addoption("--draw", action="store_true", help="let the seed choose the quick cases of `long(but=n)`")
     parser.addoption("--ledger", type=Path, help="record each test in this file, and leave out those that have passed")
 
 
@@ -43,9 +44,8 @@ def pytest_configure(config: pytest.Config) -> None:
         config.option.hypothesis_seed = config.option.hypothesis_seed or str(SEED)
         settings.register_profile("seeded", deadline=None, database=None, suppress_health_check=[HealthCheck.too_slow])
         settings.load_profile("seeded")
-        if "FPL_SIM_SEED" not in os.environ:
-            # It would also draw constants from the modules that earlier tests of this worker happen to have imported.
-            providers.is_local_module_file = lambda path: False
+        # It would also draw constants from the modules that earlier tests of this worker happen to have imported.
+        providers.is_local_module_file = lambda path: False
 
 
 def pytest_report_header() -> str:
@@ -81,8 +81,9 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
         for case, item in cases.items():
             if reference != "all" and repeats(case, cases) and (reference == "none" or not is_repeated(test, case)):
                 item.add_marker(pytest.mark.long)
-    partly = [(cases, spread(list(cases), count)) for _, cases, count in _limited(items, "but")]
-    for cases, quick in partly:
+    for test, cases, count in [*_limited(items, "but")]:
+        order = Random(f"{SEED} {test}").sample([*cases], len(cases)) if config.option.draw else [*cases]
+        quick = spread(order, count)
         for case, item in cases.items():
             for node in item, item.parent:  # a module may have the mark for all its tests
                 node.own_markers[:] = [mark for mark in node.own_markers if mark.name != "long"]

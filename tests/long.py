@@ -51,7 +51,7 @@ class Part:
 
 
 def _tests(kind: Kind, *directories: str, by_file: bool = False) -> Part:
-    workers = {Kind.WAITS: PROCESSORS + 1, Kind.COMPUTES: PROCESSORS, Kind.TIMED: 0}[kind]
+    workers = PROCESSORS + 1 if kind is Kind.WAITS else PROCESSORS
     marks = "timed" if kind is Kind.TIMED else f"({SELECTED}) and not timed"
     return Part([
         sys.executable, "-m", "pytest", "--durations=10", "-m", marks, "--reference=some", f"--numprocesses={workers}",
@@ -61,7 +61,7 @@ def _tests(kind: Kind, *directories: str, by_file: bool = False) -> Part:
 
 PARTS = {
     "releases": _tests(Kind.WAITS, "compat", by_file=True),
-    "cell": _tests(Kind.WAITS, "access", "tls", "pushes", "cell", "host", "server", "cli", "client", "lint"),
+    "cell": _tests(Kind.WAITS, "access", "tls", "pushes", "cell", "disk", "host", "server", "cli", "client", "lint"),
     "deploy": _tests(Kind.WAITS, "bench", "deploy", by_file=True),
     "compat": Part(["make", "compat"], needs="redis-server"),
     "fuzz": Part(["make", "fuzz", f"ARGS=--seconds {15 * MORE}"]),
@@ -69,7 +69,7 @@ PARTS = {
     "memory": Part(["make", "memory", f"ARGS=--connections {100 * MORE}"]),
     "sim": _tests(Kind.COMPUTES, "sim"),
     "mutants": _tests(Kind.COMPUTES, "mutants"),
-    "core": _tests(Kind.COMPUTES, "core", "disk", "fuzz"),
+    "core": _tests(Kind.COMPUTES, "core", "fuzz"),
     "spec": _tests(Kind.COMPUTES, "spec"),
     "check": _tests(Kind.COMPUTES, "check"),
     "timed": _tests(Kind.TIMED),
@@ -90,20 +90,23 @@ class Result:
 class Run:
     """The parts that were asked for since all had last passed. Its directory has their results, logs and ledgers."""
 
-    def __init__(self, directory: Path, is_new: bool) -> None:
+    def __init__(self, directory: Path, is_new: bool, seed: int | None) -> None:
         self.directory = directory
-        self.seed, self.seconds, self.results = int(time()), 0.0, {}
+        self.seed, self.seconds, self.results = int(time()) if seed is None else seed, 0.0, {}
+        self.variables = {name: os.environ[name] for name in ("FPL_ALL_CASES", "MINUTES") if os.environ.get(name)}
         with suppress(FileNotFoundError):
             kept = json.loads((directory / "run.json").read_text())
+            # What has passed with other inputs says nothing about these.
+            is_new |= seed not in (None, kept["seed"]) or self.variables != kept["variables"]
             if not is_new and any(one["outcome"] not in DONE for one in kept["results"].values()):
                 self.seed, self.seconds = kept["seed"], kept["seconds"]
                 self.results = {name: Result(**one) for name, one in kept["results"].items()}
-        self.seed = int(os.environ.get("FPL_SIM_SEED") or self.seed)
 
     def save(self) -> None:
         results = {name: asdict(one) for name, one in self.results.items()}
         draft = self.directory / "run.json.new"
-        draft.write_text(json.dumps({"seed": self.seed, "seconds": self.seconds, "results": results}, indent=1))
+        kept = {"seed": self.seed, "variables": self.variables, "seconds": self.seconds, "results": results}
+        draft.write_text(json.dumps(kept, indent=1))
         draft.replace(self.directory / "run.json")
 
     def log(self, name: str) -> Path:
@@ -224,6 +227,8 @@ def main(
     for name in named:
         if name not in parts:
             parser.error(f"there is no part {name!r}; there are: {', '.join(parts)}")
+    if (seed := os.environ.get("FPL_SIM_SEED", "").strip()) and not seed.isdecimal():
+        parser.error(f"FPL_SIM_SEED must be a number, not {seed!r}")
     chosen = {name: parts[name] for name in named or parts}
     directory.mkdir(parents=True, exist_ok=True)
     with (directory / "lock").open("w") as lock:
@@ -231,7 +236,7 @@ def main(
             fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError:
             parser.error("the long tests of this checkout are running already")
-        run = Run(directory, options.new)
+        run = Run(directory, options.new, int(seed) if seed else None)
         print(f"FPL_SIM_SEED={run.seed}" + "; the last run goes on (ARGS=--new forgets it)" * bool(run.results))
         # Nothing would be left to do if all the chosen parts have passed: then they are wanted again.
         is_repeated = all(run.results.get(name, Result()).outcome in DONE for name in chosen)

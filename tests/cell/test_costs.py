@@ -31,6 +31,7 @@ def longest_turn(case: Case) -> float:
 
 
 @pytest.mark.long(only=60)
+@pytest.mark.timed
 @pytest.mark.parametrize("case", list(cases()), ids=Case.name)
 def test_the_largest_accepted_request_is_shorter_than_the_election_timeout(case: Case) -> None:
     # A wrong estimate is slow each time, and a busy machine only now and then.

@@ -66,6 +66,13 @@ def test_tool(): pytest.skip("no helm")
     assert "there are: first, second, third" in capsys.readouterr().err
 
 
+@pytest.mark.parametrize("variable", ["FPL_SIM_SEED", "FPL_ALL_CASES", "MINUTES"])
+def test_nothing_counts_as_passed_for_other_inputs(tmp_path, monkeypatch, variable):
+    assert long.main([], {"first": python(""), "second": python("assert 0")}, tmp_path) == 1
+    monkeypatch.setenv(variable, "77")
+    assert long.main([], {"first": python("assert 0"), "second": python("")}, tmp_path) == 1
+
+
 def test_parts_that_wait_and_compute_run_together_and_timed_ones_alone(tmp_path, capsys):
     os.mkfifo(pipe := tmp_path / "pipe")  # it opens only if both have begun
     parts = {
@@ -122,5 +129,6 @@ def test_drawn(size, number): pass
     assert {case[:2] for case in of_file - quick} == {("repeated", "python")} and 25 < len(of_file - quick) < 50
     assert {case[1:] for case in quick if case[0] == "some"} == {("small", "0"), ("small", "24"), ("small", "49")}
     assert quick == chosen("2")
+    assert {case[:2] for case in quick ^ chosen("2", "--draw")} == {("some", "small")}
     others = chosen("2", "-m", long.SELECTED, "--reference=some", "test_it.py")
     assert len(quick | others) == len(quick) + len(others) == 404

@@ -10,6 +10,7 @@ import pytest
 from tests.kit.sampling import MORE
 
 from fastpaxos_live._select import load_core
+from fastpaxos_live.mutants.core_mutant import load_mutant
 from fastpaxos_live.reference.log import machines
 from fastpaxos_live.sim.checks.excuses import Excuse, overused
 from fastpaxos_live.sim.checks.outcome import Outcome
@@ -228,6 +229,9 @@ def test_a_cluster_counts_its_active_seconds() -> None:
     assert 2 <= outcome.active_seconds <= outcome.virtual_seconds + 1
 
 
+@pytest.mark.long
 def test_a_replica_that_was_added_again_joins_once_its_disk_has_space() -> None:
-    outcome = run_seed(671000728, "cython", 6.0, "cluster")
-    assert outcome.violation is None and outcome.faults["start_fails"] and outcome.faults["renewed_added again"]
+    case = Case(671000728, plan="cluster", seconds=6.0)
+    assert case.world().run().violation is None
+    with load_mutant("must_join |= ", "must_join = ", "sim/cell/members").around():
+        assert case.world().run().violation, "this seed has drifted: no start with --join fails as the faults end"

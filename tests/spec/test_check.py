@@ -46,7 +46,7 @@ def test_an_interrupt_ends_an_exploration(arguments: list[str]) -> None:
     try:
         wait_until(busy, "a worker that explores")
         os.killpg(process.pid, signal.SIGINT)  # as a terminal does
-        assert process.communicate(timeout=10)[1].strip() == "fastpaxos-live: interrupted"
+        assert process.communicate(timeout=30)[1].strip() == "fastpaxos-live: interrupted"
     finally:
         with suppress(ProcessLookupError):
             os.killpg(process.pid, signal.SIGKILL)

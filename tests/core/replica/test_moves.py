@@ -21,7 +21,7 @@ from fastpaxos_live.spec.cluster import (
 )
 from fastpaxos_live.spec.collections import TYPE_LIST, TYPE_SET
 from fastpaxos_live.spec.eviction import POLICIES
-from fastpaxos_live.spec.formats import FORM_COLLECTION
+from fastpaxos_live.spec.formats import FORM_COLLECTION, SNAPSHOT_LAST, SNAPSHOT_MORE
 from fastpaxos_live.spec.levels import LEVEL_MAX
 from fastpaxos_live.spec.operations import OP_DEL, OP_FLUSH
 
@@ -393,3 +393,14 @@ def test_damaged_parts_harm_nothing_and_have_one_effect_in_both_cores(rounds):
         assert compiled == reference
         phases.add(compiled[0])
     assert phases == {PHASE_LOADING, PHASE_SWEEPING}
+
+
+def test_an_export_takes_a_step_for_each_database_with_keys_and_the_next_one_needs_no_turn(core):
+    source = Owner(core)
+    _succeed(source, "SET staying 1", "SELECT 3", "SET {m}moving 1", "SELECT 5", "SET staying 1")
+    for _ in range(2):
+        assert source.replica._begin_export(WANTED, 1 << 20)
+        steps = [source.replica._step_export() for _ in range(3)]
+        assert [(state, database, keys) for state, _, database, keys, _ in steps] == [
+            (SNAPSHOT_MORE, 0, 0), (SNAPSHOT_MORE, 3, 1), (SNAPSHOT_LAST, 5, 0)]
+        source.replica._end_export()
