@@ -329,6 +329,7 @@ def test_a_move_that_loses_a_cell_says_that_it_may_still_end(tmp_path, capsys):
 
 
 @pytest.mark.long
+@pytest.mark.timed
 def test_a_repeated_command_waits_while_its_move_makes_progress(tmp_path, capsys):
     with with_disks(tmp_path) as ((source, _), (target, disks)):
         slot = fill_slot(source, 8000)

@@ -43,7 +43,7 @@ class Logs(Cell):
         if me in self.snapshots:
             moment, submissions = self.snapshots.pop(me)
             submissions.restart(member)
-            driven = ByHand(member, submissions)
+            driven = ByHand(member, submissions, own=me)
             driven.begin_log(0, moment.handle.instance, moment.handle.history, moment.handle.members)
             fits = driven.begin_after(moment, lambda: self.seen[me].clear())
             assert fits()
@@ -51,7 +51,7 @@ class Logs(Cell):
             self.sessions[me] += 1
             seen = self.seen[me] = []
             submissions = Submissions(member, CELL_ID, me, self.session(me), lambda *value: seen.append(value))
-            driven = ByHand(member, submissions)
+            driven = ByHand(member, submissions, own=me)
         driven.me = me
         return driven
 
