@@ -52,6 +52,13 @@ FEW_FAULTS = {
     "masked": 4, "rollback": 4,
 }  # fmt: skip
 """The least mean number of faults, for plans whose faults last long."""
+AIMED_AT = {
+    Excuse.DAMAGED_PEER: {"bootstrap", "changes", "members"},
+    Excuse.RECOVERED_PEER: {"bootstrap", "changes", "feed", "heavy", "runbook", "upgrade"},
+    Excuse.REMOVED_MEMBER: {"changes", "members"},
+    Excuse.OUTDATED_PROGRAM: {"collections", "heavy", "outdated", "upgrade"},
+}
+"""The plans whose faults need an excuse more often than the default runs do."""
 SELDOM = {"stays_down", "stale_master"}  # kinds that may be absent from a campaign
 DISK_KINDS = {
     "rot", "lost_file", "emptied_file", "emptied_dir", "old_file", "renewed_power", "renewed_rot",
@@ -89,7 +96,8 @@ def judged(total: Campaign, core: str, plan: str) -> Campaign:
     assert total.operations >= mean * total.seeds
     assert total.faults.total() >= FEW_FAULTS.get(plan, FAULTS_MEAN) * total.seeds
     assert plan != "swarm" or total.calm() is None  # some of the others have few faults on purpose
-    assert plan != "swarm" or total.seeds < LARGE or overused(total.excuses, total.seeds) is None
+    unplanned = {excuse: runs for excuse, runs in total.excuses.items() if plan not in AIMED_AT.get(excuse, ())}
+    assert overused(unplanned, total.seeds) is None
     return total
 
 

@@ -32,8 +32,11 @@ class Excuse(StrEnum):
 
 
 RARE = 0.01
-USUAL_SHARES = dict.fromkeys(Excuse, 1.0)
-"""The share of runs that need an excuse, at most; RARE for the others."""
+USUAL_SHARES = {
+    Excuse.DAMAGED_HANDSHAKE: 0.15, Excuse.DAMAGED_PEER: 0.45, Excuse.RECOVERED_PEER: 0.12, Excuse.REMOVED_MEMBER: 0.25,
+    Excuse.OUTDATED_PROGRAM: 0.08, Excuse.NEW_CELL: 0.03, Excuse.TRANSFER_OR_BACKLOG: 0.02,
+}  # fmt: skip
+"""A little more than the share of the default runs that need an excuse; RARE for the others."""
 
 DEVIATIONS = 4  # by which chance may exceed the expected number of runs
 
