@@ -243,3 +243,9 @@ def test_a_replica_that_was_added_again_joins_once_its_disk_has_space() -> None:
     assert case.world().run().violation is None
     with load_mutant("must_join |= ", "must_join = ", "sim/cell/members").around():
         assert case.world().run().violation, "this seed has drifted: no start with --join fails as the faults end"
+
+
+def test_a_flipped_size_misleads_the_recount_of_the_memory_until_the_replica_finds_it() -> None:
+    outcome = run_seed(1798742509, "cython", 3.0, "collections")
+    assert outcome.violation is None
+    assert Excuse.FLIPPED_SIZE in outcome.excuses and outcome.faults["fault_found"], "this seed has drifted"

@@ -9,6 +9,7 @@ from ...disk.names import snapshot_instance
 from ...spec.eviction import POLICY_VOLATILE
 from ...spec.formats import FAULT_START
 from ...spec.limits import CHECKED_BYTES, DATABASES_MAX
+from ..checks.excuses import Excuse
 from ..checks.invariants import Violation
 from .environment import Environment, Process
 
@@ -25,6 +26,7 @@ class Flipped(NamedTuple):
     value: bytes  # as it is now
     sweeps: int  # of all entries, until then
     summed: bool = False  # a write may subtract the wrong fact from the sum: no use of a long value checks all of it
+    resized: bool = False  # it is the head of a large collection, and now states another size
 
 
 class Memory:
@@ -48,14 +50,14 @@ class Memory:
         databases = replica.status()["databases"]
         if not databases:
             return None
-        bit = random.getrandbits(16)
+        bit, weight = random.getrandbits(16), replica.weighed()
         for tries in range(TRIES):
             database, place = random.choice([*databases]), random.getrandbits(64)
             key, deadline = replica.flip(database, place, bit) or (b"", 0)  # the last fault may hide the only key
             value = replica.get(key, database) or b""
             is_value = len(value) >= VALUE_BYTES_MIN and bit % (8 * len(value) + 64) < 8 * len(value)
             if is_value and (deadline or tries > TRIES // 2):
-                self.values.append(Flipped(key, value, replica.checks()["sweeps"]))
+                self.values.append(Flipped(key, value, replica.checks()["sweeps"], resized=replica.weighed() != weight))
                 if self.world.plan.snapshot_us and not self.node.saving.busy and random.random() < 0.5:
                     self._in_snapshot = key + value
                     self.node.saving.ask()  # a periodic one seldom begins before the fault is found
@@ -117,7 +119,9 @@ class Memory:
 
     def _weigh(self) -> None:
         counted, actual = self.node.replica.weighed()
-        if counted != actual:
+        if counted != actual and any(flipped.resized for flipped in self.values):
+            self.world.outcome.excuses.add(Excuse.FLIPPED_SIZE)
+        elif counted != actual:
             raise Violation(f"replica {self.node.id} counts {counted} bytes of memory for a store that takes {actual}")
         # A script that has begun to write goes on, and those of the clients begin with a DEL.
         plan = self.world.plan

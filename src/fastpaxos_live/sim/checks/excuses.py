@@ -27,6 +27,8 @@ class Excuse(StrEnum):
     OVERLOAD = auto()  # a request fails: with that many, the last may wait too long for a batch
     FINISH_LACKS_VOTER = auto()  # an upgrade stays unfinished: that needs every voter
     WRONG_CLOCKS = auto()  # no move of slots succeeds
+    # A recount of the memory differs from the count: it believes the size that a fault has changed in a collection.
+    FLIPPED_SIZE = auto()
     # The history is checked only against the log.
     SEARCH_GIVEN_UP = auto()
 
