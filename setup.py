@@ -115,7 +115,7 @@ class BuildExtensions(build_ext):
         if ext.name == EXTENSIONS["mutants"]:
             generate(mutants=True)  # takes seconds, for which the core need not wait
         translated = self._translate(Path(ext.sources[0]), name)
-        if "-O0" not in ext.extra_compile_args and self._has_gcc():
+        if "-O3" in ext.extra_compile_args and self._has_gcc():
             shorten_optimisation(ext)
         # Other flags make another library, which setuptools does not notice. They are written last, since a linker that
         # is interrupted leaves a part of its file.
