@@ -218,6 +218,19 @@ def ask(cell, request, kind=calls.View, **options):
     return calls.reply_of(reply, kind)
 
 
+@pytest.mark.long
+def test_a_source_whose_clock_has_jumped_ahead_keeps_its_slots(tmp_path):
+    with cluster(tmp_path, 2) as (source, target):
+        wait_until(lambda: source.info(1)["cluster_phase"] == "idle", "the sweep after the first move")
+        taker, slots = ask(target, calls.Look(0)).cell, ((0, 0),)
+        for move, ahead_ms in ((1, 3_600_000), (2, 0)):
+            stream = ask(source, calls.Begin(0, move, slots), int)
+            parts = (ask(source, calls.Next(0, stream, number), calls.Part) for number in range(100))
+            last = next(part for part in parts if part.is_last)
+            give = calls.Give(0, move, slots, last.stamp, taker, last.clock_ms - ahead_ms)
+            assert bool(ask(source, give, calls.Answer).revision) == (not ahead_ms)
+
+
 def fill_log(cell):
     with pytest.raises(redis.TimeoutError):  # steps go on while they fit, and then one waits
         for _ in range(100_000):

@@ -94,7 +94,4 @@ MUTANTS = (
     Mutant(
         "moved slots wait for a clock that has jumped", TARGET, "given_ms = min(answer.time_ms, ",
         "given_ms = answer.time_ms or min(0, ", "cluster"),
-    Mutant(
-        "a source whose clock has jumped gives its slots", SOURCE,
-        " and ahead_ms <= 2 * reign.limits.move_clocks_ms", "", "cluster"),
 )

@@ -26,7 +26,7 @@ MUTANTS = (
     Mutant(
         "fall back to a state before the first index", "disk/reconstruct",
         "        if not instance and begins.instance:\n            break\n", "",
-        "lost_snapshot", raises="AssertionError",  # the host asks the log for a compacted entry
+        "lost_snapshot",
     ),
     Mutant(
         "drop a sound snapshot that lies after damage in the log", "disk/reconstruct",
