@@ -70,7 +70,7 @@ def test_other_forms_of_urls():
     assert parse_url("unix://:pw@/run/r.sock?db=1") == ("unix", (), "/run/r.sock", None, "pw", 1, {})
 
 
-@settings(derandomize=True, max_examples=150, deadline=None, database=None)
+@settings(max_examples=150)
 @given(
     st.sampled_from(["redis://:%s@h:1", "x://u:%s@h/0", "u:%s@h:1", "redis://h?password=%s", "redis:/:%s@h"]),
     st.lists(st.sampled_from([*"Ж:/?@#&=, \n1", "://", "?password="]), max_size=6).map("".join),
