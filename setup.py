@@ -35,6 +35,7 @@ EXTENSIONS = {
     "mutants": "fastpaxos_live.mutants._explore",
     "edge": "fastpaxos_live.server.edge._edge",
     "lua": "fastpaxos_live.scripts.lua._lua",
+    "pushes": "fastpaxos_live.host.pushes._compiled",
 }
 
 # Modules for work on the project itself: single steps of the reference, planted bugs, the code generator. Builds in
@@ -248,6 +249,7 @@ def wanted() -> list[str]:
     """Return the keys of the extensions to build."""
     names = os.environ.get("FPL_EXTENSIONS", "").replace(",", " ").split()
     names = ["core" if name == "probe" else name for name in names]  # which contains it
+    names += ["pushes"] * ("core" in names)  # a replica with that core needs it
     if unknown := set(names) - {*EXTENSIONS, "none"}:
         sys.exit(f"FPL_EXTENSIONS: there is no extension {min(unknown)}; there are: {', '.join(EXTENSIONS)}")
     return [name for name in EXTENSIONS if not names or name in names]

@@ -34,6 +34,7 @@ from .runs import catchup as catchup_run
 from .runs import cells as cells_run
 from .runs import churn as churn_run
 from .runs import collections as collections_run
+from .runs import commands as commands_run
 from .runs import cost as cost_run
 from .runs import docs as docs_run
 from .runs import duels as duels_run
@@ -249,6 +250,22 @@ def quick(as_json: AsJson = False, out: Out = OUT, rounds: Rounds = None, second
 def reads(as_json: AsJson = False, out: Out = OUT, rounds: Rounds = None, seconds: Seconds = None) -> None:
     """Compare GET at a follower and at the master, and SET with and without reads at every replica."""
     _run(lambda console: reads_run.run(rounds or 3, seconds or 0.7, console), reads_run.show, as_json, out, REDIS[:1])
+
+
+@app.command()
+def commands(
+    words: Annotated[list[str] | None, typer.Argument(help="Only the rows with such a word, as HSET or script.")] = None,
+    as_json: AsJson = False,
+    out: Out = OUT,
+    rounds: Rounds = None,
+    redis: Annotated[str, typer.Option(help="Path of redis-server; by default the newest in PATH.")] = "",
+) -> None:
+    """Compare the processor time of a cell and of Redis for each command, and for what applications send."""
+    try:
+        wanted = commands_run.chosen(words or [])
+    except ValueError as error:
+        _fail(str(error), 2)
+    _run(lambda console: commands_run.run(wanted, rounds or 3, redis, out, console), commands_run.show, as_json, out, ())
 
 
 @app.command()

@@ -51,7 +51,7 @@ class Part:
 
 
 def _tests(kind: Kind, *directories: str, by_file: bool = False) -> Part:
-    workers = PROCESSORS + 1 if kind is Kind.WAITS else PROCESSORS
+    workers = {Kind.WAITS: PROCESSORS + 1, Kind.COMPUTES: PROCESSORS, Kind.TIMED: (PROCESSORS + 1) // 2}[kind]
     marks = "timed" if kind is Kind.TIMED else f"({SELECTED}) and not timed"
     return Part([
         sys.executable, "-m", "pytest", "--durations=10", "-m", marks, "--reference=some", f"--numprocesses={workers}",

@@ -54,12 +54,16 @@ def system_call_counters(pid: int) -> Iterator[list[int]]:
         yield descriptors
 
 
+def processor_ns(pid: int) -> int:
+    return time.clock_gettime_ns(~pid << 3 | 2)  # the clock of clock_getcpuclockid(3)
+
+
 def read(pid: int, counters: list[int]) -> dict[str, float]:
     """Return the totals of a process so far, without those that this kernel does not have."""
     stat = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()  # from the third field on
     found: dict[str, float] = {
         "page_faults": int(stat[7]) + int(stat[9]),
-        "processor_ns": time.clock_gettime_ns(~pid << 3 | 2),  # the clock of clock_getcpuclockid(3)
+        "processor_ns": processor_ns(pid),
     }
     with suppress(FileNotFoundError):
         lines = Path(f"/proc/{pid}/io").read_text().splitlines()

@@ -9,7 +9,7 @@ from .commits import CommitError
 
 QUICK_SYMBOL = b"fastpaxos_quick_build"  # setup.py links it into each library of such a build
 PACKAGE = Path(fastpaxos_live.__file__).parent
-SERVING = ("_core", "server/edge/_edge", "scripts/lua/_lua")
+SERVING = ("_core", "server/edge/_edge", "scripts/lua/_lua", "host/pushes/_compiled")
 
 
 def require_optimised(package: Path = PACKAGE) -> None:

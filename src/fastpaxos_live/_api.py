@@ -964,6 +964,12 @@ class ReplicaDriver(LogInterface, ReplicaTools, _ReplicaCluster, Protocol):
         It checks the rights of that login. It is called in turns, and may only ask the replica for its state.
         """
 
+    def answer_locally(self, wall_ns: Callable[[], int], syncs: bool) -> None:
+        """Let the core answer TIME, WAIT and WAITAOF, except with unusual arguments or after MULTI.
+
+        `wall_ns` is the clock of TIME. `syncs`: the replicas sync each write before they acknowledge it.
+        """
+
     def _is_muted(self, conn: int) -> bool:
         """Return whether CLIENT REPLY discards the reply to the current call of a connection."""
 

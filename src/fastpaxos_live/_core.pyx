@@ -42,6 +42,7 @@ cdef class Replica(LogInterface):
     cdef ReplicaState state
     cdef object count_receivers  # of set_audience
     cdef object script_driver    # of _answer_scripts
+    cdef object wall_clock       # of answer_locally
 
     def __cinit__(self, config: dict):
         cdef Settings *s = &self.state.settings
@@ -260,6 +261,10 @@ cdef class Replica(LogInterface):
     def _answer_scripts(self, answer not None):
         self.script_driver = answer
         self.state.scripts.driver = <void *>answer
+
+    def answer_locally(self, wall_ns not None, bint syncs):
+        self.wall_clock = wall_ns
+        self.state.local.clock, self.state.local.syncs = <void *>wall_ns, syncs
 
     def _is_muted(self, uint32_t conn) -> bool:
         return self.client(conn).hearing != HEARING_ALL

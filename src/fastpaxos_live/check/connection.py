@@ -249,6 +249,9 @@ class World:
         number = self.asked - 1
         if self.hand == CALL:
             return self.does(self.step("call"), "RUN")
+        if self.hand == ERROR and stop != NO_ROOM and self.does(self.step("echo"), "RUN"):
+            self.unsent += (number,)
+            return True
         if self.hand == ERROR or self.master == HERE:
             what = self.step({ERROR: "reply", READ: "read", WRITE: "write"}[self.hand])
             if self.does(what, "HOOK"):

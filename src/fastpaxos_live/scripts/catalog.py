@@ -102,6 +102,10 @@ class Catalog:
             self._digest, self._libraries = packed and digest, _unpack(packed or b"")
         return self._libraries
 
+    def decoded(self) -> tuple[bytes | None, Mapping[bytes, bytes]]:
+        """Return what `libraries` has found last, after its digest."""
+        return self._digest, self._libraries
+
     def store_libraries(self, libraries: Mapping[bytes, bytes], functions: int = 0) -> bytes:
         packed = b"".join(_LENGTHS.pack(len(name), len(code)) + name + code for name, code in libraries.items())
         if len(packed) > LIBRARIES_BYTES_MAX:

@@ -71,6 +71,15 @@ class Outcome(NamedTuple):
     cost: int = 0  # about the nanoseconds of the interpreter, counted and not measured: for the budget of the batch
 
 
+class Prepared(NamedTuple):
+    """What an interpreter has compiled, for a core that runs it without the engine."""
+
+    interpreter: object
+    by_name: dict[bytes, Any]  # its scripts
+    by_source: dict[bytes, Any]
+    functions: dict[bytes, Any]  # by their names in lower case
+
+
 class Engine(Protocol):
     """An interpreter. It may cache what it has compiled, but only the view says which scripts and libraries exist."""
 
@@ -85,11 +94,11 @@ class Engine(Protocol):
         DELETE, FLUSH, LIST, DUMP, RESTORE and STATS.
         """
 
-    def _prepared(self) -> tuple[object, dict[bytes, Any] | None]:
-        """Return the interpreter and its scripts by their SHA-1, for a core that runs them itself; or two Nones."""
+    def _prepared(self, libraries: Mapping[bytes, bytes]) -> Prepared | None:
+        """Return what is compiled. It has functions only if they are those of these libraries."""
 
     def _outcome_of(self, result: bytes | BaseException) -> Outcome:
-        """Return the outcome of such a run, from what the interpreter has returned or raised."""
+        """Return the outcome of a run of that, from what the interpreter has returned or raised."""
 
 
 class Workspace(Protocol):

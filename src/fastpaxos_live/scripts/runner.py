@@ -13,7 +13,7 @@ from ..spec.errors import ERR_NOT_KEPT, ERR_OVERSHOOT, ERR_SCRIPT_REPLY, ERR_SCR
 from ..spec.formats import SessionRecord, packing
 from ..spec.limits import SESSION_REPLY_BYTES_MAX, SESSIONS_AT
 from .catalog import Catalog
-from .interface import _EXCESS_OF_MEMORY, _EXCESS_OF_WRITES, Engine, Outcome, Workspace
+from .interface import _EXCESS_OF_MEMORY, _EXCESS_OF_WRITES, Engine, Outcome, Prepared, Workspace
 from .listing import list_keys
 
 ERR_BESIDE = b"-ERR nothing was done: FPL.CURSOR and FPL.STOPCHANGES can't share a transaction with a script\r\n"
@@ -40,7 +40,8 @@ class ScriptView:
     """The `View` of a workspace."""
 
     def __init__(self, workspace: Workspace) -> None:
-        self._workspace, catalog = workspace, Catalog(workspace)
+        self._workspace = workspace
+        self.catalog = catalog = Catalog(workspace)
         self.begin, self.call, self.denial = workspace.begin, workspace.call, workspace.denial
         self.script, self.store_script, self.flush_scripts = catalog.script, catalog.store_script, catalog.flush_scripts
         self.libraries: Callable[[], Mapping[bytes, bytes]] = catalog.libraries
@@ -90,15 +91,17 @@ class Runner:
         """Execute a read of all keys of a database."""
         return list_keys(self._workspace, read, resp)
 
-    def _compiled(self) -> tuple[object, dict[bytes, Any] | None]:
-        return (None, None) if self._engine is None else self._engine._prepared()
+    def prepared(self) -> tuple[Prepared | None, bytes | None]:
+        """Return what the compiled core can run itself, and the digest of the libraries with those functions."""
+        digest, libraries = self._view.catalog.decoded()
+        return None if self._engine is None else self._engine._prepared(libraries), digest
 
     def _end_script(self, result: bytes | BaseException) -> bytes:
-        # Does the rest of `run_words` after the compiled core has run one of those scripts itself.
+        # Does the rest of `_script` after the compiled core has run one itself.
         engine = self._engine
         assert engine is not None
         engine.cost_max = self._workspace.cost_max
-        return self._atomically(lambda result: self._reply_of(engine._outcome_of(result), False), result)
+        return self._reply_of(engine._outcome_of(result), False)
 
     def _exceeded(self) -> Undone:
         workspace = self._workspace
@@ -113,9 +116,14 @@ class Runner:
     def _atomically(self, run: Callable[[Any], bytes], request: object) -> bytes:
         try:
             return run(request)
-        except Undone as undone:
-            reply: bytes = undone.args[0]
-        except Exception as error:  # a bug, or a lack of memory: no script may end a replica
+        except Exception as error:
+            return self.undo(error)
+
+    def undo(self, error: Exception) -> bytes:
+        """Take back the request that has raised this, and return its reply."""
+        if isinstance(error, Undone):
+            reply: bytes = error.args[0]
+        else:  # a bug, or a lack of memory: no script may end a replica
             self._engine = None
             text = " ".join(repr(error)[:200].split()).encode(errors="replace")
             reply = b"-ERR nothing was done: the interpreter has failed with %b\r\n" % text

@@ -295,7 +295,7 @@ class Process:
             self.commands.handle, self.commands.on_open, self.commands.on_close, self._on_peer_lost, host.fail,
             on_divergence, host.faults.found, host.on_disk_full, DisconnectLog(self._address).tell, host.on_parts,
             host.data_dir.record_lease, host.catch_up.begins_at, host.data_dir.record_level,
-            self.commands.context.hub.poll,
+            self.commands.context.hub.poll, self.commands.context,
         )
         self.edge = load_edge(core)(
             self.loop, replica, len(config.replicas), me.id, storage, found.position, config.fsync, hooks)

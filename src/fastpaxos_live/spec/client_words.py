@@ -7,6 +7,7 @@ Reply = event()            # it has a reply that needs no data
 Read = event()             # it is a read for this replica
 Write = event()            # it is a write for this replica's batch
 Pass = event()             # it belongs to another replica
+Echo = event()             # it has a reply that needs no data, and that another replica can send back
 Call = event()             # it is one that the driver answers
 Answered = event()         # the driver has answered it
 Begun = event()            # it has its reply, or will get it

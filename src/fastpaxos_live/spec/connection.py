@@ -66,6 +66,10 @@ class Connection:
         when(not owed())
         run()
 
+    def echo(c: "open", m: Echo):
+        when(away())
+        run()
+
     def call(c: "open", m: Call):
         when(c.quiet())
         become("calling")
@@ -103,5 +107,5 @@ class Connection:
         become("gone")
 
     terminal("gone")
-    ignore(Turn, Busy, Untaken, Stuck, Begun, Settled, Reply, Read, Write, Pass, Call, Answered)
+    ignore(Turn, Busy, Untaken, Stuck, Begun, Settled, Reply, Read, Write, Pass, Echo, Call, Answered)
     ignore(Starved, Garbage, Finish, Push, Lost, Close)

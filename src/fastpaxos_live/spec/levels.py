@@ -76,3 +76,5 @@ LEVEL_XNACK = 3
 """XPENDING shows an entry that XNACK has released with the idle time -1"""
 LEVEL_POLYGONS = 3
 """GEOSEARCH takes BYPOLYGON"""
+LEVEL_ECHOES = 4
+"""a follower sends its own replies through a stream, and with them its changes of the database"""

@@ -158,6 +158,7 @@ TAKES_LONG |= {opcode for opcode in ON_MEMBERS & VISITS & READS if FUNCTIONS["vi
 GROWS = LENGTHENS | GAINS
 MAKES_REAL = {OP_INCRBYFLOAT, OP_INCREXFLOAT}  # its value may be longer than the operation, up to REAL_BYTES_MAX
 REPLACES = {OP_DEL, OP_SET, OP_MSET}  # without FLAG_NX and FLAG_GET, nothing is left of the values of its keys
+PIECEWISE = {OP_BITFIELD_RO, OP_GETRANGE, OP_STRLEN, OP_EXISTS, OP_TYPE, OP_TTL}  # reads at most some bytes of a string
 MAY_OUTGROW = CONTAINERS | {sorted_sets.OP_ZREMRANGE}  # its own limits don't keep it within HANDLED_BYTES_MAX
 # As in Redis, these are no use of a key, for eviction. The parts of a container count by themselves.
 IS_NO_USE = CONTAINERS | {OP_EXISTS, OP_TYPE, OP_TTL, OP_OBJECT, OP_DIGEST, OP_TEST, OP_VERSION}

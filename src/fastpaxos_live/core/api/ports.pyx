@@ -94,6 +94,21 @@ cdef bint replica_client_calls(ReplicaState *replica, uint32_t conn) noexcept no
     return c.lists & IN_CALLS != 0 and c.connection == CONNECTION_CALLING
 
 
+cdef bint replica_client_is_plain(ReplicaState *replica, uint32_t conn) noexcept nogil:
+    cdef Client *c = clients_get(&replica.clients, conn)
+    return c != NULL and not c.is_guarded and c.hearing == HEARING_ALL and c.transaction == TRANSACTION_OUTSIDE
+
+
+cdef void replica_client_go_on(ReplicaState *replica, uint32_t conn) noexcept nogil:
+    cdef Client *c = clients_get(&replica.clients, conn)
+    if c != NULL and c.connection == CONNECTION_OPEN and not log_holds_sub_lease(&replica.log):   # see replica_run_fed
+        replica_run(replica, c)
+
+
+cdef bint replica_counts_subscribers(ReplicaState *replica) noexcept nogil:
+    return replica_serving(replica) and log_level(&replica.log) >= LEVEL_MESSAGES
+
+
 cdef bint replica_touched_next(ReplicaState *replica, uint32_t *conn) noexcept nogil:
     cdef Client *c
     cdef bint alive

@@ -14,6 +14,8 @@ include "reply_bounds.pyx"
 include "cost.pyx"
 include "ownership.pyx"
 include "apply.pyx"
+include "named.pyx"
+include "partial.pyx"
 include "scratch.pyx"
 
 # The command groups.

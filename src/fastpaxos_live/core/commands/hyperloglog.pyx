@@ -22,6 +22,20 @@ cdef struct HllRun:  # of a sparse value
     uint32_t length  # their number
     uint32_t size    # its bytes
 
+cdef struct HllPlace:  # of a register in a sparse value
+    size_t at          # the offset of its run
+    size_t before      # that of the run before; the same for the first one
+    uint32_t skipped   # registers of its run that precede it
+
+cdef enum:
+    HLL_SPLIT_BYTES = 8  # more than a sparse value grows by one element
+    HLL_FULL_RUN = 255   # in place of a rank
+
+# By the first byte of a run: its registers if that is all of it, its rank, and the rank that it would have taken in.
+cdef uint8_t hll_lengths[256]
+cdef uint8_t hll_ranks[256]
+cdef uint8_t hll_joins[256]
+
 
 # The format.
 cdef inline HllRun hll_run(const uint8_t *value, size_t at, size_t size) noexcept nogil:
@@ -34,6 +48,75 @@ cdef inline HllRun hll_run(const uint8_t *value, size_t at, size_t size) noexcep
     elif code & 0x40:
         run.length, run.size = ((code & 63) << 8 | (value[at + 1] if at + 1 < size else 0)) + 1, 2
     return run
+
+
+cdef void hll_fill_tables() noexcept nogil:
+    cdef uint8_t code
+    cdef HllRun run
+    cdef int i
+    for i in range(256):
+        code = <uint8_t>i
+        run = hll_run(&code, 0, 1)
+        hll_lengths[i], hll_ranks[i] = <uint8_t>run.length if run.size == 1 else 0, run.rank
+        hll_joins[i] = HLL_FULL_RUN if run.rank and run.length == 4 else run.rank
+
+
+hll_fill_tables()
+
+
+cdef bint hll_locate(const uint8_t *value, size_t size, uint32_t index, HllPlace *place) noexcept nogil:
+    # Find a register. Return False unless the runs are just as sketch_write_sparse makes them.
+    cdef size_t at = HLL_HEAD_BYTES, before = at, after
+    cdef uint32_t rest = index, length
+    cdef uint8_t joins = HLL_FULL_RUN
+    while at < size:
+        length, after = hll_lengths[value[at]], at + 1
+        if db_unlikely(not length):
+            length, after = hll_run(value, at, size).length, at + 2
+            if length <= 64:
+                return False
+        if hll_ranks[value[at]] == joins:
+            return False
+        if db_unlikely(rest < length):
+            place[0] = HllPlace(at, before, rest)
+        rest, joins, before, at = rest - length, hll_joins[value[at]], at, after
+    return at == size and index - rest == HLL_REGISTERS
+
+
+cdef size_t hll_splice(const uint8_t *old, size_t size, const HllPlace *place, uint8_t rank, uint8_t *value) noexcept nogil:
+    # Write the value in which that register has this rank, and return its size.
+    cdef HllRun split = hll_run(old, place.at, size), next, last
+    cdef size_t at = place.at + split.size
+    cdef uint8_t *end = value + place.before
+    memcpy(value, old, place.before)
+    last = hll_run(old, place.before, size) if place.before < place.at else HllRun(0, 0, 0)
+    end = hll_append(end, &last, split.rank, place.skipped)
+    end = hll_append(end, &last, rank, 1)
+    end = hll_append(end, &last, split.rank, split.length - place.skipped - 1)
+    while at < size:
+        next = hll_run(old, at, size)
+        if next.rank != last.rank:
+            break
+        last.length, at = last.length + next.length, at + next.size
+    end = hll_append(end, &last, HLL_FULL_RUN, 1)
+    memcpy(end, old + at, size - at)
+    return <size_t>(end - value) + size - at
+
+
+cdef inline uint8_t *hll_append(uint8_t *end, HllRun *last, uint8_t rank, uint32_t length) noexcept nogil:
+    # Add registers to those of `last`, which are written first if they have another rank. Return the new end.
+    cdef uint32_t more
+    if length and rank != last.rank:
+        while last.length:
+            more = (min(last.length, <uint32_t>4) if last.rank else last.length) - 1
+            if more >= 64:
+                end[0] = <uint8_t>(0x40 | more >> 8)
+                end += 1
+            end[0] = <uint8_t>(0x80 | (last.rank - 1) << 2 | more if last.rank else more)
+            end, last.length = end + 1, last.length - more - 1
+        last.rank = rank
+    last.length += length
+    return end
 
 
 cdef inline uint32_t hll_group(const uint8_t *group) noexcept nogil:
@@ -125,12 +208,12 @@ cdef bint db_find_hll(DbCall *call, uint32_t i, Entry **found) noexcept nogil:
     if db_is_wrong(call, entry):
         return False
     if HLL_HEAD_BYTES <= entry.value_size <= HLL_BYTES_MAX:
-        db_verify_long(call.store, entry)
         if not memcmp(db_value(entry), <const char *>b"HYLL", 4) and (
             db_value(entry)[HLL_ENCODING_AT] == HLL_SPARSE
             or (hll_is_dense(entry) and entry.value_size == HLL_DENSE_BYTES)
         ):
             return True
+        db_verify_long(call.store, entry)
     reply_text(call.out, REPLY_ERR_HLL_TYPE)
     return False
 
@@ -141,6 +224,8 @@ cdef inline bint hll_is_dense(const Entry *entry) noexcept nogil:
 
 cdef bint db_merge_hll(DbCall *call, Sketch *sketch, const Entry *entry) noexcept nogil:
     # Add what db_find_hll has found. Return False after an error.
+    if entry != NULL:
+        db_verify_long(call.store, entry)
     if hll_is_dense(entry):
         sketch_merge_dense(sketch, <const uint8_t *>db_value(entry))
     elif entry != NULL and not sketch_merge_sparse(sketch, <const uint8_t *>db_value(entry), entry.value_size):
@@ -263,6 +348,26 @@ cdef int64_t db_add_to_dense(DbCall *call, const Entry *entry) noexcept nogil:
     return changes
 
 
+cdef bint db_add_to_sparse(DbCall *call, const Entry *entry, int64_t *changes) noexcept nogil:
+    # Add one element by writing the runs around its register anew. Return False if only a Sketch gives the right value.
+    cdef const uint8_t *old = <const uint8_t *>db_value(entry)
+    cdef uint8_t value[CHECKED_BYTES + HLL_SPLIT_BYTES]
+    cdef Text key = db_key_at(call, 0)
+    cdef uint32_t rank, index = hll_place(db_word(call, 0), &rank)
+    cdef size_t size = entry.value_size
+    cdef HllPlace place
+    if size > CHECKED_BYTES or rank > HLL_SPARSE_RANK_MAX or not hll_locate(old, size, index, &place):
+        return False
+    changes[0] = rank > hll_run(old, place.at, size).rank
+    if changes[0]:
+        size = hll_splice(old, size, &place, <uint8_t>rank, value)
+        if <int64_t>size > call.arg:
+            return False
+        value[HLL_HEAD_BYTES - 1] |= 0x80
+        db_put(call.store, key.at, key.size, <char *>value, size, db_deadline_of(entry), FORM_RAW)
+    return True
+
+
 cdef void db_run_pfadd(DbCall *call) noexcept nogil:
     cdef uint32_t index, rank, i
     cdef int64_t changes
@@ -272,6 +377,8 @@ cdef void db_run_pfadd(DbCall *call) noexcept nogil:
         return
     if hll_is_dense(entry):
         changes = db_add_to_dense(call, entry)
+    elif entry != NULL and call.words == 1 and db_add_to_sparse(call, entry, &changes):
+        pass
     elif db_begin_sketch(call, &sketch, entry):
         changes = entry == NULL
         for i in range(call.words):
@@ -299,8 +406,24 @@ cdef void db_run_pfmerge(DbCall *call) noexcept nogil:
 cdef void db_run_pfcount(DbCall *call) noexcept nogil:
     cdef Sketch sketch
     cdef Entry *entry
-    if call.out != NULL and db_merge_keys(call, &sketch, &entry):
-        reply_integer(call.out, sketch_estimate(&sketch))
+    cdef Estimate *known
+    if call.out == NULL:
+        return
+    if call.count > 1:
+        if db_merge_keys(call, &sketch, &entry):
+            reply_integer(call.out, sketch_estimate(&sketch))
+    elif db_find_hll(call, 0, &entry):
+        if entry == NULL:
+            reply_integer(call.out, 0)
+            return
+        # A read can't leave its count in the value, as in Redis. The digest of a longer value may be stale.
+        known = &call.all.estimates[entry_digest(entry) % ESTIMATES]
+        if known.check != ~entry_digest(entry) + known.count * XXP1 or entry.value_size > EDITED_BYTES:
+            if not db_begin_sketch(call, &sketch, entry):
+                return
+            known.count = <uint64_t>sketch_estimate(&sketch)
+            known.check = ~entry_digest(entry) + known.count * XXP1 if entry.value_size <= EDITED_BYTES else 0
+        reply_integer(call.out, <int64_t>known.count)
 
 
 cdef void db_run_pfdebug(DbCall *call) noexcept nogil:

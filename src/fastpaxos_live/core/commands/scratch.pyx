@@ -2,17 +2,25 @@
 #
 # A key is copied in when a write first names it. From then on only the copy counts, also after it is deleted. The
 # operations run as they will when they are applied, at the same time and with the same versions. The copy of a large
-# collection shares its trees, and that of a long string which is about to be replaced has no value. Only the workspace
-# uses this, so it has the GIL.
+# collection shares its trees, and that of a long string which is about to be replaced has no value. Of one that is
+# changed in place it has only some pieces (partial.pyx). Only the workspace uses this, so it has the GIL.
+
+cimport cython
 
 ctypedef bint (*Charge)(void *meter, uint64_t cost) noexcept   # returns whether the budget allows more
 
 
+@cython.final
 cdef class Scratch:
     """The copies, and where the other keys are."""
     cdef Databases *real
     cdef Databases *copies
-    cdef list seen                 # by database: the set of the keys that were named
+    cdef Named named               # the keys
+    cdef uint32_t spaces[STORES_MAX]   # by database: that of its keys in `named`
+    cdef uint32_t spaces_count
+    cdef dict listed               # by space: the set of its keys, for `seen`
+    cdef size_t listed_until       # the offset of the first name that these lack
+    cdef Buf partials              # the offsets of the names that may have a Partial
     cdef int origins[STORES_MAX]   # by database: the real one with its other keys; -1: it was flushed
     cdef uint64_t replaced[STORES_MAX]   # by real database: its bytes that were copied or flushed
     cdef uint64_t others           # what `memory` adds to that of the copies, modulo 2^64
@@ -20,6 +28,7 @@ cdef class Scratch:
     cdef Changes changes           # for the meter
 
     def __dealloc__(self):
+        self.forget_names(0)
         db_changes_clear(&self.changes)
         if self.copies != NULL:
             db_free(self.copies)
@@ -27,25 +36,44 @@ cdef class Scratch:
 
     cdef void attach(self, Databases *real):
         self.real, self.copies = real, <Databases *>memory_zeroed(sizeof(Databases))
-        self.seen = [set() for _ in range(STORES_MAX)]
+        self.named.seed = real.stores[0].seed
         db_init(self.copies, real.stores[0].seed)
         self.copies.beneath, self.copies.scratch = scratch_store_with, <void *>self
 
-    cdef void begin(self, uint64_t time_ms):
+    cdef void begin(self, uint64_t time_ms) noexcept:
         # Drop all copies. The next writes take effect at `time_ms`, and follow the last applied one.
         cdef Shared *shared = &self.copies.shared
         cdef const Shared *real = &self.real.shared
         cdef int number
         for number in range(STORES_MAX):
             db_clear(self.copies.of[number])
-            (<set>self.seen[number]).clear()
-            self.origins[number], self.replaced[number] = number, 0
+            self.origins[number], self.spaces[number], self.replaced[number] = number, number, 0
+        self.forget_names(IDLE_BYTES)
         db_give_back(shared)
         shared.time_ms, shared.epoch, shared.least_ms = time_ms, real.epoch, real.least_ms
         shared.stamp, shared.uncounted = real.stamp, real.uncounted
         self.copies.level, self.others = self.real.level, real.memory - shared.memory
         self.copied = 0
         db_changes_clear(&self.changes)
+
+    cdef void forget_names(self, size_t keep) noexcept:
+        cdef size_t i
+        for i in range(buf_size(&self.partials) // sizeof(size_t)):
+            free(named_at(&self.named, (<size_t *>self.partials.data)[i]).partial)
+        buf_trim(&self.partials, keep)
+        named_clear(&self.named, keep)
+        self.spaces_count, self.listed, self.listed_until = STORES_MAX, None, 0
+
+    cdef set seen(self, uint32_t database):
+        # Return the keys that were named.
+        cdef const Name *name
+        if self.listed is None:
+            self.listed = {}
+        while self.listed_until < self.named.names.end:
+            name = named_at(&self.named, self.listed_until)
+            self.listed.setdefault(name.space, set()).add(name_key(name).at[:name.size])
+            self.listed_until += name_bytes(name.size)
+        return self.listed.setdefault(self.spaces[database], set())
 
     cdef uint64_t memory(self) noexcept:
         # Return about the memory that the real databases need after the writes so far.
@@ -56,57 +84,67 @@ cdef class Scratch:
         self.replaced[self.origins[database]] += size
         self.others -= size
 
-    cdef bint prepare(self, const char *op, Charge charge, void *meter):
+    cdef bint prepare(self, const char *op, Charge charge, void *meter) noexcept:
         # Copy the keys of an operation without parts, or of a session's record. Return False if the meter, unless it is
         # NULL, has stopped that. The log time of the real databases must be that of `begin`.
         cdef const char *at = op + OP_BYTES
         cdef uint64_t cost
-        cdef bint replaces = REPLACES[db_op_code(op)] and not db_op_flags(op) & (FLAG_NX | FLAG_GET)
         cdef Item item
         cdef uint32_t _
         if db_op_code(op) == OP_SESSION:
             db_item(at, &item)
-            cost = self.copy(SESSIONS_AT, &item, False)
+            cost = self.copy(SESSIONS_AT, &item, op)
             return meter == NULL or charge(meter, cost)
         if db_op_code(op) == OP_FOLLOW:
             item.key, item.key_size = POSITION_KEY, strlen(POSITION_KEY)
-            cost = self.copy(USERS_AT, &item, False)
+            cost = self.copy(USERS_AT, &item, op)
             return meter == NULL or charge(meter, cost)
+        while buf_size(&self.partials) and (ON_OTHER_KEYS[db_op_code(op)] or EMPTIES[db_op_code(op)]):
+            self.partials.end -= sizeof(size_t)
+            cost = self.complete(named_at(&self.named, (<size_t *>(self.partials.data + self.partials.end))[0]))
+            if meter != NULL and not charge(meter, cost):
+                return False
         for _ in range(db_part_keys(op)):
             at = db_item(at, &item)
-            cost = self.copy(db_op_database(op), &item, replaces)
+            cost = self.copy(db_op_database(op), &item, op)
             if TO_DATABASE[db_op_code(op)]:
-                cost += self.copy(<uint32_t>db_op_arg(op), &item, False)
+                cost += self.copy(<uint32_t>db_op_arg(op), &item, op)
             if meter != NULL and not charge(meter, cost):
                 return False
         return True
 
-    cdef bint is_untouched(self, const char *read):
+    cdef bint is_untouched(self, const char *read) noexcept:
         # Whether a read without parts finds the same in the real databases.
         cdef uint32_t database = db_op_database(read), _
-        cdef set seen = <set>self.seen[database]
         cdef const char *at = read + OP_BYTES
         cdef Item item
         if KEYLESS[db_op_code(read)] or ON_OTHER_KEYS[db_op_code(read)] or self.origins[database] != <int>database:
             return False
         if db_op_code(read) == OP_SORT:   # as in Redis, it gives a script a set in order, even with BY nosort
             return False
-        for _ in range(db_op_count(read) if seen else 0):
+        for _ in range(db_op_count(read)):
             at = db_item(at, &item)
-            if item.key[:item.key_size] in seen:
+            if named_find(&self.named, self.spaces[database], text_of(item.key, item.key_size)) != NULL:
                 return False
         return True
 
-    cdef uint64_t copy(self, uint32_t database, const Item *item, bint replaces):
-        cdef set seen = <set>self.seen[database]
-        cdef bytes key = item.key[:item.key_size]
+    cdef uint64_t copy(self, uint32_t database, const Item *item, const char *op) noexcept:
+        # Let the copy of a key have all that the operation needs, and return the cost.
+        cdef bint is_new
+        cdef Name *name = named_add(&self.named, self.spaces[database], text_of(item.key, item.key_size), &is_new)
+        cdef uint64_t cost = self.copy_first(database, item, op, name) if is_new else 0
+        if name.partial != NULL and db_is_piecewise(op):
+            partial_prepare(name.partial, op, item)
+            return cost
+        return cost + self.complete(name)
+
+    cdef uint64_t copy_first(self, uint32_t database, const Item *item, const char *op, Name *name) noexcept:
+        cdef Store *real = NULL if self.origins[database] < 0 else self.real.of[self.origins[database]]
+        cdef const Entry *entry = NULL if real == NULL else db_entry(real, item.key, item.key_size)
+        cdef bint replaces = REPLACES[db_op_code(op)] and not db_op_flags(op) & (FLAG_NX | FLAG_GET)
         cdef uint64_t stamp = self.copies.shared.stamp, memory = self.copies.shared.memory
-        cdef const Entry *entry
-        cdef uint64_t omitted = 0
-        if key in seen:
-            return 0
-        seen.add(key)
-        entry = self.original(database, key, not replaces)
+        cdef uint64_t omitted = 0, each = COST_FREED_KIB
+        cdef size_t at = <char *>name - self.named.names.data
         if entry == NULL:
             return COST_READ_KEY
         self.copies.used |= <uint32_t>1 << database
@@ -114,37 +152,52 @@ cdef class Scratch:
         if replaces and entry.value_size > CHECKED_BYTES and not db_is_collection(entry):
             omitted = entry.value_size
             db_put(self.copies.of[database], item.key, item.key_size, b"", 0, db_deadline_of(entry), FORM_SET)
+        elif entry.value_size > PARTIAL_BYTES and not db_is_collection(entry) and db_is_piecewise(op):
+            name.partial = partial_begin(real, entry, self.copies.of[database], item)
+            buf_add(&self.partials, &at, sizeof(at))
         else:
+            db_verify_long(real, entry)
             db_put_copy(self.copies.of[database], text_of(item.key, item.key_size), entry)
-            self.copied += entry.value_size
+            each = COST_KEPT_KIB
+        self.copied += entry.value_size - omitted
         self.copies.shared.stamp = stamp
         self.replace(database, self.copies.shared.memory - memory + omitted)
-        return COST_WRITTEN_KEY + (<uint64_t>(COST_FREED_KIB if omitted else COST_KEPT_KIB) * entry.value_size >> 10)
+        return COST_WRITTEN_KEY + (each * entry.value_size >> 10)
 
-    cdef const Entry *original(self, uint32_t database, bytes key, bint is_checked) noexcept:
-        cdef Store *s = NULL if self.origins[database] < 0 else self.real.of[self.origins[database]]
-        cdef Entry *entry = NULL if s == NULL else db_entry(s, key, len(key))
-        if entry != NULL and (is_checked or db_is_collection(entry)):
-            db_verify_long(s, entry)
-        return entry
+    cdef uint64_t complete(self, Name *name) noexcept:
+        # Give a copy all that it lacks, and return the cost.
+        cdef uint64_t size
+        cdef Item item
+        if name.partial == NULL:
+            return 0
+        item.key, item.key_size, size = name_key(name).at, name.size, name.partial.original.value_size
+        partial_fetch(name.partial, &item, 0, size)
+        free(name.partial)
+        name.partial = NULL
+        return COST_KEPT_KIB * size >> 10
 
-    cdef Store *store_with(self, uint32_t database, bytes key) noexcept:
+    cdef Store *store_with(self, uint32_t database, Text key) noexcept:
         # Return the store in which to read a key that may have no copy; NULL: it was flushed.
-        if key in <set>self.seen[database]:
+        if named_find(&self.named, self.spaces[database], key) != NULL:
             return self.copies.of[database]
         return NULL if self.origins[database] < 0 else self.real.of[self.origins[database]]
 
+    cdef const Entry *entry(self, uint32_t database, Text key) noexcept:
+        cdef Store *s = self.store_with(database, key)
+        return NULL if s == NULL else db_entry(s, key.at, key.size)
+
     cdef bytes value(self, uint32_t database, bytes key):
         # Return the string of a key, without making a copy.
-        cdef Store *s = self.store_with(database, key)
+        cdef Store *s = self.store_with(database, text_of(key, len(key)))
         cdef const Entry *entry = NULL if s == NULL else db_whole(s, key, len(key))
         return None if entry == NULL or db_is_collection(entry) else db_value(entry)[:entry.value_size]
 
-    cdef void run(self, const char *op, int resp, Buf *out):
+    cdef void run(self, const char *op, int resp, Buf *out) noexcept:
         # Execute an operation after `prepare`. One on all keys finds only the copies.
         cdef uint8_t opcode = db_op_code(op), flags = db_op_flags(op)
         cdef int64_t other = db_op_arg(op)
         cdef uint32_t database
+        cdef bint is_new
         cdef Item item
         db_run(self.copies, op, self.copies.shared.time_ms, resp, out)
         if opcode == OP_FLUSH:
@@ -152,24 +205,24 @@ cdef class Scratch:
                 if flags & FLUSH_ALL or database == db_op_database(op):
                     self.detach(database)
         elif opcode == OP_SWAPDB:
-            self.seen[flags], self.seen[other] = self.seen[other], self.seen[flags]
+            self.spaces[flags], self.spaces[other] = self.spaces[other], self.spaces[flags]
             self.origins[flags], self.origins[other] = self.origins[other], self.origins[flags]
         elif opcode == OP_CATALOG and flags == CATALOG_CLEAR:
             self.detach(SCRIPTS_AT)
         elif opcode == OP_CATALOG:
             db_item(op + OP_BYTES, &item)
-            (<set>self.seen[SCRIPTS_AT]).add(item.key[:item.key_size])
+            named_add(&self.named, self.spaces[SCRIPTS_AT], text_of(item.key, item.key_size), &is_new)
 
-    cdef void detach(self, uint32_t database):
+    cdef void detach(self, uint32_t database) noexcept:
         cdef int origin = self.origins[database]
         if origin >= 0:
             self.replace(database, self.real.of[origin].memory - self.replaced[origin])
-        self.origins[database] = -1
-        (<set>self.seen[database]).clear()
+        self.origins[database], self.spaces[database] = -1, self.spaces_count
+        self.spaces_count += 1
 
 
 cdef Store *scratch_store_with(void *scratch, uint32_t database, Text key) noexcept with gil:
-    return (<Scratch>scratch).store_with(database, key.at[:key.size])
+    return (<Scratch>scratch).store_with(database, key)
 
 
 cdef Entry *db_whole(Store *s, const char *key, size_t size) noexcept nogil:

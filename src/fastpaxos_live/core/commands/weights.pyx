@@ -159,6 +159,19 @@ cdef uint64_t db_members_handled(Databases *all, const char *part, const Growths
     return visited.bytes + visited.members * (HANDLED_CHANGE if SLOW_VISITS[db_op_code(part)] else HANDLED_VISIT)
 
 
+cdef bint db_has_long_outlier(Databases *all, const char *op) noexcept nogil:
+    # Whether a long member makes the bound of an operation well above what as many average members would.
+    cdef Weighed sum
+    cdef Weight visited
+    if not VISITS[db_op_code(op)] or not ON_MEMBERS[db_op_code(op)]:
+        return False
+    db_weigh_keys(all, op, 0, db_op_count(op), &NO_GROWTHS, &sum)
+    if sum.weight.longest <= OUTLIER_BYTES:
+        return False
+    db_weigh_visits(all, op, 0, db_op_count(op), &NO_GROWTHS, &visited)
+    return visited.bytes > OUTLIER_TIMES * (sum.weight.bytes // u64_max(sum.weight.members, 1)) * visited.members
+
+
 cdef void db_gains_note(Databases *all, const char *part, Growth *growth, const Growths *growths) noexcept nogil:
     # Note what a write of GAINS may do to collections. Arguments as for db_growth_note.
     cdef uint8_t opcode = db_op_code(part)

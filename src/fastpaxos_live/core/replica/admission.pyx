@@ -140,14 +140,14 @@ cdef bint admit_write(ReplicaState *replica, Client *c) noexcept nogil:
     debug_expect(db_op_level(request_op(c)) <= log_level(&replica.log), b"no operation may be above the cell's level")
     if not connection_write(c):
         return False
-    if log_full(&replica.log, batch_size(b) + request_size(c)):
+    if replica_lacks_disk(replica, c):
         return replica_refuse(replica, c, clustering_refusal(replica, request_op(c), ERR_DISK_FULL))
     if replica_lacks_memory(replica, c):
         return replica_refuse_memory(replica, c)
     if db_unlikely(c.request.needs & (NEEDS_SCRIPT | NEEDS_COPIES)):
         done = clustering_test(replica, c)
         return scripts_admit(replica, c) if done == GOES_ON else done
-    if db_unlikely(replica.scripts.waiting.end != 0) and scripts_are_delayed(replica):
+    if db_unlikely(replica.scripts.waiting.end != 0) and scripts_are_delayed(replica, c):
         return scripts_hold_back(replica, c)
     full = batch_size(b) - VALUE_BYTES >= replica.settings.batch_bytes
     full = full or log_is_late(&replica.log) or replica_may_exceed_memory(replica)
@@ -164,7 +164,7 @@ cdef bint admit_write(ReplicaState *replica, Client *c) noexcept nogil:
             given = request_size(c)   # each step is longer than its result
     if given and c.pending and c.hooked_bytes + given > HOOKED_BYTES_MAX:
         batch_leave_out(b, c)
-        return False   # applying a batch can't pause for a client that does not read
+        return admit_overestimated(replica, c)
     if bound and not full and replica_may_be_too_large(replica, c, bound) and replica_may_use_copies(replica, c):
         batch_leave_out(b, c)
         return admit_costly(replica, c)
@@ -189,11 +189,23 @@ cdef bint admit_write(ReplicaState *replica, Client *c) noexcept nogil:
 
 cdef bint admit_costly(ReplicaState *replica, Client *c) noexcept nogil:
     # Let a read or write whose bounds are too high run on the copies.
-    debug_expect(not c.request.needs & (NEEDS_SCRIPT | NEEDS_COPIES), b"a request on the copies has no bounds")
+    debug_expect(not c.request.needs & NEEDS_SCRIPT, b"a script has no bounds")
     if not replica_may_use_copies(replica, c):
         return replica_refuse(replica, c, ERR_COST)
     c.request.needs |= NEEDS_COPIES
     return admit_write(replica, c)
+
+
+cdef bint admit_overestimated(ReplicaState *replica, Client *c) noexcept nogil:
+    # The replies of this client may be too long for one more: applying a batch can't pause until it reads them. But if
+    # that is due to a few long members, the copies show the real size.
+    if c.request.needs or not db_has_long_outlier(&replica.dbs, request_op(c)) or replica_lacks_disk(replica, c):
+        return False
+    return admit_costly(replica, c)
+
+
+cdef inline bint replica_lacks_disk(ReplicaState *replica, const Client *c) noexcept nogil:
+    return log_full(&replica.log, batch_size(replica.open) + request_size(c))
 
 
 cdef inline bint replica_may_use_copies(const ReplicaState *replica, const Client *c) noexcept nogil:
@@ -359,7 +371,7 @@ cdef bint admit_deferred_read(ReplicaState *replica, Client *c, Batch *b, int ki
         return False   # to compute the bound again may take long
     bound = replica_reply_bound(replica, c) + request_size(c)
     if c.pending and c.hooked_bytes + bound > HOOKED_BYTES_MAX:
-        return False
+        return admit_overestimated(replica, c)
     if not batch_reserve(b, bound, c.request.waiting_since):
         c.request.reply_bound = bound
         return False

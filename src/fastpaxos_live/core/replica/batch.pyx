@@ -316,7 +316,7 @@ cdef void replica_apply_with_hooks(ReplicaState *replica, const char *value, siz
             if db_unlikely(c.waiter != NULL):
                 blocking_take_output(replica, c, before)
         elif hook.kind == LITERAL_HOOK:
-            client_write(c, b.extra.data + hook.offset, hook.size)
+            local_run_hook(replica, hook, b.extra.data + hook.offset)
         elif hook.kind == SCRIPT_HOOK:
             at = scripts_apply(replica, hook, b.extra.data + hook.offset, &ahead, value, at)
         elif hook.kind == LATE_READ_HOOK and not replica_serving(replica):

@@ -94,6 +94,7 @@ cdef struct Forwarding:
     uint32_t master          # the replica that the stream goes to; 0: there is no stream
     uint32_t unsent          # requests that are not sent yet
     Buf outbox               # the bytes of these requests
+    uint32_t database        # of the first of them
     uint64_t sent            # requests sent
     uint64_t unanswered      # of these, requests without a reply
     uint64_t request_bytes   # of the requests since the last time that all were answered

@@ -133,16 +133,23 @@ cdef bint replica_forward(ReplicaState *replica, Client *c, uint32_t master) noe
         reply_number(&c.stream.outbox, b'*', c.parser.argc)
         for i in range(c.parser.argc):
             reply_bulk(&c.stream.outbox, resp_arg(&c.parser, data, i), c.parser.args[i].size)
-    c.stream.unsent += 1
+    forward_count(c, buf_size(&c.stream.outbox) - before)
     if c.stream.number:
         resuming_keep(c, buf_size(&c.stream.outbox) - before)
     if db_unlikely(c.marks) and c.request.kind != RESP_WATCH:
         pushes_note_operation(replica, c, request_op(c), False)
     c.indexed_at = c.followed = 0
-    c.stream.request_bytes += buf_size(&c.stream.outbox) - before
     if c.request.kind == RESP_WATCH and c.queue.watch_stream <= RECALLED:
         c.queue.watch_stream = c.stream.id
     return True
+
+
+cdef inline void forward_count(Client *c, size_t size) noexcept nogil:
+    # A request of that size was added to the outbox.
+    if not c.stream.unsent:
+        c.stream.database = c.database
+    c.stream.unsent += 1
+    c.stream.request_bytes += size
 
 
 cdef void forward_begin(ReplicaState *replica, Client *c, uint32_t master) noexcept nogil:
@@ -222,7 +229,7 @@ cdef bint forward_offer_data(ReplicaState *replica, Client *c, uint32_t count, s
     debug_expect(size <= buf_size(&c.stream.outbox), b"a stream's data frame must be within its outbox")
     h.instance = count
     h.sent = replica.parted_bytes if c.stream.id == replica.parted else 0
-    h.flags = <uint8_t>(<uint32_t>c.resp | <uint32_t>c.attempt << 2 | c.database << 4)
+    h.flags = <uint8_t>(<uint32_t>c.resp | <uint32_t>c.attempt << 2 | c.stream.database << 4)
     if c.stream.number:
         h.flags &= ~STREAM_UNMARKED
     h.commit = c.login if log_level(&replica.log) >= LEVEL_USERS else LOGIN_UNNAMED
@@ -384,6 +391,7 @@ cdef void forward_end(ReplicaState *replica, Client *c, int reason) noexcept nog
     # The outcome of requests that were sent is unknown, unless the log has shown it. The others were not executed.
     cdef bint was_away = host_away(c)
     cdef uint32_t unsent, _
+    cdef Text reply
     expect(reason < DISK_FULL, b"a stream's end reason must have an error text")
     forward_hang_up(replica, c)
     resuming_give_up(replica, c)
@@ -393,9 +401,15 @@ cdef void forward_end(ReplicaState *replica, Client *c, int reason) noexcept nog
         client_fail_unknown(replica, c, reason)
     elif was_away:
         for _ in range(unsent):
-            client_write_text(c, ERR_NOT_DONE[reason])
+            reply = unanswered_echo(&c.stream)
+            if reply.size:
+                client_write(c, reply.at, reply.size)
+            else:
+                client_write_text(c, ERR_NOT_DONE[reason])
+            unanswered_release(&c.stream, 1)
         client_touch(replica, c)
         client_resume(replica, c)
+    unanswered_release_all(&c.stream)
 
 
 cdef void forward_hang_up(ReplicaState *replica, Client *c) noexcept nogil:
@@ -426,6 +440,8 @@ cdef void forward_on_requests(
     debug_expect(c.id == id and c.peer == peer, b"a stream's slot must match its origin and id")
     if c.stream.id != h.extra or not connection_hears(c) or h.number < c.stream.expected:
         return
+    if not buf_size(&c.input):   # else earlier requests still need theirs, and echoes lead to this one
+        c.database = h.flags >> 4
     if h.number > c.stream.expected or (h.sent and not assembly_take(&replica.assemblies[peer], h, size, &c.input)):
         replica_close(replica, c, CUT_OFF)
         return
@@ -436,7 +452,6 @@ cdef void forward_on_requests(
     c.stream.number, c.stream.origin = record.number, record.origin
     c.resp = h.flags & 1 | 2
     c.attempt = h.flags >> 2 & 3
-    c.database = h.flags >> 4
     if h.commit != c.login:
         access_log_in(replica, c, h.commit, 0)
     buf_add(&c.input, payload, size)

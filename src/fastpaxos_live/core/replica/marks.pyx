@@ -136,9 +136,11 @@ cdef void marks_answer_unmarked(ReplicaState *replica, Client *c, size_t used) n
     cdef const char *read = unanswered_at(f, 0, &kept)
     debug_expect(used < buf_size(&f.own), b"an own reply must have begun")
     read += kept.request_size
-    if kept.read_size and marks_publishes(read):
+    if kept.kind == KEPT_ECHO:
+        buf_add(&f.own, read, kept.read_size)
+    elif kept.read_size and marks_publishes(read):
         return
-    if kept.kind == KEPT_WATCH:   # the tests end with the stream, so their transaction fails
+    elif kept.kind == KEPT_WATCH:   # the tests end with the stream, so their transaction fails
         reply_text(&f.own, REPLY_OK)
     elif kept.kind == KEPT_TESTED:
         reply_null_array(&f.own, c.resp)

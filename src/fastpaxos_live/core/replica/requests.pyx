@@ -117,11 +117,13 @@ cdef bint replica_parse(ReplicaState *replica, Client *c) noexcept nogil:
     if status == RESP_TOO_LARGE:
         c.request.command = 0
         admit_request(c, True)
-    elif c.packs and transaction_unpack(replica, c, data):
+    elif c.packs and (transaction_unpack(replica, c, data) or echo_take(replica, c, data)):
         request_note_needs(replica, c)
     else:
         c.request.kind = resp_dispatch(
             &c.parser, data, c.resp, c.database, &c.request.data, &c.request.data, &c.request.command)
+        if db_unlikely(c.request.kind == RESP_CALL):
+            local_answer(replica, c)
         if c.request.kind < RESP_ALIEN and c.transaction == TRANSACTION_OUTSIDE and not (c.is_guarded | c.marks):
             admit_request(c, False)
         elif c.request.kind == RESP_ALIEN:
@@ -211,16 +213,17 @@ cdef inline bint request_execute(ReplicaState *replica, Client *c) noexcept nogi
 
 
 cdef bint request_execute_without_data(ReplicaState *replica, Client *c) noexcept nogil:
+    cdef Text reply = text_of(c.request.data.data, request_size(c))
+    cdef uint32_t database = c.database
     debug_expect(request_size(c) > 0 or c.request.kind == RESP_CALL, b"a request must have an operation or a reply")
     if c.request.kind == RESP_CALL:
         return request_call(replica, c)
     if c.request.kind == RESP_SELECT:
-        if not replica_reply(replica, c, REPLY_OK, strlen(REPLY_OK)):
-            return False   # earlier requests must reach another replica with their own database
-        c.database = <uint8_t>c.request.data.data[c.request.data.start]
-        return True
-    if not replica_reply(replica, c, c.request.data.data, request_size(c)):
-        return False
+        reply, database = text_of(REPLY_OK, strlen(REPLY_OK)), <uint8_t>request_op(c)[0]
+    if not replica_reply(replica, c, reply.at, reply.size):
+        if c.request.kind == RESP_UNWATCH or not echo_send(replica, c, reply.at, reply.size, database):
+            return False
+    c.database = database
     if c.request.kind == RESP_UNWATCH:
         transaction_unwatch(replica, c)
     return True
@@ -268,7 +271,7 @@ cdef inline bint request_dispatch(ReplicaState *replica, Client *c) noexcept nog
         if db_unlikely(c.request.kind == RESP_WATCH):
             done = clustering_test(replica, c)
             return transaction_watch(replica, c) if done == GOES_ON else done
-        if c.request.kind == RESP_READ and not c.request.needs & NEEDS_COPIES:
+        if c.request.kind == RESP_READ and (not c.request.needs & NEEDS_COPIES or replica_lacks_disk(replica, c)):
             return replica_read(replica, c)
         return admit_write(replica, c)
     if c.request.kind == RESP_READ and log_holds_sub_lease(&replica.log) and not replica.clustering.is_alert:

@@ -8,13 +8,15 @@ cdef enum UnansweredKind:
     KEPT_PLAIN
     KEPT_WATCH
     KEPT_TESTED  # a transaction whose watched keys the master has
+    KEPT_ECHO
 
 # A forwarded request whose outcome its origin does not know yet. The request follows in RESP, and then its operation if
-# it is a read.
+# it is a read, or its reply if it is an echo.
 cdef struct Unanswered:
     uint32_t request_size
     uint32_t read_size
-    uint32_t kind          # a value of UnansweredKind
+    uint16_t kind          # a value of UnansweredKind
+    uint16_t database
 
 cdef struct Resuming:
     uint64_t origin     # names this process in marks; 0: it has had no marked stream yet
@@ -41,6 +43,27 @@ cdef inline const char *unanswered_at(const Forwarding *f, size_t at, Unanswered
 
 cdef inline size_t unanswered_size(const Unanswered *kept) noexcept nogil:
     return <size_t>KEPT_BYTES + kept.request_size + kept.read_size
+
+
+cdef inline void unanswered_add(
+    Client *c, uint16_t kind, size_t size, const char *read, size_t read_size
+) noexcept nogil:
+    # Keep the request that is the last `size` bytes of the client's outbox.
+    cdef Forwarding *f = &c.stream
+    cdef Unanswered kept = Unanswered(<uint32_t>size, <uint32_t>read_size, kind, <uint16_t>c.database)
+    buf_add(&f.kept, &kept, KEPT_BYTES)
+    buf_add(&f.kept, f.outbox.data + f.outbox.end - size, size)
+    buf_add(&f.kept, read, read_size)
+
+
+cdef Text unanswered_echo(const Forwarding *f) noexcept nogil:
+    # Return the reply of the first kept request if that is an echo, else nothing.
+    cdef const char *request
+    cdef Unanswered kept
+    if not buf_size(&f.kept):
+        return text_of(NULL, 0)
+    request = unanswered_at(f, 0, &kept)
+    return text_of(request + kept.request_size, kept.read_size if kept.kind == KEPT_ECHO else 0)
 
 
 cdef inline void unanswered_drop(Forwarding *f) noexcept nogil:
@@ -95,15 +118,11 @@ cdef uint64_t resuming_number_for(ReplicaState *replica, uint32_t master) noexce
 cdef void resuming_keep(Client *c, size_t size) noexcept nogil:
     # Keep the client's request, which is the last `size` bytes of its outbox.
     cdef Forwarding *f = &c.stream
-    cdef Unanswered kept = Unanswered(<uint32_t>size, 0, KEPT_WATCH if c.request.kind == RESP_WATCH else KEPT_PLAIN)
+    cdef uint16_t kind = KEPT_WATCH if c.request.kind == RESP_WATCH else KEPT_PLAIN
     if c.queue.watch_stream == f.id and client_is_exec(c):
         debug_expect(f.unsent == 1 and not f.unanswered, b"a transaction with tests must be the first request")
-        kept.kind = KEPT_TESTED
-    if c.request.kind == RESP_READ:
-        kept.read_size = db_op_size(request_op(c))
-    buf_add(&f.kept, &kept, KEPT_BYTES)
-    buf_add(&f.kept, f.outbox.data + f.outbox.end - size, size)
-    buf_add(&f.kept, request_op(c), kept.read_size)
+        kind = KEPT_TESTED
+    unanswered_add(c, kind, size, request_op(c), db_op_size(request_op(c)) if c.request.kind == RESP_READ else 0)
 
 
 cdef void resuming_on_users(ReplicaState *replica) noexcept nogil:
@@ -129,7 +148,7 @@ cdef bint resuming_may_have_published(const Forwarding *f) noexcept nogil:
     debug_expect(not f.own_count, b"own replies must be relayed first")
     for _ in range(f.answered, f.sent):
         request = unanswered_at(f, at, &kept)
-        if kept.read_size and marks_publishes(request + kept.request_size):
+        if kept.read_size and kept.kind != KEPT_ECHO and marks_publishes(request + kept.request_size):
             return True
         at += unanswered_size(&kept)
     return False
@@ -210,10 +229,15 @@ cdef inline bint resuming_is_decided(const ReplicaState *replica, const Forwardi
 
 cdef void resuming_relay_own(ReplicaState *replica, Client *c) noexcept nogil:
     cdef Forwarding *f = &c.stream
-    cdef const char *first
-    while f.own_count and xx_u32(f.own.data + f.own.start):
-        first = f.own.data + f.own.start
-        forward_take_replies(replica, c, first + OWN_REPLY_BYTES, xx_u32(first), 1, log_applied(&replica.log))
+    cdef Text reply
+    while f.unanswered:
+        if f.own_count:
+            reply = text_of(f.own.data + f.own.start + OWN_REPLY_BYTES, xx_u32(f.own.data + f.own.start))
+        else:
+            reply = unanswered_echo(f)
+        if not reply.size:
+            return
+        forward_take_replies(replica, c, reply.at, reply.size, 1, log_applied(&replica.log))
 
 
 cdef void resuming_send_again(ReplicaState *replica, Client *c, uint32_t master) noexcept nogil:
@@ -234,6 +258,8 @@ cdef void resuming_send_again(ReplicaState *replica, Client *c, uint32_t master)
         request = unanswered_at(f, at, &kept)
         expect(kept.kind != KEPT_TESTED, b"a transaction must not be sent again without its tests")
         buf_add(&f.outbox, request, kept.request_size)
+        if not f.unsent:
+            f.database = kept.database
         f.unsent += 1
         at += unanswered_size(&kept)
     if not f.number:
@@ -250,4 +276,3 @@ cdef void resuming_give_up(ReplicaState *replica, Client *c) noexcept nogil:
         resuming_relay_own(replica, c)
         if not f.own_count and resuming_is_decided(replica, f) and not resuming_may_have_published(f):
             f.unanswered, f.unsent = 0, f.unsent + <uint32_t>f.unanswered
-    unanswered_release_all(f)

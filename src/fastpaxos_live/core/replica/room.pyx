@@ -27,7 +27,9 @@ cdef bint room_is_ahead(ReplicaState *replica) noexcept nogil:
     # Whether the running client must let the queue go first. It need not if the queue waits for memory, of which this
     # write needs none, or for space for a reply.
     cdef const Client *first = room_client(&replica.room, 0)
-    if replica.room.is_served or (replica.room.awaits_memory and replica_is_over_memory(replica)):
+    if replica.room.is_served or replica.scripts.phase == RUNNING:   # the queue comes after the scripts
+        return False
+    if replica.room.awaits_memory and replica_is_over_memory(replica):
         return False
     return not batch_lacks_space(replica.open, first.request.reply_bound, first.request.waiting_since)
 

@@ -25,10 +25,23 @@ cdef void scripts_free(Scripts *scripts) noexcept nogil:
 
 
 # Requests.
-cdef inline bint scripts_are_delayed(const ReplicaState *replica) noexcept nogil:
+cdef bint scripts_are_delayed(ReplicaState *replica, const Client *c) noexcept nogil:
     # Whether a write would delay the waiting scripts. It may join other writes: those delay them anyway.
     cdef int phase = replica.scripts.phase
+    if phase == RUNNING:
+        return not (replica.scripts.ran and scripts_may_follow(replica, c))
     return not (phase == JOINING or (phase == GATHERING and replica.open.count))
+
+
+cdef bint scripts_may_follow(ReplicaState *replica, const Client *c) noexcept nogil:
+    # Whether the copies can show the effect of a write to further scripts, and its client may have one. Tracking would
+    # note the reads of that script before this write.
+    cdef const char *op = request_op(c)
+    if c.request.needs or c.marks or buf_size(&c.input) == c.request.consume or db_op_has(op, ON_HISTORY):
+        return False
+    if not PARTS[db_op_code(op)] and (not client_is_exec(c) or client_watches(c)):
+        return False
+    return clustering_refusal(replica, op, NULL) == NULL
 
 
 cdef inline bint scripts_await_memory(ReplicaState *replica) noexcept nogil:
@@ -48,6 +61,8 @@ cdef bint scripts_admit(ReplicaState *replica, Client *c) noexcept nogil:
         return replica_wait(replica, c)
     if scripts.phase == RUNNING and scripts.ran:
         if is_long or scripts_fill_batch(replica) or (replica.open.count and client_watches(c)):
+            scripts.phase = ENDED
+        elif not workspace_catch_up(scripts.workspace):
             scripts.phase = ENDED
     if scripts.phase == RUNNING and is_long and replica.long_steps.phase != LONG_READY:
         scripts_announce(replica)
@@ -115,7 +130,8 @@ cdef bint scripts_run(ReplicaState *replica, Client *c) noexcept nogil:
     # Return False if it has done nothing, and needs a long step.
     cdef Batch *b = replica.open
     cdef size_t at = buf_size(&b.body), before = buf_size(&b.extra)
-    cdef uint32_t written = 0
+    cdef uint32_t written
+    cdef bint is_marked
     cdef Growths growths
     expect(scripts_may_run(replica) and (replica.scripts.ran or not b.count), b"scripts must see all earlier writes")
     if client_is_exec(c):
@@ -135,12 +151,15 @@ cdef bint scripts_run(ReplicaState *replica, Client *c) noexcept nogil:
         pushes_note_operation(replica, c, request_op(c), False)   # its writes come later
     if not buf_size(&b.hooks):
         b.opened_us = replica.now
+    written = <uint32_t>(buf_size(&b.body) - at)
+    is_marked = written and c.peer and c.stream.number
+    if is_marked and scripts_is_command(request_op(c)):   # the origin can make its reply, however long that is
+        marks_note_write(b, c, at)
+        is_marked = False
     batch_hook(b, SCRIPT_HOOK, c, c.request.command, <const char *>&written, sizeof(written))
     workspace_move_reply(replica, &b.extra)
-    written = <uint32_t>(buf_size(&b.body) - at)
-    memcpy(b.extra.data + before, &written, sizeof(written))
     batch_hooks(b)[batch_hook_count(b) - 1].size = buf_size(&b.extra) - before
-    if written and c.peer and c.stream.number:
+    if is_marked:
         marks_note_script(b, c, at, b.extra.data + before + 4, buf_size(&b.extra) - before - 4)
     replica_growths(replica, &growths)
     while at < buf_size(&b.body):
@@ -150,6 +169,10 @@ cdef bint scripts_run(ReplicaState *replica, Client *c) noexcept nogil:
     b.reply_bytes += buf_size(&b.extra) - before - sizeof(written)
     c.hooked_bytes += buf_size(&b.extra) - before - sizeof(written)
     return True
+
+
+cdef inline bint scripts_is_command(const char *op) noexcept nogil:
+    return PARTS[db_op_code(op)] and not SCRIPTS[db_op_code(op)]
 
 
 cdef bint scripts_has_only_read(ReplicaState *replica, Client *c) noexcept nogil:

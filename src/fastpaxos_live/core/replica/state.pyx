@@ -92,6 +92,7 @@ cdef struct ReplicaState:
     Scripts scripts                        # the clients that wait for a batch of scripts
     LongSteps long_steps                   # for those that exceed an ordinary step
     Pushes pushes                          # notices for the driver, and messages for the peers
+    Local local                            # for TIME and WAIT
     # Forwarding.
     Buf blocked                            # clients whose requests or reports found the channel full
     uint32_t leader                        # the replica followed last, possibly this one

@@ -120,7 +120,7 @@ cdef bint transaction_queue(ReplicaState *replica, Client *c) noexcept nogil:
     # Return False if the request is rejected.
     cdef char moved[MOVED_BYTES]
     cdef const char *said = QUEUED
-    debug_expect(not host_away(c), b"queueing must wait for forwarded replies")
+    debug_expect(c.transaction != TRANSACTION_OUTSIDE, b"only a transaction has a queue")
     if c.request.kind > RESP_WRITE:
         if c.request.kind == RESP_SELECT:
             c.database = <uint8_t>c.request.data.data[c.request.data.start]

@@ -1,7 +1,7 @@
 # The workspace of scripts: it runs their commands on scratch databases, and adds the writes to the open batch.
 # `scripts/interface.py` documents the methods that the runner uses. The runner is imported with the first script.
 
-cimport cython
+from cpython.pycapsule cimport PyCapsule_GetPointer
 
 cdef enum Excess:  # as in scripts/interface.py
     NO_EXCESS
@@ -64,7 +64,12 @@ cdef bint workspace_reply_former(ReplicaState *replica, Client *c) noexcept with
 
 cdef bint workspace_is_spent(void *workspace) noexcept with gil:
     # Whether the requests of the batch have taken enough time.
-    return (<Workspace>workspace).is_long or (<Workspace>workspace).cost > SCRIPTS_COST_MAX
+    return (<Workspace>workspace).is_long or (<Workspace>workspace).cost > (<Workspace>workspace).budget()
+
+
+cdef bint workspace_catch_up(void *workspace) noexcept with gil:
+    # Run the writes that have entered the batch since the last request. Return False if its budget does not suffice.
+    return (<Workspace>workspace).catch_up()
 
 
 cdef bint workspace_charge(void *workspace, uint64_t cost) noexcept:
@@ -83,14 +88,17 @@ cdef class Workspace:
     cdef ReplicaState *replica
     cdef Scratch scratch
     cdef object options, runner, clock, wall
-    # For stored_scripts.pyx.
+    # For runner.pyx; see `Prepared` in scripts/interface.py.
     cdef object interpreter, is_overdue     # the runner's, or None
-    cdef dict routines                      # the interpreter's scripts by their SHA-1
+    cdef DirectRunner direct                # of the interpreter
+    cdef dict by_name, by_source, functions
+    cdef bytes digest                       # of the libraries with these functions
     cdef uint64_t run_ns, step_ns           # the cost of a script's run, and of each step
     cdef uint64_t long_times                # a long step may count this many times its time
     cdef uint8_t is_barred[RESP_ROWS + 1]   # by command: its flags have "noscript"
     cdef readonly uint64_t time_ms          # of the batch
     cdef uint64_t cost                      # of the batch's requests that have ended
+    cdef size_t shown                       # bytes of the batch whose effect the copies have
     # The request.
     cdef Client *client
     cdef readonly int resp
@@ -110,6 +118,7 @@ cdef class Workspace:
     cdef uint32_t selected
     cdef bint is_read_only, may_grow
     cdef Buf words, places, op, reply       # `places`: a RespArg for each word
+    cdef Buf request                        # room for a Text for each word of the script's own request
     cdef RespParser parser
     cdef uint16_t command
 
@@ -117,6 +126,7 @@ cdef class Workspace:
         self.rest(0)
 
     cdef void rest(self, size_t keep) noexcept:
+        buf_trim(&self.request, keep)
         buf_trim(&self.words, keep)
         buf_trim(&self.places, keep)
         buf_trim(&self.op, keep)
@@ -135,7 +145,7 @@ cdef class Workspace:
 
     cdef void open(self, uint64_t time_ms) noexcept:
         # Begin with a batch without operations. All earlier entries must be applied.
-        self.time_ms, self.cost = time_ms, 0
+        self.time_ms, self.cost, self.shown = time_ms, 0, VALUE_BYTES
         self.scratch.begin(time_ms)
 
     cdef void close(self) noexcept:
@@ -175,20 +185,14 @@ cdef class Workspace:
                 self.load()
             if self.is_long:   # a short request rarely needs the clock
                 self._is_late()
-            if db_op_code(op) == OP_SCRIPT:
-                words = workspace_words(op)
-                reply = stored_script_run(self, words)
-                if reply is None:
-                    reply = self.delegate(self.runner.run_words, words)
-            else:
-                reply = self.delegate(self.runner.run_compound, op[:db_op_size(op)])
+            reply = runner_run(self, op)
         except BaseException:   # such as a failed import, while no file can be opened
             self.rewind()
             reply = b"-ERR nothing was done: the interpreter could not be started\r\n"
         if replica_overshoots(self.replica, before, self.scratch.memory()):
             self.rewind()
             reply = <bytes>REPLY_ERR_OVERSHOOT
-        self.replica.refused_memory += reply.startswith(b"-OOM") and reply == <bytes>REPLY_ERR_OVERSHOOT
+        self.replica.refused_memory += (<const char *>reply)[0] == c'-' and reply == <bytes>REPLY_ERR_OVERSHOOT
         if self.scratch.copies.shared.fault != NULL:
             db_blame(shared, FAULT_SUM, NULL, NULL, -1)
         if shared.fault != NULL:   # the writes may stem from corrupt memory. The reply never leaves
@@ -201,8 +205,47 @@ cdef class Workspace:
         # Call the runner, which may replace its interpreter.
         self.interpreter = None
         reply = method(argument)
-        self.interpreter, self.routines = self.runner._compiled()
+        prepared, self.digest = self.runner.prepared()
+        if prepared is not None:
+            self.direct = <DirectRunner>PyCapsule_GetPointer(prepared.interpreter.direct, NULL)
+            self.interpreter, self.by_name, self.by_source, self.functions = prepared
         return reply
+
+    # The other writes of the batch.
+    cdef uint64_t budget(self) noexcept:
+        # Return the cost above which the batch takes no more scripts. Like any batch, it may begin to change some long
+        # values in place.
+        cdef uint64_t changed = u64_min(self.scratch.changes.total, BATCH_REPLIES_MAX)
+        return SCRIPTS_COST_MAX + ((COST_READ_KIB + COST_KEPT_KIB) * changed >> 10)
+
+    cdef bint catch_up(self) noexcept:
+        cdef Shared *shared = &self.replica.dbs.shared
+        cdef Shared *copied = &self.scratch.copies.shared
+        cdef uint64_t log_time = shared.time_ms, hits = copied.hits, misses = copied.misses
+        cdef bint is_done
+        debug_expect(self.cost <= self.budget(), b"a batch without a budget must not catch up")
+        shared.time_ms, self.cost_max, self.look_at = self.time_ms, self.budget() - self.cost, INSTANCE_MAX
+        is_done = self.run_writes(self.shown, True)
+        shared.time_ms, copied.hits, copied.misses = log_time, hits, misses
+        self.settle()
+        return is_done
+
+    cdef bint run_writes(self, size_t at, bint is_metered) noexcept:
+        # Run the batch from there on. A transaction in it has no tests, and takes a version itself.
+        cdef const Buf *body = &self.replica.open.body
+        cdef const char *op
+        while at < buf_size(body):
+            op = body.data + at
+            at += OP_BYTES + ITEM_BYTES if db_op_code(op) == OP_MULTIOP else db_op_size(op)
+            if db_op_code(op) == OP_MULTIOP:
+                self.scratch.copies.shared.stamp += 1
+            elif READS[db_op_code(op)]:
+                continue
+            elif not is_metered:
+                self.replay(op)
+            elif not self.run_on_copies(op, 2):
+                return False
+        return True
 
     # For the runner.
     cpdef bint _is_late(self) except -1:
@@ -232,14 +275,10 @@ cdef class Workspace:
         self.is_exceeded, self.excess = True, self.excess or excess
 
     def rewind(self):
-        cdef const Buf *body = &self.replica.open.body
-        cdef size_t at = VALUE_BYTES
         self.drop_writes()
         self.settle()
         self.scratch.begin(self.time_ms)
-        while at < buf_size(body):
-            self.replay(body.data + at)
-            at += db_op_size(body.data + at)
+        self.run_writes(VALUE_BYTES, False)
 
     cdef void drop_writes(self) noexcept:
         cdef Batch *b = self.replica.open
@@ -247,93 +286,101 @@ cdef class Workspace:
         b.body.end, b.count = self.first, self.count
 
     cdef void settle(self) noexcept:
-        self.cost += self.spent
+        self.cost, self.shown = self.cost + self.spent, buf_size(&self.replica.open.body)
         self.spent, self.is_exceeded, self.excess, self.look_at = 0, False, NO_EXCESS, COST_LOOK
 
     def execute(self, bytes operation, int resp):
-        return self.execute_at(operation, resp)
+        return self.take_reply() if self.execute_at(operation, resp) else None
 
-    cdef bytes execute_at(self, const char *op, int resp):
-        cdef bytes reply
+    def record(self, bytes write):
+        self.add(write)
+        self.replay(write)
+        return self.take_reply()
+
+    def on_copies(self, bytes operation, int resp):
+        return self.take_reply() if self.metered(self.scratch.copies, operation, resp) else None
+
+    def on_store(self, bytes read, int resp):
+        return self.take_reply() if self.read_store(read, resp) else None
+
+    cdef bytes take_reply(self):
+        return self.reply.data[:buf_size(&self.reply)] if buf_size(&self.reply) else b""
+
+    # These leave their reply in `reply`, and return whether the request is within its budget.
+    cdef bint say(self, bytes reply) noexcept:
+        buf_clear(&self.reply)
+        if reply is not None:
+            buf_add(&self.reply, <const char *>reply, len(reply))
+        return reply is not None
+
+    cdef bint execute_at(self, const char *op, int resp) except -1:
         self.has_seen_time |= db_part_asks_time(op)
         if ON_ALL_KEYS[db_op_code(op)]:
-            return self.runner.list_keys(op[:db_op_size(op)], resp)
+            return self.say(self.runner.list_keys(op[:db_op_size(op)], resp))
         if not self.is_exceeded and READS[db_op_code(op)] and self.scratch.is_untouched(op):
             return self.metered(&self.replica.dbs, op, resp)
         if not READS[db_op_code(op)] or PUBLISHES[db_op_code(op)]:
             if buf_size(&self.replica.open.body) - self.first + db_op_size(op) > PARTS_BYTES_MAX:
                 self.exceed(EXCESS_OF_WRITES)
-        if self.is_exceeded or not self.scratch.prepare(op, workspace_charge, <void *>self):
-            return None
-        reply = self.metered(self.scratch.copies, op, resp)
-        if reply is not None and PUBLISHES[db_op_code(op)]:
-            return self.publish(op)
-        if reply is not None and not READS[db_op_code(op)]:
+        if self.is_exceeded or not self.run_on_copies(op, resp):
+            return False
+        if PUBLISHES[db_op_code(op)]:
+            self.publish(op)
+        elif not READS[db_op_code(op)]:
             self.add(op)
-        return reply
+        return True
 
-    cdef bytes publish(self, const char *op):
+    cdef bint run_on_copies(self, const char *op, int resp) noexcept:
+        return self.scratch.prepare(op, workspace_charge, <void *>self) and self.metered(self.scratch.copies, op, resp)
+
+    cdef void publish(self, const char *op) noexcept:
         # As a part of a write, the message is sent when that is applied.
         cdef Buf *body = &self.replica.open.body
         cdef size_t at = buf_size(body)
         db_op_add(body, OP_MULTIOP, 0, 1 << PARTS_COUNT_BITS, b"", 0, op, db_op_size(op))
         self.replica.open.count += 1
-        self.replay(body.data + at)
+        self.run_writes(at, False)
         self.charge(COST_PUBLISH)
-        return b":%d\r\n" % pushes_count(self.replica, op)
-
-    def record(self, bytes write):
-        self.add(write)
-        return self.replay(write)
+        buf_clear(&self.reply)
+        reply_integer(&self.reply, pushes_count(self.replica, op))
 
     cdef void add(self, const char *write) noexcept:
         buf_add(&self.replica.open.body, write, db_op_size(write))
         self.replica.open.count += 1
 
-    cdef bytes replay(self, const char *write):
+    cdef void replay(self, const char *write) noexcept:
+        buf_clear(&self.reply)
         self.scratch.prepare(write, NULL, NULL)
         self.scratch.run(write, self.resp, &self.reply)
-        return self.take_reply()
 
-    cdef bytes take_reply(self):
-        cdef size_t size = buf_size(&self.reply)
-        buf_clear(&self.reply)
-        return self.reply.data[:size] if size else b""
-
-    def on_copies(self, bytes operation, int resp):
-        return self.metered(self.scratch.copies, operation, resp)
-
-    def on_store(self, bytes read, int resp):
+    cdef bint read_store(self, const char *read, int resp) noexcept:
         cdef Databases *all = &self.replica.dbs
         cdef uint64_t hits = all.shared.hits, misses = all.shared.misses
-        reply = self.metered(all, read, resp)
+        cdef bint is_within = self.metered(all, read, resp)
         all.shared.hits, all.shared.misses = hits, misses
-        return reply
+        return is_within
 
-    cdef bytes metered(self, Databases *all, const char *op, int resp):
-        cdef bytes reply
+    cdef bint metered(self, Databases *all, const char *op, int resp) noexcept:
         if not self.charge(db_cost_ahead(all, op, &self.scratch.changes)):
-            return None
+            return False
         # A command on many members says so before it begins. If the budget is too small for them, it is exceeded now.
         all.afforded[0] = all.afforded[1] = 0
         all.cost, all.cost_max = 0, self.cost_max - self.spent + 1
+        buf_clear(&self.reply)
         if all == self.scratch.copies:
             self.scratch.run(op, resp, &self.reply)
         else:
             db_run(all, op, self.time_ms, resp, &self.reply)
         all.cost_max = 0
-        reply = self.take_reply()
-        if not self.charge(db_cost_behind(db_op_code(op), all.cost, len(reply))):
-            return None
-        return reply
+        return self.charge(db_cost_behind(db_op_code(op), all.cost, buf_size(&self.reply)))
 
     def origin(self, uint32_t database):
         return self.scratch.origins[database % STORES_MAX]
 
     def seen(self, uint32_t database):
-        return self.scratch.seen[database % STORES_MAX]
+        return self.scratch.seen(database % STORES_MAX)
 
-    def stored(self, uint32_t database, bytes key):
+    cpdef bytes stored(self, uint32_t database, bytes key):
         cdef bytes value = None if self.is_exceeded else self.scratch.value(database % STORES_MAX, key)
         self.charge_stored(0 if value is None else len(value))
         return value
@@ -348,39 +395,44 @@ cdef class Workspace:
 
     def denial(self, list args not None):
         cdef const char *error
-        self.encode(args, 2)
+        cdef bytes words = workspace_texts(args)
+        self.encode(<const Text *><const char *>words, len(args), 2)
         error = self.refusal(False)
-        buf_clear(&self.reply)
         return b"" if error == NULL else <bytes>error
 
     def call(self, list args not None, int resp):
-        cdef int kind = self.encode(args, resp)
-        cdef bytes reply = self.take_reply()
+        cdef bytes words = workspace_texts(args)
+        return self.take_reply() if self.call_words(<const Text *><const char *>words, len(args), resp) else None
+
+    cdef bint call_words(self, const Text *words, size_t count, int resp) except -1:
+        cdef int kind = self.encode(words, count, resp)
+        cdef bint is_within = True
         cdef const char *error
+        cdef size_t i
         if not self.charge(COST_CALL + COST_BYTE * buf_size(&self.words)):
-            return None
+            return False
         if kind == RESP_CALL and self.is_for_driver():
-            return self.ask_driver(args, resp)
+            return self.say(self.ask_driver([words[i].at[:words[i].size] for i in range(count)], resp))
         error = self.refusal(True)
         if error == NULL:
             error = self.bar(kind)
         if error != NULL:
             count_request(&self.replica.counts, self.command, True, True)
-            return <bytes>error
+            return self.say(<bytes>error)
         if self.replica.tap.shows_all:
             self.show()
         if kind == RESP_CALL:
             self.has_seen_time = True
-            seconds, micros = b"%d" % (self.time_ms // 1000), b"%d" % (self.time_ms % 1000 * 1000)
-            reply = b"*2\r\n$%d\r\n%b\r\n$%d\r\n%b\r\n" % (len(seconds), seconds, len(micros), micros)
+            reply_time(&self.reply, 1000 * self.time_ms)
         elif kind == RESP_SELECT:
-            self.selected, reply = <uint8_t>self.op.data[0], <bytes>REPLY_OK
+            self.selected = <uint8_t>self.op.data[0]
+            reply_text(&self.reply, REPLY_OK)
         elif kind != RESP_REPLY:
             self.client.request.has_read |= kind == RESP_READ and not PUBLISHES[db_op_code(self.op.data)]
             self.may_grow |= kind == RESP_WRITE   # as in Redis, a script that has written is not stopped half-way
-            reply = self.execute_at(self.op.data, resp)
-        count_request(&self.replica.counts, self.command, reply is not None and reply.startswith(b"-"), False)
-        return reply
+            is_within = self.execute_at(self.op.data, resp)
+        count_request(&self.replica.counts, self.command, is_within and self.reply.data[0] == c'-', False)
+        return is_within
 
     cdef bint is_for_driver(self) noexcept:
         if self.replica.scripts.driver == NULL or not self.command:
@@ -392,7 +444,7 @@ cdef class Workspace:
         cdef bytes reply
         if self.replica.tap.shows_all:
             self.show()
-        reply = (<object>self.replica.scripts.driver)(list(args), resp, self.client.login)
+        reply = (<object>self.replica.scripts.driver)(args, resp, self.client.login)
         count_request(&self.replica.counts, self.command, reply.startswith(b"-"), False)
         if self._is_late():
             self.exceed(EXCESS_OF_TIME)
@@ -407,24 +459,23 @@ cdef class Workspace:
         c.parser, c.input = self.parser, self.words
         tap_record(&self.replica.tap.shown, &c, 0, 0xFFFFFFFFU, 0xFFFFFFFFU, &size)
 
-    cdef int encode(self, list args, int resp) except -2:
+    cdef int encode(self, const Text *words, size_t count, int resp) noexcept:
         # Return the kind of the command. Its operation is in `op`, or its reply in `reply`.
         cdef RespArg place
-        cdef bytes word
+        cdef size_t i
         cdef bint fits = True
         cdef int kind
-        if not args:
-            raise ValueError("a command needs a name")
+        buf_clear(&self.reply)
         buf_clear(&self.words)
         buf_clear(&self.places)
         buf_clear(&self.op)
         buf_reserve(&self.words, 1)
-        for word in args:
-            place.offset, place.size = buf_size(&self.words), len(word)
+        for i in range(count):
+            place.offset, place.size = buf_size(&self.words), words[i].size
             fits &= place.size <= self.client.parser.value_bytes_max
-            buf_add(&self.words, <const char *>word, place.size)
+            buf_add(&self.words, words[i].at, place.size)
             buf_add(&self.places, &place, sizeof(place))
-        self.parser.args, self.parser.argc = <RespArg *>self.places.data, <uint32_t>len(args)
+        self.parser.args, self.parser.argc = <RespArg *>self.places.data, <uint32_t>count
         self.parser.value_bytes_max = self.client.parser.value_bytes_max
         kind = resp_encode(&self.parser, self.words.data, resp, self.selected, &self.op, &self.reply, &self.command)
         if fits:
@@ -464,6 +515,17 @@ cdef class Workspace:
         if kind != RESP_WRITE or self.may_grow:
             return NULL
         return ERR_MEMORY if NEEDS_MEMORY[db_op_code(self.op.data)] else NULL
+
+
+cdef bytes workspace_texts(list args):
+    # Return an array with a Text for each word of a command.
+    cdef bytes texts = bytes(len(args) * sizeof(Text)), word
+    cdef size_t i
+    if not args:
+        raise ValueError("a command needs a name")
+    for i, word in enumerate(args):
+        (<Text *><char *>texts)[i] = text_of(word, len(word))
+    return texts
 
 
 cdef list workspace_words(const char *op):

@@ -130,6 +130,13 @@ cdef struct Store:
     uint64_t stored         # bytes that its entries take in a snapshot
     Snapshot *snapshot      # its part of the snapshot in progress; NULL: none
 
+cdef enum:
+    ESTIMATES = 1024
+
+cdef struct Estimate:  # the result of a PFCOUNT
+    uint64_t count
+    uint64_t check     # of this and the digest of the value
+
 # All databases. `of` names each store once. A database that `used` lacks has been empty so far, and costs nothing.
 cdef struct Databases:
     Shared shared                   # what the stores have in common
@@ -153,6 +160,7 @@ cdef struct Databases:
     Store *(*beneath)(void *, uint32_t, Text) noexcept nogil  # see Scratch.store_with; NULL: these are the real ones
     void *scratch                   # its first argument
     uint64_t checks                 # self-checks requested, in a debugging build
+    Estimate estimates[ESTIMATES]   # by the digests of their values
 
 # An entry whose value a write may change in place.
 cdef struct Opened:

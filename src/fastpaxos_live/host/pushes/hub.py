@@ -2,9 +2,10 @@
 
 from collections import deque
 from collections.abc import Callable
-from typing import NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 from ..._api import Notice
+from ..._select import CORES
 from ...codec.users import table_revision
 from ...spec import pushes as spec
 from ...spec.events import EVENT_LOST, EVENT_NEW
@@ -15,6 +16,9 @@ from .driver import Driver
 from .keyspace import Keyspace
 from .outlets import Listener, Outlets
 from .tracking import Mode, Tracking
+
+if TYPE_CHECKING:
+    from ._compiled import CompiledHub
 
 STEP_WORK = 8 << 20  # of one `poll`: about ten milliseconds
 _LOSSES = {
@@ -61,6 +65,11 @@ class Hub:
         self._notices: deque[Notice] = deque()  # taken from the core, and left for the next step
         self._is_continued = self._is_watching = False  # calls are scheduled
         self._ended = 0  # the work for connections that have ended since the last step
+        self.compiled: CompiledHub | None = None
+        if type(driver.replica).__module__ == CORES["cython"]:
+            from . import _compiled
+
+            self.compiled = _compiled.CompiledHub(self)
 
     def _tell_core(self) -> None:
         replica, audience, is_here = self._replica, self.audience, self.channels.has_subscribers()
@@ -69,7 +78,7 @@ class Hub:
         if listens != ((CHANGES, b"") in audience.own):
             audience.change((CHANGES, b""), 1 if listens else -1)
             audience.report()
-        replica.set_audience(audience.count if any(audience.totals[:CHANGES]) else None, is_here)
+        replica.set_audience((self.compiled or audience).count if any(audience.totals[:CHANGES]) else None, is_here)
         replica.listen_to_changes(listens)
         replica.announce_commits(audience.totals[CHANGES].get(b"", 0) > listens)
 
@@ -144,6 +153,18 @@ class Hub:
     # --- notices
     def poll(self) -> None:
         """Make pushes of some notices. Call this also before a request changes what its connection gets."""
+        if self.compiled is None:
+            self._step()
+        elif self.compiled.step(STEP_WORK):
+            return
+        self.tracking.evict()
+        self.tracking.broadcast()
+        self.outlets.flush()
+        self._end_gone()
+        if self.channels.under_way or self._notices or self.tracking.is_too_large():
+            self._continue_soon()
+
+    def _step(self) -> None:
         notices, outlets, patterns = self._notices, self.outlets, self.audience.patterns
         under_way = self.channels.under_way
         if not notices:
@@ -154,12 +175,6 @@ class Hub:
                 self.channels.proceed()
             else:
                 self._take(*notices.popleft())
-        self.tracking.evict()
-        self.tracking.broadcast()
-        outlets.flush()
-        self._end_gone()
-        if under_way or notices or self.tracking.is_too_large():
-            self._continue_soon()
 
     def _continue_soon(self) -> None:
         if not self._is_continued:

@@ -121,7 +121,12 @@ class Outlets:
             waiting = self._replica.push(listener.conn, data)
         except KeyError:
             return
-        if limited and self._exceeds(listener, waiting):
+        if limited:
+            self.enforce_limit(listener, waiting)
+
+    def enforce_limit(self, listener: Listener, waiting: int) -> None:
+        """Close a connection if that many bytes may not wait for it."""
+        if self._exceeds(listener, waiting):
             self.closed += 1
             self.cut(listener)
             if self.closed.bit_count() == 1:  # ever more seldom

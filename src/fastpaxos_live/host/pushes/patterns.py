@@ -44,6 +44,7 @@ class Pattern:
     text: bytes
     is_plain: bool  # it has only a star between its two ends
     glob: Glob | None = None
+    compiled: object = None  # the same, for patterns.pxi
 
 
 @dataclass(slots=True)

@@ -178,6 +178,9 @@ class Replica(LogInterface, ReplicaTools, ReplicaCluster):
     def _answer_scripts(self, answer: Callable[[list[bytes], int, int], bytes]) -> None:
         self.scripts._driver = answer
 
+    def answer_locally(self, wall_ns: Callable[[], int], syncs: bool) -> None:
+        self.replies.local.clock, self.replies.local.syncs = wall_ns, syncs
+
     def _is_muted(self, conn: int) -> bool:
         return self.clients.local[conn].hearing != machine.HEARING_ALL
 

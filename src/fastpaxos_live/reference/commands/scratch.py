@@ -2,7 +2,8 @@
 
 A key is copied in when a write first names it. From then on only the copy counts, also after it is deleted. The
 operations run as they will when they are applied, at the same time and with the same versions. The copy of a large
-collection shares its trees, and that of a long string which is about to be replaced has no value.
+collection shares its trees, and that of a long string which is about to be replaced has no value. Of one that is
+changed in place the compiled core copies only some pieces, and this one counts the same cost.
 """
 
 from collections.abc import Iterator
@@ -11,13 +12,13 @@ from itertools import accumulate
 from ...codec.ops import op_code, op_database, op_decode, part_keys
 from ...spec import operations as spec
 from ...spec.collections import TYPE_STRING
-from ...spec.limits import CHECKED_BYTES, DATABASES_MAX, SCRIPTS_AT, SESSIONS_AT, STORES_MAX, USERS_AT
+from ...spec.limits import CHECKED_BYTES, DATABASES_MAX, PARTIAL_BYTES, SCRIPTS_AT, SESSIONS_AT, STORES_MAX, USERS_AT
 from ...spec.types.sort import OP_SORT
 from ..store.databases import _POSITION_KEY, Databases
 from ..store.entry import Entry, type_of
 from ..store.store import Store
 from .apply import run
-from .rehash import Changes
+from .rehash import Changes, may_shorten
 
 
 class Scratch:
@@ -41,6 +42,7 @@ class Scratch:
         self._replaced = [0] * STORES_MAX  # by real database: its bytes that were copied or flushed
         self._others = real.memory - shared.memory  # what `memory` adds to that of the copies
         self._copied = 0  # bytes of values that are in both
+        self._partial: dict[tuple[int, bytes], int] = {}  # by database and key: the cost of completing a copy
         self._changes = Changes()  # for the meter
 
     def memory(self) -> int:
@@ -65,15 +67,18 @@ class Scratch:
 
     def _copy_keys(self, operation: bytes) -> Iterator[int]:
         """Do that key by key, and yield the cost of each."""
-        opcode, flags, arg, items = op_decode(operation, 0)
+        opcode, flags, arg, items = op = op_decode(operation, 0)
         if opcode == spec.OP_SESSION:
             yield self._copy(SESSIONS_AT, items[0][0])
             return
         if opcode == spec.OP_FOLLOW:
             yield self._copy(USERS_AT, _POSITION_KEY)
         replaces = opcode in spec.REPLACES and not flags & (spec.FLAG_NX | spec.FLAG_GET)
+        is_piecewise = opcode in spec.PIECEWISE or not may_shorten(op)
+        while self._partial and (opcode in spec.ON_OTHER_KEYS or opcode in spec.EMPTIES):
+            yield self._partial.popitem()[1]
         for key, _ in items if part_keys(operation) else ():
-            cost = self._copy(op_database(operation, 0), key, replaces)
+            cost = self._copy(op_database(operation, 0), key, replaces, is_piecewise)
             yield cost + (self._copy(arg, key) if opcode in spec.TO_DATABASE else 0)
 
     def _is_untouched(self, read: bytes) -> bool:
@@ -86,9 +91,9 @@ class Scratch:
             return False
         return not any(key in self.seen[database] for key, _ in items)
 
-    def _copy(self, database: int, key: bytes, replaces: bool = False) -> int:
+    def _copy(self, database: int, key: bytes, replaces: bool = False, is_piecewise: bool = False) -> int:
         if key in self.seen[database]:
-            return 0
+            return 0 if is_piecewise else self._partial.pop((database, key), 0)
         self.seen[database].add(key)
         entry = self._original(database, key, is_checked=not replaces)
         if entry is None:
@@ -101,7 +106,10 @@ class Scratch:
         self.copies.of(database).put_copy(key, entry, entry.version)
         self._copied += len(entry.value)
         self._replace(database, self.copies.shared.memory - memory)
-        return spec.COST_WRITTEN_KEY + (spec.COST_KEPT_KIB * len(entry.value) >> 10)
+        cost = spec.COST_KEPT_KIB * len(entry.value) >> 10
+        if is_piecewise and len(entry.value) > PARTIAL_BYTES and type_of(entry) == TYPE_STRING:
+            self._partial[database, key], cost = cost, spec.COST_FREED_KIB * len(entry.value) >> 10
+        return spec.COST_WRITTEN_KEY + cost
 
     def _original(self, database: int, key: bytes, is_checked: bool) -> Entry | None:
         if self.origins[database] < 0:

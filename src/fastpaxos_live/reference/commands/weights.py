@@ -15,7 +15,15 @@ from ...codec.ops import op_code, op_database, op_decode
 from ...codec.words import unpack_words
 from ...spec import operations as spec
 from ...spec.levels import LEVEL_POLYGONS
-from ...spec.limits import CHECKED_BYTES, DATABASES_MAX, GAINED_PLACES, GROWN_COPY, GROWN_MEMBER
+from ...spec.limits import (
+    CHECKED_BYTES,
+    DATABASES_MAX,
+    GAINED_PLACES,
+    GROWN_COPY,
+    GROWN_MEMBER,
+    OUTLIER_BYTES,
+    OUTLIER_TIMES,
+)
 from ...spec.types.geo import GEO_EDGES_EACH, OP_GEOSEARCH, OP_GEOSEARCHSTORE
 from ...spec.types.sort import SORT_BYTES_MAX, SORT_STEP_VISITS
 from ..store.databases import Databases
@@ -127,6 +135,19 @@ def members_handled(all: Databases, part: bytes, growths: Sequence[Pending]) -> 
         edges = len(unpack_words(op_decode(part, 0).items[0][1])) // 2  # each has two words
         members *= 1 + edges // GEO_EDGES_EACH
     return size + members * (spec.HANDLED_CHANGE if opcode in spec.SLOW_VISITS else spec.HANDLED_VISIT)
+
+
+def has_long_outlier(all: Databases, operation: bytes) -> bool:
+    """Return whether a long member makes the bound of an operation well above what as many average members would."""
+    opcode, _, _, items = op_decode(operation, 0)
+    if opcode not in spec.VISITS or opcode not in spec.ON_MEMBERS:
+        return False
+    keys = [key for key, _ in items]
+    members, size, longest = _weigh(all, operation, keys, ()).weight
+    if longest <= OUTLIER_BYTES:
+        return False
+    visited, visited_size, _ = _visited(all, operation, keys, ())
+    return visited_size > OUTLIER_TIMES * (size // max(members, 1)) * visited
 
 
 def note_gains(all: Databases, part: bytes, gains: Gains, growths: Sequence[Pending]) -> int:

@@ -226,6 +226,9 @@ class PaxosLog:
         """Return whether it takes over from a master that has not finished a long step."""
         return self.reign.state == M.REIGN_OPENING and M.election_inherits(self.machines)
 
+    def quorum(self) -> int:
+        return self.members.quorum
+
     def is_applied_by_majority(self, instance: int, applied_at: int) -> bool:
         """Return whether a majority has applied an entry that this master applied at that time."""
         # A follower that has the entry answers a later heartbeat only when it has applied it.

@@ -56,6 +56,7 @@ from ..commands.cost import cost, is_cheap
 from ..commands.reply_bounds import change_bound, reply_bound, takes_long
 from ..commands.request import READ, WRITE
 from ..commands.sessions import is_settled
+from ..commands.weights import has_long_outlier
 from ..log.paxos import PaxosLog
 from ..store.databases import Databases
 from . import connection as machine
@@ -190,7 +191,7 @@ class Admission:
         if not machine.connection_write(client):
             return False
         batch, operation = self.batches.open, client.data
-        if self.batches.is_disk_full(len(operation)):
+        if self.lacks_disk(client):
             return self.refuse(client, self._clustering.refusal(operation) or ERR_DISK_FULL)
         if self._lacks_memory(operation):
             return self._refuse_memory(client)
@@ -217,7 +218,7 @@ class Admission:
                 replied = len(operation)  # each step is longer than its result
         if replied and client.pending and client.hooked_bytes + replied > HOOKED_BYTES_MAX:
             self._leave_out(operation)
-            return False  # applying a batch can't pause for a client that does not read
+            return self._take_overestimated(client)
         if bound and not full and self._may_be_too_large(operation, bound) and self._may_use_copies(client):
             self._leave_out(operation)
             return self._take_costly(client)
@@ -234,6 +235,16 @@ class Admission:
             mark_write(batch, client, len(batch.body) - size)
         batch.hook(WRITE_HOOK, client, client.command, operation[size:])
         return True
+
+    def lacks_disk(self, client: Client) -> bool:
+        return self.batches.is_disk_full(len(client.data))
+
+    def _take_overestimated(self, client: Client) -> bool:
+        # The replies of this client may be too long for one more: applying a batch can't pause until it reads them. But
+        # if that is due to a few long members, the copies show the real size.
+        if client.needs or not has_long_outlier(self.dbs, client.data) or self.lacks_disk(client):
+            return False
+        return self._take_costly(client)
 
     def _take_costly(self, client: Client) -> bool:
         """Let a read or write whose bounds are too high run on the copies."""
@@ -347,7 +358,7 @@ class Admission:
             return False  # to compute the bound again may take long
         bound = self._reply_bound(client.data) + len(client.data)
         if client.pending and client.hooked_bytes + bound > HOOKED_BYTES_MAX:
-            return False
+            return self._take_overestimated(client)
         if not batch.reserve(bound, client.waiting_since):
             client.reply_bound = bound
             return False

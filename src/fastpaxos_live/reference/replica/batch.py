@@ -158,7 +158,7 @@ class Batches:
                 replies.execute(client, command, value, at, data, self.clock.time_ms)
                 at += op_size(value, at)
             elif kind == LITERAL_HOOK:
-                client.write(data)
+                client.write(replies.local.renewed(command, data))
             elif kind == SCRIPT_HOOK:
                 at = self._apply_script(client, command, data, value, at)
             elif kind == LATE_READ_HOOK and not self.log.serving():

@@ -61,15 +61,16 @@ ANSWERED = 3  # it has its reply, and is in no line any more
 LISTING_BYTES = 40  # of a `Listing` in the compiled core, without its keys
 
 # Kinds of kept requests. _KEPT_TESTED: a transaction whose watched keys the master has.
-_KEPT_PLAIN, _KEPT_WATCH, _KEPT_TESTED = range(3)
+_KEPT_PLAIN, _KEPT_WATCH, _KEPT_TESTED, _KEPT_ECHO = range(4)
 
 
 class _Kept(NamedTuple):
     """A forwarded request whose outcome its origin does not know yet."""
 
     request: bytes  # in RESP
-    read: bytes  # its operation, if it is a read
+    read: bytes  # its operation, if it is a read; its reply, if it is an echo
     kind: int
+    database: int
 
 
 @dataclass(slots=True)
@@ -106,6 +107,19 @@ class Stream:
     _lost_link: int = 0  # the master, if it has ended because the connection broke
     _lost_number: int = 0  # the number of that master's reign by then
     _is_refused: bool = False  # at the master: it ends before a request that has not begun
+    database: int = 0  # of the first request in the outbox
+
+    def add(self, request: bytes, database: int) -> None:
+        """Add a request to the outbox."""
+        if not self.unsent:
+            self.database = database
+        self.outbox += request
+        self.unsent += 1
+        self.request_bytes += len(request)
+
+    def echo(self) -> bytes:
+        """Return the reply of the first kept request if that is an echo, else nothing."""
+        return self._kept[0].read if self._kept and self._kept[0].kind == _KEPT_ECHO else b""
 
     def _keep(self, kept: _Kept) -> None:
         self._kept.append(kept)

@@ -33,7 +33,7 @@ from ...spec.limits import (
 )
 from ...spec.rights import LOGIN_UNNAMED
 from ...spec.types.blocking import ANNOUNCE_US, TRY_LAST
-from ..commands.request import WATCH
+from ..commands.request import NOTHING, WATCH
 from ..log.paxos import PaxosLog
 from . import connection as machine
 from .client import IN_BLOCKED, IN_TOUCHED, RECALLED, Client, Clients, Scheduler, Stream, is_exec
@@ -194,14 +194,12 @@ class Forwarding:
         request = b"*%d\r\n" % len(args) + b"".join(b"$%d\r\n%b\r\n" % (len(arg), arg) for arg in args)
         if client.waiter is not None and client.waiter.request:
             request = client.waiter.request
-        stream.outbox += request
-        stream.unsent += 1
+        stream.add(request, client.database)
         if stream._number:
             self._resuming.keep(client, request)
         if client.marks and client.kind != WATCH:
             self.replies.pushes.note_operation(client, client.data, is_executed=False)
         client.indexed_at = client.followed = 0
-        stream.request_bytes += len(request)
         if client.kind == WATCH and client.queue.watch_stream <= RECALLED:
             client.queue.watch_stream = stream.id
         return True
@@ -254,7 +252,7 @@ class Forwarding:
         record = _RECORD.pack(stream._number, self.clients._origin) if stream._number and count else b""
         return self.log.frame(
             STREAM_DATA, number=stream.sent, instance=count, sent=self.parted_bytes if stream.id == self.parted else 0,
-            flags=resp | client.database << 4 | client.attempt << 2, extra=stream.id,
+            flags=resp | stream.database << 4 | client.attempt << 2, extra=stream.id,
             payload=bytes(stream.outbox[:size]) + record,
             commit=client.login if self.log.level() >= LEVEL_USERS else LOGIN_UNNAMED)
 
@@ -372,8 +370,10 @@ class Forwarding:
             self.replies.fail_unknown(client, reason)
         elif was_away:
             for _ in range(unsent):
-                client.write(ERR_NOT_DONE[reason])
+                client.write(client.stream.echo() or ERR_NOT_DONE[reason])
+                client.stream._release(1)
             self.replies.wake(client)
+        client.stream._release_all()
 
     def hang_up(self, client: Client) -> None:
         """End the client's stream, if it has one."""
@@ -393,13 +393,15 @@ class Forwarding:
         stream = client.stream
         if stream.id != frame.extra or not machine.connection_hears(client) or frame.number < stream.expected:
             return
+        if not client.input and client.kind == NOTHING:  # else earlier requests need theirs, and echoes lead here
+            client.database = frame.flags >> 4
         is_next = frame.number == stream.expected
         before = self.assemblies[peer].take(frame) if is_next and frame.sent else bytearray()
         if not is_next or before is None:
             self.replies.close(client, CUT_OFF)
             return
         stream.expected += frame.instance
-        client.resp, client.attempt, client.database = frame.flags & 1 | 2, frame.flags >> 2 & 3, frame.flags >> 4
+        client.resp, client.attempt = frame.flags & 1 | 2, frame.flags >> 2 & 3
         requests, stream._number = frame.payload, 0
         if not frame.flags & STREAM_UNMARKED:
             stream._number, stream._origin = _RECORD.unpack(requests[-STREAM_RECORD_BYTES:])

@@ -17,7 +17,7 @@ from ..commands.cost import cost, is_cheap
 from ..commands.reply_bounds import reply_bound
 from ..store.databases import Databases
 from . import connection as machine
-from .client import _KEPT_TESTED, _KEPT_WATCH, Batch, Client, Clients
+from .client import _KEPT_ECHO, _KEPT_TESTED, _KEPT_WATCH, Batch, Client, Clients
 from .replies import ERR_NOT_DONE, MASTER_CHANGED
 
 _RECORD = packing(MarkRecord)
@@ -127,7 +127,9 @@ class Applier:
     def _unmarked_reply(self, client: Client, time_ms: int) -> bytes:
         # A later write is about to take effect. So this request can't be repeated, and a read must run now.
         stream = client.stream
-        _, read, kind = stream._kept[0]
+        _, read, kind, _ = stream._kept[0]
+        if kind == _KEPT_ECHO:
+            return read
         if read and op_has(read, PUBLISHES):
             return _UNKNOWN
         if kind in (_KEPT_WATCH, _KEPT_TESTED):  # the tests end with the stream, so their transaction fails

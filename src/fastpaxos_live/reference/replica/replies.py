@@ -12,6 +12,7 @@ from ..commands.apply import run
 from ..store.databases import Databases
 from . import connection as machine
 from .client import LITERAL_HOOK, Client, Clients, Scheduler
+from .local import Local
 from .pushes import Pushes
 
 HOOK_BYTES = 32  # size of a hook, without its reply
@@ -34,6 +35,7 @@ class Replies:
         self.dbs, self.pushes = dbs, pushes
         self.clients = clients
         self.scheduler = scheduler
+        self.local = Local()
         self.held: list[Client] = []  # their replies wait for the lease check
         self.take_reply: Callable[[Client, bytes, bool, int], bool]  # `Blocking` sets it
 

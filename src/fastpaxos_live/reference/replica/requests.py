@@ -24,6 +24,7 @@ from ..commands.request import ALIEN, CALL, NOTHING, READ, REPLY, SELECT, UNWATC
 from ..log.paxos import PaxosLog
 from ..store.databases import Databases
 from . import connection as machine
+from . import echoes
 from .access import Access
 from .admission import LEVEL_AWAITED, LEVEL_PASSED_ON, Admission
 from .blocking import Blocking, may_block
@@ -145,10 +146,12 @@ class Requests:
         if status == TOO_LARGE:
             client.command = ""
             self.admission.admit_request(client, oversized=True)
-        elif not client.packs or not self.transactions.unpack(client):
+        elif not client.packs or not (self.transactions.unpack(client) or echoes.take(self.log, client)):
             client.kind, client.data = encode(parser.args, client.resp, parser.value_bytes_max, client.database)
             name = parser.args[0].upper()
             client.command = name.lower().decode() if name in COMMANDS else ""
+            if client.kind == CALL:
+                self.replies.local.answer(client, self.log.quorum())
             if client.kind == ALIEN:
                 self.clients.complain(client, HTTP)
                 client.kind = NOTHING
@@ -206,11 +209,12 @@ class Requests:
     def _execute_without_data(self, client: Client) -> bool:
         if client.kind == CALL:
             return self._call(client)
-        if not self.replies.reply(client, OK if client.kind == SELECT else client.data):
-            return False  # so earlier requests reach another replica with their own database
-        if client.kind == SELECT:
-            client.database = client.data[0]
-        elif client.kind == UNWATCH:
+        reply, database = (OK, client.data[0]) if client.kind == SELECT else (client.data, client.database)
+        if not self.replies.reply(client, reply):
+            if client.kind == UNWATCH or not echoes.send(self.log, client, reply, database):
+                return False
+        client.database = database
+        if client.kind == UNWATCH:
             self.transactions.unwatch(client)
         return True
 
@@ -256,7 +260,7 @@ class Requests:
             if client.kind == WATCH:
                 error = clustering.refusal(client.data)
                 return self.admission.refuse(client, error) if error else self.transactions.watch(client)
-            is_read = client.kind == READ and not client.needs & _NEEDS_COPIES
+            is_read = client.kind == READ and (not client.needs & _NEEDS_COPIES or self.admission.lacks_disk(client))
             return self.reads.read(client) if is_read else self.admission.admit_write(client)
         if client.kind == READ and self.log.holds_sub_lease() and not clustering.is_alert():
             return self.follower_reads.read(client)

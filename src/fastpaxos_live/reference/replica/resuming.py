@@ -15,7 +15,7 @@ from ...spec.operations import PUBLISHES
 from ..commands.request import READ, WATCH
 from . import connection as machine
 from .batch import Batches
-from .client import _KEPT_PLAIN, _KEPT_TESTED, _KEPT_WATCH, DUE, TRYING, Client, Stream, _Kept, is_exec
+from .client import _KEPT_ECHO, _KEPT_PLAIN, _KEPT_TESTED, _KEPT_WATCH, DUE, TRYING, Client, Stream, _Kept, is_exec
 from .forward import Forwarding
 from .replies import CUT_OFF, MASTER_CHANGED
 
@@ -28,8 +28,8 @@ def _is_resumable(client: Client) -> bool:
 
 
 def _may_have_published(stream: Stream) -> bool:
-    sent = islice(stream._kept, stream.sent - stream.answered)
-    return any(kept.read and op_has(kept.read, PUBLISHES) for kept in sent)
+    sent = islice(stream._kept, max(stream.sent - stream.answered, 0))
+    return any(kept.read and kept.kind != _KEPT_ECHO and op_has(kept.read, PUBLISHES) for kept in sent)
 
 
 class Resuming:
@@ -58,7 +58,7 @@ class Resuming:
         if client.queue.watch_stream == client.stream.id and is_exec(client):
             kind = _KEPT_TESTED
         read = client.data[: op_size(client.data, 0)] if client.kind == READ else b""
-        client.stream._keep(_Kept(request, read, kind))
+        client.stream._keep(_Kept(request, read, kind, client.database))
 
     def on_users(self) -> None:
         """Keep `marks.py` from running reads that the master may refuse now."""
@@ -128,17 +128,19 @@ class Resuming:
         return self.batches.opened > stream._number or stream.answered >= stream.sent
 
     def _relay_own(self, client: Client) -> None:
-        replies = client.stream._replies
-        while replies and replies[0]:
-            self.forwarding._take_replies(client, replies[0], 1, self.log.applied())
+        stream = client.stream
+        while stream.unanswered and (reply := stream._replies[0] if stream._replies else stream.echo()):
+            self.forwarding._take_replies(client, reply, 1, self.log.applied())
 
     def _send_again(self, client: Client, master: int) -> None:
         if client.stream._kept[0].kind == _KEPT_TESTED:
             self.forwarding._take_replies(client, null_array(client.resp), 1, 0)
+            self._relay_own(client)
         rest = client.stream._kept
         self.forwarding._begin(client, master)
         stream = client.stream
         stream._number, stream.unsent, stream.progress_at = self.number_for(master), len(rest), self.clock.now
+        stream.database = rest[0].database if rest else 0
         for kept in rest:
             stream.outbox += kept.request
             if stream._number:
@@ -153,4 +155,3 @@ class Resuming:
             self._relay_own(client)
             if not stream._replies and self._is_decided(stream) and not _may_have_published(stream):
                 stream.unanswered, stream.unsent = 0, stream.unsent + stream.unanswered
-        stream._release_all()

@@ -22,6 +22,7 @@ class RoomQueue:
     def __init__(self, scheduler: Scheduler, batches: Batches) -> None:
         self._scheduler, self._batches = scheduler, batches
         self.clients: deque[Client] = deque()
+        self.is_behind_scripts = False  # they are running
         self._is_served = False  # the running client is the first one
         self._stays = False  # it still finds no room
         self.awaits_memory = False  # a write has had to wait for eviction or expiry since the first one last began
@@ -31,7 +32,7 @@ class RoomQueue:
 
         It need not if the queue waits for memory, of which this write needs none, or for space for a reply.
         """
-        if not self.clients or self._is_served or self.awaits_memory and is_over_memory:
+        if not self.clients or self._is_served or self.is_behind_scripts or self.awaits_memory and is_over_memory:
             return False
         return not self._batches.open.lacks_space(self.clients[0].reply_bound, self.clients[0].waiting_since)
 

@@ -7,10 +7,10 @@ that batch behind the scripts. docs/internals/scripts.md has the argument.
 from collections import deque
 from collections.abc import Callable
 
-from ...codec.ops import op_code, op_counts, op_decode, op_places, op_size
+from ...codec.ops import op_code, op_counts, op_decode, op_has, op_places, op_size
 from ...spec.errors import ERR_OVERSHOOT
 from ...spec.limits import BATCH_REPLIES_MAX, HOOKED_BYTES_MAX
-from ...spec.operations import COST_MAX, OP_SCRIPT, SCRIPTS_COST_MAX
+from ...spec.operations import COST_MAX, ON_HISTORY, OP_SCRIPT, PARTS, SCRIPTS
 from ..commands.request import NOTHING
 from ..log.paxos import PaxosLog
 from ..store.databases import Databases
@@ -30,7 +30,7 @@ from .client import (
 from .clock import Clock
 from .connection import DO_RUN, connection_hears, connection_read
 from .long_steps import ANNOUNCED, READY, LongSteps
-from .marks import mark_script
+from .marks import mark_script, mark_write
 from .reads import _awaits_heartbeat
 from .watched_keys import renew
 from .workspace import Workspace, _Driver
@@ -62,9 +62,22 @@ class Scripts:
         """Take a write that has a script, or would delay some. Return False if it waits; None for any other write."""
         if client.needs & (_NEEDS_SCRIPT | _NEEDS_COPIES):
             return self._admit(client)
-        # It may join other writes: those delay the scripts anyway.
-        may_enter = self.phase == JOINING or self.phase == GATHERING and self.batches.open.count
-        return self._hold_back(client) if self.waiting and not may_enter else None
+        return self._hold_back(client) if self.waiting and self._are_delayed_by(client) else None
+
+    def _are_delayed_by(self, client: Client) -> bool:
+        # A write may join other writes: those delay the scripts anyway.
+        if self.phase == RUNNING:
+            return not (self.ran and self._may_follow(client))
+        return not (self.phase == JOINING or self.phase == GATHERING and self.batches.open.count)
+
+    def _may_follow(self, client: Client) -> bool:
+        # Whether the copies can show the effect of a write to further scripts, and its client may have one. Tracking
+        # would note the reads of that script before this write.
+        if client.needs or client.marks or not client.input or op_has(client.data, ON_HISTORY):
+            return False
+        if op_code(client.data, 0) not in PARTS and (not is_exec(client) or _watches(client)):
+            return False
+        return not self.admission._clustering.refusal(client.data)
 
     def _admit(self, client: Client) -> bool:
         admission, batch, is_long = self.admission, self.batches.open, client.needs & _NEEDS_LONG_STEP
@@ -75,7 +88,8 @@ class Scripts:
         if is_long and self._long_steps.must_wait():
             return admission.wait(client)
         if self.phase == RUNNING and self.ran:
-            if is_long or self._is_batch_full() or batch.count and _watches(client):
+            assert self.workspace is not None
+            if is_long or self._is_batch_full() or batch.count and _watches(client) or not self.workspace.catch_up():
                 self.phase = ENDED
         if self.phase == RUNNING and is_long and self._long_steps.phase != READY:
             self._announce()
@@ -115,7 +129,7 @@ class Scripts:
 
     def _is_batch_full(self) -> bool:
         assert self.workspace is not None
-        return self.workspace.is_long or self.workspace.cost > SCRIPTS_COST_MAX or self._leave_no_room()
+        return self.workspace.is_long or self.workspace.cost > self.workspace.budget() or self._leave_no_room()
 
     def _leave_no_room(self) -> bool:
         batch = self.batches.open
@@ -165,7 +179,10 @@ class Scripts:
         batch.reply_bytes += len(reply)
         client.hooked_bytes += len(reply)
         if writes and client.peer and client.stream._number:
-            mark_script(batch, client, first, reply)
+            if op_code(data, 0) in PARTS and op_code(data, 0) not in SCRIPTS:
+                mark_write(batch, client, first)  # the origin can make its reply, however long that is
+            else:
+                mark_script(batch, client, first, reply)
         batch.hook(SCRIPT_HOOK, client, client.command, len(writes).to_bytes(4, "little") + reply)
         return True
 
@@ -226,7 +243,7 @@ class Scripts:
 
     def _run_scripts(self, run: Callable[[Client], None]) -> None:
         # A client that the batch has no room for stays the first, unless it has had its share.
-        self.phase = RUNNING
+        self.phase, self.admission._room.is_behind_scripts = RUNNING, True
         while self.waiting and self.phase == RUNNING and not self.scheduler.is_busy():
             client = self.waiting[0]
             ran = self.ran
@@ -235,6 +252,7 @@ class Scripts:
                 self.waiting.popleft().awaits_script = False
             elif self.ran > ran:
                 self.waiting.rotate(-1)
+        self.admission._room.is_behind_scripts = False
         if self.ran:
             assert self.workspace is not None
             self.workspace.close()

@@ -3,7 +3,7 @@
 `scripts/interface.py` documents the methods that the runner uses. The runner is imported with the first script.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 
 from ..._api import Tapped
 from ...codec.ops import (
@@ -14,18 +14,19 @@ from ...codec.ops import (
     op_encode,
     op_has,
     op_level,
+    op_parts,
     op_place,
     op_places,
     op_size,
     part_asks_time,
 )
-from ...codec.reply import OK, array, bulk, integer
+from ...codec.reply import OK, integer
 from ...scripts.interface import _EXCESS_OF_MEMORY, _EXCESS_OF_TIME, _EXCESS_OF_WRITES, _NO_EXCESS
 from ...spec import errors
 from ...spec import operations as spec
 from ...spec.commands import COMMANDS as ROWS
 from ...spec.formats import FAULT_SUM
-from ...spec.limits import GROWN_MEANWHILE, INSTANCE_MAX, SCRIPTED
+from ...spec.limits import BATCH_REPLIES_MAX, GROWN_MEANWHILE, INSTANCE_MAX, SCRIPTED
 from ..commands.apply import run
 from ..commands.cost import _cost_ahead, _cost_behind
 from ..commands.dispatch import COMMANDS, encode
@@ -35,6 +36,7 @@ from ..store.databases import Databases
 from .access import Access
 from .admission import ERR_MEMORY
 from .client import Batch, Client
+from .local import time_reply
 from .pushes import Pushes
 from .tap import Tap
 
@@ -69,12 +71,13 @@ class Workspace:
         self.is_long = self.may_be_long = False
         self.excess, self._look_at = _NO_EXCESS, spec.COST_LOOK
         self._selected, self._is_read_only, self._may_grow = 0, False, False  # of the script
+        self._shown = 0  # bytes of the batch whose effect the copies have
         self._driver: _Driver | None = None
         self._bar_slots: Callable[[bytes], bytes] = lambda operation: b""  # see `Clustering.bar`
 
     def open(self, batch: Batch, time_ms: int) -> None:
         """Begin with a batch without operations. All earlier entries must be applied."""
-        self._batch, self.time_ms, self.cost = batch, time_ms, 0
+        self._batch, self.time_ms, self.cost, self._shown = batch, time_ms, 0, 0
         self._scratch.begin(time_ms)
 
     def close(self) -> None:
@@ -105,6 +108,37 @@ class Workspace:
         shared.time_ms = log_time
         self._settle()
         return reply
+
+    def budget(self) -> int:
+        """Return the cost above which the batch takes no more scripts.
+
+        Like any batch, it may begin to change some long values in place.
+        """
+        changed = min(self._scratch._changes._total, BATCH_REPLIES_MAX)
+        return spec.SCRIPTS_COST_MAX + ((spec.COST_READ_KIB + spec.COST_KEPT_KIB) * changed >> 10)
+
+    def catch_up(self) -> bool:
+        """Run the writes that have entered the batch since the last request. False: its budget does not suffice."""
+        shared, copied = self._dbs.shared, self._scratch.copies.shared
+        before = shared.time_ms, copied.hits, copied.misses
+        shared.time_ms, self.cost_max, self._look_at = self.time_ms, self.budget() - self.cost, INSTANCE_MAX
+        is_done = all(
+            all(map(self.charge, self._scratch._copy_keys(write))) and self.on_copies(write, 2) is not None
+            for write in self._writes_from(self._shown))
+        shared.time_ms, copied.hits, copied.misses = before
+        self._settle()
+        return is_done
+
+    def _writes_from(self, first: int) -> Iterator[bytes]:
+        # Yields the batch's writes without parts. A transaction in it has no tests, and takes a version itself.
+        body, shared = bytes(self._batch.body[first:]), self._scratch.copies.shared
+        for at in op_places(body, 0):
+            write = body[at : at + op_size(body, at)]
+            if op_code(write, 0) == spec.OP_MULTIOP:
+                shared.stamp += shared.stamp > 0
+                yield from (part for part in op_parts(write) if not is_read(op_code(part, 0)))
+            else:
+                yield write
 
     def _needs_entry(self) -> bool:
         # Whether that request has seen a time that only a log entry makes known to the next master.
@@ -153,16 +187,18 @@ class Workspace:
         self._drop_writes()
         self._settle()
         self._scratch.begin(self.time_ms)
-        body = bytes(self._batch.body)
-        for at in op_places(body, 0):
-            self._replay(body[at : at + op_size(body, at)])
+        self._replay_from(0)
+
+    def _replay_from(self, first: int) -> None:
+        for write in self._writes_from(first):
+            self._replay(write)
 
     def _drop_writes(self) -> None:
         del self._batch.body[self._first :]
         self._batch.count = self._count
 
     def _settle(self) -> None:
-        self.cost += self._spent
+        self.cost, self._shown = self.cost + self._spent, len(self._batch.body)
         self._spent, self.is_exceeded, self.excess, self._look_at = 0, False, _NO_EXCESS, spec.COST_LOOK
 
     def execute(self, operation: bytes, resp: int) -> bytes | None:
@@ -179,7 +215,9 @@ class Workspace:
             return None
         reply = self.on_copies(operation, resp)
         if reply is not None and opcode in spec.PUBLISHES:  # as a part of a write, it is sent when that is applied
-            self.record(op_encode(spec.OP_MULTIOP, 0, 1 << spec.PARTS_COUNT_BITS, [(b"", operation)]))
+            first = len(self._batch.body)
+            self._log(op_encode(spec.OP_MULTIOP, 0, 1 << spec.PARTS_COUNT_BITS, [(b"", operation)]))
+            self._replay_from(first)
             self.charge(spec.COST_PUBLISH)
             return integer(self._pushes.count(op_decode(operation, 0).items[0][0], operation[17]))
         if reply is not None and not is_read(opcode):
@@ -257,7 +295,7 @@ class Workspace:
         reply: bytes | None = data
         if kind == CALL:
             self._has_seen_time = True
-            reply = array([bulk(b"%d" % (self.time_ms // 1000)), bulk(b"%d" % (self.time_ms % 1000 * 1000))])
+            reply = time_reply(1000 * self.time_ms)
         elif kind == SELECT:
             self._selected, reply = data[0], OK
         elif kind != REPLY:

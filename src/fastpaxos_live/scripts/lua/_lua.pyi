@@ -21,6 +21,7 @@ class Interpreter:
     steps_max: int  # of the next run
     deadline: float  # by the clock; the owner sets it to 0 for a new budget
     is_overdue: Callable[[], bool] | None  # asked in place of the clock
+    direct: object  # see direct.pxi
 
     def __init__(
         self,
@@ -44,9 +45,3 @@ class Interpreter:
 
     def run(self, function: int, name: bytes, is_callback: bool, args: list[bytes], keys: int, view: View) -> bytes:
         """Run a script, or the callback of a function, for a request; return its reply."""
-
-    def _run_anew(
-        self, function: int, name: bytes, args: list[bytes], keys: int, view: View, steps_max: int,
-        is_overdue: Callable[[], bool] | None,
-    ) -> bytes:
-        """Run a script with a new budget."""

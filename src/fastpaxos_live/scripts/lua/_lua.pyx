@@ -2,7 +2,7 @@
 """A Lua 5.1 state with the environment of Redis's scripts, and limits that no script can evade."""
 
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize, PyBytes_GET_SIZE
-from cpython.object cimport PyObject
+from cpython.pycapsule cimport PyCapsule_New
 from libc.math cimport floor, isfinite, signbit
 from libc.setjmp cimport jmp_buf, longjmp, setjmp
 from libc.stdint cimport INT32_MAX, INT64_MIN, int32_t, int64_t, uint32_t, uint64_t
@@ -23,11 +23,8 @@ import lupa.lua51
 cdef extern from "string.h" nogil:
     void *memmem(const void *, size_t, const void *, size_t)
 
-cdef extern from "Python.h" nogil:  # for lists that the caller holds
-    PyObject *item_of "PyList_GET_ITEM"(PyObject *, Py_ssize_t)
-    const char *data_of "PyBytes_AS_STRING"(PyObject *)
-    Py_ssize_t size_of "PyBytes_GET_SIZE"(PyObject *)
-
+include "../../core/base/text.pyx"
+include "direct.pxi"
 include "../../core/codec/shortest.pyx"
 include "api.pxi"
 include "budget.pxi"
@@ -47,13 +44,14 @@ bind_all(fsencode(lupa.lua51.__file__))
 cdef enum:
     GARBAGE_BYTES_MAX = 16 << 20  # that a run leaves to the next one
     TIDY_STEPS = 1 << 30  # more than that takes
+    DIRECT_WORDS_MAX = 128  # of a command whose words the core gets on the stack
     SOURCE_BYTES_MAX = 256  # of the name of a chunk in an error
 
 cdef struct Job:
     int mode  # of the globals
     int function  # its key in the registry
     const char *name  # of a script, function or chunk, for errors
-    PyObject *words  # a list of bytes: a request, or a source
+    const Text *words  # a request, or a source
     Py_ssize_t keys_end  # the request's keys are from its fourth word up to here
     Py_ssize_t end  # its arguments are from `keys_end` up to here
     bint failed  # the output is the text of an error
@@ -124,8 +122,7 @@ cdef void do_open(Sandbox *box, Job *job) noexcept nogil:
 
 
 cdef void do_compile(Sandbox *box, Job *job) noexcept nogil:
-    cdef PyObject *source = item_of(job.words, 0)
-    job.failed = load_source(box.lua, data_of(source), size_of(source), job.name)
+    job.failed = load_source(box.lua, job.words[0].at, job.words[0].size, job.name)
     if job.failed:
         put_top(box.lua, box)
     else:
@@ -136,11 +133,11 @@ cdef void do_release(Sandbox *box, Job *job) noexcept nogil:
     luaL_unref(box.lua, REGISTRY, job.function)
 
 
-cdef void push_words(State *lua, PyObject *words, Py_ssize_t first, Py_ssize_t end) noexcept nogil:
+cdef void push_words(State *lua, const Text *words, Py_ssize_t first, Py_ssize_t end) noexcept nogil:
     cdef Py_ssize_t i
     lua_createtable(lua, <int>(end - first), 0)
     for i in range(first, end):
-        lua_pushlstring(lua, data_of(item_of(words, i)), size_of(item_of(words, i)))
+        lua_pushlstring(lua, words[i].at, words[i].size)
         lua_rawseti(lua, -2, <int>(i - first + 1))
 
 
@@ -201,7 +198,10 @@ cdef bint is_late(Sandbox *box) noexcept with gil:
 cdef Limit answer(State *lua, Sandbox *box, Question question) noexcept with gil:
     # Nothing in here may allocate in Lua or raise a Lua error: that would jump over Python's frames.
     cdef Interpreter interpreter = <Interpreter>box.owner
+    cdef const DirectRun *run = interpreter.running
     try:
+        if question == CALL and run != NULL and run.call != NULL and lua_gettop(lua) <= DIRECT_WORDS_MAX:
+            return WITHIN if call_directly(lua, box, run, interpreter.view) else CALLS
         interpreter.answer = interpreter.answer_to(question, words_on_stack(lua, box))
     except MemoryError:
         return MEMORY
@@ -214,26 +214,59 @@ cdef Limit answer(State *lua, Sandbox *box, Question question) noexcept with gil
     return WITHIN
 
 
+cdef inline Text word_on_stack(State *lua, Sandbox *box, int index, char *digits, size_t *total) noexcept nogil:
+    # Its place is NULL for values other than strings and numbers.
+    cdef Text word = text_of(NULL, 0)
+    cdef int kind = lua_type(lua, index)
+    if kind == STRING:
+        word.at = lua_tolstring(lua, index, &word.size)
+    elif kind == NUMBER:
+        word = text_of(digits, print_shortest(box, digits, lua_tonumber(lua, index) + 0.0))  # no -0
+    else:
+        return word
+    total[0] += word.size
+    box.steps -= FIELD_STEPS + word.size // STEP_BYTES
+    return word
+
+
 cdef list words_on_stack(State *lua, Sandbox *box):
     # None stands for values other than strings and numbers. Raises MemoryError if the copies would be too large.
     cdef list words = [None] * lua_gettop(lua)
     cdef char digits[NUMBER_BYTES]
-    cdef const char *text
-    cdef size_t size, total = 0
+    cdef size_t total = 0
+    cdef Text word
     cdef int index
     for index in range(1, lua_gettop(lua) + 1):
-        if lua_type(lua, index) == STRING:
-            text = lua_tolstring(lua, index, &size)
-        elif lua_type(lua, index) == NUMBER:
-            text, size = digits, print_shortest(box, digits, lua_tonumber(lua, index) + 0.0)  # no -0
-        else:
-            continue
-        total += size
+        word = word_on_stack(lua, box, index, digits, &total)
         if total > box.memory_max:
             raise MemoryError
-        box.steps -= FIELD_STEPS + size // STEP_BYTES
-        words[index - 1] = PyBytes_FromStringAndSize(text, size)
+        if word.at != NULL:
+            words[index - 1] = PyBytes_FromStringAndSize(word.at, word.size)
     return words
+
+
+cdef bint call_directly(State *lua, Sandbox *box, const DirectRun *run, view) except -1:
+    cdef Text words[DIRECT_WORDS_MAX]
+    cdef char digits[DIRECT_WORDS_MAX][NUMBER_BYTES]
+    cdef int count = lua_gettop(lua), i
+    cdef size_t total = 0
+    cdef Text reply
+    for i in range(count):
+        words[i] = word_on_stack(lua, box, i + 1, digits[i], &total)
+        if total > box.memory_max:
+            raise MemoryError
+    if not run.call(view, words, count, box.resp, &reply):
+        return False
+    box.answer, box.answer_size = reply.at, reply.size
+    return True
+
+
+cdef bytes run_directly(object owner, DirectRun *run, object view, object is_overdue):
+    cdef Interpreter interpreter = <Interpreter>owner
+    interpreter.steps, interpreter.steps_max, interpreter.deadline, interpreter.is_overdue = 0, run.steps, 0, is_overdue
+    reply = interpreter.reply_to(run, view)
+    run.steps = interpreter.steps
+    return reply
 
 
 cdef class Interpreter:
@@ -243,6 +276,7 @@ cdef class Interpreter:
     cdef double seconds_max  # of all runs until the owner resets `deadline`
     cdef public double deadline  # 0 until a run has looked at the clock
     cdef object clock, log, view, register
+    cdef const DirectRun *running  # NULL while a library loads
     cdef bytes answer  # keeps box.answer alive
     cdef object error  # that Python raised during this run
     cdef public int64_t steps
@@ -261,8 +295,8 @@ cdef class Interpreter:
             free_blocks(&self.box)
 
     def compile(self, bytes source not None, bytes name not None):
-        cdef list words = [source]
-        cdef Job job = Job(0, 0, name, <PyObject *>words, 0, 0, False)
+        cdef Text text = text_of(source, len(source))
+        cdef Job job = Job(0, 0, name, &text, 0, 0, False)
         output = self.perform(do_compile, &job)
         if job.failed:
             raise LuaError(output)
@@ -283,27 +317,33 @@ cdef class Interpreter:
             raise LuaError(output)
 
     def run(self, int function, bytes name not None, bint is_callback, list args not None, Py_ssize_t keys, view):
-        return self.reply_to(CALLBACK if is_callback else SCRIPT, function, name, args, keys, view)
-
-    def _run_anew(
-        self, int function, bytes name not None, list args not None, Py_ssize_t keys, view, int64_t steps_max,
-        is_overdue
-    ):
-        self.steps, self.steps_max, self.deadline, self.is_overdue = 0, steps_max, 0, is_overdue
-        return self.reply_to(SCRIPT, function, name, args, keys, view)
-
-    cdef bytes reply_to(self, int mode, int function, bytes name, list args, Py_ssize_t keys, view):
-        cdef Job job = Job(mode, function, name, <PyObject *>args, 3 + keys, len(args), False)
-        if not 0 <= keys <= job.end - 3:
+        cdef bytes words = bytes(len(args) * sizeof(Text))
+        cdef DirectRun run
+        cdef Py_ssize_t i
+        if not 0 <= keys <= len(args) - 3:
             raise ValueError("the request does not have that many keys")
-        for word in args:
+        for i, word in enumerate(args):
             if type(word) is not bytes:
                 raise TypeError("the words of a request are bytes")
-        self.view, self.box.client_resp = view, view.resp
+            (<Text *><char *>words)[i] = text_of(PyBytes_AS_STRING(word), PyBytes_GET_SIZE(word))
+        run.function, run.is_callback, run.name, run.resp = function, is_callback, name, view.resp
+        run.words, run.count, run.keys, run.call = <const Text *><char *>words, len(args), keys, NULL
+        return self.reply_to(&run, view)
+
+    @property
+    def direct(self):
+        cdef DirectRunner runner = run_directly
+        return PyCapsule_New(<void *>runner, NULL, NULL)
+
+    cdef bytes reply_to(self, const DirectRun *run, view):
+        cdef int mode = CALLBACK if run.is_callback else SCRIPT
+        cdef Job job = Job(mode, run.function, run.name, run.words, 3 + run.keys, run.count, False)
+        self.view, self.box.client_resp, self.running = view, run.resp, run
         try:
             output = self.perform(do_run, &job)
         finally:
             self.view = self.answer = None
+            self.running = NULL
         return b"-" + output + b"\r\n" if job.failed else output
 
     cdef bytes perform(self, Work work, Job *job):

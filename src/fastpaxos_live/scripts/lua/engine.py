@@ -1,10 +1,10 @@
 """The requests that need Lua: their arguments, flags and errors. `interface.Engine` has the contract."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 
 from ...codec.integer import parse_integer
 from ...codec.reply import OK, array, bulk, integer
-from ..interface import Outcome, View
+from ..interface import Outcome, Prepared, View
 from ._lua import Exceeded, Interpreter, Limit
 from .compiled import Compiled, Routine, _Outlasted, _Paused
 from .functions import OUT_OF_MEMORY, SUBCOMMANDS, c_text
@@ -141,8 +141,11 @@ class LuaEngine:
             return self._stopped(interpreter, what, error.args[0])
         return self._survived(compiled, reply)
 
-    def _prepared(self) -> tuple[Interpreter | None, dict[bytes, Routine] | None]:
-        return (None, None) if self._compiled is None else (self._compiled.interpreter, self._compiled._by_name)
+    def _prepared(self, libraries: Mapping[bytes, bytes]) -> Prepared | None:
+        if (compiled := self._compiled) is None:
+            return None
+        functions = compiled._functions if compiled._stored is libraries else {}
+        return Prepared(compiled.interpreter, compiled._by_name, compiled.scripts, functions)
 
     def _outcome_of(self, result: bytes | BaseException) -> Outcome:
         compiled, self._compiled = self._compiled, None

@@ -27,12 +27,21 @@ cdef const char *push_aggregate(State *lua, char kind, int count, const char *at
     return at
 
 
+cdef inline int64_t leading_integer(const char *line) noexcept nogil:
+    cdef const char *at = line + (line[0] == c'-')
+    cdef uint64_t number = 0
+    while c'0' <= at[0] <= c'9':
+        number = 10 * number + (at[0] - c'0')
+        at += 1
+    return <int64_t>(-number if line[0] == c'-' else number)
+
+
 cdef const char *push_reply(State *lua, const char *at, const char *end) noexcept nogil:
     # Pushes the value of a well-formed reply, and returns its end.
     cdef char kind = at[0]
     cdef const char *line = at + 1
     cdef size_t size = <const char *>memchr(line, c'\r', end - line) - line
-    cdef int64_t number = strtoll(line, NULL, 10)
+    cdef int64_t number = leading_integer(line)
     at = line + size + 2
     luaL_checkstack(lua, 4, "reply too deep")
     if kind == c':':

@@ -59,13 +59,19 @@ def _hello(context: Context, client: Client, args: Args) -> object:
     client.resp, client.name = resp, name
     client.rename()
     context.update_core(client)
+    is_standalone = context.cell.is_standalone
+    return greeting(resp, client.id, is_standalone, is_standalone or context.replica.status()["role"] == "master")
+
+
+def greeting(resp: int, id: int, is_standalone: bool, is_master: bool) -> dict[str, object]:
+    """Return the reply to HELLO."""
     return {
         "server": "redis",
         "version": VERSION_OF_REDIS,
         "proto": resp,
-        "id": client.id,
-        "mode": "standalone" if context.cell.is_standalone else "cluster",
-        "role": "master" if context.cell.is_standalone or context.replica.status()["role"] == "master" else "replica",
+        "id": id,
+        "mode": "standalone" if is_standalone else "cluster",
+        "role": "master" if is_master else "replica",
         "modules": [],
     }
 

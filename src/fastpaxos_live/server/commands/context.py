@@ -82,7 +82,7 @@ class Client:
     sleep: Timer | None = None  # its reply is deferred until this fires
     muted: bool = False  # since CLIENT REPLY OFF
     ends: bool = False  # close it after its next reply
-    head: str = ""  # parts of `line`, which seldom change
+    head: str = ""  # parts of `line`, which seldom change; without a head they are out of date
     flags: str = ""
     tail: str = ""
     login: int = LOGIN_ANONYMOUS
@@ -101,6 +101,8 @@ class Client:
     def line(self, now: float, seen: tuple[str, int, int, int]) -> str:
         """Return the line of CLIENT LIST. It has all of Redis's fields, since client libraries expect them."""
         command, idle_us, database, queued = seen
+        if not self.head:
+            self.rename()
         if command == self.container:
             command = self.last
         line = (

@@ -8,6 +8,7 @@ for long: expensive replies are built once and cached, and lists have a maximum 
 """
 
 from collections.abc import Callable
+from time import time_ns
 from types import FunctionType
 
 import structlog
@@ -113,6 +114,7 @@ class Commands:
         self.context.hub.on_users, self.context.hub._events_in = self._on_users, _events_in
         self._hints = Hints()
         replica._answer_scripts(self._answer_script)
+        replica.answer_locally(time_ns, cell.fsync.kind == "always")
         statm()
         self._local = str(self.context.me.client)
         fill_caches()
@@ -126,7 +128,6 @@ class Commands:
         self.context.counters.connections += 1
         self.context._last_id += _ID_STEP
         client = Client(conn, self.context._last_id, address, self._local)
-        client.rename()
         self.context.clients[conn] = self.context.numbered[client.id] = client
 
     def own_newest(self, login: int) -> None:

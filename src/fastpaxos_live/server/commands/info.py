@@ -313,12 +313,16 @@ def _mode(view: View) -> str:
 
 def command_calls(view: View) -> dict[str, list[int]]:
     """Return the calls, rejected calls and failed calls of each command."""
-    # The core counts all requests that Python answers as well, but not by their subcommands. DEBUG is answered by both.
+    # The core counts all requests that Python answers as well, but not by their subcommands. Some are answered by both.
     counts, python = view.counts, view.counters
     answered = python.calls.keys() | python.rejected_calls.keys()
     names = {name for name in (*counts["calls"], *counts["rejected"], *counts["failed"]) if name} - CONTAINERS
     lines = dict.fromkeys(names, (counts["calls"], counts["rejected"], counts["failed"]))
     lines |= dict.fromkeys(answered, (python.calls, python.rejected_calls, python.failed_calls))
+    for name in answered & {"time", "wait", "waitaof"}:
+        lines[name] = (
+            Counter(counts["calls"]) - python.rejected_calls, Counter(counts["rejected"]) + python.rejected_calls,
+            python.failed_calls)
     if "debug" in lines:
         lines["debug"] = counts["calls"], counts["rejected"], python.failed_calls + Counter(counts["failed"])
     return {name: [count.get(name, 0) for count in lines[name]] for name in sorted(lines)}

@@ -18,7 +18,7 @@ from cpython.ref cimport Py_DECREF, Py_INCREF
 from libc.errno cimport ENOMEM, EPIPE, EPROTO
 from libc.stdint cimport uint8_t, uint32_t, uint64_t
 from libc.stdlib cimport calloc, free, malloc, realloc
-from libc.string cimport memcpy, memmove, memset
+from libc.string cimport memcpy, memmove, memset, strcasecmp, strlen
 
 from ..._core cimport *
 from ...disk.segments import encode_header, reserve_bytes
@@ -33,6 +33,7 @@ include "../../core/base/xxh64.pyx"
 include "writer.pxi"
 include "profile.pxi"
 include "clients.pxi"
+include "calls.pxi"
 
 cdef extern from *:
     """
@@ -122,6 +123,7 @@ cdef class Edge:
     cdef readonly int clients
     cdef object loop, replica, storage, hooks, _reads, _meta_writer
     cdef list _free, _gone, _lost
+    cdef UsualCalls usual
     cdef ReplicaState *state
     cdef Log *log
     cdef Writer *writer
@@ -152,6 +154,7 @@ cdef class Edge:
         self.log = replica_log(self.state)
         self.storage = storage
         self.hooks = hooks
+        self.usual = None if hooks.context is None else UsualCalls(hooks.context)
         self.peers = replicas
         log_watch(self.log, &self.profiled, profile_applying)
         self._free = []
@@ -470,9 +473,15 @@ cdef class Edge:
     cdef void _answer_calls(self) noexcept:
         try:
             while calls := self.replica.drain_calls():
-                for conn, arguments in calls:
-                    if (reply := self.hooks.handle_call(conn, arguments)) is not None:
+                for call in <list>calls:
+                    conn, arguments = (<tuple>call)[0], (<tuple>call)[1]
+                    if self.usual is not None and (usual := self.usual.answer(conn, arguments)) is not None:
+                        self.replica.answer(conn, usual)
+                    elif (reply := self.hooks.handle_call(conn, arguments)) is not None:
                         self.replica.answer(conn, *reply)
+                    replica_client_go_on(self.state, conn)
+            if self.usual is not None:
+                self.usual.finish()
         except Exception as error:
             self._report(error)
 

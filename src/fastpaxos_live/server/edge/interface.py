@@ -54,6 +54,7 @@ class Hooks(NamedTuple):
     read_at: Callable[[float, int, int], float]  # see `CatchUpThrottle`; the times are those of `time.monotonic`
     store_level: Callable[[int], None] = _no_directory  # like `store_lease_duration`
     on_notices: Callable[[], None] = lambda: None  # see `_api.ReplicaDriver.drain_notices`
+    context: object = None  # that of `handle_call` (server/commands/): the compiled edge answers the usual calls itself
 
 
 class Edge(Protocol):

@@ -1,0 +1,63 @@
+# TIME, WAIT and WAITAOF in their usual forms. The driver could answer them only after all earlier requests, which would
+# end the batch of a pipeline. WAIT has nothing to wait for: its reply follows those of the writes, which a majority has.
+
+cdef struct Local:
+    void *clock         # the driver's function, which the Replica keeps alive; NULL: the driver answers all of them
+    bint syncs          # the replicas sync before they acknowledge
+    uint16_t time_row   # TIME, as numbered by resp_encode, once it was answered
+
+
+cdef void local_answer(ReplicaState *replica, Client *c) noexcept nogil:
+    # Replace the call that was just encoded by its reply, if it is one of these.
+    cdef Buf *reply = &c.request.data
+    cdef bint syncs = replica.local.syncs
+    cdef const RespName *name
+    debug_expect(c.request.kind == RESP_CALL and not request_size(c), b"only a call without a reply gets one here")
+    if replica.local.clock == NULL or not c.request.command or c.peer or c.transaction != TRANSACTION_OUTSIDE:
+        return
+    name = &resp_commands[c.request.command - 1].name
+    if resp_is(name, b"TIME") and c.parser.argc == 1:
+        replica.local.time_row = c.request.command
+        local_reply_time(replica, reply)
+    elif resp_is(name, b"WAIT") and c.parser.argc == 3 and local_has_numbers(c, WAITED_MAX):
+        reply_integer(reply, log_quorum(&replica.log) - 1)
+    elif resp_is(name, b"WAITAOF") and c.parser.argc == 4 and local_has_numbers(c, 1):
+        reply_number(reply, c'*', 2)
+        reply_integer(reply, syncs)
+        reply_integer(reply, log_quorum(&replica.log) - 1 if syncs else 0)
+    else:
+        return
+    c.request.kind = RESP_REPLY
+
+
+cdef bint local_has_numbers(const Client *c, int64_t first_max) noexcept nogil:
+    cdef int64_t number = 0
+    cdef uint32_t i
+    for i in range(1, c.parser.argc):
+        if not integer_parse(resp_arg(&c.parser, c.input.data + c.input.start, i), c.parser.args[i].size, &number):
+            return False
+        if not 0 <= number <= (first_max if i == 1 else <int64_t>WAITED_MAX):
+            return False
+    return True
+
+
+cdef inline void local_run_hook(ReplicaState *replica, const Hook *hook, const char *reply) noexcept nogil:
+    # Write the reply of a LITERAL_HOOK. TIME is read again, since it comes after the writes before it.
+    if reply[0] == c'*' and 0 < hook.command == replica.local.time_row:
+        local_reply_time(replica, client_begin_reply(hook.client))
+    else:
+        client_write(hook.client, reply, hook.size)
+
+
+cdef void local_reply_time(ReplicaState *replica, Buf *out) noexcept nogil:
+    cdef uint64_t ns
+    with gil:
+        ns = (<object>replica.local.clock)()
+    reply_time(out, ns // 1000)
+
+
+cdef void reply_time(Buf *out, uint64_t us) noexcept nogil:
+    cdef char digits[24]
+    reply_array(out, 2)
+    reply_bulk(out, digits, integer_format(<int64_t>(us // 1_000_000), digits))
+    reply_bulk(out, digits, integer_format(<int64_t>(us % 1_000_000), digits))

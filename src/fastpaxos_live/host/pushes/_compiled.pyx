@@ -1,0 +1,132 @@
+# cython: language_level=3, boundscheck=False, wraparound=False, cdivision=True, auto_pickle=False
+"""What a hub does for each message, change and subscription, without Python's interpreter.
+
+The state stays in the hub's objects. Each function here does what the method that it names does, counts the same work,
+and leaves unusual cases to that method. A hub on the reference core never comes here, so equal traces check this.
+"""
+
+cimport cython
+from cpython.bytearray cimport PyByteArray_AS_STRING, PyByteArray_Resize
+from cpython.dict cimport PyDict_GetItem
+from cpython.object cimport PyObject
+from libc.stdint cimport int64_t, uint8_t, uint16_t, uint32_t, uint64_t
+from libc.stdio cimport fprintf, snprintf, stderr
+from libc.stdlib cimport abort, calloc, free, realloc
+from libc.string cimport memcmp, memcpy, memmove, memset, strlen
+from posix.mman cimport MADV_DONTNEED, MADV_HUGEPAGE, madvise
+
+from . import audience, channels, keyspace, outlets, patterns, tracking
+
+include "../../core/base/all.pxi"
+include "../../generated/formats.pxi"
+include "../../generated/levels.pxi"
+include "../../generated/operations.pxi"
+include "../../generated/events.pxi"
+include "../../generated/pushes.pxi"
+include "../../generated/types.pxi"
+include "../../core/codec/integer.pyx"
+include "../../core/codec/reply.pyx"
+include "../../core/codec/glob.pyx"
+include "../../core/codec/ops.pyx"
+
+cdef int CHANNEL = audience.CHANNEL, PATTERN = audience.PATTERN, SHARD = audience.SHARD
+cdef int64_t COUNT_WORK = audience.COUNT_WORK, RECEIVER_WORK = audience.RECEIVER_WORK
+
+
+@cython.final
+cdef class CompiledHub:
+    """See _compiled.pyi."""
+    cdef object hub, replica, outlets, audience, patterns, channels, keyspace, tracking
+    # Their containers that are never replaced.
+    cdef tuple receivers, totals
+    cdef dict listeners, modes, by_prefix
+    cdef object under_way, table
+    cdef object counter       # `count`, as the core gets it
+    cdef int64_t work         # for pushes, which `Outlets.work` lacks yet
+    cdef int64_t matched      # for patterns, which `Patterns.work` lacks yet
+    cdef int64_t most         # the sum of those two attributes at which the step ends
+    cdef int64_t left         # how far they are from that
+    cdef Buf text             # the push that is being made
+
+    def __init__(self, hub):
+        self.hub, self.replica, self.outlets, self.audience = hub, hub._replica, hub.outlets, hub.audience
+        self.channels, self.keyspace, self.tracking = hub.channels, hub.keyspace, hub.tracking
+        self.patterns, self.receivers, self.totals = hub.audience.patterns, hub.channels.receivers, hub.audience.totals
+        self.listeners, self.modes, self.by_prefix = hub.outlets.listeners, hub.tracking.modes, self.patterns._by_prefix
+        self.under_way, self.table, self.counter = hub.channels.under_way, hub.tracking.table, self.count
+
+    def __dealloc__(self):
+        free(self.text.data)
+
+    def count(self, bytes channel not None, int flags):
+        cdef int64_t receivers = (<dict>self.totals[SHARD if flags & PUBLISH_SHARD else CHANNEL]).get(channel, 0)
+        cdef dict totals = <dict>self.totals[PATTERN]
+        cdef int64_t work = 0, before
+        if totals and not flags & PUBLISH_SHARD:
+            before = self.audience._matched
+            found = matching(self, channel, totals, <int64_t>audience.MATCHING_WORK_MAX - before, &work)
+            if found is None or not before:   # the first message of a turn schedules its end
+                return self.audience.count(channel, flags)
+            for text in found:
+                receivers += <int64_t>totals[text]
+            self.audience._matched = before + work
+            self.patterns.work += work
+        return receivers, COUNT_WORK + RECEIVER_WORK * receivers + work
+
+    def step(self, int64_t work):
+        notices = self.hub._notices
+        if not notices:
+            notices += self.replica.drain_notices()
+        most, take = self.outlets.work + self.patterns.work + work, notices.popleft
+        self.most, self.left = most, work
+        while (self.under_way or notices) and self.work + self.matched < self.left:
+            if self.under_way:
+                self.leave_to(self.channels.proceed, ())
+            else:
+                self.take(take())
+        self.settle()
+        if self.under_way or notices or self.tracking._broadcast or is_too_large(self):
+            return False
+        flush(self)
+        if self.text.capacity > GATHERED_BYTES_MAX:
+            buf_leave(&self.text)
+        return not self.outlets.were_cut
+
+    def change(self, conn, int resp, bytes name not None, bint is_new):
+        return change_subscription(self, conn, resp, name, is_new)
+
+    cdef int take(self, notice) except -1:
+        # `Hub._take`.
+        cdef int kind = (<tuple>notice)[0], detail = (<tuple>notice)[2]
+        cdef bytes key = (<tuple>notice)[4], data = (<tuple>notice)[5]
+        conn = (<tuple>notice)[1]
+        if kind == NOTICE_MESSAGE:
+            deliver(self, key, data, SHARD if detail & PUBLISH_SHARD else CHANNEL)
+        elif kind == NOTICE_CHANGE and not WITHOUT_KEY[<uint8_t>detail]:
+            if self.modes and detail != EVENT_NEW:
+                track_change(self, conn, key)
+            if detail in <set>self.keyspace.events:
+                deliver_event(self, detail, (<tuple>notice)[3], key)
+        elif kind != NOTICE_OPERATION or not track_operation(self, conn, detail, data):
+            self.leave_to(self.hub._take, notice)
+        return 0
+
+    cdef int leave_to(self, method, arguments) except -1:
+        # Call a method that counts work. It may even take a step of its own.
+        cdef int64_t most = self.most
+        self.settle()
+        method(*arguments)
+        self.most, self.left = most, most - <int64_t>(self.outlets.work + self.patterns.work)
+        return 0
+
+    cdef int settle(self) except -1:
+        self.outlets.work += self.work
+        self.patterns.work += self.matched
+        self.work = self.matched = 0
+        return 0
+
+
+include "outlets.pxi"
+include "patterns.pxi"
+include "channels.pxi"
+include "tracking.pxi"
