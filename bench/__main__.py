@@ -254,7 +254,7 @@ def reads(as_json: AsJson = False, out: Out = OUT, rounds: Rounds = None, second
 
 @app.command()
 def commands(
-    words: Annotated[list[str] | None, typer.Argument(help="Only the rows with such a word, as HSET or script.")] = None,
+    words: Annotated[list[str] | None, typer.Argument(help="Only rows with such a word: HSET, script.")] = None,
     as_json: AsJson = False,
     out: Out = OUT,
     rounds: Rounds = None,
@@ -265,7 +265,8 @@ def commands(
         wanted = commands_run.chosen(words or [])
     except ValueError as error:
         _fail(str(error), 2)
-    _run(lambda console: commands_run.run(wanted, rounds or 3, redis, out, console), commands_run.show, as_json, out, ())
+    _run(
+        lambda console: commands_run.run(wanted, rounds or 3, redis, out, console), commands_run.show, as_json, out, ())
 
 
 @app.command()

@@ -1,7 +1,7 @@
 """What `bench commands` sends: each command at a usual size, and the shapes in which applications combine them.
 
-A text has requests between semicolons, and WORDS has its long words. `{i}` counts its repetitions from 1 on, and `{r}` is a
-scattered number within their range. The keys that it names are filled before, from FILLS.
+A text has requests between semicolons, and WORDS has its long words. `{i}` counts its repetitions from 1 on, and `{r}`
+is a scattered number within their range. The keys that it names are filled before, from FILLS.
 """
 
 from collections.abc import Iterator
@@ -19,7 +19,7 @@ SCRIPTS = {
     "json": "local t = {} for i = 1, 30 do t['k' .. i] = i / 3 end return #cjson.encode(cjson.decode(cjson.encode(t)))",
     "bloom": "for i = 1, 7 do redis.call('setbit', KEYS[1], (ARGV[1] * 7919 + i * 9586981) % 67108864, 1) end",
     "job": "local id = redis.call('incr', 'id') local options = cjson.encode(cmsgpack.unpack(cmsgpack.pack({a = 3}))) "
-           "redis.call('hmset', 'job:' .. id, 'data', ARGV[1], 'options', options) redis.call('hmget', 'meta', 'a', 'b') "
+           "redis.call('hmset', 'job:' .. id, 'data', ARGV[1], 'opts', options) redis.call('hmget', 'meta', 'a', 'b') "
            "redis.call('lpush', 'wait', id) redis.call('zadd', 'marker', 0, '0') "
            "redis.call('xadd', 'events', 'MAXLEN', '~', 1000, '*', 'event', 'waiting', 'id', id) return id",
 }  # fmt: skip
@@ -28,7 +28,8 @@ LIBRARY = (
     "callback = function(keys) return redis.call('get', keys[1]) end}"
 )
 WORDS = {
-    "$value": VALUE, "$long": VALUE * 1000, "$source": UNLOCK, "$s": str(FUTURE_S), "$ms": str(1000 * FUTURE_S),
+    "$value": VALUE, "$task": VALUE * 10, "$long": VALUE * 1000, "$source": UNLOCK,
+    "$s": str(FUTURE_S), "$ms": str(1000 * FUTURE_S),
     **{f"${name}": sha1(source.encode(), usedforsecurity=False).hexdigest() for name, source in SCRIPTS.items()},
 }  # fmt: skip
 
@@ -97,34 +98,35 @@ _COMMANDS = {
         ZREM zs m{i}; ZREMRANGEBYLEX zx [m{i} [m{i}; ZREMRANGEBYRANK zs 0 0; ZREMRANGEBYSCORE zs 0 {i}; ZREVRANGE z 0 9
         ZREVRANGEBYLEX z2 [m3 [m2; ZREVRANGEBYSCORE z 20 10; ZREVRANK zs m{r}; ZSCAN zs 0; ZSCORE zs m{r}
         XACK xp g {i}; XACKDEL xp g IDS 1 {i}; XADD x * event done; XAUTOCLAIM xp g d 0 {i} COUNT 1; XCLAIM xp g d 0 {i}
-        XDEL x {i}; XDELEX x IDS 1 {i}; XGROUP CREATECONSUMER x g c{i}; XINFO GROUPS x; XLEN x; XNACK xp g FAIL IDS 1 {i}
+        XDEL x {i}; XDELEX x IDS 1 {i}; XGROUP CREATECONSUMER x g c{i}; XINFO GROUPS x; XNACK xp g FAIL IDS 1 {i}
         XPENDING xp g; XRANGE x {i} + COUNT 10; XREAD COUNT 10 STREAMS x {i}; XREADGROUP GROUP g c COUNT 1 STREAMS x >
         XREVRANGE x + - COUNT 10; XSETID x 1000000-{i}; XTRIM x MINID {i}; GEOADD to 13.{i} 52.{r} m{i}
-        GEODIST geo m1 m9; GEOHASH geo m9; GEOPOS geo m9; PFADD p n{i}; PFCOUNT p; EVAL $source 1 a t
+        XLEN x; GEODIST geo m1 m9; GEOHASH geo m9; GEOPOS geo m9; PFADD p n{i}; PFCOUNT p; EVAL $source 1 a t
         EVAL_RO $source 1 a t; EVALSHA $unlock 1 a t; EVALSHA_RO $unlock 1 a t; FCALL read 1 s{i}; FCALL_RO read 1 s{i}
         PUBLISH c $value; SPUBLISH c $value; ECHO a; PING; SELECT 0; TIME; WAIT 0 0; WAITAOF 0 0 0; UNWATCH; HELLO 2
         CLIENT SETNAME a; FPL.EPOCH; FPL.VERSION s{i}; FPL.MULTIOP IF PRESENT s{i} THEN 2 DEL s{i}
     """,
     500: """
-        LCS s1 s2; KEYS s1*; SORT l; SORT_RO l; SMEMBERS t; SDIFF t t2; SDIFFSTORE to t t2; SINTER t t2; SINTERCARD 2 t t2
+        LCS s1 s2; KEYS s1*; SORT l; SORT_RO l; SMEMBERS t; SDIFF t t2; SDIFFSTORE to t t2; SINTER t t2
         SINTERSTORE to t t2; SUNION t t2; SUNIONSTORE to t t2; ZDIFF 2 z z2; ZDIFFSTORE to 2 z z2; ZINTER 2 z z2
         ZINTERCARD 2 z z2; ZINTERSTORE to 2 z z2; ZUNION 2 z z2; ZUNIONSTORE to 2 z z2; PFMERGE to p p2
         GEORADIUS geo 13.5 52.5 15 km; GEORADIUS_RO geo 13.5 52.5 15 km; GEORADIUSBYMEMBER geo m50 15 km
         GEORADIUSBYMEMBER_RO geo m50 15 km; GEOSEARCH geo FROMMEMBER m50 BYRADIUS 15 km; FLUSHDB; FLUSHALL
-        GEOSEARCHSTORE to geo FROMMEMBER m50 BYRADIUS 15 km
+        SINTERCARD 2 t t2; GEOSEARCHSTORE to geo FROMMEMBER m50 BYRADIUS 15 km
     """,
 }
 # Clients send these one at a time.
 _ALONE = """
     BLMOVE ls to LEFT RIGHT 1; BLMPOP 1 1 ls LEFT; BLPOP ls 1; BRPOP ls 1; BRPOPLPUSH ls to 1; BZMPOP 1 1 zs MIN
-    BZPOPMAX zs 1; BZPOPMIN zs 1; ACL WHOAMI; AUTH default any; COMMAND INFO get; CONFIG GET timeout; FUNCTION LIST; INFO
-    LASTSAVE; LATENCY LATEST; MODULE LIST; PUBSUB NUMSUB c; RESET; ROLE; SCRIPT EXISTS $unlock; SLOWLOG LEN
+    BZPOPMAX zs 1; BZPOPMIN zs 1; ACL WHOAMI; AUTH default any; COMMAND INFO get; CONFIG GET timeout; FUNCTION LIST
+    INFO; LASTSAVE; LATENCY LATEST; MODULE LIST; PUBSUB NUMSUB c; RESET; ROLE; SCRIPT EXISTS $unlock; SLOWLOG LEN
 """
 LEFT_OUT = {
     "they end or occupy the connection": "quit monitor sync replconf",
     "a lone Redis refuses them": "asking cluster readonly readwrite sentinel",
     "operators and tests send them, once": (
-        "bgrewriteaof bgsave save debug failover shutdown lolwut pfdebug fpl.cluster fpl.follow fpl.member fpl.upgrade"),
+        "bgrewriteaof bgsave save debug failover shutdown lolwut pfdebug fpl.cluster fpl.follow fpl.member fpl.upgrade"
+    ),
     "Redis has nothing like them, and each needs the reply before it": (
         "fpl.changes fpl.cursor fpl.session fpl.stopchanges"),
 }  # fmt: skip
@@ -197,4 +199,17 @@ SHAPES = [
     Use("BRPOP of 50 workers", "LPUSH c job", 1000, 50, listeners=50, wait="BRPOP a b c 5"),
     Use("connect and greet", "HELLO 3; CLIENT SETINFO LIB-NAME x; CLIENT SETINFO LIB-VER 1; SELECT 1; GET a", 200, 1,
         reconnects=True),
+    # As MONITOR shows them for a task or a page of these libraries, which wait for each step's replies.
+    Use("Celery: reserve a task", "MULTI; ZADD index {i} t{i}; HSET unacked t{i} $task; EXEC", 500, 1),
+    Use("Celery: store a result", "MULTI; SETEX r{i} 86400 $value; PUBLISH r $value; EXEC", 500, 1, listeners=1,
+        listen="SUBSCRIBE r"),
+    Use("Celery: await a result", "UNSUBSCRIBE r; SUBSCRIBE r", 500, 1, "SUBSCRIBE r"),
+    Use("RQ: start a job", "MULTI; HSET h{i} a 1; EXPIRE h{i} 90; ZADD started {i} j{i}; SADD jobs j{i}; EXEC", 500, 1),
+    Use("RQ: finish a job",
+        "WATCH d{i}; SMEMBERS d{i}; MULTI; HINCRBY h n 1; HINCRBYFLOAT h s 0.01; HSET h{i} f1 done; "
+        "XADD r{i} MAXLEN ~ 10 * a 1; EXPIRE r{i} 500; ZADD done {i} j{i}; ZREM zs m{i}; EXEC", 500, 1),
+    Use("Sidekiq: push a job", "SADD queues default; LPUSH queue $value", 500, 1),
+    Use("Django: get", "GET s{i}", 500, 1),
+    Use("Django: set_many", "MULTI; MSET a{i} $task b{i} $task; EXPIRE a{i} 300; EXPIRE b{i} 300; EXEC", 500, 1),
+    Use("BullMQ: a script that adds a job", "EVALSHA $job 0 $value", 2000, 20),
 ]  # fmt: skip

@@ -128,7 +128,7 @@ def chosen(words: Sequence[str]) -> list[Use]:
     for word, some in found.items():
         if not some:
             why = next((why for why, names in uses.LEFT_OUT.items() if word.lower() in names.split()), "")
-            raise ValueError(f"{word!r} is among the commands left out: {why}" if why else f"no row has the word {word!r}")
+            raise ValueError(f"{word!r} and its like are left out: {why}" if why else f"no row has the word {word!r}")
     return [use for use in every if not words or any(use in some for some in found.values())]
 
 
@@ -187,8 +187,10 @@ def _draw(rows: Sequence[dict[str, Any]], redis: str, out: Path) -> list[str]:
     if not rows or not find_spec("matplotlib"):
         return []
     out.mkdir(parents=True, exist_ok=True)
-    axis, places, worst = Axis(f"processor time, as a multiple of {redis}'s", log=True), range(len(rows)), rows[::-1][:DRAWN]
-    curves = [Series("cell of one", places, [row["ratio"] for row in rows]), Series("Redis", places, [1] * len(rows), muted=True)]
+    axis, worst = Axis(f"processor time, as a multiple of {redis}'s", log=True), rows[::-1][:DRAWN]
+    curves = [
+        Series("cell of one", range(len(rows)), [row["ratio"] for row in rows]), Series("Redis", [0, len(rows)], [1, 1])
+    ]
     figures = (
         Lines("commands", "All commands and shapes; lower is better", curves, Axis("rows, the cheapest first"), axis),
         Dots("commands-costliest", "The costliest commands and shapes", [row["name"] for row in worst],

@@ -34,6 +34,7 @@ cdef bint replica_client_calls(ReplicaState *replica, uint32_t conn) noexcept no
 cdef bint replica_client_is_plain(ReplicaState *replica, uint32_t conn) noexcept nogil
 # After `answer`: run its next requests now, so that a pipeline of calls needs no turn for each.
 cdef void replica_client_go_on(ReplicaState *replica, uint32_t conn) noexcept nogil
+cdef bint replica_is_master(ReplicaState *replica) noexcept nogil
 cdef bint replica_counts_subscribers(ReplicaState *replica) noexcept nogil  # it is a master whose level has messages
 cdef size_t replica_client_output(ReplicaState *replica, uint32_t conn, const char **data) noexcept nogil
 cdef void replica_client_sent(ReplicaState *replica, uint32_t conn, size_t size) noexcept nogil

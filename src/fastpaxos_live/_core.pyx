@@ -279,20 +279,19 @@ cdef class Replica(LogInterface):
         return replica_has_notices(&self.state)
 
     def drain_notices(self) -> list:
+        cdef bytes packed = self._drain_packed_notices()
+        return notices_unpack(packed, <const char *>packed + len(packed))
+
+    def _drain_packed_notices(self) -> bytes:
         cdef Buf *noted = &self.state.pushes.notices
-        cdef const char *key
-        cdef Notice one
+        cdef size_t size = 0, count = 0
         pushes_take_changes(&self.state, NOBODY_ID)
-        notices = []
-        while buf_size(noted) and len(notices) < NOTICES_MAX:
-            memcpy(&one, noted.data + noted.start, sizeof(Notice))
-            key = noted.data + noted.start + sizeof(Notice)
-            notices.append(new_record(_api.Notice, (
-                one.kind, one.conn, one.detail, one.database, key[:one.key_size],
-                (key + one.key_size)[:one.data_size])))
-            buf_take(noted, sizeof(Notice) + one.key_size + one.data_size)
+        while size < buf_size(noted) and count < NOTICES_MAX:
+            size, count = size + notice_size(noted.data + noted.start + size), count + 1
+        packed = (noted.data + noted.start)[:size] if size else b""
+        buf_take(noted, size)
         buf_rest(noted, MESSAGES_BYTES)
-        return notices
+        return packed
 
     def omitted_bytes(self, uint32_t conn) -> int:
         return self.client(conn).omitted

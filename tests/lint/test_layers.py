@@ -70,7 +70,8 @@ C_HEADERS = {"sanitizer/asan_interface.h", "stdint.h", "stddef.h", "stdio.h", "s
 C_HEADERS |= {"immintrin.h", "arm_neon.h"}  # vector instructions
 # Files that only one core has. Python has all of core/base built in.
 C_ONLY = {
-    "replica/runner",  # a short way around scripts/runner.py
+    "replica/runner", "replica/direct",  # a short way around scripts/runner.py
+    "replica/notice",  # the reference has `_api.Notice`
     "commands/named", "commands/partial",  # Python has sets, and shares its strings
     "store/typed",  # the reference has this in store/entry and store/store
     "commands/args",  # ... and this in commands/call and commands/request

@@ -15,10 +15,19 @@ MUTANTS = (
         "                    client.stream._settle(self._unmarked_reply(client, time_ms))", "failover"),
     Mutant(
         "a script's writes have no mark", "reference/replica/scripts",
-        "if writes and client.peer and client.stream._number:", "if False:", "scripts"),
+        "if client.peer and client.stream._number:", "if False:", "scripts"),
     Mutant(
         "a transaction is sent again without its tests", "reference/replica/resuming",
         "            kind = _KEPT_TESTED\n", "            pass\n", "open_loop"),
+    Mutant(
+        "a frame has the database of its last request", "reference/replica/forward",
+        "resp | stream.database << 4", "resp | client.database << 4", "failover"),
+    Mutant(
+        "requests are sent again in the database of the last one", "reference/replica/resuming",
+        "rest[0].database if rest else 0", "client.database", "failover"),
+    Mutant(
+        "a script does not see the write before it", "reference/replica/scripts",
+        " or not self.workspace.catch_up():", ":", "scripts"),
     Mutant(
         "a broken connection proves a death", "reference/log/paxos",
         "            self.events.raise_event(M.M_DISCONNECTED, source=id)\n",

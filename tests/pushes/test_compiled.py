@@ -11,10 +11,10 @@ NAMES = ("a", "ab", "room:1", "room:12:x", "__keyspace@0__:a", "__keyevent@0__:s
 PATTERNS = ("*", "a*", "*b", "room:*:x", "r?om:*", "[ar]*1*", "ab*ab", "__key*__:*")
 MODES = ("", "NOLOOP", "OPTIN", "OPTOUT", "BCAST", "BCAST PREFIX a NOLOOP", "REDIRECT {id}")
 REQUESTS = (
-    "SUBSCRIBE {name}", "UNSUBSCRIBE {name}", "SSUBSCRIBE {name}", "PSUBSCRIBE {pattern}", "PUNSUBSCRIBE", "SUNSUBSCRIBE",
+    "SUBSCRIBE {name}", "UNSUBSCRIBE {name}", "SSUBSCRIBE {name}", "PSUBSCRIBE {pattern}", "PUNSUBSCRIBE",
     *["PUBLISH {name} {text}; PUBLISH {name} b", "SET {name} 1", "GET {name}; MGET a ab"] * 3, "SPUBLISH {name} s",
     "CLIENT TRACKING OFF; CLIENT TRACKING ON {mode}", "CLIENT CACHING YES; GET {name}", "CLIENT CACHING NO; GET {name}",
-    "MULTI; GET {name}; DEL {name}; EXEC", "SWAPDB 0 1",
+    "MULTI; GET {name}; DEL {name}; EXEC", "SWAPDB 0 1", "SUNSUBSCRIBE",
 )  # fmt: skip
 
 
@@ -33,7 +33,8 @@ def change_compiled(cell):
 
     def handle(conn, args):
         if len(args) == 2 and args[0] in (b"SUBSCRIBE", b"UNSUBSCRIBE"):
-            if reply := one.compiled.change(conn, commands.context.clients[conn].resp, args[1], args[0] == b"SUBSCRIBE"):
+            resp = commands.context.clients[conn].resp
+            if reply := one.compiled.change(conn, resp, args[1], args[0] == b"SUBSCRIBE"):
                 one.audience.report()
                 return reply, False, False
         return usual(conn, args)

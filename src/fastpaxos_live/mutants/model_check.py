@@ -65,7 +65,7 @@ def _explored(number: int, known: Known, unit: Unit) -> Caught | None:
     if first == ONE_CONNECTION:
         found = explore_connection(unit)
     else:
-        found = explore(first, 120.0, number, known.forget)
+        found = explore(first, mutant=number, forget=known.forget)
     if not found.violation:
         return None
     by = f"model check, {first.name}, {found.depth} steps, {found.states} states"

@@ -76,7 +76,8 @@ STREAM_DATA = 15
 """extra = stream, number = requests before, flags = RESP version + 16 * the database, payload = whole requests,
 instance = their count. From level 2 on they may come in parts: sent = bytes of the parts before, and instance = 0 in
 all but the last; commit = the login of the connection; and flags also has 4 * the try of a blocking request. From level
-3 on flags is 2 less if the writes are to be marked; a StreamRecord then follows the last request"""
+3 on flags is 2 less if the writes are to be marked; a StreamRecord then follows the last request. From level 4 on the
+database is that of the first request, and `FPL.ECHO` has one word: a byte for the database after it, and its reply"""
 STREAM_REPLIES = 16
 """number = requests answered before, sent = bytes before, instance = requests whose replies end here, flags = 0, or
 1 + the reason why the stream ends, plus 128 if it is marked and no later request has begun, payload = replies

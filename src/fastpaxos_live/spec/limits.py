@@ -101,6 +101,7 @@ TIMER_SLACK_US = 1000  # a timer may run this late
 FORWARDED_BYTES_MAX = 33 << 20  # the longest request that a replica forwards: a transaction of PARTS_BYTES_MAX
 FORWARD_BYTES_MAX = 1 << 20  # requests of one client on their way to the master
 LOGGED_REPLY_BYTES_MAX = 64 << 10  # of a forwarded script, in its mark
+READ_MARKED_BYTES_MAX = 256  # of the reply of such a script that wrote nothing, in a batch with writes
 OWN_REPLIES_BYTES_MAX = 4 << 20  # that a follower makes for one client while it applies; further reads are refused
 ECHO_BYTES_MAX = 256  # of a follower's own reply that joins its stream, with the byte for the database
 WAITED_MAX = 0x7FFFFFFF  # replicas or milliseconds in a WAIT that the core answers

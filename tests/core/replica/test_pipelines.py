@@ -14,7 +14,10 @@ from fastpaxos_live.spec.levels import LEVEL_ECHOES
 ENTRIES_MAX = 4
 END = b"$3\r\nend\r\n"
 MIB = 1 << 20
-CALLS = "\"local r, i = {}, 1 while ARGV[i] do r[#r + 1] = redis.pcall(unpack(ARGV, i + 1, i + ARGV[i])) i = i + ARGV[i] + 1 end return r\""  # noqa: E501
+CALLS = (
+    '"local r, i = {}, 1 while ARGV[i] do r[#r + 1] = redis.pcall(unpack(ARGV, i + 1, i + ARGV[i])) '
+    'i = i + ARGV[i] + 1 end return r"'
+)
 
 
 def new_cell(core):
@@ -65,6 +68,12 @@ def test_a_generated_pipeline_outlives_its_master(core, fresh_seed, fate, is_suc
     cell.fail_over()
     cell.run(100_000)
     assert cell.replies[cell.me] == one_by_one(lines)
+
+
+def test_a_script_that_only_reads_between_writes_outlives_its_master(core):
+    lines, cell = [as_script(["INCR n"]), as_script(["GET n"]), "INCR n"], Failover(core).begin()
+    cell.send("applied", *map(str.encode, lines))
+    assert cell.fail_over() == one_by_one(lines)
 
 
 def test_a_later_frame_leaves_waiting_requests_their_database(cell):
@@ -143,8 +152,8 @@ def test_a_script_sees_the_versions_of_the_writes_before_it(cell, me):
 
 def test_a_write_that_exceeds_the_budget_ends_the_batch_of_scripts(cell):
     master = cell.master()
-    together(cell, master, [f"SETRANGE long {12 * MIB} x"])
-    replies, entries = together(cell, master, [as_script(["SET a 1"]), "RENAME long b", as_script(["STRLEN b", "DEL a"])])
+    together(cell, master, [f"SETRANGE k {12 * MIB} x"])
+    replies, entries = together(cell, master, [as_script(["SET a 1"]), "RENAME k b", as_script(["STRLEN b", "DEL a"])])
     assert replies.endswith(b":%d\r\n:1\r\n" % (12 * MIB + 1)) and entries == 2
 
 

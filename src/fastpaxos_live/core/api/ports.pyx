@@ -105,6 +105,10 @@ cdef void replica_client_go_on(ReplicaState *replica, uint32_t conn) noexcept no
         replica_run(replica, c)
 
 
+cdef bint replica_is_master(ReplicaState *replica) noexcept nogil:
+    return replica_serving(replica)
+
+
 cdef bint replica_counts_subscribers(ReplicaState *replica) noexcept nogil:
     return replica_serving(replica) and log_level(&replica.log) >= LEVEL_MESSAGES
 

@@ -15,3 +15,7 @@ cdef inline uint64_t u64_min(uint64_t a, uint64_t b) noexcept nogil:
 cdef inline size_t power_within(uint32_t number) noexcept nogil:
     # Return the largest power of two that is not above a number; 1 for 0.
     return <uint32_t>1 << (31 ^ _leading_zeros(number | 1))
+
+
+cdef extern from *:
+    int u64_trailing_zeros "__builtin_ctzll"(uint64_t word) noexcept nogil   # not of 0

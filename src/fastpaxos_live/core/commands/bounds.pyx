@@ -14,7 +14,7 @@ cdef struct Growth:
     uint64_t memory   # bytes that the store may need more, if no value is replaced
     uint64_t largest  # bytes of the longest operation, so no key and no short value is longer
     bint swaps        # a database may get the keys of another one
-    Grown *places     # GROWN_PLACES of them, by the hashes of the keys; NULL: there is nothing to note
+    Sparse places     # GROWN_PLACES of Grown, by the hashes of the keys
     Gains gains       # of collections
 
 # The growth of all writes that can be applied before an operation.
@@ -33,20 +33,17 @@ cdef inline void db_growths_add(Growths *growths, const Growth *growth) noexcept
 
 
 cdef inline void db_growth_free(Growth *growth) noexcept nogil:
-    free(growth.places)
-    free(growth.gains.places)
+    free(growth.places.items)
+    free(growth.gains.places.items)
     memset(growth, 0, sizeof(Growth))
 
 
-cdef inline Grown *db_grown(Growth *growth, uint64_t place) noexcept nogil:
-    # Return a bucket for writing.
-    if growth.places == NULL:
-        growth.places = <Grown *>memory_zeroed(GROWN_PLACES * sizeof(Grown))
-    return &growth.places[place]
+cdef inline const Grown *db_grown(const Growth *growth, uint64_t place) noexcept nogil:
+    return <const Grown *>sparse_read(&growth.places, place, GROWN_PLACES, sizeof(Grown))
 
 
 cdef inline void db_grow_by(Growth *growth, uint64_t place, uint64_t made, uint64_t appended) noexcept nogil:
-    cdef Grown *grown = db_grown(growth, place)
+    cdef Grown *grown = <Grown *>sparse_write(&growth.places, place, GROWN_PLACES, sizeof(Grown))
     grown.made = <uint32_t>u64_max(grown.made, made)
     grown.appended = <uint32_t>u64_min(grown.appended + appended, REPLY_BYTES_MAX)   # no value is longer
 
@@ -64,9 +61,9 @@ cdef void db_growth_join(Growth *to, const Growth *more) noexcept nogil:
     to.largest = u64_max(to.largest, more.largest)
     to.swaps |= more.swaps
     gains_join(&to.gains, &more.gains)
-    if more.places != NULL:
+    if more.places.cleared:
         for i in range(GROWN_PLACES):
-            db_grow_by(to, i, more.places[i].made, more.places[i].appended)
+            db_grow_by(to, i, db_grown(more, i).made, db_grown(more, i).appended)
 
 
 cdef inline uint64_t db_made_bytes(const char *part) noexcept nogil:
@@ -92,8 +89,8 @@ cdef uint64_t db_longest(Databases *all, const char *part, const Item *item, con
     for i in range(growths.count):
         growth = growths.items[i]
         size = u64_max(size, u64_min(growth.largest, GROWN_BYTES))
-        if growth.places != NULL:
-            grown = &growth.places[db_place(item)]
+        if growth.places.cleared:
+            grown = db_grown(growth, db_place(item))
             size = u64_max(size, grown.made)
             appended += grown.appended
         swaps |= growth.swaps

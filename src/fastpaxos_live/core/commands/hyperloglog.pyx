@@ -6,11 +6,9 @@ cdef extern from *:
     #define HLL_MURMUR 0xC6A4A7935BD1E995ULL
     #define HLL_SEED 0xADC83B19ULL
     #define HLL_ALPHA 0.7213475204444817   /* 1 / (2 ln 2) */
-    #define hll_trailing_zeros(word) __builtin_ctzll(word)
     """
     uint64_t HLL_MURMUR, HLL_SEED
     double HLL_ALPHA
-    int hll_trailing_zeros(uint64_t word) noexcept nogil
 
 cdef struct Sketch:  # the union of some HyperLogLogs
     uint8_t registers[HLL_REGISTERS]  # a byte each
@@ -28,6 +26,7 @@ cdef struct HllPlace:  # of a register in a sparse value
     uint32_t skipped   # registers of its run that precede it
 
 cdef enum:
+    HLL_WORDS = HLL_REGISTERS >> 3
     HLL_SPLIT_BYTES = 8  # more than a sparse value grows by one element
     HLL_FULL_RUN = 255   # in place of a rank
 
@@ -83,7 +82,9 @@ cdef bint hll_locate(const uint8_t *value, size_t size, uint32_t index, HllPlace
     return at == size and index - rest == HLL_REGISTERS
 
 
-cdef size_t hll_splice(const uint8_t *old, size_t size, const HllPlace *place, uint8_t rank, uint8_t *value) noexcept nogil:
+cdef size_t hll_splice(
+    const uint8_t *old, size_t size, const HllPlace *place, uint8_t rank, uint8_t *value
+) noexcept nogil:
     # Write the value in which that register has this rank, and return its size.
     cdef HllRun split = hll_run(old, place.at, size), next, last
     cdef size_t at = place.at + split.size
@@ -129,15 +130,32 @@ cdef inline void hll_set_group(uint8_t *group, uint32_t bits) noexcept nogil:
 
 
 cdef void sketch_merge_dense(Sketch *sketch, const uint8_t *value) noexcept nogil:
-    cdef uint8_t more[HLL_REGISTERS]
-    cdef uint32_t bits, i
-    for i in range(HLL_REGISTERS // 4):
-        bits = hll_group(value + HLL_HEAD_BYTES + 3 * i)
-        bits = bits & 63 | bits << 2 & 0x3F00 | bits << 4 & 0x3F0000 | bits << 6 & 0x3F000000
-        memcpy(more + 4 * i, &bits, 4)
-    for i in range(HLL_REGISTERS):   # apart, so that the compiler takes many at a time
-        sketch.registers[i] = max(sketch.registers[i], more[i])
+    # Eight registers make a word. The steps are apart, so that the compiler takes many at a time.
+    cdef uint64_t words[HLL_WORDS]
+    cdef uint64_t bits
+    cdef size_t i
+    for i in range(HLL_WORDS):
+        words[i] = xx_u64(<const char *>value + HLL_HEAD_BYTES + 6 * i - 2)
+    for i in range(HLL_WORDS):
+        bits = words[i] >> 16 & 0xFFFFFFULL | words[i] >> 40 << 32
+        bits = bits & 0x00000FFF00000FFFULL | bits << 4 & 0x0FFF00000FFF0000ULL
+        words[i] = bits & 0x003F003F003F003FULL | bits << 2 & 0x3F003F003F003F00ULL
+    for i in range(HLL_REGISTERS):
+        sketch.registers[i] = max(sketch.registers[i], (<const uint8_t *>words)[i])
     sketch.is_dense = True
+
+
+cdef void sketch_write_dense(const Sketch *sketch, uint8_t *value) noexcept nogil:
+    cdef uint64_t words[HLL_WORDS]
+    cdef uint64_t bits
+    cdef size_t i
+    for i in range(HLL_WORDS):
+        bits = xx_u64(<const char *>sketch.registers + 8 * i)
+        bits = bits & 0x003F003F003F003FULL | bits >> 2 & 0x0FC00FC00FC00FC0ULL
+        bits = bits & 0x00000FFF00000FFFULL | bits >> 4 & 0x00FFF00000FFF000ULL
+        words[i] = bits & 0xFFFFFFULL | bits >> 32 << 24
+    for i in range(HLL_WORDS):
+        memcpy(value + HLL_HEAD_BYTES + 6 * i, &words[i], 6)
 
 
 cdef bint sketch_merge_sparse(Sketch *sketch, const uint8_t *value, size_t size) noexcept nogil:
@@ -182,17 +200,13 @@ cdef void db_put_sketch(DbCall *call, const Sketch *sketch, const Entry *old, in
     cdef size_t size = <size_t>max(min(sparse_bytes_max, HLL_DENSE_BYTES), HLL_HEAD_BYTES + 2)
     cdef Text key = db_key_at(call, 0)
     cdef uint8_t value[HLL_DENSE_BYTES]
-    cdef const uint8_t *four
-    cdef uint32_t i
     size = 0 if sketch.is_dense else sketch_write_sparse(sketch, value, size)
     memcpy(value, sketch.head, HLL_HEAD_BYTES)
     value[HLL_ENCODING_AT] = HLL_SPARSE if size else HLL_DENSE
     value[HLL_HEAD_BYTES - 1] |= 0x80
     if not size:
         size = HLL_DENSE_BYTES
-        for i in range(HLL_REGISTERS // 4):
-            four = &sketch.registers[4 * i]
-            hll_set_group(value + HLL_HEAD_BYTES + 3 * i, four[0] | four[1] << 6 | four[2] << 12 | four[3] << 18)
+        sketch_write_dense(sketch, value)
     db_put(call.store, key.at, key.size, <char *>value, size, db_deadline_of(old) if old != NULL else 0, FORM_RAW)
 
 
@@ -273,7 +287,7 @@ cdef uint32_t hll_place(Text element, uint32_t *rank) noexcept nogil:
         hash = (hash ^ word) * HLL_MURMUR
     hash = (hash ^ hash >> 47) * HLL_MURMUR
     hash ^= hash >> 47
-    rank[0] = 1 + hll_trailing_zeros(hash >> HLL_INDEX_BITS | <uint64_t>1 << (HLL_RANK_MAX - 1))
+    rank[0] = 1 + u64_trailing_zeros(hash >> HLL_INDEX_BITS | <uint64_t>1 << (HLL_RANK_MAX - 1))
     return hash & (HLL_REGISTERS - 1)
 
 
@@ -345,6 +359,8 @@ cdef int64_t db_add_to_dense(DbCall *call, const Entry *entry) noexcept nogil:
         changes += 1
     if changes:
         db_close(call.store, &opened, True)
+    else:   # db_open would have done that
+        db_verify_long(call.store, entry)
     return changes
 
 

@@ -1,5 +1,5 @@
-# Partial copies of long strings, for scratch databases. Such a copy begins as zeros, which take no memory, and gets each
-# piece of the original when an operation first needs it. So SETBIT in a script costs the same in any bitmap.
+# Partial copies of long strings, for scratch databases. Such a copy begins as zeros, which take no memory, and gets
+# each piece of the original when an operation first needs it. So SETBIT in a script costs the same in any bitmap.
 #
 # The original does not change or move meanwhile: no entry is applied while there are copies.
 

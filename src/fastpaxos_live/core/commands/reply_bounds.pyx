@@ -19,8 +19,8 @@ cdef uint64_t db_kept_bound(Databases *all, const Item *request, const Growths *
     cdef uint64_t size = entry.value_size if entry != NULL else 0
     cdef uint32_t i
     for i in range(growths.count):
-        if growths.items[i].places != NULL:
-            size = u64_max(size, growths.items[i].places[db_place(request)].made)
+        if growths.items[i].places.cleared:
+            size = u64_max(size, db_grown(growths.items[i], db_place(request)).made)
     return u64_min(size, SESSION_REPLY_BYTES_MAX)
 
 

@@ -15,7 +15,7 @@ cdef struct Gain:
 
 cdef struct Gains:
     uint64_t longest  # bytes of the longest member among all of these
-    Gain *places      # GAINED_PLACES of them, by the hashes of the keys; NULL: there is nothing to note
+    Sparse places     # GAINED_PLACES of Gain, by the hashes of the keys
 
 # Upper bounds for the collections under some keys, together.
 cdef struct Weighed:
@@ -28,11 +28,12 @@ cdef inline uint32_t gain_place(const Item *item) noexcept nogil:
     return xxh64(item.key, item.key_size, 0) & (GAINED_PLACES - 1)
 
 
+cdef inline const Gain *gain_at(const Gains *gains, uint32_t place) noexcept nogil:
+    return <const Gain *>sparse_read(&gains.places, place, GAINED_PLACES, sizeof(Gain))
+
+
 cdef void gains_note(Gains *gains, uint32_t place, const Weight *copied, const Weight *added) noexcept nogil:
-    cdef Gain *gain
-    if gains.places == NULL:
-        gains.places = <Gain *>memory_zeroed(GAINED_PLACES * sizeof(Gain))
-    gain = &gains.places[place]
+    cdef Gain *gain = <Gain *>sparse_write(&gains.places, place, GAINED_PLACES, sizeof(Gain))
     gain.copied_members = <uint32_t>u64_min(u64_max(gain.copied_members, copied.members), GAINED_MAX)
     gain.copied_bytes = <uint32_t>u64_min(u64_max(gain.copied_bytes, copied.bytes), GAINED_MAX)
     gain.members = <uint32_t>u64_min(gain.members + added.members, GAINED_MAX)
@@ -44,9 +45,9 @@ cdef void gains_join(Gains *to, const Gains *more) noexcept nogil:
     cdef Weight copied, added
     cdef uint32_t i
     copied.longest = added.longest = more.longest
-    for i in range(GAINED_PLACES if more.places != NULL else 0):
-        copied.members, copied.bytes = more.places[i].copied_members, more.places[i].copied_bytes
-        added.members, added.bytes = more.places[i].members, more.places[i].bytes
+    for i in range(GAINED_PLACES if more.places.cleared else 0):
+        copied.members, copied.bytes = gain_at(more, i).copied_members, gain_at(more, i).copied_bytes
+        added.members, added.bytes = gain_at(more, i).members, gain_at(more, i).bytes
         gains_note(to, i, &copied, &added)
 
 
@@ -70,8 +71,8 @@ cdef void db_weigh_key(
     for i in range(growths.count):
         gains = &growths.items[i].gains
         swaps |= growths.items[i].swaps
-        gain = &gains.places[place] if gains.places != NULL else NULL
-        if gain != NULL and (gain.copied_members or gain.members):
+        gain = gain_at(gains, place)
+        if gain.copied_members or gain.members:
             weight_cover(&weight, gain.copied_members, gain.copied_bytes, gains.longest)
             sum.is_replaced |= gain.copied_members > 0
             added += gain.members

@@ -1,5 +1,5 @@
 # TIME, WAIT and WAITAOF in their usual forms. The driver could answer them only after all earlier requests, which would
-# end the batch of a pipeline. WAIT has nothing to wait for: its reply follows those of the writes, which a majority has.
+# end the batch of a pipeline. WAIT need not wait: its reply follows those of the writes, which a majority has.
 
 cdef struct Local:
     void *clock         # the driver's function, which the Replica keeps alive; NULL: the driver answers all of them

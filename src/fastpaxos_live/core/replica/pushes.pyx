@@ -3,14 +3,6 @@
 # Messages, changes and the operations of tracked connections reach the driver in one queue, in the order in which they
 # happened here. Messages go from the master to all peers, outside of the log.
 
-cdef struct Notice:     # see _api.Notice; its key and its data follow
-    uint32_t kind       # NOTICE_MESSAGE and so on
-    uint32_t conn       # or NOBODY_ID
-    uint32_t detail     # flags, an event, or CACHING_THIS and so on
-    uint32_t database   # of a change
-    uint32_t key_size   # bytes
-    uint32_t data_size  # bytes
-
 cdef struct HeldMessages:  # their operations follow
     uint64_t revision      # of the users, which they await
     uint64_t size          # bytes

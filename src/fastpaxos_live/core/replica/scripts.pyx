@@ -152,14 +152,15 @@ cdef bint scripts_run(ReplicaState *replica, Client *c) noexcept nogil:
     if not buf_size(&b.hooks):
         b.opened_us = replica.now
     written = <uint32_t>(buf_size(&b.body) - at)
-    is_marked = written and c.peer and c.stream.number
-    if is_marked and scripts_is_command(request_op(c)):   # the origin can make its reply, however long that is
+    is_marked = c.peer and c.stream.number
+    if is_marked and written and scripts_is_command(request_op(c)):   # the origin can make a reply of any length
         marks_note_write(b, c, at)
         is_marked = False
     batch_hook(b, SCRIPT_HOOK, c, c.request.command, <const char *>&written, sizeof(written))
     workspace_move_reply(replica, &b.extra)
     batch_hooks(b)[batch_hook_count(b) - 1].size = buf_size(&b.extra) - before
-    if is_marked:
+    # Without a mark, a script that only read gets an error at its origin if the master dies after a later write.
+    if is_marked and (written or (b.count and buf_size(&b.extra) - before - sizeof(written) <= READ_MARKED_BYTES_MAX)):
         marks_note_script(b, c, at, b.extra.data + before + 4, buf_size(&b.extra) - before - 4)
     replica_growths(replica, &growths)
     while at < buf_size(&b.body):

@@ -1,8 +1,6 @@
 # The workspace of scripts: it runs their commands on scratch databases, and adds the writes to the open batch.
 # `scripts/interface.py` documents the methods that the runner uses. The runner is imported with the first script.
 
-from cpython.pycapsule cimport PyCapsule_GetPointer
-
 cdef enum Excess:  # as in scripts/interface.py
     NO_EXCESS
     EXCESS_OF_TIME
@@ -12,6 +10,7 @@ cdef enum Excess:  # as in scripts/interface.py
 cdef extern from *:
     void Py_INCREF(object)
     void Py_DECREF(object)
+    void *PyCapsule_GetPointer(object, const char *) except NULL
 
 
 cdef void workspace_init(ReplicaState *replica, object options) noexcept:
@@ -224,7 +223,7 @@ cdef class Workspace:
         cdef uint64_t log_time = shared.time_ms, hits = copied.hits, misses = copied.misses
         cdef bint is_done
         debug_expect(self.cost <= self.budget(), b"a batch without a budget must not catch up")
-        shared.time_ms, self.cost_max, self.look_at = self.time_ms, self.budget() - self.cost, INSTANCE_MAX
+        shared.time_ms, self.cost_max, self.look_at = self.time_ms, self.budget() - self.cost, <uint64_t>INSTANCE_MAX
         is_done = self.run_writes(self.shown, True)
         shared.time_ms, copied.hits, copied.misses = log_time, hits, misses
         self.settle()

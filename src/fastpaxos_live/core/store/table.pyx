@@ -443,9 +443,10 @@ cdef void scan_entry(Store *s, Scan *scan, Slot slot, size_t home, uint64_t firs
         buf_add(&scan.found, &found, sizeof(Found))
 
 
-cdef void scan_home(Store *s, Scan *scan, size_t home, uint64_t first) noexcept nogil:
+cdef inline void scan_home(Store *s, Scan *scan, size_t home, uint64_t first) noexcept nogil:
     # Find the keys with this home, in order.
     cdef size_t before = buf_size(&scan.found), at = home, old_home = home & s.old_mask, count, _
+    cdef Found *found
     while s.slots[at]:
         scan.steps += 1
         if scan_is_home(s, s.slots, s.mask, at, home):
@@ -464,8 +465,11 @@ cdef void scan_home(Store *s, Scan *scan, size_t home, uint64_t first) noexcept 
             at += 1
         old_home += s.mask + 1
     count = (buf_size(&scan.found) - before) // sizeof(Found)
-    if count > 1:
-        qsort(scan.found.data + scan.found.start + before, count, sizeof(Found), found_compare)
+    found = <Found *>(scan.found.data + scan.found.start + before) if count else NULL
+    if count > 2:
+        qsort(found, count, sizeof(Found), found_compare)
+    elif count == 2 and found_compare(found, found + 1) > 0:
+        found[0], found[1] = found[1], found[0]
 
 
 cdef inline const Found *scan_found(const Scan *scan) noexcept nogil:
@@ -476,7 +480,7 @@ cdef inline uint64_t found_cursor(const Found *found) noexcept nogil:
     return found.reversed >> SCAN_COUNT_BITS
 
 
-cdef bint scan_take(Scan *scan, uint64_t count, uint64_t bytes_max) noexcept nogil:
+cdef inline bint scan_take(Scan *scan, uint64_t count, uint64_t bytes_max) noexcept nogil:
     # List the keys found until there are enough. Return whether there are, and another one follows.
     cdef const Found *found = scan_found(scan)
     cdef size_t total = buf_size(&scan.found) // sizeof(Found)
@@ -496,6 +500,11 @@ cdef inline int scan_shift(const Store *s) noexcept nogil:
     return 64 - <int>bits_in_word(s.mask)
 
 
+cdef inline size_t scan_next_home(size_t mask, size_t before, uint64_t at) noexcept nogil:
+    # Return the home with that number, from the one before it: the same bits change as in the number, from the top.
+    return before ^ mask ^ mask >> 1 + u64_trailing_zeros(at)
+
+
 cdef void db_scan(
     Store *s, Scan *scan, uint64_t first, uint64_t count, uint64_t bytes_max, uint64_t slots
 ) noexcept nogil:
@@ -505,13 +514,20 @@ cdef void db_scan(
     cdef int shift = scan_shift(s)
     cdef uint64_t at = first >> shift, end = u64_min(at + slots, s.mask + 1)
     cdef uint64_t steps_max = scan.steps + SCAN_STEPS_EACH * slots + SCAN_SLOTS_MAX
+    cdef size_t home = bits_reversed(at) >> shift
+    cdef size_t near = bits_reversed(at + FDB_AHEAD_ENTRIES) >> shift
+    cdef size_t far = bits_reversed(at + FDB_AHEAD_SLOTS) >> shift
     while at < end and scan.steps < steps_max:
-        db_prefetch(&s.slots[bits_reversed(at + FDB_AHEAD_SLOTS) >> shift])   # as in snapshot_prefetch
-        db_prefetch(slot_entry(s.slots[bits_reversed(at + FDB_AHEAD_ENTRIES) >> shift]))
-        scan_home(s, scan, bits_reversed(at) >> shift, first)
-        if scan_take(scan, count, bytes_max):
-            return
+        db_prefetch(&s.slots[far])   # as in snapshot_prefetch
+        db_prefetch(slot_entry(s.slots[near]))
+        if s.slots[home] or s.old != NULL:
+            scan_home(s, scan, home, first)
+            if scan_take(scan, count, bytes_max):
+                return
         at += 1
+        home = scan_next_home(s.mask, home, at)
+        near = scan_next_home(s.mask, near, at + FDB_AHEAD_ENTRIES)
+        far = scan_next_home(s.mask, far, at + FDB_AHEAD_SLOTS)
     scan.next = at << shift   # 0 at the end
 
 

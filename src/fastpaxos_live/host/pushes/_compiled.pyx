@@ -15,6 +15,7 @@ from libc.stdlib cimport abort, calloc, free, realloc
 from libc.string cimport memcmp, memcpy, memmove, memset, strlen
 from posix.mman cimport MADV_DONTNEED, MADV_HUGEPAGE, madvise
 
+from ... import _api
 from . import audience, channels, keyspace, outlets, patterns, tracking
 
 include "../../core/base/all.pxi"
@@ -28,7 +29,9 @@ include "../../core/codec/integer.pyx"
 include "../../core/codec/reply.pyx"
 include "../../core/codec/glob.pyx"
 include "../../core/codec/ops.pyx"
+include "../../core/replica/notice.pyx"
 
+cdef object new_record = tuple.__new__
 cdef int CHANNEL = audience.CHANNEL, PATTERN = audience.PATTERN, SHARD = audience.SHARD
 cdef int64_t COUNT_WORK = audience.COUNT_WORK, RECEIVER_WORK = audience.RECEIVER_WORK
 
@@ -39,8 +42,12 @@ cdef class CompiledHub:
     cdef object hub, replica, outlets, audience, patterns, channels, keyspace, tracking
     # Their containers that are never replaced.
     cdef tuple receivers, totals
-    cdef dict listeners, modes, by_prefix
-    cdef object under_way, table
+    cdef dict listeners, modes, by_prefix, pattern_lengths, prefix_lengths
+    cdef object notices, under_way, table
+    # As they were when one of their methods last ran in this step.
+    cdef bint is_delivering, is_swapping
+    cdef set events
+    cdef str letters
     cdef object counter       # `count`, as the core gets it
     cdef int64_t work         # for pushes, which `Outlets.work` lacks yet
     cdef int64_t matched      # for patterns, which `Patterns.work` lacks yet
@@ -54,6 +61,8 @@ cdef class CompiledHub:
         self.patterns, self.receivers, self.totals = hub.audience.patterns, hub.channels.receivers, hub.audience.totals
         self.listeners, self.modes, self.by_prefix = hub.outlets.listeners, hub.tracking.modes, self.patterns._by_prefix
         self.under_way, self.table, self.counter = hub.channels.under_way, hub.tracking.table, self.count
+        self.pattern_lengths, self.prefix_lengths = <dict>self.patterns._lengths, <dict>self.tracking._lengths
+        self.notices = hub._notices
 
     def __dealloc__(self):
         free(self.text.data)
@@ -74,41 +83,57 @@ cdef class CompiledHub:
         return receivers, COUNT_WORK + RECEIVER_WORK * receivers + work
 
     def step(self, int64_t work):
-        notices = self.hub._notices
-        if not notices:
-            notices += self.replica.drain_notices()
-        most, take = self.outlets.work + self.patterns.work + work, notices.popleft
-        self.most, self.left = most, work
-        while (self.under_way or notices) and self.work + self.matched < self.left:
-            if self.under_way:
+        cdef bytes packed = b"" if self.notices else self.replica._drain_packed_notices()
+        cdef const char *at = packed
+        cdef const char *end = at + len(packed)
+        self.most = self.outlets.work + self.patterns.work + work
+        self.look()
+        while at < end and not self.is_delivering and self.work + self.matched < self.left and self.take_packed(at):
+            at += notice_size(at)
+        if at < end:
+            self.notices += notices_unpack(at, end)
+        while (self.is_delivering or self.notices) and self.work + self.matched < self.left:
+            if self.is_delivering:
                 self.leave_to(self.channels.proceed, ())
-            else:
-                self.take(take())
+                continue
+            kind, conn, detail, database, key, data = notice = self.notices.popleft()
+            if not self.take(kind, conn, detail, database, key, data):
+                self.leave_to(self.hub._take, notice)
         self.settle()
-        if self.under_way or notices or self.tracking._broadcast or is_too_large(self):
-            return False
-        flush(self)
         if self.text.capacity > GATHERED_BYTES_MAX:
             buf_leave(&self.text)
+        if self.is_delivering or self.notices or self.tracking._broadcast or self.table and is_too_large(self):
+            return False
+        flush(self)
         return not self.outlets.were_cut
 
     def change(self, conn, int resp, bytes name not None, bint is_new):
         return change_subscription(self, conn, resp, name, is_new)
 
-    cdef int take(self, notice) except -1:
-        # `Hub._take`.
-        cdef int kind = (<tuple>notice)[0], detail = (<tuple>notice)[2]
-        cdef bytes key = (<tuple>notice)[4], data = (<tuple>notice)[5]
-        conn = (<tuple>notice)[1]
+    cdef bint take_packed(self, const char *at) except -1:
+        cdef const char *key = at + sizeof(Notice)
+        cdef Notice one
+        memcpy(&one, at, sizeof(Notice))
+        return self.take(
+            one.kind, one.conn, one.detail, one.database, key[:one.key_size], (key + one.key_size)[:one.data_size])
+
+    cdef bint take(self, int kind, uint32_t conn, int detail, int database, bytes key, bytes data) except -1:
+        # `Hub._take`. Return False, and do nothing, for an unusual notice.
         if kind == NOTICE_MESSAGE:
             deliver(self, key, data, SHARD if detail & PUBLISH_SHARD else CHANNEL)
-        elif kind == NOTICE_CHANGE and not WITHOUT_KEY[<uint8_t>detail]:
+        elif kind == NOTICE_CHANGE and not WITHOUT_KEY[<uint8_t>detail] and not self.is_swapping:
             if self.modes and detail != EVENT_NEW:
                 track_change(self, conn, key)
-            if detail in <set>self.keyspace.events:
-                deliver_event(self, detail, (<tuple>notice)[3], key)
-        elif kind != NOTICE_OPERATION or not track_operation(self, conn, detail, data):
-            self.leave_to(self.hub._take, notice)
+            if self.events and detail in self.events:
+                deliver_event(self, detail, database, key)
+        else:
+            return kind == NOTICE_OPERATION and track_operation(self, conn, detail, data)
+        return True
+
+    cdef int look(self) except -1:
+        self.left = self.most - <int64_t>self.outlets.work - <int64_t>self.patterns.work
+        self.is_delivering, self.is_swapping = self.under_way, self.modes and self.tracking._is_swapping
+        self.events, self.letters = self.keyspace.events, self.keyspace._letters
         return 0
 
     cdef int leave_to(self, method, arguments) except -1:
@@ -116,8 +141,8 @@ cdef class CompiledHub:
         cdef int64_t most = self.most
         self.settle()
         method(*arguments)
-        self.most, self.left = most, most - <int64_t>(self.outlets.work + self.patterns.work)
-        return 0
+        self.most = most
+        return self.look()
 
     cdef int settle(self) except -1:
         self.outlets.work += self.work

@@ -4,6 +4,7 @@ cdef enum:
     FRAMING_BYTES = 64  # of a message, at most
 
 cdef int64_t SUBSCRIPTION_BYTES = channels.SUBSCRIPTION_BYTES
+cdef list NO_PATTERNS = []
 cdef list EVENT_TEXTS = keyspace._NAMES
 
 
@@ -12,19 +13,19 @@ cdef int deliver(CompiledHub hub, bytes channel, bytes message, int kind) except
     cdef dict by_pattern = <dict>hub.receivers[PATTERN]
     cdef int64_t left = hub.left - hub.work - hub.matched, matched = 0
     cdef int64_t each = PUSH_WORK + FRAMING_BYTES + len(channel) + len(message)
-    cdef list found = []
-    receivers = (<dict>hub.receivers[kind]).get(channel, ())
+    cdef list found = NO_PATTERNS
+    cdef dict receivers = (<dict>hub.receivers[kind]).get(channel)
     if kind == CHANNEL and by_pattern:
         found = matching(hub, channel, by_pattern, left, &matched)
-    left -= matched + each * len(receivers)
-    for text in found or ():
+    left -= matched + each * (0 if receivers is None else len(receivers))
+    for text in NO_PATTERNS if found is None else found:
         left -= (each + len(text)) * len(by_pattern[text])
-    if found is None or left <= 0 or len(message) > GATHERED_BYTES_MAX or hub.under_way:
+    if found is None or left <= 0 or len(message) > GATHERED_BYTES_MAX or hub.is_delivering:
         return hub.leave_to(hub.channels.deliver, (channel, message, kind))
     hub.matched += matched
-    if receivers:
+    if receivers is not None:
         push_begin(hub, 3, <const char *>b"message" if kind == CHANNEL else <const char *>b"smessage")
-        push_to_all(hub, <dict>receivers, channel, message)
+        push_to_all(hub, receivers, channel, message)
     for text in found:
         push_begin(hub, 4, b"pmessage")
         push_add(hub, <bytes>text)
@@ -42,11 +43,10 @@ cdef int push_to_all(CompiledHub hub, dict receivers, bytes channel, bytes messa
 
 cdef int deliver_event(CompiledHub hub, int event, int database, bytes key) except -1:
     # `Keyspace.on_change`.
-    cdef str letters = hub.keyspace._letters
     cdef bytes name = <bytes>EVENT_TEXTS[event]
-    if <Py_UCS4>"K" in letters:
+    if <Py_UCS4>"K" in hub.letters:
         deliver(hub, event_channel(&hub.text, b"__keyspace@", database, key), name, CHANNEL)
-    if <Py_UCS4>"E" in letters:
+    if <Py_UCS4>"E" in hub.letters:
         deliver(hub, event_channel(&hub.text, b"__keyevent@", database, name), key, CHANNEL)
     return 0
 
@@ -65,7 +65,7 @@ cdef bytes change_subscription(CompiledHub hub, conn, int resp, bytes name, bint
     # `Channels.subscribe` or `unsubscribe`.
     cdef int64_t more = 1 if is_new else -1, before, after, count, shown
     cdef tuple names
-    if hub.under_way or hub.hub._notices or hub.replica.has_notices():
+    if hub.under_way or hub.notices or hub.replica.has_notices():
         hub.hub.poll()
     listener = hub.listeners.get(conn) or hub.outlets.of(conn, resp)
     names, before = listener.names, hub.channels._bytes

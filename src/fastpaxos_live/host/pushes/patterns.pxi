@@ -23,7 +23,7 @@ cdef list matching(CompiledHub hub, bytes channel, dict wanted, int64_t most, in
     # that reaches `most`, or if `Patterns` has not read one of them yet.
     cdef const char *name = channel
     cdef Py_ssize_t size = len(channel), first, last
-    cdef dict firsts = <dict>hub.patterns._lengths, lasts
+    cdef dict firsts = hub.pattern_lengths, lasts
     cdef list found = []
     work[0] += LOOKUP_WORK * len(firsts)
     for first in firsts:

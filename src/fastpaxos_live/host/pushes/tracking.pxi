@@ -9,12 +9,11 @@ cdef inline dict readers_of(CompiledHub hub, bytes key):
     return None if readers == NULL else <dict>readers
 
 
-cdef int track_change(CompiledHub hub, conn, bytes key) except -1:
+cdef int track_change(CompiledHub hub, uint32_t conn, bytes key) except -1:
     # `Tracking.on_change`, of an event with a key.
-    cdef dict readers = readers_of(hub, key), lengths = <dict>hub.tracking._lengths
+    cdef dict readers = readers_of(hub, key), lengths = hub.prefix_lengths
     cdef Py_ssize_t length
-    hub.tracking._is_swapping = False
-    if <uint32_t>conn != NOBODY_ID:
+    if conn != NOBODY_ID:
         (<list>hub.tracking._own).append(key)
     if readers is not None:
         invalidate(hub, conn, key, readers)
@@ -54,7 +53,9 @@ cdef bint track_operation(CompiledHub hub, conn, int caching, bytes operation) e
     cdef const char *at = op + OP_BYTES
     cdef uint32_t count, _
     cdef Item item
-    if not operation or not PARTS[db_op_code(op)] or SCRIPTS[db_op_code(op)] or db_op_count(op) > tracking.READ_KEYS_MAX:
+    if not operation or not PARTS[db_op_code(op)] or SCRIPTS[db_op_code(op)]:
+        return False
+    if db_op_count(op) > tracking.READ_KEYS_MAX:
         return False
     hub.tracking._own, hub.tracking._untold = [], []
     listener = hub.listeners.get(conn)
@@ -85,5 +86,5 @@ cdef inline int remember(CompiledHub hub, listener, bytes key) except -1:
 
 
 cdef bint is_too_large(CompiledHub hub) except -1:
-    cdef int64_t keys = len(hub.table), readers = hub.tracking.readers, key_bytes = hub.tracking._key_bytes
-    return 0 < hub.tracking.keys_max < keys or key_bytes + KEY_BYTES * keys + READER_BYTES * readers > tracking.BYTES_MAX
+    cdef int64_t keys = len(hub.table), readers = hub.tracking.readers, size = hub.tracking._key_bytes
+    return 0 < hub.tracking.keys_max < keys or size + KEY_BYTES * keys + READER_BYTES * readers > tracking.BYTES_MAX

@@ -9,7 +9,7 @@ from collections.abc import Callable
 
 from ...codec.ops import op_code, op_counts, op_decode, op_has, op_places, op_size
 from ...spec.errors import ERR_OVERSHOOT
-from ...spec.limits import BATCH_REPLIES_MAX, HOOKED_BYTES_MAX
+from ...spec.limits import BATCH_REPLIES_MAX, HOOKED_BYTES_MAX, READ_MARKED_BYTES_MAX
 from ...spec.operations import COST_MAX, ON_HISTORY, OP_SCRIPT, PARTS, SCRIPTS
 from ..commands.request import NOTHING
 from ..log.paxos import PaxosLog
@@ -178,10 +178,11 @@ class Scripts:
         batch.force = True  # also without writes: that the batch is chosen proves that the script saw the last state
         batch.reply_bytes += len(reply)
         client.hooked_bytes += len(reply)
-        if writes and client.peer and client.stream._number:
-            if op_code(data, 0) in PARTS and op_code(data, 0) not in SCRIPTS:
+        if client.peer and client.stream._number:
+            if writes and op_code(data, 0) in PARTS and op_code(data, 0) not in SCRIPTS:
                 mark_write(batch, client, first)  # the origin can make its reply, however long that is
-            else:
+            # Without a mark, a script that only read gets an error there if the master dies after a later write.
+            elif writes or batch.count and len(reply) <= READ_MARKED_BYTES_MAX:
                 mark_script(batch, client, first, reply)
         batch.hook(SCRIPT_HOOK, client, client.command, len(writes).to_bytes(4, "little") + reply)
         return True

@@ -21,7 +21,7 @@ class Interpreter:
     steps_max: int  # of the next run
     deadline: float  # by the clock; the owner sets it to 0 for a new budget
     is_overdue: Callable[[], bool] | None  # asked in place of the clock
-    direct: object  # see direct.pxi
+    direct: object  # see core/replica/direct.pyx
 
     def __init__(
         self,

@@ -24,7 +24,7 @@ cdef extern from "string.h" nogil:
     void *memmem(const void *, size_t, const void *, size_t)
 
 include "../../core/base/text.pyx"
-include "direct.pxi"
+include "../../core/replica/direct.pyx"
 include "../../core/codec/shortest.pyx"
 include "api.pxi"
 include "budget.pxi"

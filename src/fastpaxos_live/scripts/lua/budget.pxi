@@ -25,6 +25,20 @@ cdef enum:
     SLOT_BYTES = 16  # of a slot of that stack
     SPARE_BYTES_MAX = 8192  # twice the slots that a function can have
     OUTPUT_KEPT_BYTES = 64 << 10  # between two runs
+    SMALL_BYTES_MAX = 256  # of a block that is kept for the next one of its class
+    CLASS_BYTES = 16  # by which the sizes of two classes differ
+    CLASSES = SMALL_BYTES_MAX // CLASS_BYTES + 1
+    UNUSED_MAX = 4096  # such blocks that are kept
+
+cdef extern from *:
+    """
+    #ifdef __SANITIZE_ADDRESS__
+    #define SANITIZING 1
+    #else
+    #define SANITIZING 0
+    #endif
+    """
+    const bint SANITIZING
 
 cdef struct Block:
     Block *before  # in the ring of all blocks
@@ -65,6 +79,8 @@ cdef struct Sandbox:
     size_t memory_max  # their limit
     size_t memory_kept  # after the last full collection
     Block blocks  # the head of their ring
+    void *unused[CLASSES]  # by class: a list of the small blocks that Lua has freed
+    size_t unused_count  # in all of them. They stay in the ring
     char *output  # a stack of the texts that C functions are building; at the end, the result of the run
     size_t size  # bytes in it
     size_t room  # bytes of its block
@@ -167,6 +183,27 @@ cdef inline size_t block_bytes(size_t size) noexcept nogil:
     return sizeof(Block) + size + spare + (size > SHORT_BYTES_MAX)
 
 
+cdef inline size_t class_of(size_t size) noexcept nogil:
+    # glibc has these classes itself, so they take no more memory.
+    return (size + CLASS_BYTES - 1 - sizeof(void *)) // CLASS_BYTES
+
+
+cdef inline bint keep_unused(Sandbox *box, void *freed, size_t size) noexcept nogil:
+    # Lua's collector frees many blocks at once, which overflows the allocator's own caches.
+    if size > SMALL_BYTES_MAX or box.unused_count == UNUSED_MAX or SANITIZING:
+        return False
+    (<void **>freed)[0], box.unused[class_of(size)] = box.unused[class_of(size)], freed
+    box.unused_count += 1
+    return True
+
+
+cdef inline void *take_unused(Sandbox *box, size_t size) noexcept nogil:
+    cdef void *taken = box.unused[class_of(size)]
+    box.unused[class_of(size)] = (<void **>taken)[0]
+    box.unused_count -= 1
+    return taken
+
+
 cdef void *allocate(void *sandbox, void *old, size_t old_size, size_t size) noexcept nogil:
     cdef Sandbox *box = <Sandbox *>sandbox
     cdef Block *block = <Block *>old - 1 if old != NULL else NULL
@@ -175,7 +212,7 @@ cdef void *allocate(void *sandbox, void *old, size_t old_size, size_t size) noex
     if old != NULL and old_size > SHORT_BYTES_MAX and string_flag(block, old_size)[0]:
         box.long_bytes -= old_size
     if size == 0:
-        if block != NULL:
+        if block != NULL and not keep_unused(box, old, old_size):
             block.before.after, block.after.before = block.after, block.before
             free(block)
         box.memory = others
@@ -183,14 +220,19 @@ cdef void *allocate(void *sandbox, void *old, size_t old_size, size_t size) noex
     if size > box.memory_max or others + block_bytes(size) > box.memory_max:
         escape(box, MEMORY)
     charge(box, BLOCK_STEPS + size // STEP_BYTES)
-    block = <Block *>realloc(block, block_bytes(size))
+    box.memory = others + block_bytes(size)
+    if size > SMALL_BYTES_MAX:
+        block = <Block *>realloc(block, block_bytes(size))
+    elif old == NULL and box.unused[class_of(size)] != NULL:
+        return take_unused(box, size)
+    else:
+        block = <Block *>realloc(block, sizeof(Block) + class_of(size) * CLASS_BYTES + sizeof(void *))
     if block == NULL:
         escape(box, MEMORY)
     if old == NULL:
         block.before, block.after = &box.blocks, box.blocks.after
     block.before.after = block
     block.after.before = block
-    box.memory = others + block_bytes(size)
     if size > SHORT_BYTES_MAX:
         string_flag(block, size)[0] = False
         if old == NULL:

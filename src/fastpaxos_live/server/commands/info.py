@@ -200,6 +200,20 @@ class Section:
 
     def __init__(self, title: str, *fields: Field) -> None:
         self.title, self.fields = title, fields
+        self._plans: dict[bool, list[tuple[str, str, Callable[[View], object]]]] = {}  # at the master, and elsewhere
+
+    def text(self, view: View) -> str:
+        """Return its lines. Libraries ask for them with each new connection."""
+        if (plan := self._plans.get(view.is_master)) is None:
+            shown = [field for field in self.fields if not (field.is_of_follower and view.is_master)]
+            plan = self._plans[view.is_master] = [(field.name, field.alias, field.value) for field in shown]
+        lines = [f"# {self.title}\r\n"]
+        for name, alias, value_in in plan:
+            if isinstance(value := value_in(view), dict):
+                lines += [f"{key}:{one}\r\n" for key, one in value.items()]
+            elif value is not None:
+                lines.append(f"{name}:{value}\r\n{alias}:{value}\r\n" if alias else f"{name}:{value}\r\n")
+        return "".join(lines)
 
     def __call__(self, view: View) -> Fields:
         values: Fields = {}
@@ -319,10 +333,10 @@ def command_calls(view: View) -> dict[str, list[int]]:
     names = {name for name in (*counts["calls"], *counts["rejected"], *counts["failed"]) if name} - CONTAINERS
     lines = dict.fromkeys(names, (counts["calls"], counts["rejected"], counts["failed"]))
     lines |= dict.fromkeys(answered, (python.calls, python.rejected_calls, python.failed_calls))
-    for name in answered & {"time", "wait", "waitaof"}:
+    for name in answered & {"ping", "time", "wait", "waitaof"}:
         lines[name] = (
             Counter(counts["calls"]) - python.rejected_calls, Counter(counts["rejected"]) + python.rejected_calls,
-            python.failed_calls)
+            Counter(counts["failed"]) + python.failed_calls)
     if "debug" in lines:
         lines["debug"] = counts["calls"], counts["rejected"], python.failed_calls + Counter(counts["failed"])
     return {name: [count.get(name, 0) for count in lines[name]] for name in sorted(lines)}
@@ -803,7 +817,5 @@ def info_text(view: View, sections: list[str]) -> str:
     parts = []
     for name, section in SECTIONS.items():
         if name in wanted:
-            lines = [f"# {section.title}"]
-            lines += [f"{key}:{value}" for key, value in section(view).items()]
-            parts.append("".join(line + "\r\n" for line in lines))
+            parts.append(section.text(view))
     return "\r\n".join(parts)

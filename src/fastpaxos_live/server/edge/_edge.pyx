@@ -546,6 +546,8 @@ cdef int edge_rounds(Edge self, bint forced, bint *again) noexcept nogil:
         error = edge_round(self, count, again)
         if error or now >= until or self.yields:
             break
+        if count == 1 and self.events[0].data.u64 >> 32 == TAG_TIMER:   # an idle replica would wake up twice
+            break
         if replica_has_parts(self.state):   # the log buffers only a few snapshot frames
             break
     profile_leave(&self.profiled)

@@ -1,0 +1,32 @@
+"""The calls that the compiled edge answers itself have the replies and effects of those that Python answers."""
+
+import re
+from contextlib import closing
+
+from tests.compat.redis_server.witness import Redis
+from tests.kit.pipelines import encoded
+
+from fastpaxos_live.testing import Cell
+
+LINES = f"""
+    CONFIG RESETSTAT; hello 3; CLIENT SETNAME a; client setinfo LIB-NAME b; CLIENT SETINFO lib-ver 1; CLIENT INFO
+    CLIENT SETNAME 'a b'; CLIENT SETNAME {"x" * 129}; CLIENT SETNAME é; CLIENT SETINFO other 1; HELLO 4; CLIENT GETNAME
+    CLIENT SETNAME ''; HELLO 2; CLIENT INFO; PING; SUBSCRIBE a; SUBSCRIBE a; PSUBSCRIBE p; subscribe ''; PING; PING x
+    CLIENT SETNAME c; HELLO 3; TIME; UNSUBSCRIBE none; UNSUBSCRIBE a; PUNSUBSCRIBE p; GET k; UNSUBSCRIBE ''; GET k
+    HELLO 3; SUBSCRIBE a; PUBSUB NUMSUB a; CLIENT INFO; UNSUBSCRIBE a; PUBLISH a m; MULTI; SUBSCRIBE a; EXEC; WAIT 0 0
+    WAIT x 0; WAITAOF 2 0 0; ACL SETUSER u on nopass +@all -client -time -wait; AUTH u p; SUBSCRIBE a
+    CLIENT SETNAME d; TIME; WAIT 0 0; INFO commandstats
+""".strip().replace("\n", ";").split(";")
+VARYING = re.compile(rb"\b(id|l?addr|age|idle|usec\w*|qbuf\S*?|\w+-mem|rb.|obl|omem)=[^\s,]*|id\r\n:\d+|^[$=]\d+")
+
+
+def test_both_edges(tmp_path):
+    replies = []
+    for core in ("cython", "python"):
+        with Cell(tmp_path / core, 1, core) as cell, closing(Redis(cell.ports[cell.wait_ready()])) as link:
+            link.send(encoded(LINES))
+            replies.append([(line, VARYING.sub(b"", link.reply())) for line in LINES])
+    assert replies[0] == replies[1]
+    assert all(reply.startswith(b"-NOPERM") for _, reply in replies[0][-5:-1])
+    for counted in (b"ping:calls=3,,,rejected_calls=0", b"wait:calls=2,,,rejected_calls=1,failed_calls=1"):
+        assert b"cmdstat_" + counted in replies[0][-1][1]
