@@ -193,17 +193,15 @@ MUTANTS = (
     ),
     Mutant(
         "forward the requests of all clients as of the newer protocol", "reference/replica/forward",
-        "flags=resp | client.database << 4", "flags=resp | 1 | client.database << 4", "open_loop",
+        "flags=resp | stream.database << 4", "flags=resp | 1 | stream.database << 4", "open_loop",
     ),
     Mutant(
         "forward the requests of all clients for database 0", "reference/replica/forward",
-        "flags=resp | client.database << 4", "flags=resp", "open_loop",
+        "flags=resp | stream.database << 4", "flags=resp", "open_loop",
     ),
     Mutant(
-        "choose a database before earlier requests have left", "reference/replica/requests",
-        "        if not self.replies.reply(client, OK if",
-        "        client.database = client.data[0] if client.kind == SELECT else client.database\n"
-        "        if not self.replies.reply(client, OK if",
+        "an echo leaves the master in the database before it", "reference/replica/echoes",
+        'client.command, client.database = "", args[1][0]', 'client.command = ""',
         "open_loop",
     ),
     Mutant(

@@ -38,14 +38,14 @@ MISTAKES = {
         "reference/replica/requests", "self.admission.batches.opened <= client.stream._number and", "True and",
         resuming.test_a_master_that_is_elected_again_does_not_run_an_old_stream),
     "every unmarked write is sent again": (
-        "reference/replica/marks", "        _, read, kind = stream._kept[0]\n",
-        "        _, read, kind = stream._kept[0]\n"
+        "reference/replica/marks", "        _, read, kind, _ = stream._kept[0]\n",
+        "        _, read, kind, _ = stream._kept[0]\n"
         "        if not read:\n"
         "            stream._keep(stream._kept[0])\n"
         "            stream.unanswered += 1\n",
         lambda core: resuming.test_a_refused_write_is_not_done_after_a_later_one(resuming.Failover(core).begin())),
     "PUBLISH is a read": (
-        RESUMING, "kept.read and op_has(kept.read, PUBLISHES)", "False",
+        RESUMING, "op_has(kept.read, PUBLISHES)", "False",
         lambda core: resuming.test_what_the_log_does_not_show_stays_unknown(core, [b"PUBLISH news 1"], b"")),
     "a stream goes on after a part of a reply": (
         RESUMING, " and not has_part)", ")", resuming.test_nothing_follows_a_part_of_a_reply),

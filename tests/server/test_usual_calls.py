@@ -1,12 +1,11 @@
 """The calls that the compiled edge answers itself have the replies and effects of those that Python answers."""
 
 import re
-from contextlib import closing
 
-from tests.compat.redis_server.witness import Redis
+from tests.compat.redis_server.witness import split
 from tests.kit.pipelines import encoded
 
-from fastpaxos_live.testing import Cell
+from fastpaxos_live.testing import Cell, Connection
 
 LINES = f"""
     CONFIG RESETSTAT; hello 3; CLIENT SETNAME a; client setinfo LIB-NAME b; CLIENT SETINFO lib-ver 1; CLIENT INFO
@@ -23,10 +22,12 @@ VARYING = re.compile(rb"\b(id|l?addr|age|idle|usec\w*|qbuf\S*?|\w+-mem|rb.|obl|o
 def test_both_edges(tmp_path):
     replies = []
     for core in ("cython", "python"):
-        with Cell(tmp_path / core, 1, core) as cell, closing(Redis(cell.ports[cell.wait_ready()])) as link:
-            link.send(encoded(LINES))
-            replies.append([(line, VARYING.sub(b"", link.reply())) for line in LINES])
+        with Cell(tmp_path / core, 1, core) as cell, Connection(cell.ports[cell.wait_ready()]) as link:
+            link.send(encoded([*LINES, "QUIT"]))
+            data = b"".join(iter(lambda: link.socket.recv(1 << 16), b""))
+            *each, _ = split(data.replace(b"\n>3\r\n", b"\n*4\r\n+push\r\n"))
+            replies.append([(line, VARYING.sub(b"", reply)) for line, reply in zip(LINES, each, strict=True)])
     assert replies[0] == replies[1]
-    assert all(reply.startswith(b"-NOPERM") for _, reply in replies[0][-5:-1])
+    assert [reply[:7] for _, reply in replies[0][-5:-1]] == [b"-NOPERM"] * 4
     for counted in (b"ping:calls=3,,,rejected_calls=0", b"wait:calls=2,,,rejected_calls=1,failed_calls=1"):
         assert b"cmdstat_" + counted in replies[0][-1][1]
