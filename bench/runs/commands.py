@@ -189,10 +189,11 @@ def _draw(rows: Sequence[dict[str, Any]], redis: str, out: Path) -> list[str]:
     out.mkdir(parents=True, exist_ok=True)
     axis, worst = Axis(f"processor time, as a multiple of {redis}'s", log=True), rows[::-1][:DRAWN]
     curves = [
-        Series("cell of one", range(len(rows)), [row["ratio"] for row in rows]), Series("Redis", [0, len(rows)], [1, 1])
+        Series("cell of one", range(len(rows)), [row["ratio"] for row in rows]),
+        Series("Redis", [0, len(rows) - 1], [1, 1]),
     ]
     figures = (
-        Lines("commands", "All commands and shapes; lower is better", curves, Axis("rows, the cheapest first"), axis),
+        Lines("commands", "The measured commands and shapes; lower is better", curves, Axis("rows, the cheapest first"), axis),
         Dots("commands-costliest", "The costliest commands and shapes", [row["name"] for row in worst],
              {"cell of one": [row["ratio"] for row in worst], "Redis": [1] * len(worst)}, axis),
     )  # fmt: skip

@@ -965,7 +965,7 @@ class ReplicaDriver(LogInterface, ReplicaTools, _ReplicaCluster, Protocol):
         """
 
     def answer_locally(self, wall_ns: Callable[[], int], syncs: bool) -> None:
-        """Let the core answer TIME, WAIT and WAITAOF, except with unusual arguments or after MULTI.
+        """Let the core answer TIME, WAIT and WAITAOF, except with unusual arguments.
 
         `wall_ns` is the clock of TIME. `syncs`: the replicas sync each write before they acknowledge it.
         """

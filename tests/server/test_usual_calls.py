@@ -1,11 +1,12 @@
 """The calls that the compiled edge answers itself have the replies and effects of those that Python answers."""
 
 import re
+from urllib.request import urlopen
 
 from tests.compat.redis_server.witness import split
 from tests.kit.pipelines import encoded
 
-from fastpaxos_live.testing import Cell, Connection
+from fastpaxos_live.testing import HOST, Cell, Connection
 
 LINES = f"""
     CONFIG RESETSTAT; hello 3; CLIENT SETNAME a; client setinfo LIB-NAME b; CLIENT SETINFO lib-ver 1; CLIENT INFO
@@ -31,3 +32,16 @@ def test_both_edges(tmp_path):
     assert [reply[:7] for _, reply in replies[0][-5:-1]] == [b"-NOPERM"] * 4
     for counted in (b"ping:calls=3,,,rejected_calls=0", b"wait:calls=2,,,rejected_calls=1,failed_calls=1"):
         assert b"cmdstat_" + counted in replies[0][-1][1]
+
+
+def test_only_these_calls_of_one_connection_share_a_turn(tmp_path):
+    with Cell(tmp_path, 1) as cell, Connection(cell.ports[cell.wait_ready()]) as link:
+
+        def rounds_after(lines):
+            link.send(encoded(lines))
+            assert not any(link.reply().startswith(b"-") for _ in lines)
+            with urlopen(f"http://{HOST}:{cell.admin_ports[1]}/profile") as page:
+                return int(re.search(rb'"rounds": ?(\d+)', page.read())[1])
+
+        first, second, third = map(rounds_after, ([], ["CLIENT SETNAME a"] * 1000, ["CLIENT ID"] * 1000))
+    assert second - first < 1000 <= third - second

@@ -10,6 +10,7 @@ from tests.kit.hand import CLIENT, Cell
 
 from fastpaxos_live.spec.formats import STREAM_DATA, STREAM_REPLIES
 from fastpaxos_live.spec.levels import LEVEL_ECHOES
+from fastpaxos_live.spec.limits import PAUSE_ALL, PAUSE_NONE
 
 ENTRIES_MAX = 4
 END = b"$3\r\nend\r\n"
@@ -52,7 +53,7 @@ def as_script(lines):
 
 @pytest.mark.parametrize("number", range(3))
 def test_a_generated_pipeline(cell, me, fresh_seed, number):
-    lines = pipelines.generated(fresh_seed + number, 120, (*pipelines.ALL, "WAIT 1 0", "WAITAOF 1 1 0"))
+    lines = pipelines.generated(fresh_seed + number, 120, (*pipelines.ALL, "WAIT 1 0", "MULTI; WAITAOF 1 1 0; EXEC"))
     replies, entries = together(cell, me, lines)
     assert replies == one_by_one(lines)
     assert entries <= ENTRIES_MAX
@@ -139,6 +140,25 @@ def test_time_at_the_master_comes_after_the_write_before_it(cell):
     cell.held, synced = set(), cell.now_us
     *_, seconds, _, micros = together(cell, master, [])[0].split()
     assert 1_000_000 * int(seconds) + int(micros) >= synced
+
+
+def test_time_is_read_after_a_pause(cell, me):
+    cell.replicas[me].pause_clients(PAUSE_ALL)
+    cell.feed_client(me, b"TIME")
+    cell.run(20_000)
+    cell.replicas[me].pause_clients(PAUSE_NONE)
+    ended = cell.now_us
+    *_, seconds, _, micros = together(cell, me, [])[0].split()
+    assert 1_000_000 * int(seconds) + int(micros) >= ended
+
+
+def test_a_long_member_does_not_change_the_order_of_a_set(cell):
+    master = cell.master()
+    members = [b"x" * 400_000, *(b"%d" % number for number in range(200))]
+    cell.replicas[master].feed_client(CLIENT, pipelines.request(b"SADD", b"s", *members))
+    together(cell, master, [])
+    first, _ = together(cell, master, [line := "SORT_RO s BY nosort LIMIT 0 1"])
+    assert together(cell, master, ["SET a 1", *[line] * 5])[0] == b"+OK\r\n" + first * 5
 
 
 def test_a_script_sees_the_versions_of_the_writes_before_it(cell, me):

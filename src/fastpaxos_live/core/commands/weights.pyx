@@ -166,6 +166,8 @@ cdef bint db_has_long_outlier(Databases *all, const char *op) noexcept nogil:
     cdef Weight visited
     if not VISITS[db_op_code(op)] or not ON_MEMBERS[db_op_code(op)]:
         return False
+    if REVISITS[db_op_code(op)]:   # on the copies, SORT has the order for scripts
+        return False
     db_weigh_keys(all, op, 0, db_op_count(op), &NO_GROWTHS, &sum)
     if sum.weight.longest <= OUTLIER_BYTES:
         return False

@@ -13,7 +13,7 @@ cdef void local_answer(ReplicaState *replica, Client *c) noexcept nogil:
     cdef bint syncs = replica.local.syncs
     cdef const RespName *name
     debug_expect(c.request.kind == RESP_CALL and not request_size(c), b"only a call without a reply gets one here")
-    if replica.local.clock == NULL or not c.request.command or c.peer or c.transaction != TRANSACTION_OUTSIDE:
+    if replica.local.clock == NULL or not c.request.command or c.peer:
         return
     name = &resp_commands[c.request.command - 1].name
     if resp_is(name, b"TIME") and c.parser.argc == 1:
@@ -41,9 +41,20 @@ cdef bint local_has_numbers(const Client *c, int64_t first_max) noexcept nogil:
     return True
 
 
+cdef inline bint local_is_time(const ReplicaState *replica, uint16_t command, const char *reply) noexcept nogil:
+    return 0 < command == replica.local.time_row and reply[0] == c'*'
+
+
+cdef void local_renew(ReplicaState *replica, Client *c) noexcept nogil:
+    # The client's request has waited. If it is TIME, read that again.
+    if c.request.kind == RESP_REPLY and local_is_time(replica, c.request.command, request_op(c)):
+        buf_clear(&c.request.data)
+        local_reply_time(replica, &c.request.data)
+
+
 cdef inline void local_run_hook(ReplicaState *replica, const Hook *hook, const char *reply) noexcept nogil:
     # Write the reply of a LITERAL_HOOK. TIME is read again, since it comes after the writes before it.
-    if reply[0] == c'*' and 0 < hook.command == replica.local.time_row:
+    if local_is_time(replica, hook.command, reply):
         local_reply_time(replica, client_begin_reply(hook.client))
     else:
         client_write(hook.client, reply, hook.size)

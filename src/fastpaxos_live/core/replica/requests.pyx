@@ -34,7 +34,9 @@ cdef void replica_run(ReplicaState *replica, Client *c) noexcept nogil:
             break
         client_look_ahead(c, &replica.dbs, &ahead)
         fresh = c.request.kind == RESP_NOTHING
-        if fresh and not replica_parse(replica, c):
+        if not fresh:
+            local_renew(replica, c)
+        elif not replica_parse(replica, c):
             break
         replied = buf_size(&c.output)
         if not request_execute(replica, c):

@@ -65,7 +65,9 @@ cdef bytes change_subscription(CompiledHub hub, conn, int resp, bytes name, bint
     # `Channels.subscribe` or `unsubscribe`.
     cdef int64_t more = 1 if is_new else -1, before, after, count, shown
     cdef tuple names
-    if hub.under_way or hub.notices or hub.replica.has_notices():
+    if hub.under_way or hub.notices:   # a step for each request of a pipeline would take too long
+        return None
+    if hub.replica.has_notices():
         hub.hub.poll()
     listener = hub.listeners.get(conn) or hub.outlets.of(conn, resp)
     names, before = listener.names, hub.channels._bytes

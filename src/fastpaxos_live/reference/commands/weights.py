@@ -142,6 +142,8 @@ def has_long_outlier(all: Databases, operation: bytes) -> bool:
     opcode, _, _, items = op_decode(operation, 0)
     if opcode not in spec.VISITS or opcode not in spec.ON_MEMBERS:
         return False
+    if opcode in spec.REVISITS:  # on the copies, SORT has the order for scripts
+        return False
     keys = [key for key, _ in items]
     members, size, longest = _weigh(all, operation, keys, ()).weight
     if longest <= OUTLIER_BYTES:

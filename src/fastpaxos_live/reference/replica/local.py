@@ -9,7 +9,6 @@ from collections.abc import Callable
 from ...codec.integer import parse_integer
 from ...codec.reply import array, bulk, integer
 from ...spec.limits import WAITED_MAX
-from . import connection as machine
 from .client import Client
 
 
@@ -31,7 +30,7 @@ class Local:
 
     def answer(self, client: Client, quorum: int) -> None:
         """Replace the call that was just encoded by its reply, if it is one of these."""
-        if self.clock is None or client.peer or client.transaction != machine.TRANSACTION_OUTSIDE:
+        if self.clock is None or client.peer:
             return
         command, args = client.command, client.parser.args
         if command == "time" and len(args) == 1:
@@ -42,5 +41,5 @@ class Local:
             client.answer(array([integer(self.syncs), integer(quorum - 1 if self.syncs else 0)]))
 
     def renewed(self, command: str, reply: bytes) -> bytes:
-        """Return the reply of a LITERAL_HOOK. TIME is read again, since it comes after the writes before it."""
+        """Return a reply that has waited, as for the writes before it. TIME is read again."""
         return time_reply(self.clock() // 1000) if self.clock and command == "time" and reply[:1] == b"*" else reply

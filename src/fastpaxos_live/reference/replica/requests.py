@@ -97,6 +97,8 @@ class Requests:
             fresh = client.kind == NOTHING
             if fresh and not self._parse(client):
                 break
+            if not fresh and client.kind == REPLY:
+                client.data = self.replies.local.renewed(client.command, client.data)
             replied = len(client.output)
             if not self._execute(client):
                 if fresh:

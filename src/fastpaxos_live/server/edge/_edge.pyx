@@ -477,9 +477,9 @@ cdef class Edge:
                     conn, arguments = (<tuple>call)[0], (<tuple>call)[1]
                     if self.usual is not None and (usual := self.usual.answer(conn, arguments)) is not None:
                         self.replica.answer(conn, usual)
+                        replica_client_go_on(self.state, conn)   # not after the others, which may each take long
                     elif (reply := self.hooks.handle_call(conn, arguments)) is not None:
                         self.replica.answer(conn, *reply)
-                    replica_client_go_on(self.state, conn)
             if self.usual is not None:
                 self.usual.finish()
         except Exception as error:
