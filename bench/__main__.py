@@ -252,8 +252,8 @@ def reads(as_json: AsJson = False, out: Out = OUT, rounds: Rounds = None, second
     _run(lambda console: reads_run.run(rounds or 3, seconds or 0.7, console), reads_run.show, as_json, out, REDIS[:1])
 
 
-@app.command()
-def commands(
+@app.command("commands")
+def every_command(
     words: Annotated[list[str] | None, typer.Argument(help="Only rows with such a word: HSET, script.")] = None,
     as_json: AsJson = False,
     out: Out = OUT,

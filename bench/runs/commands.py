@@ -193,7 +193,8 @@ def _draw(rows: Sequence[dict[str, Any]], redis: str, out: Path) -> list[str]:
         Series("Redis", [0, len(rows) - 1], [1, 1]),
     ]
     figures = (
-        Lines("commands", "The measured commands and shapes; lower is better", curves, Axis("rows, the cheapest first"), axis),
+        Lines("commands", "The measured commands and shapes; lower is better", curves,
+              Axis("rows, the cheapest first"), axis),
         Dots("commands-costliest", "The costliest commands and shapes", [row["name"] for row in worst],
              {"cell of one": [row["ratio"] for row in worst], "Redis": [1] * len(worst)}, axis),
     )  # fmt: skip
