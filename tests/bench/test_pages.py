@@ -88,5 +88,5 @@ def test_sizes_as_the_tables_print_them():
 def test_the_page_quotes_the_commands_that_make_its_tables():
     page = (ROOT / "docs/performance.md").read_text()
     quoted = {" ".join(line.split()) for line in re.findall(r"`fastpaxos-live\s+bench\s([^`]*)`", page)}
-    typed = {"cost --cells 3 --only core --loads SET:50x16,GET:50x16", "failover --fault FAULT --times N"}
+    typed = {"cost --cells 3 --only core --loads SET:50x16,GET:50x16", "failover --fault FAULT --times N", "commands"}
     assert quoted - typed <= {*docs.COMMANDS}

@@ -200,6 +200,10 @@ MUTANTS = (
         "flags=resp | stream.database << 4", "flags=resp", "open_loop",
     ),
     Mutant(
+        "choose a database before earlier requests have left", "reference/replica/forward",
+        "flags=resp | stream.database << 4", "flags=resp | client.database << 4", "open_loop",
+    ),
+    Mutant(
         "an echo leaves the master in the database before it", "reference/replica/echoes",
         'client.command, client.database = "", args[1][0]', 'client.command = ""',
         "open_loop",

@@ -198,10 +198,10 @@ def test_a_retry_in_a_session_is_not_tried_after_its_first_copy_has_run(core: st
 ], ids=["a script", "a trial"])  # fmt: skip
 def test_a_pipeline_of_refused_writes_does_not_keep_others_waiting(core: str, other: bytes) -> None:
     cell, master = roomy_cell(core)
-    cell.feed_client(master, *[b"SETRANGE s 5000000 x"] * 20)
+    cell.feed_client(master, *[b"SETRANGE s 5000000 x"] * 60)
     cell.replicas[master].feed_client(CLIENT + 1, other + b"\r\n")
-    cell.until(lambda: b"other" in cell.replies[master] and cell.replies[master].count(b"-OOM") == 20)
-    assert cell.replies[master].partition(b"other")[0].count(b"-OOM") < 10
+    cell.until(lambda: b"other" in cell.replies[master] and cell.replies[master].count(b"-OOM") == 60)
+    assert cell.replies[master].partition(b"other")[0].count(b"-OOM") < 15  # two batches
 
 
 PARTS = {

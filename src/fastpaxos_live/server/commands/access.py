@@ -69,7 +69,6 @@ def with_users_for(
 
 def log_in(context: Context, client: Client, login: int = spec.LOGIN_ANONYMOUS, name: bytes = DEFAULT) -> None:
     client.login, client.user = login, text(name).replace(" ", "-")
-    client.rename()
     with suppress(KeyError):  # it is gone, but `on_close` has not run yet
         context.replica.set_login(client.conn, login)
 

@@ -57,7 +57,6 @@ def _hello(context: Context, client: Client, args: Args) -> object:
     if is_stranger(context, client):
         raise CommandError(HELLO_NEEDS_AUTH)
     client.resp, client.name = resp, name
-    client.rename()
     context.update_core(client)
     is_standalone = context.cell.is_standalone
     return greeting(resp, client.id, is_standalone, is_standalone or context.replica.status()["role"] == "master")
@@ -125,7 +124,6 @@ def client_getname(context: Context, client: Client, args: Args) -> object:
 
 def client_setname(context: Context, client: Client, args: Args) -> object:
     client.name = parse_name(args[2], "Client names")
-    client.rename()
     return OK
 
 
@@ -138,7 +136,6 @@ def client_setinfo(context: Context, client: Client, args: Args) -> object:
             client.lib_version = parse_name(args[3], attribute)
         case _:
             raise CommandError(f"ERR Unrecognized option '{attribute}'")
-    client.rename()
     return OK
 
 
@@ -223,7 +220,6 @@ def _switch(client: Client, flag: str, word: bytes) -> object:
 def readonly(context: Context, client: Client, args: Args) -> object:
     # Every replica answers reads of this connection; one that is not the master forwards them.
     client.readonly = True
-    client.rename()
     context.ask_redirects(client)
     return OK
 
@@ -234,7 +230,6 @@ def asking(context: Context, client: Client, args: Args) -> object:
 
 def readwrite(context: Context, client: Client, args: Args) -> object:
     client.readonly = False
-    client.rename()
     context.ask_redirects(client)
     return OK
 

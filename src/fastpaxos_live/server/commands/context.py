@@ -82,7 +82,7 @@ class Client:
     sleep: Timer | None = None  # its reply is deferred until this fires
     muted: bool = False  # since CLIENT REPLY OFF
     ends: bool = False  # close it after its next reply
-    head: str = ""  # parts of `line`, which seldom change; without a head they are out of date
+    head: str = ""  # this and the next two are unused, and stay for the callers of earlier releases
     flags: str = ""
     tail: str = ""
     login: int = LOGIN_ANONYMOUS
@@ -92,22 +92,18 @@ class Client:
     _key: str = ""  # of the cluster, with which another cell has logged in
 
     def rename(self) -> None:
-        """Rebuild the cached parts of `line`. Call this when any field except `last` has changed."""
-        self.head = f"id={self.id} addr={self.address} laddr={self.local} fd=-1 name={self.name} age="
-        self.flags = f" flags={'r' if self.readonly else 'N'} db="
-        self.tail = (
-            f" user={self.user} redir=-1 resp={self.resp} lib-name={self.lib_name} lib-ver={self.lib_version}\n")
+        """Do nothing: `line` always shows the present fields."""
 
     def line(self, now: float, seen: tuple[str, int, int, int]) -> str:
         """Return the line of CLIENT LIST. It has all of Redis's fields, since client libraries expect them."""
         command, idle_us, database, queued = seen
-        if not self.head:
-            self.rename()
         if command == self.container:
             command = self.last
         line = (
-            f"{self.head}{int(now - self.since)} idle={idle_us // 1_000_000}{self.flags}{database}{MIDDLE}"
-            f"{command or 'NULL'}{self.tail}"
+            f"id={self.id} addr={self.address} laddr={self.local} fd=-1 name={self.name} age={int(now - self.since)} "
+            f"idle={idle_us // 1_000_000} flags={'r' if self.readonly else 'N'} db={database}{MIDDLE}"
+            f"{command or 'NULL'} user={self.user} redir=-1 resp={self.resp} lib-name={self.lib_name} "
+            f"lib-ver={self.lib_version}\n"
         )
         return line if queued < 0 else _with_transaction(line, queued)
 

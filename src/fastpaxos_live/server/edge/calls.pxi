@@ -71,7 +71,7 @@ cdef class UsualCalls:
         resp, is_master = int(version), is_standalone or replica_is_master(self.state)
         if (parts := self.greetings.get(key := (resp, is_standalone, is_master))) is None:
             parts = self.greetings[key] = encode(greeting(resp, -1, is_standalone, is_master), resp).split(b"-1")
-        client.resp, client.head = resp, ""
+        client.resp = resp
         self.context.replica.set_client(client.conn, resp, client.redirect, client.readonly)
         return (b"%d" % client.id).join(parts)
 
@@ -112,5 +112,4 @@ cdef bytes set_name(client, str field, bytes name):
         if not c' ' < byte <= c'~':
             return None
     setattr(client, field, name.decode("ascii"))
-    client.head = ""
     return OK
