@@ -23,10 +23,9 @@ The hot path, in the order in which a write takes it:
 All layers are one C unit, so that the compiler inlines across them. They are included lowest first.
 """
 from libc.stdint cimport int64_t, uint8_t, uint16_t, uint32_t, uint64_t
-from libc.stdio cimport fprintf, snprintf, stderr
-from libc.stdlib cimport abort, calloc, free, qsort, realloc
+from libc.stdio cimport snprintf
+from libc.stdlib cimport free, qsort
 from libc.string cimport memchr, memcmp, memcpy, memmove, memset, strlen
-from posix.mman cimport MADV_DONTNEED, MADV_HUGEPAGE, madvise
 
 include "core/base/all.pxi"
 include "core/codec/all.pxi"

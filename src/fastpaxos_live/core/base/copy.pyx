@@ -1,5 +1,7 @@
 # Copies of keys, values and frames, which benchmarks count.
 
+from libc.string cimport memmove
+
 cdef uint64_t bytes_copied = 0  # by all cores of the process; exact if they run in one thread
 
 

@@ -2,7 +2,8 @@
 # `debug_expect` is for checks that cost too much or run too often. Without FPL_DEBUG=1 it compiles to nothing, if its
 # condition has no side effects. Put loops and calls under `if DEBUGGING:`.
 
-from libc.stdlib cimport getenv
+from libc.stdio cimport fprintf, stderr
+from libc.stdlib cimport abort, getenv
 from libc.string cimport strcmp
 
 from libc.signal cimport SIGALRM, signal as set_signal_handler

@@ -1,5 +1,8 @@
 # Memory from the allocator, and pages back to the system. No other file of the core asks the allocator for memory.
 
+from libc.stdio cimport snprintf
+from libc.stdlib cimport calloc, realloc
+from posix.mman cimport MADV_DONTNEED, MADV_HUGEPAGE, madvise
 from posix.unistd cimport _SC_PAGESIZE, sysconf
 
 cdef extern from *:

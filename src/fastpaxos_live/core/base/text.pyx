@@ -1,5 +1,7 @@
 # Bytes that belong to something else.
 
+from libc.string cimport memcmp
+
 cdef struct Text:
     const char *at  # not terminated
     size_t size     # bytes

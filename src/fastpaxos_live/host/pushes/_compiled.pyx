@@ -10,10 +10,8 @@ from cpython.bytearray cimport PyByteArray_AS_STRING, PyByteArray_Resize
 from cpython.dict cimport PyDict_GetItem
 from cpython.object cimport PyObject
 from libc.stdint cimport int64_t, uint8_t, uint16_t, uint32_t, uint64_t
-from libc.stdio cimport fprintf, snprintf, stderr
-from libc.stdlib cimport abort, calloc, free, realloc
-from libc.string cimport memcmp, memcpy, memmove, memset, strlen
-from posix.mman cimport MADV_DONTNEED, MADV_HUGEPAGE, madvise
+from libc.stdlib cimport free
+from libc.string cimport memcpy, memset, strlen
 
 from ... import _api
 from . import audience, channels, keyspace, outlets, patterns, tracking

@@ -7,7 +7,7 @@ from libc.math cimport floor, isfinite, signbit
 from libc.setjmp cimport jmp_buf, longjmp, setjmp
 from libc.stdint cimport INT32_MAX, INT64_MIN, int32_t, int64_t, uint32_t, uint64_t
 from libc.stdio cimport snprintf
-from libc.stdlib cimport free, realloc, strtod, strtoll
+from libc.stdlib cimport free, realloc, strtod
 from libc.string cimport (
     memchr, memcmp, memcpy, strcasecmp, strchr, strcmp, strcspn, strlen, strncasecmp, strncmp, strpbrk,
 )
