@@ -6,11 +6,11 @@ import pytest
 from tests.kit.hand import CELL_ID, Cell, config
 
 from fastpaxos_live._select import load_core
-from fastpaxos_live.codec.frames import value_encode
+from fastpaxos_live.codec.frames import frame_encode, value_encode, value_header
 from fastpaxos_live.embed.driven import Driven
 from fastpaxos_live.embed.progress import TICKETS_MAX, Moment, Progress
 from fastpaxos_live.embed.submissions import Busy, Submissions
-from fastpaxos_live.spec.formats import OPERATIONS
+from fastpaxos_live.spec.formats import ACCEPT, NACK, NOOP, OPERATIONS
 from fastpaxos_live.spec.limits import FRAME_BYTES_MAX, VALUE_BYTES_MAX
 
 Seen = list[tuple[int, bytes]]
@@ -58,6 +58,9 @@ class Logs(Cell):
     def session(self, me: int) -> int:
         """Return a number that no other session has."""
         return me << 48 | self.sessions[me] << 30 | 5
+
+    def settle(self) -> None:
+        self.until(lambda: len({n for one in self.replicas.values() for n in (one.chosen(), one.highest())}) == 1)
 
     def submit(self, me: int, value: bytes) -> None:
         def done(instance: int) -> None:
@@ -140,6 +143,48 @@ def test_each_value_is_there_once_whatever_happens(core: str, seed: int) -> None
     for values in sessions.values():  # the chosen values of each session are its first ones, in order
         own = [value for value in seen if value in set(values)]
         assert own == values[: len(own)]
+
+
+def led_by_the_first(core):
+    cell = Logs(core, window=4)
+    cell.disks = {me: (me, 1) for me in cell.ids}
+    cell.own = {1: {"election_us": 1000}, 3: {"election_us": 5_000_000}}
+    assert cell.newest().master() == 1
+    return cell
+
+
+def propose_and_die(cell, master, submitter, *values):
+    cell.lose = {ACCEPT}
+    for value in values:
+        cell.submit(submitter, value)
+        cell.run(20_000)
+    cell.stop(master)
+    cell.lose.clear()
+
+
+def test_no_value_overtakes_one_that_a_former_master_has_displaced(core):
+    cell = led_by_the_first(core)
+    propose_and_die(cell, 1, 1, b"old 1", b"old 2")
+    cell.master(2)
+    cell.settle()
+    propose_and_die(cell, 2, 3, b"first", b"second")
+    before, cell.slow[1, 3] = cell.replicas[3].highest(), 20
+    cell.boot(1)
+    cell.until(lambda: cell.replicas[3].highest() > before)  # "old 2", in the place of "first"
+    cell.stop(1)
+    cell.boot(2)
+    cell.until(lambda: len(cell.out) == 2)
+    assert [value for _, value in cell.seen[3]] == [b"first", b"second"]
+
+
+def test_a_no_op_of_the_serving_master_does_not_end_its_epoch(core):
+    cell = led_by_the_first(core)
+    progress = cell.replicas[1].submissions.progress
+    epoch = progress.epoch
+    cell.feed(1, 3, 0, frame_encode(CELL_ID, NACK, 3, 1, number=progress.opened, instance=progress.instance + 1))
+    cell.run(20_000)
+    assert NOOP in [value_header(sent.frame.payload).kind for sent in cell.wire if sent.frame.type == ACCEPT]
+    assert progress.epoch == epoch
 
 
 def test_who_submits_too_much_is_told(core: str) -> None:

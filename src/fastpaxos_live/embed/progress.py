@@ -3,9 +3,10 @@
 from struct import Struct
 from typing import NamedTuple
 
-from ..codec.frames import Value, extend_log_hash
+from ..codec.frames import Value, extend_log_hash, value_level
 from ..disk.snapshots import Handle
-from ..spec.formats import EPOCH, MEMBERS, VALUE_BYTES
+from ..spec.formats import EPOCH, MEMBERS, NOOP, VALUE_BYTES
+from ..spec.levels import LEVEL_PRIMARY_ORDER
 
 TICKETS_MAX = 1000  # sessions whose last tickets are kept
 
@@ -25,8 +26,8 @@ class Progress:
     def __init__(self, members: bytes) -> None:
         """Begin before the first value. `members` is a value that names the members in force."""
         self.instance = 0
-        self.epoch = 0  # number of masterships so far
-        self.opened = 0  # the number at which the last of them began
+        self.epoch = 0  # grows with each mastership
+        self.opened = 0  # the number at which the last one began
         self._history = 0  # the log hash
         self._members = members
         # By session the last submission that came out, the latest at the end. A member that gets a snapshot sees here
@@ -46,6 +47,13 @@ class Progress:
             self.opened = int.from_bytes(value[VALUE_BYTES : VALUE_BYTES + 8], "little")
         elif header.kind == MEMBERS:
             self._members = value
+        elif self._ends_epoch(header):
+            self.epoch += 1
+
+    def _ends_epoch(self, header: Value) -> bool:
+        # An entry that is not of the epoch's master may have displaced a value, which later ones must not overtake.
+        is_own = header.epoch == (self.opened if header.kind == NOOP else self.epoch)
+        return not is_own and bool(self._members) and value_level(self._members) >= LEVEL_PRIMARY_ORDER
 
     def came_out(self, session: int, ticket: int) -> None:
         """Note that the last value was this submission."""

@@ -369,7 +369,8 @@ class ValueHead:
     time_ms: u64
     """from the log's clock"""
     epoch: u64
-    """epoch in which it was proposed; for kind 3 the least epoch from then on"""
+    """epoch in which it was proposed; for kind 3 the least epoch from then on; for kind 2 it is 0 in a gap, and
+    otherwise the number at which its master opened"""
     count: u32
     """of operations; for kind 3 the level from then on, 0: level 1, plus 65536 if the members are managed"""
     kind: u16
@@ -507,7 +508,7 @@ class SnapshotHead:
     time_ms: u64
     """the log time"""
     epoch: u64
-    """number of masterships so far"""
+    """grows with each mastership"""
     opened: u64
     """number at which the last of them began"""
     keys: u64

@@ -78,3 +78,5 @@ LEVEL_POLYGONS = 3
 """GEOSEARCH takes BYPOLYGON"""
 LEVEL_ECHOES = 4
 """a follower sends its own replies through a stream, and with them its changes of the database"""
+LEVEL_PRIMARY_ORDER = 4
+"""a batch of another epoch, or the no-op for a gap, ends the epoch"""

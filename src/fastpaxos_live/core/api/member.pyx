@@ -5,6 +5,7 @@ cdef struct Member:
     LogSettings settings  # as given
     Log log               # the log that this is a member of
     uint64_t now          # us since boot
+    uint64_t opened       # the number at which its last mastership began
     uint32_t window       # maximum of values in flight
     Buf chosen            # chosen values, each a Part with its instance
     Buf heard             # messages from peers, each a Part with the sender
@@ -37,21 +38,22 @@ cdef void member_on_opening(void *self, const uint64_t *walls, uint32_t count, u
     pass
 
 
-cdef void member_seal(Member *m, uint32_t kind, const char *data, size_t size, Buf *value) noexcept nogil:
+cdef void member_seal(Member *m, uint32_t kind, uint64_t of, const char *data, size_t size, Buf *value) noexcept nogil:
     cdef ValueHead v
     memset(&v, 0, sizeof(v))
-    v.kind = kind
+    v.kind, v.epoch = kind, of
     batch_reserve_header(value)
     buf_add(value, data, size)
     value_seal(value, m.settings.cell_id, &v)
 
 
 cdef void member_gap_value(void *self, const Buf *before, Buf *value) noexcept nogil:
-    member_seal(<Member *>self, NOOP, NULL, 0, value)
+    member_seal(<Member *>self, NOOP, 0, NULL, 0, value)
 
 
 cdef void member_epoch_value(void *self, uint64_t number, Buf *value) noexcept nogil:
-    member_seal(<Member *>self, EPOCH, <const char *>&number, sizeof(number), value)
+    (<Member *>self).opened = number
+    member_seal(<Member *>self, EPOCH, 0, <const char *>&number, sizeof(number), value)
 
 
 cdef uint32_t member_show_state(void *self) noexcept nogil:
@@ -82,7 +84,7 @@ cdef void member_turn(Member *m, uint64_t boot_us, uint64_t wall_ms) noexcept no
     log_tick(&m.log, False)
     if log_wants_value(&m.log) and member_may(m, VALUE_BYTES):
         memset(&value, 0, sizeof(value))
-        member_gap_value(m, NULL, &value)
+        member_seal(m, NOOP, m.opened, NULL, 0, &value)   # any other no-op ends the epoch
         log_propose(&m.log, &value)
         buf_free(&value)
     if log_awaits_quiet(&m.log):   # what a member has sent to the old master, it sends again

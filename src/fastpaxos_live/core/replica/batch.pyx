@@ -240,6 +240,8 @@ cdef void replica_deliver(void *self, uint64_t instance, const char *value, size
                 db_run_next(&replica.dbs, &ahead, value + at, replica.time_ms, 2, NULL)
                 at += db_op_size(value + at)
             replica.dbs.publish = pushes_publish
+    elif replica.dbs.level >= LEVEL_PRIMARY_ORDER:   # it may have displaced a batch, on which later ones rely
+        replica.dbs.shared.epoch += 1
     db_expire_fields(&replica.dbs)
     if b != NULL:
         if not done:

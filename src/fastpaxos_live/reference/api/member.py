@@ -20,6 +20,7 @@ class Member:
         self.chosen: list[ChosenEntry] = []
         self.heard: list[Message] = []
         self.heard_bytes = 0
+        self._opened = 0  # the number at which its last mastership began
 
     def deliver(self, instance: int, value: bytes) -> None:
         self.chosen.append(ChosenEntry(instance, value))
@@ -46,7 +47,12 @@ class Member:
     def gap_value(self, before: bytes) -> bytes:
         return value_encode(self.cell_id, 0, 0, 0, NOOP, b"")
 
+    def _own_noop(self) -> bytes:
+        # It names the mastership, since any other no-op ends the epoch.
+        return value_encode(self.cell_id, 0, self._opened, 0, NOOP, b"")
+
     def epoch_value(self, number: int) -> bytes:
+        self._opened = number
         return value_encode(self.cell_id, 0, 0, 0, EPOCH, number.to_bytes(8, "little"))
 
     def show_state(self) -> int:
@@ -80,7 +86,7 @@ class LogMember(LogInterface):
         self.clock(boot_us, wall_ms)
         self.log.tick()
         if self.log.wants_value() and self._may(VALUE_BYTES):
-            self.log.propose(self.host.gap_value(b""))
+            self.log.propose(self.host._own_noop())
         if self.log.awaits_quiet():  # what a member has sent to the old master, it sends again
             self.log.note_quiet(True)
 

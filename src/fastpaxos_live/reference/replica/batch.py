@@ -5,7 +5,7 @@ from collections.abc import Callable
 from ...codec.frames import value_encode, value_header
 from ...codec.ops import op_size
 from ...spec.formats import EPOCH, FEATURE_VERSIONS, FEATURES, MEMBERS, NOOP, OPERATIONS, VALUE_BYTES
-from ...spec.levels import LEVEL_WATCHES
+from ...spec.levels import LEVEL_PRIMARY_ORDER, LEVEL_WATCHES
 from ...spec.limits import FLIGHT_BYTES_MAX, SHOWN_AHEAD_MS
 from ...spec.pushes import MARK_TRACKED
 from ..commands.apply import EPOCH_BYTES, reads_expired, run
@@ -112,7 +112,7 @@ class Batches:
 
     # --- applying
     def apply(self, instance: int, value: bytes) -> None:
-        """Apply a chosen log entry; batches of another epoch have no effect."""
+        """Apply a chosen log entry; a batch of another epoch has no effect but to end this one."""
         header, clock, dbs = value_header(value), self.clock, self.dbs
         if header.kind == EPOCH:
             dbs.shared.least_ms = clock.time_ms + SHOWN_AHEAD_MS
@@ -134,6 +134,8 @@ class Batches:
                 publish, dbs.publish = dbs.publish, None
                 self._applier.apply(value, clock.time_ms)
                 dbs.publish = publish
+        elif dbs.level >= LEVEL_PRIMARY_ORDER:  # it may have displaced a batch, on which later ones rely
+            dbs.shared.epoch += 1
         dbs._expire_fields()
         if batch is not None:
             self._fail(batch)

@@ -40,7 +40,7 @@ class Shared:
 
     def __init__(self) -> None:
         self.time_ms = 0  # the log time: keys that have expired by then are hidden
-        self.epoch = 0  # number of masterships so far (PML 5.3)
+        self.epoch = 0  # grows with each mastership (PML 5.3)
         self.least_ms = 0  # no reply of this epoch shows an earlier time: earlier masters may have shown this one
         self.stamp = 0  # writes since versions are counted, 0: they are not counted yet
         self.created = Created()

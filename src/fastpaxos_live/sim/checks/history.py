@@ -33,7 +33,7 @@ from typing import NamedTuple
 
 from ...codec.frames import value_header
 from ...codec.ops import op_code, op_decode
-from ...spec.formats import ACCEPT, EPOCH, HEADER_BYTES, LEARN
+from ...spec.formats import ACCEPT, HEADER_BYTES, LEARN
 from ...spec.limits import SHOWN_AHEAD_MS
 from ...spec.operations import OP_CURSOR, OP_EVICT, OP_STOPCHANGES
 from .collections import WAITS, Entry, _key_deadline, _next_expiry
@@ -151,14 +151,14 @@ class Log:
 
     def _replay(self, value: bytes) -> None:
         model = self.model
-        header = value_header(value)
+        header, epoch = value_header(value), model.epoch
         expired = model.begin(header)
         self.last += 1
         self.starts.append(self.last)
         self.times.append(model.time_ms)
         self._levels.append(model.level)
         self.told.append(model.told_ms)
-        if header.kind == EPOCH:
+        if model.epoch != epoch:
             self._changed(EPOCH_PLACE, (b"", 0, model.epoch))
         for key in expired:
             self.states[key].add(self.last, None)

@@ -13,6 +13,7 @@ from ...codec import ops
 from ...codec.frames import Value
 from ...spec import operations
 from ...spec.formats import EPOCH, MEMBERS, OPERATIONS, VALUE_BYTES
+from ...spec.levels import LEVEL_PRIMARY_ORDER
 from ...spec.limits import CREATED_PLACES, SESSION_MS, SHOWN_AHEAD_MS, STAMPS_LOST
 from .collections import WAITS, Entry, _first_field, _hiding, _key_deadline, _without_hidden, execute
 from .requests import FOREVER, LATER_REQUEST, NO_SESSION, NOT_A_NUMBER, OK, TOO_HEAVY, database_of, place_of
@@ -53,6 +54,8 @@ class Model:
         elif header.kind == MEMBERS and header.epoch > self.epoch:  # after `recover` or `restore` no version repeats
             self.stamp += STAMPS_LOST + header.epoch - self.epoch
             self.epoch = header.epoch
+        elif header.kind != MEMBERS and header.epoch != self.epoch and self.level >= LEVEL_PRIMARY_ORDER:
+            self.epoch += 1
         if header.kind == MEMBERS:
             self.level = max(self.level, header.operations & 0xFFFF)  # a higher bit says that the members are managed
         self.time_ms = max(self.time_ms, header.time_ms)
