@@ -15,7 +15,7 @@ from fastpaxos_live.mutants.scopes import MUTANTS, Known
 
 from fastpaxos_live._generate import GENERATED
 from fastpaxos_live.check import run
-from fastpaxos_live.check.scopes import BEYOND, PAPER, SCOPES, SNAPSHOT_MISTAKES, Scope
+from fastpaxos_live.check.scopes import BEYOND, LASTING_EPOCH, PAPER, SCOPES, SNAPSHOT_MISTAKES, Scope
 from fastpaxos_live.cli import application as cli
 from fastpaxos_live.mutants import model_check as catching
 from fastpaxos_live.mutants.core_mutant import load_mutant
@@ -77,7 +77,7 @@ def test_a_mutant_is_caught_among_interchangeable_replicas() -> None:
 @pytest.mark.long(but=2)
 @pytest.mark.parametrize(
     ("one", "violation"),
-    [(BEYOND, "a stale read"), (PAPER, "two values are chosen"),
+    [(BEYOND, "a stale read"), (PAPER, "two values are chosen"), (LASTING_EPOCH, "a batch has effect without"),
      *((one, violation) for violation, one in SNAPSHOT_MISTAKES.items())],
     ids=lambda value: value.name if isinstance(value, Scope) else "",
 )  # fmt: skip

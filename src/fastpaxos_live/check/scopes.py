@@ -81,6 +81,14 @@ _RETURNED = (
     ("crash", 1, 0), *(("pass", replica, 0) for replica in (1, 2, 3) * 3), ("tick", 1, 0), ("teach", 1, 2),
     ("stand", 1, 0), ("deliver", 2, "Propose"),
 )  # fmt: skip
+# Two masters in a row have left two batches each, which only they hold: at instances 2 and 3, and at 3 and 4.
+_LEFT_OPEN = {
+    "instances": 4, "rounds": 4, "coordinators": 3, "stands": 3, "crashes": 0, "submits": 4, "window": 2, "founded": 1,
+    "teach": 0, "opening": (
+        ("submit", 1, 0), ("submit", 1, 0), ("stand", 2, 0), ("deliver", 3, "Propose"), ("deliver", 2, "Promise"),
+        ("tick", 2, 0), ("deliver", 3, "Accept"), ("deliver", 2, "Ack"), ("submit", 2, 0), ("submit", 2, 0),
+    ),
+}  # fmt: skip
 _TWO_TICKS = tuple(("pass", replica, 0) for replica in (1, 2, 3)) * 2  # the first grants end with the next one
 
 
@@ -140,6 +148,7 @@ SCOPES = (
         {"instances": 3, "rounds": 3, "coordinators": 2, "stands": 2, "crashes": 0, "submits": 2, "window": 2,
          "founded": 1},
     ),
+    Scope("primary order", "two masters have each left two batches open; two more elections", _LEFT_OPEN),
     Scope(
         "boost", "a master that boosts, another that is elected, one instance in flight",
         {"instances": 3, "rounds": 3, "coordinators": 2, "stands": 1, "crashes": 0, "submits": 1, "founded": 1,
@@ -346,6 +355,9 @@ PAPER = Scope(
     "the paper's rule for lost disks", "as rebuild of five, where the replica votes again after a full instance",
     {**FIVE, "submits": 2, "paper_rule": 1, "opening": LOST_PROMISE},
 )
+
+# Here only an epoch entry ends an epoch, as below level 4: the check must find the hole in a master's batches.
+LASTING_EPOCH = Scope("an epoch that outlasts a foreign entry", "as primary order", {**_LEFT_OPEN, "mistake": 4})
 
 # Mistakes about snapshots, by the text of the violation that the check must find.
 SNAPSHOT_MISTAKES = {

@@ -7,7 +7,7 @@
 # The same holds for giving up (Lost).
 
 cdef enum:
-    INSTANCES_MAX = 4      # 1..INSTANCES_MAX - 1
+    INSTANCES_MAX = 5      # 1..INSTANCES_MAX - 1
     NUMBERS = 32           # numbers are round << 2 | replica: only replicas 1, 2 and 3 run for election
     MESSAGES_MAX = 200
     WAITING_MAX = 12
@@ -106,11 +106,12 @@ cdef struct Bounds:
     uint8_t tokens         # when a master crashes, its token may reach the others
     uint8_t mistake        # a Mistake
 
-cdef enum Mistake:         # about snapshots; they are the host's, so no mutant of the machines has them
+cdef enum Mistake:         # they are the host's, so no mutant of the machines has them
     NO_MISTAKE
     PROMISE_LEFT           # no group that is kept has the promise
     RECORDS_STAY           # an installed snapshot is not used, and the records before it are
     ONE_TOO_HIGH           # a snapshot claims one more instance than it has
+    EPOCH_LASTS            # an entry of another master does not end an epoch
 
 cdef Bounds bounds
 cdef bint beyond = False   # a step left the bounds of this world
@@ -323,7 +324,7 @@ cdef void world_hold(Node *n, uint32_t to, const Message *m) noexcept nogil:
 cdef uint8_t world_value(Node *n, Message *m) noexcept nogil:
     # Return the proposed value; its bit 0 is set for an epoch.
     if m.value == SPAN_OFFER:
-        return n.offers[m.instance] if n.offers[m.instance] else <uint8_t>(m.instance << 1)
+        return n.offers[m.instance] if n.offers[m.instance] else <uint8_t>(u64_min(m.instance, 3) << 1)
     if m.value == SPAN_LOGGED:
         return n.log[m.instance].value
     if m.value == SPAN_MEMBERS and n.machines.membership.next:
@@ -727,6 +728,7 @@ cdef void world_check(World *w) noexcept nogil:
                 if chosen[i] and chosen[i] != w.proposed[i][number]:
                     fail(b"two values are chosen at one instance")
                 chosen[i] = w.proposed[i][number]
+    world_check_primary_order(w, chosen)
     for r in range(1, bounds.replicas + 1):
         n = &w.nodes[r]
         for i in range(1, n.applied + 1):
@@ -743,6 +745,34 @@ cdef void world_check(World *w) noexcept nogil:
             if n.held_since and n.held_stale and reign_confirmed(&n.machines, n.held_since - 1, n.clock):
                 fail(b"a stale read: confirmed after another master had chosen a value")
             world_check_epoch(w, r)
+
+
+cdef void world_check_primary_order(World *w, const uint8_t *chosen) noexcept nogil:
+    # Apply the chosen entries as a host does. A batch that has effect must follow only what its master proposed.
+    cdef uint32_t i, opened = 0   # the number at which the epoch began; 0: it has ended
+    cdef bint has_hole = False
+    for i in range(1, INSTANCES_MAX):
+        if not chosen[i]:
+            return
+        if chosen[i] & 1:
+            opened, has_hole = chosen[i] >> 3, False
+        elif not opened:
+            continue
+        elif not world_was_proposed(w, opened, i, chosen[i]):
+            has_hole = True
+            if chosen[i] < CHANGE and bounds.mistake != EPOCH_LASTS:
+                opened = 0
+        elif has_hole and chosen[i] < CHANGE:
+            fail(b"a batch has effect without the one before it")
+
+
+cdef bint world_was_proposed(World *w, uint32_t opened, uint32_t instance, uint8_t value) noexcept nogil:
+    # Return whether the master whose epoch began at that number has made this entry, perhaps after boosts.
+    cdef uint32_t number
+    for number in range(opened, NUMBERS, 4):
+        if w.proposed[instance][number] == value and (value >= CHANGE or value >> 3 == number):
+            return True
+    return False
 
 
 cdef bint world_stale(World *w, Node *n) noexcept nogil:
