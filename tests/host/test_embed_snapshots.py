@@ -12,11 +12,12 @@ from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 from threading import Event, Thread
 from typing import BinaryIO
+from unittest.mock import patch
 
 import pytest
 
 from fastpaxos_live.cli.application import run
-from fastpaxos_live.disk.datadir import DataDirError
+from fastpaxos_live.disk.datadir import DataDir, DataDirError
 from fastpaxos_live.disk.segments import file_name
 from fastpaxos_live.disk.snapshots import SnapshotWriter, snapshot_name
 from fastpaxos_live.embed import Log, Snapshot
@@ -297,6 +298,24 @@ def test_a_start_that_fails_leaves_no_file_open(tmp_path: Path) -> None:
     with pytest.raises(ZeroDivisionError):
         Log(members, "a", program.folder, lambda *_: divmod(1, 0), cell=5).run()
     assert held(tmp_path) == []
+
+
+@pytest.mark.parametrize("obstacle", ["address", "disk"])
+def test_a_first_start_that_fails_leaves_nothing_and_can_be_repeated(tmp_path, obstacle):
+    members = addresses("a")
+    failing = Program(members, "a", tmp_path, "cython", new=True)
+    with ExitStack() as stack:
+        if obstacle == "address":
+            stack.enter_context(socket.create_server((HOST, int(members["a"].rpartition(":")[2]))))
+        else:
+            stack.enter_context(patch.object(DataDir, "begin", side_effect=OSError(errno.ENOSPC, "full")))
+        with pytest.raises(OSError) as kept:  # so that no garbage collection cleans up
+            failing.log.run()
+    assert kept.value.errno in (errno.EADDRINUSE, errno.ENOSPC) and held(tmp_path) == []
+    with Program(members, "a", tmp_path, "cython", new=True).running() as program:
+        program.submit("one")
+    with pytest.raises(DataDirError, match="not empty"):
+        Program(members, "a", tmp_path, "cython", new=True).log.run()
 
 
 @contextmanager

@@ -401,7 +401,7 @@ def open_data_dir(
             lock(directory)
             if is_new := new and _is_unused(directory, identity):
                 meta, lost = _format(directory, msgspec.structs.replace(fresh, lease_us=first_wait_us)), ""
-            elif new and not reuse:
+            elif new and not (reuse or _has_never_run(directory)):
                 raise DataDirError(f"data directory {directory.path} is not empty, so it can't be formatted")
             else:
                 meta, lost = _resume(directory, identity, fresh, may_rebuild, level_max)
@@ -555,6 +555,17 @@ def _has_log_of(directory: Directory, identity: Identity) -> bool:
 def _has_only_snapshots_of(directory: Directory, identity: Identity) -> bool:
     names = list(filter(is_data, directory.names()))
     return all(map(snapshot_instance, names)) and _owners(directory, names) == {(identity.cell_id, 0)}
+
+def _has_never_run(directory: Directory) -> bool:
+    # Did a start format it, and then fail?
+    if set(filter(is_data, directory.names())) != {META, file_name(0)}:
+        return False
+    try:
+        meta = read_meta(directory)
+    except LostState:
+        return False
+    return meta.incarnation == 1 and not meta.boots
+
 
 def _is_unused(directory: Directory, identity: Identity) -> bool:
     # Is it empty, or did a rebuild begin here and receive nothing, as after a first start that lacked --new?

@@ -6,6 +6,7 @@ import secrets
 from collections import deque
 from collections.abc import Callable, Iterable, Mapping
 from concurrent.futures import Future
+from contextlib import AsyncExitStack, suppress
 from functools import partial
 from math import inf
 from pathlib import Path
@@ -363,11 +364,10 @@ class Log:
         started = host.recover(
             self._make, self._load, beat_us=self._config.lease.beat_ms * 1000, touch=lambda: self._edge.touch(),
             on_end=self._end, smaller="name all members again")
-        try:
-            links = self._start(host, started)
-        except BaseException:
-            started.storage.close()
-            raise
+        async with AsyncExitStack() as on_error:
+            on_error.callback(started.storage.close)
+            links = self._start(host, started, on_error)
+            on_error.pop_all()
         self._edge.start()
         links.start()
         with self._lock:
@@ -394,7 +394,11 @@ class Log:
         if self._error is not None:
             raise self._error
 
-    def _start(self, host: Host, started: Started[Driven]) -> Links:
+    async def _abandon_edge(self) -> None:
+        with suppress(Fatal):  # the error of the start says more
+            await self._edge.stop()
+
+    def _start(self, host: Host, started: Started[Driven], on_error: AsyncExitStack) -> Links:
         # Binds the address, makes the edge, and starts the host.
         config, me, loop = self._config, self._me, asyncio.get_running_loop()
         storage, driven, found, *_ = started
@@ -405,6 +409,7 @@ class Log:
         links = Links(
             loop, host.greeter(terms), me.id, [address] * me.id, host.first_call, driven.member.meet_peer, self._adopt,
             host.on_state_lost, roster=host.roster, drop=lambda *link: self._edge.drop_peer(*link))
+        on_error.push_async_callback(links.close)
 
         def on_own_seat(seat: Seat) -> None:
             if seat.peer not in (str(me.peer), str(address)):
@@ -427,6 +432,7 @@ class Log:
         )
         self._edge = Edge(
             loop, cast(Replica, driven), len(config.replicas), me.id, storage, found.position, config.fsync, hooks)
+        on_error.push_async_callback(self._abandon_edge)
         loop.set_exception_handler(partial(self._on_exception, host))
         self._saver = Saver(host.context, host.files, self._reports)
         warn_of_copy_on_write(str(me.data))
