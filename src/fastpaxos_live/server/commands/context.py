@@ -22,6 +22,7 @@ from ...host.pushes.hub import Hub
 from ...host.roster import Roster
 from ...host.saving import Saving
 from ...peers.secret import Secret
+from ...spec.errors import ERR_LEVEL
 from ...spec.eviction import POLICIES
 from ...spec.limits import SCRIPTED
 from ...spec.rights import LOGIN_ANONYMOUS
@@ -264,6 +265,13 @@ class Context:
     def update_core(self, client: Client) -> None:
         self.replica.set_client(client.conn, client.resp, client.redirect, client.readonly)
         self.hub.set_protocol(client.conn, client.resp)
+
+    def level_error(self, level: int) -> str:
+        """Return the error for a request that needs this level. A replica that is not current can't know the cell's."""
+        status = self.replica.status()
+        if status["caught_up"] or self.replica.levels().supported < level:
+            return ERR_LEVEL[1:-2].decode()
+        return "TRYAGAIN This replica is catching up" if status["master"] else "CLUSTERDOWN The cell has no master"
 
     def is_in_transaction(self, client: Client) -> bool:
         """Return whether the client is between MULTI and EXEC."""

@@ -11,7 +11,6 @@ from ...host.pushes.outlets import Listener
 from ...host.pushes.patterns import matches
 from ...spec import rights
 from ...spec.commands import COMMANDS, Command
-from ...spec.errors import ERR_LEVEL
 from ...spec.levels import LEVEL_MESSAGES
 from ..access.gate import denial_of
 from .arguments import text
@@ -46,7 +45,7 @@ def at_level(context: Context, client: Client, make: Callable[[], object]) -> ob
     if replica.levels().current >= LEVEL_MESSAGES:
         return make()
     if replica.levels().supported < LEVEL_MESSAGES or context.is_in_transaction(client):
-        raise NotQueued(text(ERR_LEVEL[1:-2]))
+        raise NotQueued(context.level_error(LEVEL_MESSAGES))
 
     def poll(left: int, granted_us: int) -> None:
         levels, status = replica.levels(), replica.status()
@@ -57,7 +56,7 @@ def at_level(context: Context, client: Client, make: Callable[[], object]) -> ob
             client.sleep = context.later(POLL_S, lambda: poll(left - 1, granted_us))
             return
         try:
-            value = make() if levels.current >= LEVEL_MESSAGES else CommandError(text(ERR_LEVEL[1:-2]))
+            value = make() if levels.current >= LEVEL_MESSAGES else CommandError(context.level_error(LEVEL_MESSAGES))
         except CommandError as error:
             value = error
         if value is not LATER:

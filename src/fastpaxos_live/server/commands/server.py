@@ -2,7 +2,6 @@
 
 from time import time_ns
 
-from ...spec.errors import ERR_LEVEL
 from ...spec.levels import LEVEL_SETTINGS
 from ...spec.rights import USERS_SETTINGS
 from ..access.changes import Change
@@ -45,7 +44,7 @@ def config_set(context: Context, client: Client, args: Args) -> object:
     before = context.settings.values
     logged = _for_the_cell(changed, before, before | changed) if is_logging else {}
     if _evicts(changed) and not is_logging:
-        raise CommandError(ERR_LEVEL[1:].decode().rstrip())
+        raise CommandError(context.level_error(LEVEL_SETTINGS))
 
     def edit(book: Book) -> None:
         if _evicts(logged) and not _evicts(book._settings):  # this replica's limit becomes that of the cell
