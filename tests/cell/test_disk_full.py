@@ -83,6 +83,19 @@ def test_full_disks(tmp_path: Path, core: str) -> None:
             assert client.get("after") == b"1"
 
 
+def test_a_master_whose_disk_alone_is_full_hands_over(tmp_path, core):
+    with full_cell(tmp_path, core, 3) as (cell, disks):
+        said, full = {}, cell.wait_ready()
+        disks.strike(no_new_logs(errno.ENOSPC), full)
+        with cell.client(full) as client:
+            assert "disk full" in write_until_refused(client, said)
+            wait_until(lambda: "the mastership was handed over" in cell.log(full).read_text(), "a hand-over")
+            assert client.set("after", bytes(VALUE_BYTES))
+            assert {key: client.get(key) for key in said} == said
+        disks.release()
+        cell.wait_equal()
+
+
 def test_a_write_that_nobody_could_refuse_waits(tmp_path: Path, core: str) -> None:
     """It needs new files, which can't be made; the replica learns that only on the way to the disk."""
     with full_cell(tmp_path, core, 1) as (cell, disks):

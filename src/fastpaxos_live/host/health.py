@@ -18,6 +18,7 @@ from ..spec.limits import OUTAGE_BYTES_MAX
 from .context import Context
 from .facts import REFUSED_MAX, TEXT_MAX, Facts, Refused, Reign, Site, decode_facts, encode_facts
 from .peer_clock import PeerClock
+from .sickness import Sickness
 from .tolerance import PROBLEM, Assessment, Evidence, Peer, assess
 
 DRIFT_PERIODS = 5  # over which the rate of a peer's clock is measured
@@ -99,11 +100,12 @@ class Health:
         return bool(status["disk_full"] or full and len(with_space) <= len(voters) // 2)
 
     async def _watch(self) -> None:
-        context = self._context
+        context, sickness = self._context, Sickness(self._context)
         while not await context.stopping.wait(context.limits.facts_check_s):
             status, now = self._replica.status(), context.runtime.boot_us()
             self._observe(status, now)
             facts = self._facts(status, now)
+            sickness.look(facts, self._fresh(status, now))
             if (news := (facts.steady(), status["linked"])) == self._told and now < self._told_at + self._period_us:
                 continue
             self._told, self._told_at = news, now

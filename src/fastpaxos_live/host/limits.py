@@ -91,3 +91,7 @@ class HostLimits:
     move_silence_s: float = 10.0  # after which either cell gives up a stream
     move_clocks_ms: int = 1000  # by which the clocks of the two masters may differ
     preferred_s: float = 30.0  # for which the preferred replica must have been well (preference.py)
+
+    # --- a sick master (sickness.py)
+    sick_s: float = 2.0  # until it hands over: a snapshot may free its disk sooner
+    sick_s_max: float = 60.0  # up to which that time doubles with each attempt
