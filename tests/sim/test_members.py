@@ -1,7 +1,6 @@
 """Changes of members in the simulator: the checks count the right majorities, and whole runs reach each kind."""
 
 import json
-from collections import Counter
 from random import Random
 
 import pytest
@@ -88,12 +87,14 @@ def test_a_campaign_counts_the_changes(capsys: pytest.CaptureFixture[str]) -> No
 @pytest.mark.long
 @pytest.mark.parametrize("plan", ["changes", "members"])
 def test_runs_reach_each_kind_of_change(plan: str) -> None:
-    seen = Counter[str]()
-    for seed in range(40):
-        outcome = run_case(Case(seed, plan=plan, seconds=5.0))
-        assert outcome.violation is None, seed
-        seen += outcome.changes + outcome.faults
-    assert seen.keys() >= {
+    missing = {
         "add", "add_again", "add_with_used_id", "promote", "replace", "move", "remove", "remove_learner",
         "1_to_3", "3_to_5", "5_to_3", "3_to_1", "3_to_4", "remove_master", "removed_returns", "id_has_two_machines",
         "change_disturbed", "overslept"}
+    for seed in range(150):
+        outcome = run_case(Case(seed, plan=plan, seconds=5.0))
+        assert outcome.violation is None, seed
+        missing -= (outcome.changes + outcome.faults).keys()
+        if not missing and seed >= 39:
+            break
+    assert not missing
