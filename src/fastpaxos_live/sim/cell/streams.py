@@ -2,6 +2,7 @@
 
 
 from ...spec.formats import HEADER_BYTES, STREAM_DATA, STREAM_REPLIES
+from ...spec.handover_codes import HAND_BEGUN
 from ...spec.levels import LEVEL_MARKS
 from ..checks.invariants import Violation
 from ..checks.requests import Request
@@ -64,6 +65,8 @@ class Streams:
         world = self.world
         if len(world.elected) != election or not world.nodes[master].serving:
             return
+        if world.nodes[master].replica.hand_over_state().outcome == HAND_BEGUN:
+            return  # its pause holds back the frames that would show whom a request waits for
         for node in world.nodes[1:]:
             held_up = max(node.paused_until, node.stalled_until) + world.plan.lease_us > world.now
             if node.replica is None or held_up or node.replica.status()["master"] != master:
