@@ -175,7 +175,7 @@ def _row(use: Use, rounds: int, ours: Server, theirs: Server) -> dict[str, Any]:
         try:
             other.append(theirs.cost_us(use))
         except Refused as error:
-            if "unknown command" not in str(error):
+            if not any(f"unknown {what}" in str(error) for what in ("command", "subcommand")):
                 raise LoadError(f"Redis refuses {use.name}: {error}") from None
     cell_us, redis_us = median(own), median(other) if other else None
     return {
