@@ -20,9 +20,6 @@ MUTANTS = (
         "a transaction is sent again without its tests", "reference/replica/resuming",
         "            kind = _KEPT_TESTED\n", "            pass\n", "open_loop"),
     Mutant(
-        "a frame has the database of its last request", "reference/replica/forward",
-        "resp | stream.database << 4", "resp | client.database << 4", "failover"),
-    Mutant(
         "requests are sent again in the database of the last one", "reference/replica/resuming",
         "rest[0].database if rest else 0", "client.database", "failover"),
     Mutant(

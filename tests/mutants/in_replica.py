@@ -201,7 +201,7 @@ MUTANTS = (
     ),
     Mutant(
         "choose a database before earlier requests have left", "reference/replica/forward",
-        "flags=resp | stream.database << 4", "flags=resp | client.database << 4", "open_loop",
+        "flags=resp | stream.database << 4", "flags=resp | client.database << 4", "failover",
     ),
     Mutant(
         "an echo leaves the master in the database before it", "reference/replica/echoes",
