@@ -25,6 +25,15 @@ groups:
         annotations:
           summary: "{{ $labels.job }}: {{ $labels.kind }} {{ $labels.replicas }}"
           description: "`fastpaxos-live doctor` has the remedy."
+      - alert: FastpaxosSickMachine
+        expr: >-
+          max by (job, kind, replicas)
+          (fastpaxos_causes{kind=~"starved|lossy_link|disk_damaged|disk_healed|memory_short|cell_time"}) > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }}: {{ $labels.kind }} {{ $labels.replicas }}"
+          description: "`fastpaxos-live doctor` has the remedy."
       - alert: FastpaxosFrequentElections
         # A rolling restart may move the master once for each replica.
         expr: sum by (job) (increase(fastpaxos_elections_won_total[15m])) > max by (job) (fastpaxos_members) + 1

@@ -56,6 +56,8 @@ class Config(TypedDict, total=False):
     eviction: int  # the policy until `choose_eviction`, for revision 0 (absent: none)
     feed_bytes: int  # memory for the latest changes of keys (absent: FEED_BYTES)
     work_max: int  # work for requests in the feeds of a turn, and again for each queue of `turn` (absent: WORK_MAX)
+    relief_bytes: int  # of a full log, that only deletions and reads may use (absent: 0)
+    meanwhile_bytes: int  # in place of GROWN_MEANWHILE
     step_cost_max: int  # of a request on the copies, in a step that is not announced (absent: SCRIPT_COST_MAX)
     busy_us_max: int  # how long a request may run in a step that is announced (absent or 0: there are none)
     apply_work_max: int  # `apply_work` in a turn after which peers' entries wait (absent: APPLY_WORK_MAX)
@@ -126,6 +128,8 @@ class Status(TypedDict):
     promised: int
     elections: int  # how often this replica became serving master
     long_steps: int  # how often it has run a request in an announced step
+    long_step: NotRequired[bool]  # its master has announced a long step, and may not answer meanwhile
+    clock_offset_ms: NotRequired[int]  # wall time less log time
     clock_refused_ms: int  # how far ahead a clock was that this replica did not trust when it last became master
     disk_stalled_ms: int  # how long the disk has not answered, if that is too long; else 0
     disk_sync_us: int  # how long a write takes until it is durable, smoothed
@@ -465,6 +469,14 @@ class _ClusterState(NamedTuple):
     is_following: bool  # a running Redis, so its log time stands still
 
 
+class CellClock(NamedTuple):
+    """The master's clock as a replica has it. It reads `base_ms` at `base_us` since boot."""
+
+    base_ms: int  # 0: this process has neither been master, nor copied one's clock
+    base_us: int
+    offset_ms: int  # wall time less log time, as applied
+
+
 class LogInterface(Protocol):
     """The part of the interface that belongs to the log, whatever the layer above: disk, peers and time."""
 
@@ -590,6 +602,9 @@ class LogInterface(Protocol):
 
     def needs_from(self, instance: int) -> int:
         """Return the position up to which the log may be compacted once a snapshot of `instance` is durable."""
+
+    def cut_log(self) -> None:
+        """Write a group at which the log may begin, although it is not the first of a file. A turn must follow."""
 
     def forget_log(self, instance: int, position: int) -> None:
         """Note that the log is compacted up to the position that `needs_from` has returned for this instance.
@@ -816,9 +831,17 @@ class ReplicaTools(Protocol):
 
 
 class _ReplicaCluster(Protocol):
-    """What the host of a cell in a cluster needs (spec/cluster.py). NOTICE_CLUSTER tells it when to look."""
+    """What a host needs for the cell's time, and in a cluster (spec/cluster.py), where NOTICE_CLUSTER wakes it."""
 
     def _cluster_state(self) -> _ClusterState: ...
+
+    def cell_clock(self) -> CellClock: ...
+
+    def copy_clock(self, base_ms: int, base_us: int) -> bool:
+        """Take a reading of the master's clock, for the next election. Return False if this replica leads."""
+
+    def propose_offset(self, offset_ms: int) -> None:
+        """As master, end a batch with a change of the clock offset, unless steps are waiting. Raises ValueError."""
 
     def _cluster_map(self) -> bytes:
         """Return the applied map; nothing without one."""

@@ -54,6 +54,7 @@ cdef class Replica(LogInterface):
         s.wait_master_us = config["wait_master_us"]
         s.write_timeout_us = config["write_timeout_us"]
         s.work_max = config.get("work_max", WORK_MAX)
+        s.meanwhile_bytes = config.get("meanwhile_bytes", GROWN_MEANWHILE)
         s.step_cost_max = config.get("step_cost_max", SCRIPT_COST_MAX)
         s.busy_us_max = config.get("busy_us_max", 0)
         s.request_bytes_max = config.get("request_bytes_max", s.value_bytes_max + REQUEST_SLACK)
@@ -491,6 +492,8 @@ cdef class Replica(LogInterface):
             "promised": seen.promised,
             "elections": replica.elections,
             "long_steps": replica.long_steps.count,
+            "long_step": replica.now < log_excused_until(&replica.log),
+            "clock_offset_ms": replica.dbs.shared.offset_ms,
             "clock_refused_ms": replica.clock.refused_ms,
             "disk_stalled_ms": seen.disk_stalled_us // 1000,
             "disk_sync_us": seen.disk_sync_us,
@@ -529,6 +532,21 @@ cdef class Replica(LogInterface):
 
     def _cluster_state(self):
         return cluster_state(&self.state)
+
+    def cell_clock(self):
+        return _api.CellClock(self.state.clock.base_ms, self.state.clock.base_us, self.state.dbs.shared.offset_ms)
+
+    def copy_clock(self, uint64_t base_ms, uint64_t base_us) -> bool:
+        if log_leads(&self.state.log):
+            return False
+        self.state.clock.base_ms, self.state.clock.base_us = base_ms, base_us
+        replica_clock(&self.state, base_us, self.state.clock.wall_ms)
+        return True
+
+    def propose_offset(self, int64_t offset_ms):
+        if not time_is_offset(offset_ms):
+            raise ValueError("this is no clock offset")
+        clustering_propose_offset(&self.state, offset_ms)
 
     def _cluster_map(self) -> bytes:
         cdef const Buf *map = &self.state.dbs.shared.cluster.map

@@ -186,5 +186,6 @@ def test_the_record_has_each_case_and_each_write() -> None:
     missing -= {operations.OP_USERS}  # no request encodes it, and it only stores its item
     missing -= {operations.OP_EVICT}  # likewise; tests/core/replica/test_eviction.py has its effect
     missing -= {operations.OP_CLUSTER}  # likewise; tests/core/replica/test_moves.py has the record of its effect
+    missing -= {operations.OP_CLOCK}  # likewise; tests/core/replica/test_clock_offset.py has its effect
     missing -= {operations.OP_CATALOG, operations.OP_REPLY, operations.OP_SCRIPT}  # likewise; the last is never logged
     assert not [operations.NAMES[code] for code in missing], "add a case"

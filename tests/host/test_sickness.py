@@ -1,6 +1,7 @@
 """To whom a sick master hands over."""
 
 import pytest
+from msgspec.structs import replace
 
 from fastpaxos_live.host.facts import Facts, Reign
 from fastpaxos_live.host.sickness import _successor
@@ -21,4 +22,5 @@ CASES = {  # the master's view, its fit peers, the peers that hear only the mast
 @pytest.mark.parametrize(("reign", "fit", "apart", "successor"), CASES.values(), ids=CASES)
 def test_the_successor_has_a_fit_majority(reign, fit, apart, successor):
     peers = {id: Facts(id, hears=(1,) if id in apart else tuple({*FIVE} - {id, *apart})) for id in fit}
+    peers = {id: replace(facts, is_rebuilding=bool(reign) and id not in reign.active) for id, facts in peers.items()}
     assert _successor(Facts(1, reign=reign, fit=fit), peers) == successor

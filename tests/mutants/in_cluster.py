@@ -14,8 +14,8 @@ MUTANTS = (
     mutant("a cell that gives slots trusts its pause", STEPS, "if not is_fenced and step.phase", "if step.phase"),
     mutant(
         "the target serves at the end of the stream", STATE,
-        "_after(state, machine.move_end), move=replace(move, stamp=stamp))",
-        "_after(state, machine.move_end), move=replace(move, stamp=stamp),\n"
+        "_after(state, machine.move_end), move=move)",
+        "_after(state, machine.move_end), move=move,\n"
         "        ranges=assigned(state.map.ranges, move.slots, state.map.own, 99))"),
     mutant(
         "a ready target gives up after a time-out", TARGET,
@@ -92,6 +92,6 @@ MUTANTS = (
         "a deposed master shows a tool its map", "host/cluster/agent",
         'if not self._replica.status()["lease_us_left"]:', "if False:", "cluster"),
     Mutant(
-        "moved slots wait for a clock that has jumped", TARGET, "given_ms = min(answer.time_ms, ",
-        "given_ms = answer.time_ms or min(0, ", "cluster"),
+        "moved slots wait for a clock that has jumped", TARGET, "min(answer.time_ms + shift_ms, latest_ms)",
+        "answer.time_ms + shift_ms", "cluster"),
 )

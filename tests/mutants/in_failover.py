@@ -18,7 +18,7 @@ MUTANTS = (
         "if client.peer and client.stream._number:", "if False:", "scripts"),
     Mutant(
         "a transaction is sent again without its tests", "reference/replica/resuming",
-        "            kind = _KEPT_TESTED\n", "            pass\n", "open_loop"),
+        "            kind = _KEPT_TESTED\n", "            pass\n", "watches"),
     Mutant(
         "requests are sent again in the database of the last one", "reference/replica/resuming",
         "rest[0].database if rest else 0", "client.database", "failover"),

@@ -30,4 +30,25 @@ MUTANTS = (
         "                self._level_lacked_at = now\n                return\n", "",
         "upgrade",
     ),
+    Mutant(
+        "go on with a wall clock that has stepped", "reference/replica/clock",
+        "self.steady_ms() if has_stepped else wall_ms", "wall_ms", "stepping",
+    ),
+    Mutant(
+        "set the log time back with the clocks", "reference/commands/clock",
+        "        shared.offset_ms = call.arg\n", "        shared.time_ms += call.arg\n", "stepping",
+    ),
+    Mutant(
+        "keep the latest time that each peer has shown", "host/timekeeper",
+        "= _Reading(now, facts.wall_ms)",
+        "= _Reading(now, max(facts.wall_ms, self._walls.get(facts.id, (0, 0))[1]))", "stepping",
+    ),
+    Mutant(
+        "give slow disks no more time for an election", "spec/coordinator",
+        "max(PATIENCE + c.backoff, sync_time())", "PATIENCE", "stepping",
+    ),
+    Mutant(
+        "start timers when a write began", "reference/log/events",
+        "held.message.now = self.clock.now", "pass", "stepping",
+    ),
 )

@@ -5,11 +5,14 @@ import shutil
 
 import pytest
 from tests.cell import test_failover as failover
+from tests.cell import test_scrub as scrub
 from tests.core.log import test_tokens as tokens
 from tests.core.replica import test_blocking as blocking
 from tests.core.replica import test_boost as boost
 from tests.core.replica import test_cluster as cluster
+from tests.core.replica import test_long_steps as long_steps
 from tests.core.replica import test_moves as moves
+from tests.core.replica import test_primary_order as primary_order
 from tests.core.replica import test_reads as reads
 from tests.core.replica import test_resuming as resuming
 from tests.kit import cells, hand
@@ -25,6 +28,15 @@ STEPS = "reference/commands/steps"
 
 # By name: the file, the right text, the wrong one, and the scenario.
 MISTAKES = {
+    "a master boosts without trying the disks": (
+        "reference/log/questions", "self.clock.now > self.committed_at + 2 * self.settings.beat_us", "False",
+        boost.test_an_idle_master_does_not_boost_into_hanging_disks),
+    "an epoch outlasts a batch of another one": (
+        BATCH, "elif dbs.level >= LEVEL_PRIMARY_ORDER:", "elif False:",
+        primary_order.test_a_write_has_no_effect_without_the_one_before_it),
+    "a request that has ended a master is sent to the next": (
+        RESUMING, "(stream.is_long or _may", "(_may",
+        long_steps.test_a_request_whose_long_step_ended_its_master_is_not_sent_again),
     "what an older master left open ends a boost": (
         "spec/boost", "b.newest > own.reign.number", "b.newest > 0",
         boost.test_what_an_older_master_left_open_ends_no_mastership),
@@ -101,6 +113,9 @@ LOOK_AT_PARENT = '''
     __import__("threading").Thread(target=look, daemon=True).start()
 '''
 IN_PROGRAMS = {
+    "a snapshot heals the log without a record of its new beginning": (
+        "host/snapshot_files", "await self._begin_after(handles[kept[-1]], self._retire)", "pass",
+        lambda folder: scrub.test_two_damaged_logs_do_not_stop_the_cell(folder, "cython")),
     "the watcher takes a stopped master for dead": (
         "server/watcher_program", LOCK, LOOK_AT_PARENT + LOCK, failover.test_nothing_else_proves_a_death),
     "the memory limit is always logged": (

@@ -119,7 +119,7 @@ def test_a_clock_was_once_as_wrong_as_it_ever_was() -> None:
         node.set_wall(DAY_MS)
         node.set_wall(-5)
     assert world._clocks().ahead_ms == DAY_MS
-    assert world._clocks().behind_ms == 5
+    assert world._clocks().behind_ms == 5 + 1000  # a master may go on with a copied clock, which lags
 
 
 # --- settings

@@ -5,6 +5,8 @@ Most seeds are fixed, so that a failure can be repeated; in `make test-long` som
 
 from collections import Counter
 from collections.abc import Callable
+from dataclasses import replace
+from random import Random
 
 import pytest
 from tests.kit.sampling import MORE
@@ -245,7 +247,23 @@ def test_a_replica_that_was_added_again_joins_once_its_disk_has_space() -> None:
         assert case.world().run().violation, "this seed has drifted: no start with --join fails as the faults end"
 
 
+class InTheSize(Random):
+    """Chooses a bit of the bytes that the head of a large collection states."""
+
+    def getrandbits(self, count):
+        return 8 * 24 + 10 if count == 16 else super().getrandbits(count)
+
+
 def test_a_flipped_size_misleads_the_recount_of_the_memory_until_the_replica_finds_it() -> None:
-    outcome = run_seed(1798742509, "cython", 3.0, "collections")
-    assert outcome.violation is None
-    assert Excuse.FLIPPED_SIZE in outcome.excuses and outcome.faults["fault_found"], "this seed has drifted"
+    def draw(random):
+        return replace(PLANS["collections"](random), faults={}, fill_bytes=20_000)
+
+    def flip():
+        memory, random = world.nodes[1].memory, InTheSize(0)
+        assert any(memory.flip(random) and memory.values[-1].resized for _ in range(200))
+        memory._weigh()
+
+    world = Simulation(0, load_core("cython"), 3.0, draw=draw)
+    world.at(1_500_000, flip)
+    outcome = world.run()
+    assert outcome.violation is None and Excuse.FLIPPED_SIZE in outcome.excuses and outcome.faults["fault_found"]

@@ -98,6 +98,15 @@ class Host:
     def stagger(self, source: int) -> int:
         return source
 
+    def untried(self) -> bool:
+        return False
+
+    def sluggish(self) -> bool:
+        return False
+
+    def sync_time(self) -> int:
+        return 0
+
     def grace_period(self) -> int:
         return 2
 

@@ -97,7 +97,7 @@ cdef void node_normalize(Node *n) noexcept nogil:
     # Clear values that are written before they are read again: they make no difference.
     cdef Machines *s = &n.machines
     cdef uint32_t r
-    s.coordinator.deadline = s.coordinator.resend = s.coordinator.receiving_until = 0
+    s.coordinator.deadline = s.coordinator.backoff = s.coordinator.resend = s.coordinator.receiving_until = 0
     if s.coordinator.state == COORDINATOR_IDLE:
         s.coordinator.votes = 0
         s.coordinator.target = s.coordinator.offered = 0

@@ -181,6 +181,18 @@ cdef bint host_low_on_space(Machines *s) noexcept nogil:
     return (<Node *>s.host).hangs  # a full log only delays boosts, and here they begin at any time
 
 
+cdef bint host_untried(Machines *s) noexcept nogil:
+    return False
+
+
+cdef bint host_sluggish(Machines *s) noexcept nogil:
+    return False
+
+
+cdef uint64_t host_sync_time(Machines *s) noexcept nogil:
+    return 0
+
+
 cdef uint64_t host_above(Machines *s, uint64_t number) noexcept nogil:
     return ((number >> 2) + 1) << 2 | s.me
 

@@ -20,6 +20,7 @@ from ..disk.files import EXHAUSTED, UNFINISHED
 from ..disk.snapshots import BadSnapshot, Handle, snapshot_name
 from ..disk.tools.backup import OtherCell, check_download
 from ..disk.tools.slots import own_keys, share_of
+from ..disk.tools.walk import time_of
 from ..host.cluster.plans import claims
 from ..host.cluster.state import Map
 from ..login import Login, status_text
@@ -33,7 +34,7 @@ from .errors import CommandFailed
 from .files import file_name, lack_of_room, placed, read, refuse_existing, sync, unwinding
 from .query import ADDRESS_HELP, Info, answering
 from .replay import time_text
-from .snapshot import NotTaken, Taken, take
+from .snapshot import Taken, take
 from .terminal import progress
 
 PART_BYTES = 1 << 20
@@ -176,7 +177,7 @@ def _fetch_cell(cell: Remote, named: Address, path: Path, limit: float | None) -
     failures = []
     for address in sorted([*followers, master], key=lambda address: address != named):
         try:
-            if (taken := take(address)).cell_id != cell.id:
+            if (taken := take_for_copy(address)).cell_id != cell.id:
                 raise CommandFailed(f"another cell answers at {address}")
             with tempfile.TemporaryDirectory(dir=path.parent) as name, closing(OsDirectory(Path(name))) as directory:
                 directory.enter(make=False)
@@ -209,7 +210,7 @@ def summary(name: Path, path: Path, handle: Handle) -> dict[str, object]:
         map = map_of(share_of(copy))
         return {
             "file": str(name), "bytes": copy.size, "keys": own_keys(copy, handle), "instance": handle.instance,
-            "time": time_text(handle.time_ms), **({"cluster": map.cluster, "slots": slots_in(map)} if map else {}),
+            "time": time_text(time_of(copy)), **({"cluster": map.cluster, "slots": slots_in(map)} if map else {}),
         }  # fmt: skip
 
 
@@ -231,13 +232,8 @@ def fetched(address: Address, limit: float | None = None) -> Iterator[tuple[Path
 
 
 def take_for_copy(address: Address) -> Taken:
-    """Have a replica take a snapshot. Raises CommandFailed, which names the way to a copy without one."""
-    try:
-        return take(address)
-    except NotTaken as error:
-        raise CommandFailed(
-            f"{error}. Ask another replica, or stop this one: `fastpaxos-live replay DIR --until {error.instance} "
-            "--save FILE` writes a backup of its directory to another disk, and `export FILE` prints that") from None
+    """Have a replica take a snapshot, if its disk has room. Raises CommandFailed."""
+    return take(address, may_fail=True)
 
 
 def fetch(taken: Taken, directory: OsDirectory, limit: float | None = None) -> Handle:
@@ -251,12 +247,19 @@ def fetch(taken: Taken, directory: OsDirectory, limit: float | None = None) -> H
     try:
         with progress(size=True) as bar:
             try:
-                response = connection.get("/snapshot")
+                response = connection.get("/snapshot/new" if taken.failure else "/snapshot")
             except OSError as error:
                 raise CommandFailed(
                     f"the admin address {taken.admin} of {taken.replica}: {error.strerror or error}") from None
+            if taken.failure and response.status == 404:  # as from a version before 0.4.0
+                raise CommandFailed(
+                    f"{taken.failure}. Ask another replica, or stop this one: `fastpaxos-live replay DIR --until "
+                    f"{taken.instance} --save FILE` writes a backup of its directory to another disk, and "
+                    "`export FILE` prints that")
             if response.status != 200:
                 raise CommandFailed(f"{taken.replica}: {status_text(response)}")
+            if taken.failure:
+                print(escape(f"{taken.failure}; copying its memory instead"), file=sys.stderr)
             task = bar.add_task(taken.replica, total=response.length)
             size, began = 0, time.monotonic()
             while part := response.read(PART_BYTES):

@@ -22,6 +22,7 @@ from .status import (
     _SHOWN_DOWN,
     ADDRESS,
     DEFAULT,
+    LONG_SCRIPT,
     NO_MASTER,
     TOLERATES,
     TWO_SECRETS,
@@ -43,14 +44,15 @@ CHECKS = {
     "majority": ("a master has a majority", "no_majority no_master"),
     "answers": ("each replica answers here, and is ready", "replica"),
     "voters": ("each voter acknowledges, and keeps up",
-               "never_heard misspelled refused missing silent unheard unreported lagging rebuilding stopping"),
-    "links": ("the voters reach each other", "no_link"),
+               "never_heard misspelled refused missing silent unheard unreported lagging rebuilding stopping starved"),
+    "links": ("the voters reach each other", "no_link lossy_link"),
     "members": ("the voters are an odd number, and nobody else wants in", "even_size stranger learner"),
     "hosts": ("no voters share a host or a disk", "shared_host local"),
     "disks": ("the disks are durable, have space, and sync within a sixth of a lease",
-              "disk_full disk_stalled disk_overdue slow_disk volatile"),
-    "memory": (f"the data takes at most {memory.PERCENT} % of the memory limit, or keys can be evicted", "memory"),
-    "clocks": ("the clocks agree in time and rate", "clock_offset clock_drift"),
+              "disk_full disk_stalled disk_overdue disk_damaged disk_healed slow_disk volatile"),
+    "memory": (f"the data takes at most {memory.PERCENT} % of the memory limit, or keys can be evicted",
+               "memory memory_short"),
+    "clocks": ("the clocks agree in time and rate", "clock_offset clock_drift cell_time"),
     "versions": ("all run one version, and no upgrade is unfinished", "version"),
     "secret": ("no change of the secret is unfinished", "secret"),
     "certificates": (f"no replica's certificate expires within {_CERTIFICATE_DAYS} days", "certificate"),
@@ -149,7 +151,7 @@ def findings(report: health.Report) -> list[Finding]:
     found = list(report["causes"])
     told = {cause["text"] for cause in found}
     for problem in report["problems"]:
-        if problem.startswith(NO_MASTER) or problem.endswith("has lost its lease"):
+        if problem.startswith(NO_MASTER) or problem.endswith("has lost its lease") or LONG_SCRIPT in problem:
             found.insert(0, finding("no_master", PROBLEM, problem.partition(":")[0]))
         elif problem.endswith("are not connected") and problem not in told:
             found.append(finding("no_link", PROBLEM, problem, "open the network between their peer addresses"))

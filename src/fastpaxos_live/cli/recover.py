@@ -160,7 +160,7 @@ def later_generation(generation: int = 0) -> int:
 
 def describe(log: FoundLog) -> dict[str, Any]:
     """Return the end of the log, for the operator."""
-    written = datetime.fromtimestamp(log.time_ms / 1000, UTC).isoformat(sep=" ", timespec="milliseconds")
+    written = datetime.fromtimestamp((log.time_ms + log.offset_ms) / 1000, UTC).isoformat(" ", "milliseconds")
     said = {"cell": log.meta.cell, "replica": log.meta.replica}
     return {
         **said, "sequence_number": number_text(log.newest), "instances": log.instances, "time": written,

@@ -58,6 +58,10 @@ def replay(
         raise typer.BadParameter("choose one of --get, --dump, --diff and --save")
     moment = parse_moment(until) if until is not None else Moment()
     point = state_at(directory, moment)
+    if point.stepped_ms:
+        other = f", and the time may also mean `--until {point.later}`" * (point.later > point.instance)
+        print(f"the clocks were set by {point.stepped_ms / 1000:+.0f} s later on: this is the state after instance "
+              f"{point.instance}{other}. Its times and deadlines are by the clocks of then", file=sys.stderr)
     try:
         if point.instance < moment.instance != INSTANCE_MAX:
             raise CommandFailed(f"{directory} leads only to the state after instance {point.instance}")

@@ -26,6 +26,7 @@ from ..disk.files import Directory
 from ..disk.names import META, is_of_volume
 from ..disk.tools.restore import Refused, Restore, lock_empty
 from ..disk.tools.slots import own_keys, share_of
+from ..disk.tools.walk import time_of
 from ..peers.notes import RANDOM_BITS
 from ..server.access.secret import cell_secret, make_secret
 from ..server.config import (
@@ -117,9 +118,9 @@ def restore(
                 restore_one(job, source.size, cell, one, other_members)
         except Refused as error:
             raise CommandFailed(str(error)) from None
-        keys, needs_repair = own_keys(source, job.handle), bool(share_of(source).map)
+        keys, needs_repair, time_ms = own_keys(source, job.handle), bool(share_of(source).map), time_of(source)
     said = {
-        "data": str(data), "keys": keys, "instance": job.handle.instance, "time": time_text(job.handle.time_ms),
+        "data": str(data), "keys": keys, "instance": job.handle.instance, "time": time_text(time_ms),
         "generation": job.generation >> RANDOM_BITS, **({"needs_repair": True} if needs_repair else {}),
     }  # fmt: skip
     if needs_repair:

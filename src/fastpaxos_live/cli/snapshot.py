@@ -23,6 +23,7 @@ class Taken(NamedTuple):
     instance: int  # the last one in it
     seconds: int
     cell_id: int
+    failure: str = ""  # why it is not on the disk; then the replica must send one from its memory
 
 
 class NotTaken(CommandFailed):
@@ -76,8 +77,9 @@ class _Replica:
         self._asker.connection(self._address).execute_command("BGSAVE", "SCHEDULE")
 
 
-def take(address: Address) -> Taken:
+def take(address: Address, *, may_fail: bool = False) -> Taken:
     """Have the replica at that address take a snapshot with every write acknowledged so far. Raises CommandFailed."""
+    failure = None
     with closing(Asker()) as asker, progress() as bar:
         replica = _Replica(asker, address)
         bar.add_task(f"{replica.name} writes a snapshot", total=None)
@@ -87,11 +89,13 @@ def take(address: Address) -> Taken:
         except Unavailable as error:
             raise CommandFailed(str(error) if replica.answers else asker.no_answer(address)) from None
         except SnapshotFailed as error:
-            raise NotTaken(replica.info, error.instance) from None
+            failure = NotTaken(replica.info, error.instance)
+            if not may_fail:
+                raise failure from None
         except redis.RedisError as error:
             raise CommandFailed(f"{address}: {error}") from None
     info = replica.info
     admin = next(member.admin for member in members_of(info) if member.name == replica.name)
     return Taken(
-        replica.name, parse_address(admin), info["snapshot_instance"], info["rdb_last_bgsave_time_sec"],
-        int(info["cell_id"], 16))
+        replica.name, parse_address(admin), failure.instance if failure else info["snapshot_instance"],
+        info["rdb_last_bgsave_time_sec"], int(info["cell_id"], 16), str(failure or ""))

@@ -30,6 +30,7 @@ from .terminal import number_text, output
 DEFAULT = "127.0.0.1:7001,127.0.0.1:7002,127.0.0.1:7003"  # the default addresses of `up`
 LAG_INSTANCES = 1000  # a replica that lags the master by more than this is a problem
 TOLERATES, NO_MASTER = "tolerates", "no master"  # how two problems begin
+LONG_SCRIPT = "runs a long script"
 TWO_SECRETS = "the old secret still works, since its change is unfinished"  # how a hint begins
 _SHOWN_DOWN = "down from here"  # how the hints about such a member begin
 _CERTIFICATE = "the certificate of"  # how the hints about one that expires begin
@@ -41,6 +42,7 @@ _DATA_DOUBTED = (  # one that is down may have been recovered, and then needs no
 # The causes that a replica knows of itself, also at a level at which it can't tell its peers.
 FIRST_HAND = {
     "stopping", "disk_stalled", "disk_full", "disk_overdue", "rebuilding", "slow_disk", "diverged", "volatile",
+    "starved", "disk_damaged", "disk_healed", "memory_short",
 }  # fmt: skip
 
 ADDRESS = typer.Argument(
@@ -167,7 +169,8 @@ def report(cell: str, members: Sequence[Member], infos: Sequence[Info | None]) -
         if member.is_voter and (said := silence(cell, member, info))
     ]  # fmt: skip
     unanswering = None if master else _unanswering_master(members, answers)
-    verdict = (
+    is_busy = bool(unanswering) and any(info.get("long_step") for info in infos if info)
+    verdict = f"{unanswering} {LONG_SCRIPT}" if is_busy else (
         NO_MASTER if master is None else f"{master['replica']} has lost its lease" if not serves
         else f"{TOLERATES} {tolerated} of {configured} failures" if tolerated < configured else "")
     problems += [f"{verdict}: {'; '.join(reasons)}" if reasons else verdict] if verdict else reasons
@@ -181,6 +184,7 @@ def report(cell: str, members: Sequence[Member], infos: Sequence[Info | None]) -
         "cell": cell,
         "master": str(master["replica"]) if master else None,
         "master_not_answering": unanswering,
+        "long_step": is_busy,
         "health": health.UNAVAILABLE if not serves else health.DEGRADED if problems else health.HEALTHY,
         "failures_tolerated": tolerated,
         "failures_configured": configured,
@@ -454,7 +458,7 @@ def _outage(report: dict[str, Any]) -> str:
     if report["master"]:
         return f"{report['master']} has lost its lease"
     if name := report.get("master_not_answering"):
-        return f"the master {name} does not answer"
+        return f"{name} {LONG_SCRIPT}" if report.get("long_step") else f"the master {name} does not answer"
     if _DATA_LOST in report["hints"]:
         return "too few have kept their data to elect a master"
     why = _first_problem(report) if all(row["role"] != "down" for row in report["replicas"]) else ""
@@ -473,7 +477,8 @@ def _findings(report: dict[str, Any]) -> list[dict[str, Any]]:
     """Return the report's problems, causes and hints in the form of causes, the gravest first, and each fact once."""
     causes = [dict(cause) for cause in report.get("causes", ()) if cause["kind"] != "version"]  # a hint says that
     told = {cause["text"] for cause in causes}
-    verdicts = (TOLERATES, NO_MASTER, f"{report['master']} has lost its lease")
+    verdicts: tuple[str, ...] = (TOLERATES, NO_MASTER, f"{report['master']} has lost its lease")
+    verdicts += (f"{report.get('master_not_answering')} {LONG_SCRIPT}",)
     silences = {f"{row['name']} ({row['client']}) does not answer": row["name"] for row in report["replicas"]}
     away = {name: cause for cause in causes if cause["kind"] in _AWAY for name in cause["replicas"]}
     others = []

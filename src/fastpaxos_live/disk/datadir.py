@@ -9,7 +9,7 @@ and has a newer snapshot: if more replicas have lost data, these files may be th
 """
 
 import json
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, ExitStack, closing, nullcontext, suppress
 from errno import EAGAIN, EINVAL, ENOENT, ENOSYS
 from typing import Annotated, Any, NamedTuple
@@ -170,6 +170,13 @@ class DataDir:
         """
         self._save(generation=generation)
 
+    def mend(self, is_damaged: Callable[[Directory], bool]) -> bool:
+        """Write `meta.json` again if it is damaged; return whether it was. Raises OSError."""
+        with self._saving:
+            if was_damaged := is_damaged(self.directory):
+                write_meta(self.directory, self.meta)
+        return was_damaged
+
     def compact(self, begins: Beginning) -> bool:
         """Record where the compacted log begins: no later start uses anything before that.
 
@@ -178,7 +185,7 @@ class DataDir:
         """
         self._sync_relaxed()
         with self._saving:
-            if begins.instance <= self.meta.begins.instance:
+            if (begins.instance, begins.position) <= (self.meta.begins.instance, self.meta.begins.position):
                 return False
             if snapshot_name(begins.instance) not in self.directory.names():
                 raise OSError(ENOENT, f"{snapshot_name(begins.instance)} is gone")

@@ -39,6 +39,11 @@ class SegmentHeader(NamedTuple):
     segment_bytes: int
 
 
+def relief_bytes(segment_bytes: int) -> int:
+    """Return the bytes before the reserve that only deletions and reads may use."""
+    return min(RESERVE_BYTES_MAX, segment_bytes // 8)
+
+
 def reserve_bytes(segment_bytes: int) -> int:
     """Return the bytes reserved for promises and epochs, which must be written even if no new file can be made."""
     return min(RESERVE_BYTES_MAX, segment_bytes // 4)

@@ -18,6 +18,7 @@ from xxhash import xxh64, xxh64_intdigest
 
 from ..codec.chunks import entries_of, records_of, state_decode, state_encode
 from ..codec.frames import members_are_sound, value_level
+from ..codec.times import OFFSET_KEY, offset_decode, shifted, shifted_chunk
 from ..spec.formats import (
     CHUNK_BYTES,
     ENTRIES_VERSION,
@@ -36,7 +37,7 @@ from ..spec.formats import (
     packing,
 )
 from ..spec.levels import LEVEL_MAX
-from ..spec.limits import FRAME_BYTES_MAX, SESSIONS_AT, SNAPSHOT_CHUNK_BYTES, STORES_MAX
+from ..spec.limits import FRAME_BYTES_MAX, SESSIONS_AT, SNAPSHOT_CHUNK_BYTES, STORES_MAX, USERS_AT
 from .files import ARRIVING, EXHAUSTED, TRANSIENT, UNFINISHED, Directory, File, Readable
 from .names import arriving_instance, snapshot_name, snapshots
 from .names import snapshot_instance as snapshot_instance
@@ -232,6 +233,10 @@ class SnapshotWriter:
         """Write the next chunk of a program's data."""
         self.add(SECTION_DATA, 0, 0, data)
 
+    def add_end(self) -> None:
+        """Write the last chunk; `read_back` and `finish` do that themselves."""
+        self.add(SECTION_END, 0, 0, self._digest.intdigest().to_bytes(8, "little"))
+
     def read_back(self) -> bool:
         """Read the next chunks of the complete snapshot, and return whether more may follow; first complete it.
 
@@ -239,7 +244,7 @@ class SnapshotWriter:
         """
         assert self._file is not None
         if self._unread is None:
-            self.add(SECTION_END, 0, 0, self._digest.intdigest().to_bytes(8, "little"))
+            self.add_end()
             self._file.sync()
             self._unread = _chunks(self._file, self._cell_id, self._handle, skims=True)
         self._check_not_abandoned()
@@ -466,13 +471,40 @@ def cell_of(file: Readable) -> int:
     return cell_id
 
 
-def entries_in(file: Readable, cell_id: int, *, sessions: bool = False) -> Iterator[Entry]:
-    """Yield the keys of a snapshot that are `living` at its log time. Raises BadSnapshot, OSError."""
-    handle = _handle(file, cell_id)
-    chunks = (chunk for chunk in _chunks(file, cell_id, handle, OF_DATABASES) if chunk.section == SECTION_ENTRIES)
-    parts = ((chunk.database, chunk.records, chunk.payload, chunk.version) for chunk in chunks)
+def beside_users(file: Readable) -> Iterator[tuple[bytes, bytes]]:
+    """Yield the keys and values in the database of the users. Raises BadSnapshot, ValueError, OSError.
+
+    It ends at a damaged head of a chunk. Whoever reads the keys gets the error there.
+    """
+    cell_id, at, number = cell_of(file), SNAPSHOT_BYTES, 0
+    while len(head := file.pread(CHUNK_BYTES, at)) == CHUNK_BYTES:
+        _, length, section, _, database, found, _ = _CHUNK.unpack(head)
+        if section == SECTION_END or found != number:
+            return
+        if (section, database) == (SECTION_ENTRIES, USERS_AT):
+            chunk = _chunk(file, at, number, cell_id)
+            yield from ((entry.key, entry.value) for entry in entries_of(chunk.payload, chunk.records, chunk.version))
+        at, number = at + CHUNK_BYTES + length, number + 1
+
+
+def offset_in(file: Readable) -> int:
+    """Return the clock offset of a snapshot. Raises BadSnapshot, OSError."""
     try:
-        yield from living_in(parts, handle.time_ms, sessions=sessions)
+        return offset_decode(dict(beside_users(file)).get(OFFSET_KEY))
+    except ValueError as error:
+        raise BadSnapshot(str(error)) from None
+
+
+def entries_in(file: Readable, cell_id: int, *, sessions: bool = False, as_stored: bool = False) -> Iterator[Entry]:
+    """Yield the keys of a snapshot that are `living` at its time. Raises BadSnapshot, OSError.
+
+    Their deadlines are wall times, or `as_stored` log times.
+    """
+    handle, by = _handle(file, cell_id), 0 if as_stored else offset_in(file)
+    chunks = (chunk for chunk in _chunks(file, cell_id, handle, OF_DATABASES) if chunk.section == SECTION_ENTRIES)
+    parts = ((one.database, one.records, shifted_chunk(one.payload, one.records, by), one.version) for one in chunks)
+    try:
+        yield from living_in(parts, shifted(handle.time_ms, by), sessions=sessions)
     except ValueError as error:
         raise BadSnapshot(str(error)) from None
 

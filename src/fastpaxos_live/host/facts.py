@@ -7,6 +7,7 @@ from typing import Annotated
 
 import msgspec
 from msgspec import Meta, Struct
+from msgspec.structs import replace
 
 from ..spec.limits import REPLICAS_MAX
 
@@ -68,15 +69,25 @@ class Facts(Struct, frozen=True, omit_defaults=True):
     # These change all the time.
     sync_us: Count = 0
     wall_ms: Count = 0
+    clock_ms: Count = 0  # the master's clock, as it has it; 0: it has none
+    store_bytes_max: Count = 0  # the data that fits into its container, if that is below its limit; 0: it is not
+    # These are steady again.
+    clock_number: Count = 0  # of the master whose clock it has
+    is_starved: bool = False  # its loop hardly gets a processor
+    lossy: Ids = ()  # peers to which many of its packets are lost
+    damage: Text = ""  # a file that is damaged, and not healed yet
+    healed: Count = 0  # damages, by this process
+    has_sentinels: bool = False  # a client in Sentinel mode has asked one of the cell's replicas
 
     @property
     def is_fit(self) -> bool:
         """Whether it could store a promise and further entries in time. Its master does not see that while idle."""
-        return not (self.is_stopping or self.is_disk_full or self.is_disk_stalled or self.is_disk_overdue)
+        has_bad_disk = self.is_disk_full or self.is_disk_stalled or self.is_disk_overdue
+        return not (self.is_stopping or self.is_starved or has_bad_disk)
 
     def steady(self) -> "Facts":
         """Return the part whose change the peers should know of at once."""
-        return msgspec.structs.replace(self, sync_us=0, wall_ms=0)
+        return replace(self, sync_us=0, wall_ms=0, clock_ms=0, store_bytes_max=min(self.store_bytes_max, 1))
 
 
 encode_facts = msgspec.msgpack.Encoder().encode

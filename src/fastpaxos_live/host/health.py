@@ -19,6 +19,8 @@ from .context import Context
 from .facts import REFUSED_MAX, TEXT_MAX, Facts, Refused, Reign, Site, decode_facts, encode_facts
 from .peer_clock import PeerClock
 from .sickness import Sickness
+from .starvation import Starvation
+from .timekeeper import Timekeeper
 from .tolerance import PROBLEM, Assessment, Evidence, Peer, assess
 
 DRIFT_PERIODS = 5  # over which the rate of a peer's clock is measured
@@ -59,6 +61,13 @@ class Health:
         self.site = Site()  # the driver sets it
         self.is_stopping = False  # the driver sets it
         self.awaited: Callable[[], list[int]] = list  # as `peers.handshake.Greeter.awaited`
+        self.processor_s: Callable[[], float] = context.now  # of the process; the driver sets it
+        # The driver or the scrubber sets these fields of `Facts`.
+        self.lossy: tuple[int, ...] = ()
+        self.damage, self.healed = "", 0
+        self.store_bytes_max = 0
+        self.has_sentinels = False
+        self._starvation, self._timekeeper = Starvation(context.limits), Timekeeper(context)
         self._context = context
         self._replica = context.replica
         self._notes = notes
@@ -90,6 +99,15 @@ class Health:
         status, now = self._replica.status(), self._context.runtime.boot_us()
         return self._assess(status, self._facts(status, now), now)
 
+    def peer_facts(self) -> dict[int, Facts]:
+        """Return the fresh facts of the peers."""
+        return self._fresh(self._replica.status(), self._context.runtime.boot_us())
+
+    def is_sick(self, id: int) -> bool:
+        """Return whether a peer would make a bad master."""
+        facts = self.peer_facts().get(id)
+        return facts is not None and (not facts.is_fit or id in self.lossy or self._id in facts.lossy)
+
     def _lacks_space(self) -> bool:
         """Return whether full disks stop the cell's writes, or soon will: this replica's, or too many of the others."""
         status, seats = self._replica.status(), self._context.roster.seats
@@ -101,9 +119,11 @@ class Health:
 
     async def _watch(self) -> None:
         context, sickness = self._context, Sickness(self._context)
-        while not await context.stopping.wait(context.limits.facts_check_s):
+        while not await context.stopping.wait(self._starvation.wait_s(context.now())):
+            self._starvation.note(context.now(), self.processor_s())
             status, now = self._replica.status(), context.runtime.boot_us()
             self._observe(status, now)
+            self._timekeeper.look(status, now)
             facts = self._facts(status, now)
             sickness.look(facts, self._fresh(status, now))
             if (news := (facts.steady(), status["linked"])) == self._told and now < self._told_at + self._period_us:
@@ -149,7 +169,10 @@ class Health:
             # The average moves only with writes: a slow spell must not count against an idle cell for ever.
             is_disk_overdue=status["disk_sync_us"] > self._lease_us and now < self._wrote_at + self._age_us,
             has_diverged=self._replica.checks()["doubted"] > 0, lease_us=self._lease_us, process=self._process,
-            sync_us=status["disk_sync_us"], wall_ms=self._context.runtime.wall_ms())
+            sync_us=status["disk_sync_us"], wall_ms=self._context.runtime.wall_ms(),
+            clock_ms=self._timekeeper.clock_ms(now), clock_number=self._timekeeper.number,
+            is_starved=self._starvation.is_starved, lossy=self.lossy, damage=self.damage, healed=self.healed,
+            store_bytes_max=self.store_bytes_max, has_sentinels=self.has_sentinels)
 
     def _refused(self) -> tuple[Refused, ...]:
         # Any host may knock at the port. Only one with the secret, or at a member's address, says anything of the cell.
@@ -189,9 +212,10 @@ class Health:
         contact.facts, contact.stamp, contact.stamp_at = facts, stamp, now
         contact.made_after = made_after if echo and made_after <= now else LONG_AGO
         if is_fresh := self._is_fresh(contact, now):
-            contact.seen_ms = runtime.wall_ms()
-            contact.clock.note(
-                facts.process, (stamp, facts.wall_ms), (now, contact.seen_ms), now - made_after - held_us)
+            contact.seen_ms, round_trip_us = runtime.wall_ms(), now - made_after - held_us
+            contact.clock.note(facts.process, (stamp, facts.wall_ms), (now, contact.seen_ms), round_trip_us)
+            self._timekeeper.on_facts(facts, now, round_trip_us)
+        self.has_sentinels |= facts.has_sentinels
         # A new link needs an echo each way before it counts. The limit ends an exchange that is too slow for that.
         if not was_fresh if is_fresh else now >= contact.replied_at + self._period_us:
             contact.replied_at = now
@@ -208,7 +232,9 @@ class Health:
         }  # fmt: skip
         # When the level rises, the peers get a moment to begin. Otherwise each upgrade would end with a false alarm.
         is_complete = self._level_at is not None and now >= self._level_at + self._age_us
-        return assess(Evidence(seats, facts, peers, is_complete, self._started_ms, self.awaited()))
+        ahead_ms = facts.clock_ms + status["clock_offset_ms"] - facts.wall_ms if status["serving"] else None
+        return assess(Evidence(
+            seats, facts, peers, is_complete, self._started_ms, self.awaited(), ahead_ms if facts.clock_ms else None))
 
     def _publish(self, status: Status, facts: Facts, now: int) -> None:
         # Tells clients why there is no master, and at the master the log when the number changes.

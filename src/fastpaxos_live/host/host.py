@@ -33,8 +33,9 @@ from .health import Health
 from .limits import HostLimits
 from .rebuild import keep_notes, load_notes, log_if_rebuilding, watch_rebuild
 from .roster import Roster, _configured_before, _former_addresses, _is_at, _newest, _was_added_again, recall
-from .runtime import ANY_THREAD, Runtime, join
+from .runtime import ANY_THREAD, Runtime, Task, join
 from .saving import Saving
+from .scrub import Scrubber
 from .snapshot_files import SnapshotFiles
 from .snapshots import Snapshots, Turns
 from .throttle import CatchUpThrottle
@@ -82,6 +83,7 @@ class Host:
         self._former = _former_addresses(directory) if recalled else []
         self._configured_before = _configured_before(directory) if recalled else ""
         self._fsync = fsync
+        self._scrubbing: Task | None = None
         self._level_max = level_max
         # A blank disk may be that of a cell of one that has grown. Only the others know, so they get time to call.
         wait_s = limits.founding_s if begins_with_all and replicas == 1 else 0
@@ -187,6 +189,8 @@ class Host:
         application.start()
         if isinstance(application, Snapshots):  # a bare log has no status, and nobody to ask for it
             self.health.start(lease_us)
+            if self.limits.scrub_bytes_per_s:
+                self._scrubbing = context.spawn(Scrubber(context, self.health, application).run)
         self.transfers.start()
         context.replica.start(runtime.boot_us(), runtime.wall_ms())
 
@@ -247,6 +251,8 @@ class Host:
         context = self.context
         context.stopping.set()
         self.following.wake()
+        if self._scrubbing is not None:
+            self._scrubbing.cancel()
         if not await join(self.runtime, [task.ended for task in self._recording], self.limits.stop_s):
             raise self.disk_hangs()
         await self._application.stop()

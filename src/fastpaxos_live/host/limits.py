@@ -95,3 +95,11 @@ class HostLimits:
     # --- a sick master (sickness.py)
     sick_s: float = 2.0  # until it hands over: a snapshot may free its disk sooner
     sick_s_max: float = 60.0  # up to which that time doubles with each attempt
+    starved_s: float = 2.0  # over which its timers are judged (starvation.py)
+
+    clock_s: float = 1.5  # for which a majority's clocks must be off, longer than `facts_s` (timekeeper.py)
+
+    # --- the scrubber of the disk (scrub.py)
+    scrub_bytes_per_s: int = 1 << 20  # 0: there is none
+    scrub_pause_s: float = 1.0  # between two passes; it doubles while nothing is written
+    scrub_pause_s_max: float = 600.0

@@ -28,6 +28,7 @@ class Saving:
     notify: Callable[[], None] = lambda: None  # called after `ask` and `cancel`
     now: Callable[[], float] = float  # the monotonic clock
     wall_ms: Callable[[], int] = int
+    is_disk_error: bool = False  # the last failure was one, and so casts no doubt on the state
 
     @property
     def busy(self) -> bool:

@@ -19,7 +19,7 @@ class Sickness:
     def look(self, own: Facts, peers: Mapping[int, Facts]) -> None:
         """Take the facts of this replica, and the fresh ones of its peers."""
         limits, now = self._context.limits, self._context.now()
-        if not own.is_disk_full or not (successor := _successor(own, peers)):
+        if not (reason := _reason(own, peers)) or not (successor := _successor(own, peers)):
             self._due_at = None
         elif self._due_at is None:
             if now > self._tried_at + 2 * limits.sick_s_max:
@@ -27,15 +27,29 @@ class Sickness:
             self._due_at = now + self._wait_s
         elif now >= self._due_at:
             self._due_at, self._tried_at, self._wait_s = None, now, min(2 * self._wait_s, limits.sick_s_max)
-            self._context.spawn(self._give_way, successor)
+            self._context.spawn(self._give_way, successor, reason)
 
-    async def _give_way(self, successor: int) -> None:
+    async def _give_way(self, successor: int, reason: str) -> None:
         log = self._context.log
-        log.warning("the master hands over, since its disk is full")
+        log.warning(f"the master hands over, since {reason}")
         try:
-            await hand_over(self._context, successor, 0)
+            await hand_over(self._context, successor)
         except HandOverFailed as error:
             log.warning("the hand-over failed", reason=str(error))
+
+
+def _lossy(facts: Facts, peers: Mapping[int, Facts]) -> set[int]:
+    # Returns the peers whose link to that replica loses packets, in either direction.
+    return {*facts.lossy, *(id for id, other in peers.items() if facts.id in other.lossy)}
+
+
+def _reason(own: Facts, peers: Mapping[int, Facts]) -> str:
+    if own.reign is None:
+        return ""
+    if own.is_disk_full or own.is_starved:
+        return "its disk is full" if own.is_disk_full else "it hardly gets a processor"
+    voters = {*own.reign.voters}
+    return "its links lose packets" if len(voters - _lossy(own, peers)) <= len(voters) // 2 else ""
 
 
 def _successor(own: Facts, peers: Mapping[int, Facts]) -> int:
@@ -43,5 +57,6 @@ def _successor(own: Facts, peers: Mapping[int, Facts]) -> int:
     if own.reign is None or own.is_stopping:
         return 0
     voters = own.reign.voters
-    fit = {*own.fit} & {*voters} & {*own.reign.active} - {*own.reign.lagging}
-    return min((id for id in fit if len(fit & {id, *peers[id].hears}) > len(voters) // 2), default=0)
+    fit = {id for id in own.fit if id in voters and id not in own.reign.lagging and not peers[id].is_rebuilding}
+    reached = {id: fit & {id, *peers[id].hears} - _lossy(peers[id], peers) for id in fit}
+    return min((id for id in fit if len(reached[id]) > len(voters) // 2), default=0)

@@ -21,6 +21,8 @@ from ..disk.compaction import (
     retention_start,
 )
 from ..disk.names import ASIDE, snapshot_name, snapshots
+from ..disk.removal import remove_replaced
+from ..disk.scrub import Damaged
 from ..disk.snapshots import KEPT, BadSnapshot, Handle, SnapshotWriter, drop_snapshots
 from .context import Context
 from .exits import reason_of
@@ -256,11 +258,37 @@ class SnapshotFiles:
             since = self._retained_since if keep == KEPT else TIME_MAX
             handle = await self.run(next_compaction, data_dir.directory, meta.cell_id, meta.begins, keep, since)
             if handle is not None and handle.instance <= replica.delivered():
-                begins = beginning_after(replica, handle)
-                if await self.run(data_dir.compact, begins):
-                    replica.forget_log(begins.instance, begins.position)
-                    remove = None if at_once else self._retire
-                    await self.run(self._context.storage.drop_before, begins.position, remove)
+                await self._begin_after(handle, None if at_once else self._retire)
         except (OSError, RuntimeError, BadSnapshot) as error:
             self._context.log.warning("the log was not compacted", reason=reason_of(error))
         self._free()
+
+    async def _begin_after(self, handle: Handle, remove: Callable[[str], None] | None) -> None:
+        begins = beginning_after(self._replica, handle)
+        if await self.run(self._data_dir.compact, begins):
+            self._replica.forget_log(begins.instance, begins.position)
+            await self.run(self._context.storage.drop_before, begins.position, remove)
+
+    async def drop_damaged(self, damage: Damaged) -> bool:
+        """Keep only the files that need nothing of that place; return whether that has worked.
+
+        The newest snapshot was just read back. If it has the name of a damaged one, it has replaced that.
+        """
+        data_dir, replica, directory = self._data_dir, self._replica, self._data_dir.directory
+        cell_id = data_dir.meta.cell_id
+        try:
+            known = await self.run(snapshots, directory)
+            handles = {each.instance: each for each in await self.run(readable_snapshots, directory, cell_id)}
+            kept = [
+                at for at in known if at in handles and data_dir.meta.begins.instance <= at <= replica.delivered()
+                and replica.needs_from(at) > damage.position and (at != damage.snapshot or at == known[0])]
+            if not kept or kept[0] != known[0]:
+                return False
+            await self._begin_after(handles[kept[-1]], self._retire)
+            for instance in sorted({*known} - {*kept}):
+                await self.run(remove_replaced, directory, snapshot_name(instance), self._retire)
+        except (OSError, RuntimeError, BadSnapshot) as error:
+            self._context.log.warning("the damaged file stays", reason=reason_of(error))
+            return False
+        self._free()
+        return True

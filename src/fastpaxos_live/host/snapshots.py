@@ -7,11 +7,13 @@ pressure on the snapshot grows (throttle.py).
 from collections import deque
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from dataclasses import dataclass
 from math import inf
 from typing import TypeVar
 
 from .._api import Status
 from ..disk.names import snapshot_name, snapshots
+from ..disk.scrub import Damaged
 from ..disk.snapshots import KEPT, BadSnapshot, Handle, SnapshotWriter, read_handle
 from ..spec.formats import SNAPSHOT_GIVEN_UP, SNAPSHOT_MORE, SNAPSHOT_TURN
 from .context import Context
@@ -37,6 +39,13 @@ class GivenUp(Exception):
 
 class _Overloaded(Exception):
     """An attempt needed too much memory for entries that have changed."""
+
+
+@dataclass(slots=True)
+class _Cure:
+    damage: Damaged
+    ended: Event
+    has_worked: bool = False
 
 
 def _replay_cost(status: Status) -> int:
@@ -105,6 +114,7 @@ class Snapshots:
         self._saving = saving
         self._headroom = headroom
         self._woken = Event()
+        self._cure: _Cure | None = None  # that the scrubber waits for
         runtime, directory = context.runtime, context.data_dir.directory
         saving.notify, saving.now, saving.wall_ms = self._on_command, runtime.now, runtime.wall_ms
         saving.last = runtime.wall_ms() // 1000
@@ -115,6 +125,7 @@ class Snapshots:
         period_s = self._limits.snapshot_period_s
         self._due_at = context.now() + max(period_s - (self._age_s(newest) if newest and period_s else 0), 0)
         self._failed_at = -inf  # when the last one failed, unless one has succeeded since
+        self._failed_bytes = 0  # the bound for its size
         self._waits_for = 0  # the peer whose turn it is while a snapshot is due here; 0: there is no such peer
         self._attempt = 0  # index into ATTEMPTS
         self._began_cost = 0  # when the attempt under way began
@@ -129,7 +140,7 @@ class Snapshots:
             taken_ms = read_handle(data_dir.directory, data_dir.meta.cell_id, instance).time_ms
         except (OSError, BadSnapshot):
             return 0
-        return max(0, self._context.runtime.wall_ms() - taken_ms) / 1000
+        return max(0, self._context.runtime.wall_ms() - self._replica.cell_clock().offset_ms - taken_ms) / 1000
 
     def start(self) -> None:
         self._headroom.start()
@@ -143,6 +154,21 @@ class Snapshots:
         """On a full disk, soon keep only the newest snapshot, and take a newer one."""
         if is_full:
             self._woken.set()
+
+    async def replace(self, damage: Damaged) -> bool:
+        """Take a snapshot, and give up the files that depend on a damaged place. Return whether that has worked."""
+        self._cure = cure = _Cure(damage, Event())
+        self._woken.set()
+        await cure.ended.wait()
+        return cure.has_worked
+
+    async def _heal(self, cure: _Cure) -> None:
+        self._cure, taken = None, self._saving.taken
+        try:
+            await self._take()
+            cure.has_worked = self._saving.taken > taken and await self._files.drop_damaged(cure.damage)
+        finally:
+            cure.ended.set()
 
     def _on_command(self) -> None:
         if self._saving.cancelled:
@@ -162,9 +188,10 @@ class Snapshots:
     def _is_filling_up(self) -> bool:
         # Whether the log needs a snapshot soon. One that may not fit would stop the log, so it waits for a full disk.
         fits, limits = self._headroom.surplus >= 0, self._limits
+        may_fit = fits or self._headroom.snapshot_bytes() < self._failed_bytes  # that is only an upper bound
         return (
             (fits or self._is_full())
-            and self._context.now() >= self._failed_at + (limits.full_retry_s if fits else limits.retry_s)
+            and self._context.now() >= self._failed_at + (limits.full_retry_s if may_fit else limits.retry_s)
             and self._headroom.is_half_used(self._replica.needs_from(self._saving.instance)))
 
     def _has_shrunk(self) -> bool:
@@ -202,7 +229,9 @@ class Snapshots:
                     await self._headroom.measure()
                 else:
                     await self._files.tidy()
-                if self._may_begin():
+                if self._cure is not None:
+                    await self._heal(self._cure)
+                elif self._may_begin():
                     await self._take()
             except Exception as error:  # the replica goes on, and the next attempt may succeed
                 self._context.log.exception("snapshots failed")
@@ -211,13 +240,14 @@ class Snapshots:
 
     # --- how
     async def _take(self) -> None:
-        began = self._context.now()
+        began, size = self._context.now(), self._headroom.snapshot_bytes()
         self._due_at = began + self._limits.snapshot_period_s
         self._saving.begin(self._replica.counts()["changes"])
         try:
             with self._turns.held():
                 instance = await self._escalate()
         except (OSError, MemoryError, RuntimeError, BadSnapshot, GivenUp) as error:
+            self._failed_bytes, self._saving.is_disk_error = size, isinstance(error, OSError)
             self._note_failure(reason_of(error))
             return
         is_repeated = instance == self._saving.instance

@@ -49,6 +49,7 @@ class Evidence(NamedTuple):
     is_complete: bool = True  # False at level 1, where replicas send no facts
     started_ms: int = 0  # the wall clock when this process began
     awaited: Collection[int] = ()  # its disk is empty, and it refuses its peers until it has heard from these
+    time_ahead_ms: int | None = None  # at the master: how far the cell's time is ahead of its wall clock
 
 
 class Cause(NamedTuple):
@@ -286,6 +287,8 @@ class _Judge:
             (facts.is_disk_full, "disk_full", "the disk of {} is full", "free space there or enlarge the volume"),
             (facts.is_disk_overdue, "disk_overdue", "the disk of {} needs more than a lease for a sync",
              "relieve or replace that disk; or raise [lease] replica_ms"),
+            (facts.is_starved, "starved", "{} hardly gets a processor",
+             "raise its processor quota; or relieve its machine; and see whether that swaps"),
             (facts.is_rebuilding and votes, "rebuilding", "{} is rebuilding",
              "waiting won't help: it needs a master; see `fastpaxos-live recover --help`"
              if facts.is_rebuilding and self._has_lost_majority() else
@@ -318,6 +321,10 @@ class _Judge:
                 yield self._cause(
                     "no_link", PROBLEM, sorted(link, key=self._name), "{} are not connected",
                     f"open the network between {addresses}: they need each other once the master fails")
+            elif any(far in self.facts[near].lossy for near, far in (link, link[::-1]) if near in self.facts):
+                yield self._cause(
+                    "lossy_link", PROBLEM, sorted(link, key=self._name), "packets between {} are lost",
+                    "check the network between them and its MTU")
 
     # --- what else should be put right
     def strangers(self) -> Iterator[Cause]:
@@ -347,12 +354,26 @@ class _Judge:
                 yield self._cause(
                     "slow_disk", WARNING, [id], f"the lease of {{}} is shorter than {LEASE_SYNCS} syncs of its disk",
                     f"its last syncs took {facts.sync_us / 1000:.0f} ms each: raise [lease] replica_ms to at least "
-                    f"{LEASE_SYNCS * facts.sync_us // 1000 + 1} or elections may fail")
+                    f"{LEASE_SYNCS * facts.sync_us // 1000 + 1} or hand-overs may fail")
             if facts.has_diverged:
                 yield self._cause(
                     "diverged", WARNING, [id], "the state of {} differs from a peer's",
                     "bring back all replicas so that a majority can decide; see the log of each")
+            yield from self._wear(id, facts)
         yield from self._clocks()
+
+    def _wear(self, id: int, facts: Facts) -> Iterator[Cause]:
+        if facts.damage:
+            yield self._cause(
+                "disk_damaged", PROBLEM, [id], f"the disk of {{}} has a damaged file: {facts.damage}",
+                "it heals that with a snapshot; do not restart it before. If this lasts see its log")
+        elif facts.healed:
+            yield self._cause(
+                "disk_healed", NOTE, [id], "{} has healed a damaged file", "check that device: more may follow")
+        if facts.store_bytes_max:
+            yield self._cause(
+                "memory_short", WARNING, [id], "{} has less memory left than its limit for data assumes",
+                "give it more memory; a restart also ends the fragmentation")
 
     def _placement(self, voters: Mapping[int, Facts]) -> Iterator[Cause]:
         sites = {id: facts.site for id, facts in sorted(voters.items())}
@@ -378,6 +399,12 @@ class _Judge:
         peers = {id: self.peers.get(id, Peer()) for id in sorted(self.facts)}
         middle_ms = median_low(peer.ahead_ms for peer in peers.values())
         middle_ppm = median_low(peer.drift_ppm for peer in peers.values())
+        ahead_ms = self.evidence.time_ahead_ms
+        if ahead_ms is not None and all(abs(ahead_ms - peer.ahead_ms) > 2 * CLOCK_APART_MS for peer in peers.values()):
+            yield self._cause(
+                "cell_time", WARNING, (), "the time of the cell is not that of any clock",
+                f"it is off by {abs(ahead_ms - middle_ms) / 1000:.1f} s and follows a majority within seconds; "
+                "unless the disk is full or an upgrade is unfinished")
         for id, peer in peers.items():
             if abs(ms := peer.ahead_ms - middle_ms) > CLOCK_APART_MS:
                 side = "ahead of" if ms > 0 else "behind"

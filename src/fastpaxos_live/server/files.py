@@ -3,6 +3,7 @@
 import ctypes
 import errno
 import fcntl
+import mmap
 import os
 import signal
 import struct
@@ -34,6 +35,21 @@ class OsFile:
     def pread(self, size: int, offset: int) -> bytes:
         """See `File`."""
         return os.pread(self._file, size, offset)
+
+    def pread_uncached(self, size: int, offset: int) -> bytes:
+        """Do the same from the device, where the file system can."""
+        skipped, flags = offset % mmap.PAGESIZE, fcntl.fcntl(self._file, fcntl.F_GETFL)
+        length = (skipped + size) // mmap.PAGESIZE * mmap.PAGESIZE + mmap.PAGESIZE
+        try:
+            fcntl.fcntl(self._file, fcntl.F_SETFL, flags | os.O_DIRECT)
+            with mmap.mmap(-1, length) as pages:  # O_DIRECT needs an aligned buffer, offset and length
+                return pages[skipped : min(os.preadv(self._file, [pages], offset - skipped), skipped + size)]
+        except OSError as error:
+            if error.errno != errno.EINVAL:
+                raise
+        finally:
+            fcntl.fcntl(self._file, fcntl.F_SETFL, flags)
+        return self.pread(size, offset)
 
     def pwrite(self, data: bytes | memoryview, offset: int) -> None:
         """See `File`."""

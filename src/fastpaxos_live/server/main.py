@@ -22,6 +22,7 @@ from .._select import load_core
 from ..disk.compaction import Retention
 from ..disk.datadir import Identity, LevelTooHigh, NoSpaceToStart
 from ..disk.files import EXHAUSTED, TRANSIENT, LostState
+from ..disk.segments import relief_bytes
 from ..disk.snapshots import load_snapshot
 from ..disk.startup import REFUSALS, Started
 from ..host.drain import Drain
@@ -34,6 +35,7 @@ from ..peers.seats import Membership, Seat
 from ..peers.tokens import TOKEN_BYTES
 from ..spec.limits import REPLAY_WORK_MAX, REPLICAS_MAX
 from ..text import escape
+from . import losses
 from .access.changes import Loopback
 from .access.password import with_password
 from .access.secret import cell_secret
@@ -47,17 +49,19 @@ from .commands.remote_clients import on_client_control
 from .commands.sentinel import poll_master
 from .commands.settings import _evicts
 from .config import CellConfig, ReplicaConfig, cell_terms, replica_config
+from .dismissal import Dismissal
 from .dumps import Dumps
 from .edge.interface import Hooks, load_edge
 from .environment import misspelled_variables
 from .files import OsDirectory, warn_of_copy_on_write
+from .footprint import Footprint
 from .json_lines import stderr_as_json
 from .linger import close_gently
 from .links import Links
 from .listening import _when_routed
 from .logging import DisconnectLog, RowLog, configure_logging, drain_stderr, queue_stderr
 from .members import Listening, _prepare_start, at_start, log_differences, with_seats
-from .memory import give_back, settle
+from .memory import give_back, memory_bytes, request_bytes, settle
 from .monitors import FullMemory, SlowDisk
 from .restart import STOPS, Restart
 from .runtime import AsyncioRuntime
@@ -263,15 +267,18 @@ class Process:
         self.admin = Admin(
             replica, config, me.name, lambda: self.edge.profile(), host.data_dir.directory, self.readiness,
             listening.bindings["admin"], gate, certificates, partial(view_of, self.commands.context))
+        self.admin.saving = self.commands.context.saving
         self.monitors = (
             RowLog(self.loop, replica), SlowDisk(self.loop, replica, config.lease.replica_ms),
-            FullMemory(self.loop, replica, lambda: _evicts(self.commands.context.settings.values)))
+            FullMemory(self.loop, replica, lambda: _evicts(self.commands.context.settings.values)),
+            Footprint(self.loop, replica, host.health, lambda: int(self.commands.context.settings.values["maxmemory"])))
+        self._losses, self._dismissal = losses.Losses(), Dismissal(self.commands.context, host.health)
         greeter = host.greeter(cell_terms(config, secret))
         token = secrets.token_bytes(TOKEN_BYTES)
         greeter._tokens.announce(token, replica._sub_lease_wait())
         self._watcher = Watcher(self.loop, token)
         self.readiness.awaited, self.readiness.assess = greeter.awaited, host.health.assessment
-        host.health.site = site_of(me)
+        host.health.site, host.health.processor_s = site_of(me), time.process_time
         self.changes = Changes(replica, self.readiness, me.id)
         self._config, self._replica = config, replica
         host.roster.subscribe(self._follow)
@@ -331,7 +338,9 @@ class Process:
     def _recover(self, config: CellConfig, secret: bytes | None, stop: StopRequest, core: str) -> Started[Replica]:
         def make_replica(own: Config) -> Replica:
             settings = replica_config(config, self.me.name, secrets.randbits(64), secret=secret)
-            settings["interpreter"] = interpreter_options()
+            spare = request_bytes(memory_bytes())
+            settings["interpreter"] = interpreter_options() | {"memory_max": spare}
+            settings["meanwhile_bytes"], settings["relief_bytes"] = spare, relief_bytes(own["segment_bytes"])
             replica: Replica = load_core(core).Replica(settings | own | {"replay_work_max": REPLAY_WORK_MAX})
             return replica
 
@@ -382,22 +391,29 @@ class Process:
             raise (_NoSpaceToBegin(str(verdict)) if error.errno in EXHAUSTED else verdict) from None
         self.commands.context.hub._follow_users(self._replica.users())  # a snapshot's table has no notice
         if (name := self._config.prefer) not in (None, self.me.name) and (agent := self.commands.context._agent):
-            self.host.context.spawn(prefer, self.host.context, name, agent.is_moving)
+            self.host.context.spawn(prefer, self.host.context, name, agent.is_moving, self.host.health.is_sick)
         self.edge.start()
         self.links.start()
         if self._config.lease.probe:
             self._prober.poll()
+        self._poll_losses()
         self.listener.start()
         for file in self.listener._files():
             self.edge.yield_to(file)
+
+    def _poll_losses(self) -> None:
+        if self._drain is None:
+            self.loop.call_later(losses.POLL_S, self._poll_losses)
+            self.host.health.lossy = self._losses.poll()
 
     def _tick(self, stop: StopRequest) -> None:
         self.loop.call_later(TICK_S, self._tick, stop)
         signals = stop.poll()
         self.host.roster.poll()
         self.notifier.alive()
-        poll_master(self.commands.context)
+        has_master = poll_master(self.commands.context) is not None
         if self._drain is None:
+            self._dismissal.poll(has_master)
             self.changes.poll()
             self.notifier.status(self.changes.summary)
         elif signals > 1:
@@ -458,12 +474,14 @@ class Process:
     def _on_peer(self, sock: Any, peer: int, channel: int, session: Session | None = None) -> None:
         file = sock.fileno()
         self.edge.adopt_peer(sock, peer, channel, session)
+        self._losses.add(peer, channel, file)
         if channel:
             self._prober.files[peer] = file
 
     def _on_peer_lost(self, peer: int, channel: int, refused: bool) -> None:
         if channel:
             self._prober.files.pop(peer, None)
+        self._losses.remove(peer, channel)
         self.links.lost(peer, channel, refused)
 
     def _on_death(self, peer: int, wait_us: int) -> None:

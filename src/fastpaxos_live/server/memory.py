@@ -7,12 +7,13 @@ import re
 from collections.abc import Iterator
 from pathlib import Path
 
-from ..spec.limits import SNAPSHOT_KEPT_BYTES_MAX
+from ..spec.limits import GROWN_MEANWHILE, SNAPSHOT_KEPT_BYTES_MAX
 
 GROUPS = Path("/sys/fs/cgroup")  # the control groups of the system, or of the container
 OWN_GROUPS = Path("/proc/self/cgroup")  # those of this process
 SHARE = 4  # 1/SHARE of the memory may be used for clients, and at most the rest for data
 PROCESS_BYTES = 72 << 20  # of a replica without data: Python and its libraries, the log in memory, the log's buffers
+REQUEST_BYTES_MIN = 16 << 20  # twice the largest value
 DATA_BYTES_MIN = 1 << 20  # the default limit for data is never less; 0 would mean that there is no limit
 
 # Parameters of mallopt(3). By default glibc raises the first two whenever a large buffer is freed, and then keeps
@@ -38,6 +39,11 @@ def data_limit(memory: int) -> int:
     left = memory - PROCESS_BYTES
     beside_snapshot = max(left // 2, left - SNAPSHOT_KEPT_BYTES_MAX)
     return max(DATA_BYTES_MIN, min(beside_snapshot, memory * (SHARE - 1) // SHARE))
+
+
+def request_bytes(memory: int) -> int:
+    """Return how much a running script may take beside a full store: in its interpreter, and again for its copies."""
+    return min(GROWN_MEANWHILE, max(REQUEST_BYTES_MIN, (memory - PROCESS_BYTES - data_limit(memory)) // 2))
 
 
 def _limits(groups: Path, own: str) -> Iterator[str]:

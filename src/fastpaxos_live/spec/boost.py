@@ -8,6 +8,8 @@ class Boost:
     newest: Number                         # highest number among reported entries above the commit index
 
     def may(b): return own.reign.state == "serving" and own.membership.state == "stable" and not stalled()
+    def convenient(b): return not low_on_space() and own.handover.state != "leaving"  # that would begin again
+    def ripe(b, m): return b.may() and m.now >= max(b.at, own.election.announced) and b.convenient()
     def higher(b, m): return m.number == own.reign.number and m.promised > m.number
     def against(b, m): return quorum(b.refusers | {m.sender}, of=own.membership.members)
     def asked(b, m): return own.coordinator.state != "idle" and own.coordinator.number == m.number
@@ -16,9 +18,19 @@ class Boost:
     def begin(b: "idle", m: Elected):
         b.at, b.refusers = m.now + BOOST_PERIOD, NOBODY
 
-    def due(b: "idle", m: Tick):  # a hand-over would have to begin again at the new number
-        when(b.may(), m.now >= max(b.at, own.election.announced), not low_on_space(), own.handover.state != "leaving")
+    def due(b: "idle", m: Tick):
+        when(b.ripe(m), not untried(), not sluggish())
         become("draining")
+
+    def probe(b: "idle", m: Tick):  # a boost can't be taken back, and an idle cell does not notice disks that hang
+        when(b.ripe(m), untried())
+        b.at = m.now + HEARTBEAT_PERIOD
+        if own.reign.proposed <= own.acceptor.chosen:
+            want()
+
+    def postpone(b: "idle", m: Tick):
+        when(b.ripe(m), not untried(), sluggish())
+        b.at = m.now + BOOST_PERIOD
 
     def challenged(b: "idle", m: Reject):  # a minority promised a higher number
         when(b.may(), b.higher(m), not b.against(m))

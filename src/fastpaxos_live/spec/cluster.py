@@ -79,7 +79,7 @@ class WriteRecord:
     """A write to a slot that is being copied, as its cell has applied it."""
 
     time_ms: u64
-    """the log time"""
+    """the log time plus the clock offset"""
     stamp: u64
     """from which its random numbers were drawn"""
     digest: u64

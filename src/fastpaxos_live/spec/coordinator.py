@@ -14,10 +14,12 @@ class Coordinator:
     deadline: Time                         # end of the attempt
     resend: Time                           # time of the next PROPOSE
     receiving_until: Time                  # entries are arriving: no pre-vote for others before this time
+    backoff: Time                          # extra time for the attempt: the disks of others may be slow
 
-    def boosting(c): return min(PATIENCE, RESEND + RESEND)  # the master sends no heartbeat meanwhile
-    def patience(c): return PATIENCE if own.reign.state == "idle" else c.boosting()
-    def end(c, m): return m.now + LEASE_GRANT + c.patience()  # slow disks need more than a lease
+    def boosting(c): return own.reign.state != "idle"
+    def repeats(c, m): return c.deadline > 0 and m.now < c.deadline + c.backoff + GIVE_UP and not c.boosting()
+    def patience(c): return max(PATIENCE + c.backoff, sync_time())
+    def end(c, m): return m.now + LEASE_GRANT + c.patience()
     def entries_held(c, peer: Replica, base: Instance): return max(c.got[peer] if c.after[peer] == base else 0, base)
     def known_to(c, m): return max(c.entries_held(m.sender, m.commit), own.acceptor.chosen)
     def entries_complete(c, m): return m.number == c.number and c.known_to(m) >= m.high
@@ -38,6 +40,7 @@ class Coordinator:
         c.votes, c.target = c.votes | {m.sender}, max(c.target, m.commit)
 
     def stand(c: "idle", m: Stand):  # this replica's promise comes first, and must be durable like any other
+        c.backoff = min(16_000_000, c.backoff + c.backoff + LEASE_GRANT + PATIENCE) if c.repeats(m) else 0
         c.number, c.votes, c.target, c.offered = m.number, NOBODY, 0, 0
         c.after, c.got, c.offers, c.deadline = {}, {}, {}, c.end(m)
         c.resend = c.deadline
@@ -48,6 +51,7 @@ class Coordinator:
         when(c.entries_complete(m), not c.elects(m) or own.reign.state != "idle")
         c.count(m)
         if m.sender == me:  # its promise is durable: now ask the others
+            c.deadline = c.end(m)
             c.propose(m)
 
     def retry(c: "preparing", m: Tick):
@@ -88,7 +92,7 @@ class Coordinator:
 
     def refused(c: "preparing", m: Reject):  # others may still elect it; if not, a higher number is needed soon
         when(m.number == c.number, m.promised > m.number)
-        c.deadline = min(c.deadline, m.now + RESEND)
+        c.deadline = min(c.deadline, m.now + max(RESEND, sync_time()))
 
     def superseded(c: "preparing | recovering", m: Followed):
         when(own.acceptor.promised > c.number)

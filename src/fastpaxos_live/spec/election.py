@@ -104,6 +104,11 @@ class Election:
         e.backoff = 0
         become("idle")
 
+    def promising(e, m: Propose):  # a slow disk may take longer for the promise than the grace period lasts
+        when(m.sender != me, m.number == own.acceptor.promised, m.number != own.acceptor.reign)
+        e.grace_until = m.now + grace_period()
+        become("idle")
+
     def give_way(e, m: Logged):  # give the candidate that was just promised time to win
         when(m.to != me)
         e.grace_until = m.now + grace_period()
@@ -128,4 +133,4 @@ class Election:
         e.announced = 0
         e.back_off(m)
 
-    ignore(Tick, Followed, Logged, Disconnected, Prevote, Release, Busy)
+    ignore(Tick, Followed, Logged, Disconnected, Prevote, Propose, Release, Busy)

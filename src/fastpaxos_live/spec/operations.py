@@ -103,6 +103,9 @@ OP_FOLLOW = row(208, WRITES, KEYLESS, GIVES_VALUE, level=3, bound="follow")
 # cluster: a step of spec/cluster.py. For STEP_KEYS, `arg` is the number of keys
 OP_CLUSTER = row(62, WRITES, KEYLESS, level=3, check="cluster")
 
+# clock: `arg` is the new clock offset, in ms
+OP_CLOCK = row(209, WRITES, NO_ITEMS, level=4, check="clock")
+
 # scripts: the keys of OP_SCRIPT are the words of its request. OP_REPLY gives a session the reply that it must keep
 OP_SCRIPT = row(54, WRITES, KEYLESS, SEVERAL_ITEMS, SCRIPTS, level=2)
 OP_CATALOG = row(55, WRITES, KEYLESS, NEEDS_MEMORY, level=2, check="catalog")
@@ -128,8 +131,13 @@ IN_PLACE = FILLS | APPENDS
 KEEPS_LENGTH |= IN_PLACE
 CONTAINERS = MULTIOPS | {OP_SESSION}
 ENDS_ENTRY = {OP_MARKS}
-PARTS = (READS | WRITES) - CONTAINERS - SESSIONS - TESTS - ENDS_ENTRY - {OP_CLUSTER}  # in the two lists of a MultiOp
-IN_SESSION = WRITES - SESSIONS - {OP_CLUSTER}
+OF_HOST = {OP_CLUSTER, OP_CLOCK}  # no request encodes them: they end a batch
+PARTS = (READS | WRITES) - CONTAINERS - SESSIONS - TESTS - ENDS_ENTRY - OF_HOST  # in the two lists of a MultiOp
+IN_SESSION = WRITES - SESSIONS - OF_HOST
+# What may use the last part of a full log (LEFT_BY_WRITES). A session's requests count as what they contain.
+FLUSHES = {OP_FLUSH}
+DELETES = {OP_DEL, OP_SESSION_OPEN, OP_SESSION_CLOSE}
+BRINGS_NO_RELIEF = WRITES - FLUSHES - DELETES - CONTAINERS - {OP_SCRIPT, OP_CATALOG, OP_REPLY}
 SWAPS = {OP_SWAPDB}
 REPLAYED = WRITES - CONTAINERS - KEYLESS  # by a cell that gets their slot
 ON_OWN_KEYS = PARTS - KEYLESS - ON_OTHER_KEYS  # the slots of their items alone decide whether a cell executes them

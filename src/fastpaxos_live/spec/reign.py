@@ -21,11 +21,13 @@ class Reign:
     def confirmed(r, since: Time, now: Time): return since <= r.base(now)  # no other replica was master at that time
     def waits(r): return r.proposed > r.commit() and is_members_entry(r.proposed)  # later ones need the new members
     def contested(r): return r.state == "opening" and own.boost.refusers != NOBODY
-    def last(r, now: Time): return max(r.base(now), r.since, own.election.announced)
+    def excused(r): return max(own.election.announced, own.coordinator.resend)  # a boost has no heartbeats, either
+    def last(r, now: Time): return max(r.base(now), r.since, r.excused())
     def silent(r, now: Time): return now >= r.last(now) + (LEASE_GRANT if r.contested() else GIVE_UP)
     def enlists(r): return own.membership.state == "enlisting"
     def held_up(r): return r.state == "opening" and (r.contested() or r.waits() or r.enlists())  # others may know more
-    def stuck(r, now: Time): return r.held_up() and now >= r.since + LEASE_GRANT + PATIENCE
+    def patience(r): return max(PATIENCE + own.coordinator.backoff, sync_time())
+    def stuck(r, now: Time): return r.held_up() and now >= r.since + LEASE_GRANT + r.patience()
 
     def hear(r, m):
         r.heard[m.sender] = max(r.heard[m.sender], m.sent)

@@ -94,6 +94,9 @@ left = pure(end=Time, result=Time)  # time from now until then; 0 if it has pass
 jitter = pure(result=Time)  # a random wait, drawn anew for each attempt
 stagger = pure(source=Replica, result=Time)  # wait before it runs to succeed that master, so that ties are rare
 grace_period = pure(result=Time)  # time that a candidate needs to win after a promise
+sync_time = pure(result=Time)  # that the syncs of an election take, if all disks are as slow as this one was lately
+sluggish = pure(result=Bool)  # would the syncs of a boost outlast the lease?
+untried = pure(result=Bool)  # has no entry shown just now that the disks of a majority work?
 # The value of an Accept: the offer kept, a new epoch, the submitted batch, the value in the log, or the members.
 OFFER, EPOCH, VALUE, LOGGED, MEMBERS = spans(5)
 

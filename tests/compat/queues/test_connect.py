@@ -1,24 +1,31 @@
-"""Clients with the settings of docs/connect.md go on by themselves when the master is killed, or hangs."""
+"""Clients with the settings of docs/connect.md go on by themselves when the master is killed, hangs, or is sick."""
 
+import errno
 import os
 import re
 import select
 import signal
 import subprocess
 import threading
+import time
 from contextlib import ExitStack, contextmanager, suppress
-from itertools import count
+from itertools import count, product
 from pathlib import Path
 
 import pytest
+import redis
+from bench.systems.disks import NEW_LOGS, Call, Disks, Fault
 from tests.compat.queues.test_queues import PYTHON, installed
 from tests.kit import ROOT
 from tests.kit.programs import require_tool
+from tests.kit.sickness import lead, lose_packets, starved
 
 from fastpaxos_live.testing import Cell, free_ports, listens, wait_until
 
 APPS = Path(__file__).parent / "connected"
 PATIENCE_S = 60
+MASTER = 3  # the one that `lose_packets` cuts off
+SICKNESSES = "full", "starved", "cut"
 REPEATING = ("redis", "rq", "ioredis", "bullmq")  # in Sentinel mode, they send a request again to the next master
 
 pytestmark = pytest.mark.long
@@ -60,15 +67,23 @@ def haproxy(cell, folder):
         yield port
 
 
-@pytest.mark.parametrize("fault", ["kill", "pause"])
-@pytest.mark.parametrize("way", ["sentinel", "haproxy"])
+def fill(cell, disks):
+    disks.strike(Fault(NEW_LOGS, Call.WRITE, errno.ENOSPC), MASTER)
+    with suppress(redis.ResponseError):
+        while not cell.info(MASTER)["disk_full"]:
+            cell.client(MASTER).set("filler", bytes(100_000))
+
+
+@pytest.mark.parametrize(("way", "fault"), [
+    *product(["sentinel", "haproxy"], ["kill", "pause"]), *product(["sentinel"], SICKNESSES)])
 @pytest.mark.parametrize("name", ["redis", "ioredis", "node-redis", "celery", "rq", "sidekiq", "bullmq"])
-def test_a_producer_and_a_waiting_worker_go_on(name, way, fault, tmp_path):
+def test_a_producer_and_a_waiting_worker_go_on(name, way, fault, tmp_path, record_property):
     (produce, work, variables), done, numbers = programs(name), tmp_path / "done", count()
     done.touch()
     with ExitStack() as stack:
-        cell = stack.enter_context(Cell(tmp_path / "cell"))
-        master = cell.wait_ready()
+        disks = Disks(tmp_path)
+        cell = stack.enter_context(Cell(tmp_path / "cell", env=disks.env))
+        master = lead(cell, MASTER)
         if way == "sentinel":  # the master first: then the Sentinel that the client prefers fails, too
             variables["REPLICAS"] = " ".join(str(cell.ports[id]) for id in sorted(cell.ids, key=master.__ne__))
         else:
@@ -91,12 +106,20 @@ def test_a_producer_and_a_waiting_worker_go_on(name, way, fault, tmp_path):
 
         do_a_job()
         wait_until(lambda: cell.info(master)["blocked_clients"], "a waiting worker")
-        strike = threading.Timer(0.05, getattr(cell, fault), [master])  # while the producer is busy
+        sicknesses = {
+            "full": lambda _: fill(cell, disks), "starved": lambda id: stack.enter_context(starved(cell, id)),
+            "cut": lambda _: lose_packets(cell, 1)}
+        strike = threading.Timer(0.05, sicknesses.get(fault) or getattr(cell, fault), [master])  # while it is busy
+        began = time.monotonic()
         strike.start()
         errors = 0
         while strike.is_alive():
             errors += enqueue() is None
         errors += enqueue() is None
-        assert not errors or way == "haproxy" or name not in REPEATING
+        assert not errors or way == "haproxy" or name not in REPEATING or fault in SICKNESSES
+        wait_until(lambda: any(cell.info(id)["serving"] for id in (1, 2)), "another master")
+        wait_until(enqueue, "an acknowledged job", PATIENCE_S)
+        record_property("write_s", round(time.monotonic() - began, 1))
         do_a_job()
+        record_property("job_s", round(time.monotonic() - began, 1))
         do_a_job()

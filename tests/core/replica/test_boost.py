@@ -1,6 +1,7 @@
 """What a master keeps through a boost."""
 
 from tests.kit.hand import BEAT_US, Cell
+from tests.kit.scenario import play
 
 from fastpaxos_live.spec.formats import HEARTBEAT_ACK
 
@@ -31,3 +32,8 @@ def test_what_an_older_master_left_open_ends_no_mastership(core):
     cell.run(100_000)
     assert cell.rows(new, "boost.boosted") == 1
     assert (cell.serving(), cell.replicas[new].status()["epoch"]) == ([new], epoch)
+
+
+def test_an_idle_master_does_not_boost_into_hanging_disks(core):
+    lines = "cell 3 boost_us=1000000", "run 300ms", "hold r1", "hold r2", "hold r3", "run 5s", "a@r1 EXISTS k"
+    assert "a: 0" in play("".join(f"$ {line}\n" for line in lines), core)

@@ -363,3 +363,17 @@ def test_a_new_library_stretches_no_ordinary_step(core):
     began = now[0]
     assert b"FUNCTION LOAD timeout" in load(cell, "c", f"while true do {TAKES % 0.01} end")
     assert now[0] - began < 1
+
+
+def test_a_request_whose_long_step_ended_its_master_is_not_sent_again(core):
+    cell = start(core)
+    master = cell.master()
+    origin, other = cell.others(master)
+    cell.replies[origin] = cell.replies[other] = b""
+    cell.feed_client(origin, LONG)
+    cell.until(lambda: cell.replicas[origin].status()["long_step"])
+    cell.feed_client(other, b"SET innocent 1")
+    cell.stop(master)
+    cell.until(lambda: cell.replies[origin] and cell.replies[other])
+    assert cell.replies[origin].startswith(b"-TRYAGAIN") and cell.replies[other] == b"+OK\r\n"
+    assert not count(cell, origin) and not count(cell, other)

@@ -147,10 +147,11 @@ def test_a_script_lists_the_keys_of_a_large_database():
     assert ask(cell, b"EVAL", source + b"#redis.call('KEYS', '?:777*')", b"0").endswith(b"\r\n222 221\r\n")
 
 
-def test_refused_multiops_end_the_turn(core):
+@pytest.mark.parametrize("refused", ["FPL.MULTIOP THEN 3 DEBUG POPULATE 9 WRONG", "DEBUG POPULATE -1"])
+def test_a_refused_request_that_unfolds_ends_the_turn(core, refused):
     cell = single(core, 3)
-    cell.replicas[1].feed_client(CLIENT, b"".join(lines("50 FPL.MULTIOP THEN 3 DEBUG POPULATE 9 WRONG")))
+    cell.replicas[1].feed_client(CLIENT, b"".join(lines(f"50 {refused}")))
     cell.replies[1] = b""
     cell.step()
-    assert 0 < cell.replies[1].count(b"-ERR") < 10
+    assert 0 < cell.replies[1].count(b"-ERR") <= 2
     cell.until(lambda: cell.replies[1].count(b"-ERR") == 50)

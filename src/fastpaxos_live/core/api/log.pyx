@@ -27,6 +27,7 @@ cdef int settings_from_config(LogSettings *s, dict config) except -1:
     s.election_us = config["election_us"]
     s.apply_work_max = config.get("apply_work_max", APPLY_WORK_MAX)
     s.replay_work_max = config.get("replay_work_max", 0)
+    s.relief_bytes = config.get("relief_bytes", 0)
     s.fetch_bytes = config.get("fetch_bytes", FETCH_BYTES)
     s.level_max = config.get("level_max", LEVEL_MAX)
     s.level_stored = config.get("level_stored", 0)
@@ -102,6 +103,9 @@ cdef class LogInterface:
 
     def needs_from(self, uint64_t instance) -> int:
         return log_needs_from(self.log, instance)
+
+    def cut_log(self):
+        log_cut(self.log)
 
     def forget_log(self, uint64_t instance, uint64_t position):
         if not log_compacted(self.log) <= instance <= log_applied(self.log):

@@ -189,7 +189,7 @@ cdef uint64_t db_random(DbCall *call) noexcept nogil:
     else:
         call.randoms += 1
         facts[0], facts[1] = shared.cluster.replayed or db_stamp(shared), call.randoms
-    facts[2] = <uint64_t>call.time_ms
+    facts[2] = <uint64_t>db_wall_ms(call)
     return xxh64(facts, sizeof(facts), 0)
 
 

@@ -87,10 +87,24 @@ cdef inline void db_reply_mistake(DbCall *call) noexcept nogil:
     reply_text(call.out, db_mistake(call.arg))
 
 
+cdef inline int64_t db_to_log(const DbCall *call, int64_t wall_ms) noexcept nogil:
+    # Return the log time for a time that a client has named.
+    return time_shifted(wall_ms, -call.all.shared.offset_ms)
+
+
+cdef inline int64_t db_to_wall(const DbCall *call, int64_t log_ms) noexcept nogil:
+    # Return a log time as clients see it.
+    return time_shifted(log_ms, call.all.shared.offset_ms)
+
+
+cdef inline int64_t db_wall_ms(const DbCall *call) noexcept nogil:
+    return db_to_wall(call, call.time_ms)
+
+
 cdef inline int64_t db_deadline(DbCall *call) noexcept nogil:
     # Return the deadline that the flags and `arg` ask for; it may have passed already.
     if not call.flags & FLAG_RELATIVE:
-        return call.arg
+        return db_to_log(call, call.arg)
     if call.arg > INTEGER_MAX - call.time_ms:
         return INTEGER_MAX
     return call.time_ms + call.arg

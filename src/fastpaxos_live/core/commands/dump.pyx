@@ -29,16 +29,16 @@ cdef void db_run_dump(DbCall *call) noexcept nogil:
 
 cdef void db_dump_visible(DbCall *call, Buf *payload, Collection *c) noexcept nogil:
     cdef uint64_t hidden = fields_hidden(c, call.all.shared.time_ms)
-    cdef uint64_t first = fields_time_at(c, hidden) if hidden < fields_timed(c) else 0
+    cdef uint64_t first = db_to_wall(call, fields_time_at(c, hidden)) if hidden < fields_timed(c) else 0
     cdef Collection view
     call.afforded = call.cost = 0   # only operations of WORDS have them set
     if not hidden:
         if db_affords_dump(call, c):
-            dump_collection(payload, c, first)
+            dump_collection(call, payload, c, first)
     elif db_affords(call, hidden, hidden, 0):
         fields_hide(c, hidden, &view)
         if db_affords_dump(call, &view):
-            dump_collection(payload, &view, first)
+            dump_collection(call, payload, &view, first)
         trees_drop(view.forest, view.trees)
 
 

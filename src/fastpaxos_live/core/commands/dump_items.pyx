@@ -41,7 +41,7 @@ cdef bint restore_fields(DbCall *call, Collection *c) noexcept nogil:
             return False
         if not map_put(c, db_word(call, 3 * i), db_word(call, 3 * i + 1)):
             return False
-        fields_set_deadline(c, db_word(call, 3 * i), xx_u64(time.at))
+        fields_set_deadline(c, db_word(call, 3 * i), db_to_log(call, xx_u64(time.at)))
     return call.words > 0 and not call.words % 3
 
 
@@ -99,7 +99,7 @@ cdef bint restore_stream(DbCall *call, Collection *c) noexcept nogil:
         texts = 1 if tag == RESTORE_GROUP else 2
         head.numbers += tag != RESTORE_PENDING
         if call.words - at <= texts or not restore_of_group(
-            c, tag, numbers, db_word(call, at + 1), db_word(call, at + texts), head.numbers
+            call, c, tag, numbers, db_word(call, at + 1), db_word(call, at + texts), head.numbers
         ):
             return False
         at += 1 + texts
@@ -108,7 +108,7 @@ cdef bint restore_stream(DbCall *call, Collection *c) noexcept nogil:
 
 
 cdef bint restore_of_group(
-    Collection *c, uint8_t tag, const int64_t *numbers, Text group_name, Text name, uint64_t number
+    const DbCall *call, Collection *c, uint8_t tag, const int64_t *numbers, Text group_name, Text name, uint64_t number
 ) noexcept nogil:
     # Add a group or a consumer, which gets that number, or a pending entry.
     cdef StreamGroup group
@@ -122,20 +122,22 @@ cdef bint restore_of_group(
     elif not stream_consumer(c, group.number, name, &consumer):
         if tag != RESTORE_CONSUMER or numbers[0] < 0 or numbers[1] < -1:
             return False
-        consumer.number, consumer.seen_ms, consumer.active_ms = number, numbers[0], numbers[1]
+        consumer.number = number
+        consumer.seen_ms, consumer.active_ms = db_to_log(call, numbers[0]), db_to_log(call, numbers[1])
         stream_add_consumer(c, group.number, name, &consumer)
     else:
         if tag != RESTORE_PENDING or numbers[2] < 0 or numbers[3] < 0:
             return False
         if stream_pending(c, group.number, restore_id(numbers), &pending):
             return False
-        pending.consumer, pending.delivered_ms, pending.deliveries = consumer.number, numbers[2], numbers[3]
+        pending.consumer, pending.deliveries = consumer.number, numbers[3]
+        pending.delivered_ms = db_to_log(call, numbers[2])
         stream_put_pending(c, group.number, restore_id(numbers), &pending)
     return True
 
 
 # DUMP.
-cdef void dump_collection(Buf *to, Collection *c, uint64_t first) noexcept nogil:
+cdef void dump_collection(const DbCall *call, Buf *to, Collection *c, uint64_t first) noexcept nogil:
     # Add a payload without its end. `first`: the earliest deadline of a field, or 0.
     cdef uint64_t deadline
     cdef Cursor cur
@@ -143,7 +145,7 @@ cdef void dump_collection(Buf *to, Collection *c, uint64_t first) noexcept nogil
     cdef bint has_more
     if c.type == TYPE_STREAM:
         buf_add(to, &kind, 1)
-        dump_stream(to, c)
+        dump_stream(call, to, c)
         return
     kind = RDB_HASH if c.type == TYPE_HASH else RDB_SET if c.type == TYPE_SET else RDB_LIST
     kind = RDB_ZSET if c.type == TYPE_ZSET else RDB_TIMED_HASH if first else kind
@@ -154,7 +156,7 @@ cdef void dump_collection(Buf *to, Collection *c, uint64_t first) noexcept nogil
     has_more = coll_at(c, 0, &cur)
     while has_more:
         if first:
-            deadline = fields_deadline(c, cur.member)
+            deadline = db_to_wall(call, fields_deadline(c, cur.member))
             rdb_put_number(to, deadline - first + 1 if deadline else 0)
         rdb_put_string(to, cur.member.at, cur.member.size)
         if c.type == TYPE_HASH:
@@ -247,7 +249,7 @@ cdef void dump_nodes(Buf *to, Collection *c) noexcept nogil:
     buf_free(&node)
 
 
-cdef void dump_stream(Buf *to, Collection *c) noexcept nogil:
+cdef void dump_stream(const DbCall *call, Buf *to, Collection *c) noexcept nogil:
     cdef StreamHead head = stream_head(c)
     cdef StreamSpan groups = stream_groups(c)
     cdef StreamGroup group
@@ -265,10 +267,10 @@ cdef void dump_stream(Buf *to, Collection *c) noexcept nogil:
         rdb_put_string(to, name.at, name.size)
         dump_id(to, group.last)
         rdb_put_number(to, <uint64_t>group.read)
-        dump_group(to, c, group.number)
+        dump_group(call, to, c, group.number)
 
 
-cdef void dump_pending(Buf *to, Collection *c, uint64_t group, uint64_t consumer) noexcept nogil:
+cdef void dump_pending(const DbCall *call, Buf *to, Collection *c, uint64_t group, uint64_t consumer) noexcept nogil:
     # Add the ids that a consumer has; for 0, all entries of the group with their facts. Each is a range of records.
     cdef StreamSpan span = stream_pendings(c, group, consumer)
     cdef StreamPending pending
@@ -280,20 +282,22 @@ cdef void dump_pending(Buf *to, Collection *c, uint64_t group, uint64_t consumer
         dump_raw_id(to, stream_id_of(cur.member))
         if not consumer:
             stream_unpack(cur.value, &pending, sizeof(pending))
+            pending.delivered_ms = db_to_wall(call, pending.delivered_ms)
             buf_add(to, &pending.delivered_ms, 8)
             rdb_put_number(to, pending.deliveries)
         cursor_next(&cur)
 
 
-cdef void dump_group(Buf *to, Collection *c, uint64_t group) noexcept nogil:
+cdef void dump_group(const DbCall *call, Buf *to, Collection *c, uint64_t group) noexcept nogil:
     cdef StreamSpan consumers = stream_consumers(c, group)
     cdef StreamConsumer consumer
     cdef Text name
     cdef uint64_t rank
-    dump_pending(to, c, group, 0)
+    dump_pending(call, to, c, group, 0)
     rdb_put_number(to, consumers.end - consumers.first)
     for rank in range(consumers.first, consumers.end):
         name = stream_consumer_at(c, rank, &consumer)
         rdb_put_string(to, name.at, name.size)
+        consumer.seen_ms = db_to_wall(call, consumer.seen_ms)
         buf_add(to, &consumer.seen_ms, 8)
-        dump_pending(to, c, group, consumer.number)
+        dump_pending(call, to, c, group, consumer.number)

@@ -19,7 +19,7 @@ cdef uint64_t fields_read_time(DbCall *call, Options *o, uint8_t form, const cha
     deadline += 0 if form & FIELDS_ABSOLUTE else <uint64_t>call.time_ms
     options_require(o, number >= 0, REPLY_ERR_FIELDS_NEGATIVE)
     options_require(o, deadline <= <uint64_t>FIELD_DEADLINE_MAX, too_late)
-    return u64_max(deadline, 1)
+    return u64_max(<uint64_t>db_to_log(call, deadline) if form & FIELDS_ABSOLUTE else deadline, 1)
 
 
 cdef bint fields_read_last(DbCall *call, uint32_t at, const char *not_positive, FieldsRequest *r) noexcept nogil:
@@ -165,6 +165,8 @@ cdef void db_run_httl(DbCall *call) noexcept nogil:
     for i in range(r.first, r.first + r.count):
         deadline = fields_deadline(c, db_word(call, i))
         if deadline > call.all.shared.time_ms:
+            if call.flags & FIELDS_ABSOLUTE:
+                deadline = db_to_wall(call, deadline)
             reply_integer(call.out, <int64_t>((deadline - u64_min(deadline, now) + unit - 1) // unit))
         elif not deadline and coll_find(c, db_word(call, i), &record):
             reply_integer(call.out, FIELD_LASTS)

@@ -41,8 +41,7 @@ cdef void db_run_ttl(DbCall *call) noexcept nogil:
     elif not ms:
         reply_integer(call.out, -1)
     else:
-        if not call.flags & FLAG_ABSOLUTE:
-            ms = ms - now if ms > now else 0
+        ms = <uint64_t>db_to_wall(call, ms) if call.flags & FLAG_ABSOLUTE else ms - u64_min(ms, now)
         reply_integer(call.out, <int64_t>((ms + unit // 2) // unit))
 
 

@@ -51,7 +51,7 @@ cdef class Scratch:
         self.forget_names(IDLE_BYTES)
         db_give_back(shared)
         shared.time_ms, shared.epoch, shared.least_ms = time_ms, real.epoch, real.least_ms
-        shared.stamp, shared.uncounted = real.stamp, real.uncounted
+        shared.stamp, shared.uncounted, shared.offset_ms = real.stamp, real.uncounted, real.offset_ms
         self.copies.level, self.others = self.real.level, real.memory - shared.memory
         self.copied = 0
         db_changes_clear(&self.changes)

@@ -133,6 +133,7 @@ cdef bint db_replay(Databases *all, Text writes, uint64_t own_ms) noexcept nogil
         memcpy(&record, writes.at + at, WRITE_BYTES)
         if record.time_ms > <uint64_t>FIELD_DEADLINE_MAX:   # the commands compute with it in signed numbers
             return False
+        record.time_ms = time_shifted(record.time_ms, -all.shared.offset_ms)
         all.shared.time_ms, cluster.replayed = record.time_ms, u64_max(record.stamp, 1)
         db_run(all, write, record.time_ms, 2, NULL)
         cluster.replayed = 0
@@ -147,16 +148,19 @@ cdef uint64_t db_digest_left(Databases *all, const char *write) noexcept nogil:
     cdef Store *s = db_of(all, write)
     cdef const char *at = write + OP_BYTES
     cdef const Entry *entry
-    cdef uint64_t digest = 0
+    cdef uint64_t digest = 0, deadline, size
     cdef Item item
     cdef uint32_t _
     for _ in range(db_op_count(write)):
         at = db_item(at, &item)
         entry = db_peek(s, &item, db_hash(s, item.key, item.key_size))
         if db_type_of(entry) not in (TYPE_NONE, TYPE_HASH):
-            digest = xxh64(
-                db_value(entry), u64_min(entry.value_size, DIGESTED_BYTES),
-                digest + db_deadline_of(entry) + entry.value_size)
+            deadline = time_shifted(db_deadline_of(entry), all.shared.offset_ms)
+            size = u64_min(entry.value_size, DIGESTED_BYTES)
+            if all.level >= LEVEL_CLOCK_OFFSET:
+                deadline = u64_min(deadline, FAR_MS)
+                size -= 8 * (db_type_of(entry) == TYPE_STREAM)   # its sum covers log times
+            digest = xxh64(db_value(entry), size, digest + deadline + entry.value_size)
     return digest
 
 
@@ -166,7 +170,8 @@ cdef void db_export_write(Databases *all, const char *write, uint64_t work) noex
     cdef WriteRecord record
     if export == NULL or export.is_broken or not export.slots[resp_slot(write)]:
         return
-    record = WriteRecord(all.shared.time_ms, db_stamp(&all.shared), db_digest_left(all, write), work)
+    record = WriteRecord(
+        time_shifted(all.shared.time_ms, all.shared.offset_ms), db_stamp(&all.shared), db_digest_left(all, write), work)
     export_add(export, &record, write, db_op_size(write))
     if export.queued_bytes > export.bytes_max:
         cluster_break_export(&all.shared.cluster)

@@ -212,7 +212,7 @@ cdef inline bint stream_wanted_id(DbCall *call, uint32_t i, StreamId *low, Strea
     cdef Text word
     cdef size_t end
     if i == call.words or db_word_is(call, i, b"*"):
-        low[0], high[0] = stream_id(<uint64_t>call.time_ms, 0), stream_id_max()
+        low[0], high[0] = stream_id(<uint64_t>db_wall_ms(call), 0), stream_id_max()
         return True
     word = db_word(call, i)
     if 2 < word.size <= STREAM_ID_BYTES_MAX and word.at[word.size - 1] == c'*':

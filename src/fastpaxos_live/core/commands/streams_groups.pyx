@@ -255,7 +255,7 @@ cdef bint stream_claim_options(DbCall *call, uint32_t i, StreamClaim *claim) noe
             idle_ms = options_integer(&o, REPLY_ERR_XCLAIM_IDLE)
             claim.delivered_ms = call.time_ms - max(idle_ms, 0)
         elif options_take(&o, b"TIME", 1):
-            claim.delivered_ms = options_integer(&o, REPLY_ERR_XCLAIM_TIME)
+            claim.delivered_ms = db_to_log(call, options_integer(&o, REPLY_ERR_XCLAIM_TIME))
         elif options_take(&o, b"RETRYCOUNT", 1):
             claim.deliveries = options_integer(&o, REPLY_ERR_XCLAIM_RETRYCOUNT)
         elif options_take(&o, b"LASTID", 1):

@@ -288,9 +288,10 @@ cdef uint64_t stream_weigh_full(const Collection *c, int64_t count, uint64_t *si
 
 
 cdef void stream_show_pending(
-    Buf *out, const Collection *c, uint64_t group, uint64_t consumer, int64_t count
+    DbCall *call, const Collection *c, uint64_t group, uint64_t consumer, int64_t count
 ) noexcept nogil:
     # The pending entries of a consumer, or with 0 those of the group.
+    cdef Buf *out = call.out
     cdef StreamSpan span = stream_pendings(c, group, consumer)
     cdef StreamPending pending
     cdef uint64_t rank
@@ -303,7 +304,7 @@ cdef void stream_show_pending(
         stream_reply_id(out, stream_pending_at(c, rank, group, &pending))
         if not consumer:
             stream_reply_name(out, stream_consumer_name(c, group, pending.consumer))
-        reply_integer(out, pending.delivered_ms)
+        reply_integer(out, db_to_wall(call, pending.delivered_ms))
         reply_integer(out, pending.deliveries)
 
 
@@ -319,15 +320,15 @@ cdef void stream_show_full(DbCall *call, const Collection *c, const StreamExtent
     for at in range(groups.first, groups.end):
         stream_begin_map(call, 7, stream_group_at(c, at, &group))
         stream_show_progress(call, extent, &group)
-        stream_show_pending(call.out, c, group.number, 0, count)
+        stream_show_pending(call, c, group.number, 0, count)
         consumers = stream_consumers(c, group.number)
         stream_label(call.out, b"consumers")
         reply_array(call.out, stream_count(consumers))
         for rank in range(consumers.first, consumers.end):
             stream_begin_map(call, 5, stream_consumer_at(c, rank, &consumer))
-            stream_show_number(call.out, b"seen-time", consumer.seen_ms)
-            stream_show_number(call.out, b"active-time", consumer.active_ms)
-            stream_show_pending(call.out, c, group.number, consumer.number, count)
+            stream_show_number(call.out, b"seen-time", db_to_wall(call, consumer.seen_ms))
+            stream_show_number(call.out, b"active-time", db_to_wall(call, consumer.active_ms))
+            stream_show_pending(call, c, group.number, consumer.number, count)
 
 
 cdef void stream_show_entry(DbCall *call, const char *label, const Collection *c, uint64_t rank) noexcept nogil:

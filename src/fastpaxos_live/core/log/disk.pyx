@@ -29,6 +29,7 @@ cdef struct LogDisk:
     uint64_t writing           # index of the group being written; 0: none
     uint64_t writing_end       # position at which that group ends
     uint64_t writing_since     # when the last group was handed to the disk
+    uint64_t slow_us           # the longest of the last writes; each further one halves it
     uint64_t sync_us           # how long a group takes to become durable, smoothed
     uint64_t replaced          # first record that one in the open group replaces; 0: none
     uint64_t replacing         # first record that one in the group being written replaces; 0: none
@@ -87,8 +88,8 @@ cdef inline bint log_is_late(Log *log) noexcept nogil:
 
 
 cdef inline bint disk_is_stalled(LogDisk *d, uint64_t now) noexcept nogil:
-    # Whether a write hangs without an error.
-    return (d.writing or d.is_held) and now > d.writing_since + d.stall_us
+    # Whether a write hangs without an error. On a disk that is merely slow, it does not.
+    return (d.writing or d.is_held) and now > d.writing_since + u64_max(d.stall_us, 2 * d.slow_us)
 
 
 cdef inline uint64_t disk_open_end(LogDisk *d) noexcept nogil:
@@ -146,6 +147,13 @@ cdef uint64_t disk_start(LogDisk *d, uint64_t position) noexcept nogil:
     while count and (starts[count - 1] > position or starts[count - 1] >= d.durable_position):
         count -= 1
     return starts[count - 1] if count else d.first
+
+
+cdef void log_cut(Log *log) noexcept nogil:
+    # Make the open group one of these starts.
+    if not disk_is_full(&log.disk, 0):
+        buf_add(&log.disk.starts, &log.disk.base, sizeof(log.disk.base))
+        disk_append_promise(log, log.machines.acceptor.promised)
 
 
 cdef void disk_compact(LogDisk *d, uint64_t position) noexcept nogil:
@@ -245,6 +253,7 @@ cdef void disk_measure(LogDisk *d, uint64_t now) noexcept nogil:
     # little about the next ones.
     cdef uint64_t took = now - d.writing_since
     expect(now >= d.writing_since, b"a write can't end before it began")
+    d.slow_us = u64_min(u64_max(took, d.slow_us // 2), SYNC_US_MAX)
     d.sync_us = (3 * d.sync_us + u64_min(took, 2 * d.sync_us + 1000)) // 4 if d.sync_us else took
 
 

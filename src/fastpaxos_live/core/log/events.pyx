@@ -165,6 +165,8 @@ cdef void paxos_apply_chosen(Log *log) noexcept nogil:
             log.entries.hash = extend_log_hash(log.entries.hash, v.checksum)
             place.hash = <uint32_t>log.entries.hash
             buf_add(&log.entries.index, &place, sizeof(Place))
+            if log.machines.reign.state != REIGN_IDLE:
+                log.commit_us, log.committed_at = log.now - e.sent, log.now
             log.host.deliver(log.host.self, log.entries.applied, value, size)
             if v.kind == MEMBERS:
                 members_apply(log, value, size)
@@ -254,6 +256,7 @@ cdef void log_durable(Log *log, uint64_t position) noexcept nogil:
             break
         buf_take(&log.held, sizeof(Held))
         if not (buf_size(&log.held) and held_covers(<Held *>(log.held.data + log.held.start), &held, done)):
+            held.message.now = log.now   # the timers that it starts here count from the end of the write
             paxos_send_message(log, held.to, &held.message)
     paxos_apply_chosen(log)
 

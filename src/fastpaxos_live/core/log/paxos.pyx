@@ -56,6 +56,8 @@ cdef struct Log:
     # For questions.pyx.
     uint64_t random                 # state of the generator
     uint64_t jitter_us              # the random part of the wait before the next election
+    uint64_t commit_us              # how long a majority took for the last entry of this master
+    uint64_t committed_at           # when that was
     # For events.pyx.
     uint32_t machines_used          # the others take no event
     bint is_started                 # the replay is over, and the clock is set
@@ -254,6 +256,16 @@ cdef uint32_t log_master(Log *log) noexcept nogil:
 cdef inline bint log_leads(const Log *log) noexcept nogil:
     # Whether this replica is the master, or proposes the entries with which it takes over.
     return log.machines.reign.state != REIGN_IDLE
+
+
+cdef inline bint log_has_unfinished_step(Log *log) noexcept nogil:
+    # Whether the last master that announced a long step has not said that it is over.
+    return election_inherits(&log.machines)
+
+
+cdef inline uint64_t log_excused_until(Log *log) noexcept nogil:
+    # Return until when the master may be silent because of a long step.
+    return election_excused(&log.machines)
 
 
 cdef inline bint log_inherits_long_step(Log *log) noexcept nogil:

@@ -87,3 +87,15 @@ cdef inline uint64_t host_stagger(Machines *s, uint32_t source) noexcept nogil:
 
 cdef inline uint64_t host_grace_period(Machines *s) noexcept nogil:
     return u64_max(s.lease_grant // 2, u64_min(COURTESY_SYNCS * (<Log *>s.host).disk.sync_us, 2 * s.lease_grant))
+
+
+cdef inline uint64_t host_sync_time(Machines *s) noexcept nogil:
+    return COURTESY_SYNCS * (<Log *>s.host).disk.slow_us
+
+
+cdef inline bint host_sluggish(Machines *s) noexcept nogil:
+    return (<Log *>s.host).disk.slow_us + (<Log *>s.host).commit_us > s.lease_grant
+
+
+cdef inline bint host_untried(Machines *s) noexcept nogil:
+    return (<Log *>s.host).now > (<Log *>s.host).committed_at + 2 * s.heartbeat_period

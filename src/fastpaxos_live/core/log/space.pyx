@@ -8,13 +8,21 @@ cdef inline void space_note(Log *log, Peer *peer, uint64_t free_bytes, uint64_t 
     debug_expect(log.limited_peers < log.replicas, b"only peers report their free space")
 
 
-cdef bint log_full(Log *log, uint64_t size) noexcept nogil:
+cdef inline bint log_full(Log *log, uint64_t size) noexcept nogil:
+    return log_full_for(log, size, LEFT_BY_WRITES)
+
+
+cdef inline bint log_full_for(Log *log, uint64_t size, uint32_t left) noexcept nogil:
+    if not (log.disk.limit or log.limited_peers):
+        return False
+    return space_is_full(log, size + left * log.settings.relief_bytes // 8)   # which counts it twice
+
+
+cdef bint space_is_full(Log *log, uint64_t size) noexcept nogil:
     # Whether this replica, or too many peers, lack space for a value of `size` bytes. There must also be space to
     # propose it and all entries in flight once more, as a new master may have to.
     cdef uint64_t flying, need
     cdef uint32_t peer, lack = 0, fit = 1
-    if not (log.disk.limit or log.limited_peers):
-        return False
     need = log_in_flight(log, &flying) * disk_overhead(&log.disk)
     need += flying + 2 * size + disk_overhead(&log.disk)
     if disk_is_full(&log.disk, need):
@@ -48,7 +56,7 @@ cdef bint space_is_low(Log *log) noexcept nogil:
     for peer in range(1, log.replicas + 1):
         if log.peers[peer].free_bytes and log.peers[peer].links[0].up and log_is_voter(log, peer):
             return True
-    return log_full(log, VALUE_BYTES)
+    return log_full_for(log, VALUE_BYTES, 0)
 
 
 cdef bint space_drops(Log *log, const Head *h, const char *value) noexcept nogil:

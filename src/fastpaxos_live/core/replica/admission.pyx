@@ -205,7 +205,26 @@ cdef bint admit_overestimated(ReplicaState *replica, Client *c) noexcept nogil:
 
 
 cdef inline bint replica_lacks_disk(ReplicaState *replica, const Client *c) noexcept nogil:
-    return log_full(&replica.log, batch_size(replica.open) + request_size(c))
+    cdef size_t size = batch_size(replica.open) + request_size(c)
+    return log_full(&replica.log, size) and log_full_for(&replica.log, size, admission_left_by(request_op(c)))
+
+
+cdef bint replica_lacks_disk_from(ReplicaState *replica, size_t at) noexcept nogil:
+    # The same for the writes that a script has added to the open batch.
+    cdef const Buf *body = &replica.open.body
+    while at < body.end and log_full(&replica.log, batch_size(replica.open)):
+        if log_full_for(&replica.log, batch_size(replica.open), admission_left_by(body.data + at)):
+            return True
+        at += db_op_size(body.data + at)
+    return False
+
+
+cdef uint32_t admission_left_by(const char *op) noexcept nogil:
+    if db_op_has(op, BRINGS_NO_RELIEF):
+        return LEFT_BY_WRITES
+    if db_op_has(op, FLUSHES):
+        return LEFT_BY_FLUSHES
+    return LEFT_BY_DELETIONS if db_op_has(op, DELETES) else LEFT_BY_READS
 
 
 cdef inline bint replica_may_use_copies(const ReplicaState *replica, const Client *c) noexcept nogil:

@@ -126,7 +126,7 @@ cdef bint replica_seal(ReplicaState *replica) noexcept nogil:
     if replica.now < opens_at:
         replica.seal_at = opens_at
         return False
-    if (b.count or b.force) and log_full(&replica.log, batch_size(b)):   # it has filled up since then
+    if (b.count or b.force) and log_full_for(&replica.log, batch_size(b), 0):   # it has filled up since then
         replica_fail_open(replica, DISK_FULL)
         return False
     if db_unlikely(replica.eviction.policy):

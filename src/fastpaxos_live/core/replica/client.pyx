@@ -113,6 +113,7 @@ cdef struct Forwarding:
     Buf own                  # replies that the origin has made for the first unanswered requests, each after its size
     uint64_t own_count       # of these
     Buf kept                 # of Unanswered: the other unanswered requests, with those that are not sent yet
+    bint is_long             # by the master's word, one of these takes long
     bint has_new_users       # since the origin checked the rights for these
     bint is_undecided        # it has ended, and the log must show what became of them; all count as unanswered
     uint32_t lost_link       # the master, if it has ended because the connection broke

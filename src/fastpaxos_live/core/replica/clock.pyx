@@ -5,8 +5,10 @@ cdef enum:
     CLOCK_BOUND_MS = 1000
 
 cdef struct MasterClock:
-    uint64_t base_ms     # the clock's reading at `base_us`
+    uint64_t base_ms     # the clock's reading at `base_us`; 0: it has not begun
     uint64_t base_us     # a time since boot, at whose rate the clock advances
+    uint64_t steady_ms   # its reading now
+    uint64_t wall_ms     # as the driver has read it
     uint64_t refused_ms  # how far ahead the wall clock of a replica was that the new master did not trust
 
 
@@ -26,7 +28,7 @@ cdef void mclock_begin(
         sorted[j] = walls[i]
     agreed = sorted[quorum - 1]
     c.base_ms = u64_max(time_ms, wall if wall <= agreed else u64_min(wall, agreed + CLOCK_BOUND_MS))
-    c.base_us = now
+    c.base_us, c.steady_ms = now, c.base_ms
     c.refused_ms = sorted[0] - c.base_ms if sorted[0] > c.base_ms else 0
     c.refused_ms -= u64_min(c.refused_ms, CLOCK_BOUND_MS)
 
@@ -36,9 +38,15 @@ cdef inline uint64_t mclock_at(const MasterClock *c, uint64_t now) noexcept nogi
 
 
 cdef void replica_clock(ReplicaState *replica, uint64_t boot_us, uint64_t wall_ms) noexcept nogil:
-    replica.now = u64_max(replica.now, boot_us)
-    replica.wall = wall_ms
-    log_clock(&replica.log, replica.now, wall_ms)
+    # Against the clock of the last master, a step of the wall clock shows.
+    cdef uint64_t steady_ms
+    replica.now, replica.clock.wall_ms = u64_max(replica.now, boot_us), wall_ms
+    replica.wall = time_shifted(wall_ms, -replica.dbs.shared.offset_ms)
+    replica.clock.steady_ms = steady_ms = mclock_at(&replica.clock, replica.now)
+    if u64_max(replica.wall, steady_ms) - u64_min(replica.wall, steady_ms) > CLOCK_BOUND_MS:
+        if replica.clock.base_ms and log_level(&replica.log) >= LEVEL_CLOCK_OFFSET:
+            replica.wall = steady_ms
+    log_clock(&replica.log, replica.now, replica.wall)
 
 
 cdef inline uint64_t replica_master_ms(ReplicaState *replica) noexcept nogil:
@@ -48,7 +56,7 @@ cdef inline uint64_t replica_master_ms(ReplicaState *replica) noexcept nogil:
 
 cdef inline uint64_t replica_stamp_ms(ReplicaState *replica) noexcept nogil:
     # Return the time for a batch that is sealed now. It is never earlier than that of a log entry.
-    return u64_max(u64_max(replica.sealed_ms, replica.time_ms), mclock_at(&replica.clock, replica.now))
+    return u64_max(u64_max(replica.sealed_ms, replica.time_ms), replica.clock.steady_ms)
 
 
 cdef inline uint64_t replica_shown_ms(ReplicaState *replica) noexcept nogil:

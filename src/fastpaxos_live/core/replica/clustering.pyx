@@ -114,6 +114,14 @@ cdef bint clustering_propose(ReplicaState *replica, const char *steps, size_t si
     return True
 
 
+cdef void clustering_propose_offset(ReplicaState *replica, int64_t offset_ms) noexcept nogil:
+    cdef Buf *steps = &replica.clustering.steps
+    if replica_serving(replica) and log_level(&replica.log) >= db_level_of[OP_CLOCK] and not steps.end:
+        buf_reserve(steps, OP_BYTES)
+        db_op_header(steps.data, OP_BYTES, 0, offset_ms, OP_CLOCK, 0)
+        steps.end = OP_BYTES
+
+
 cdef void clustering_on_role(ReplicaState *replica) noexcept nogil:
     debug_expect(not (replica_serving(replica) and replica.clustering.steps.end), b"no step outlives its mastership")
     if replica.dbs.shared.cluster.owners != NULL:

@@ -119,7 +119,7 @@ cdef bint replica_forward(ReplicaState *replica, Client *c, uint32_t master) noe
     if busy and c.stream.request_bytes > FORWARD_BYTES_MAX:
         return False
     if not busy:
-        c.stream.progress_at, c.stream.has_new_users = replica.now, False
+        c.stream.progress_at, c.stream.has_new_users, c.stream.is_long = replica.now, False, False
         c.stream.number = resuming_number_for(replica, master)
     before = buf_size(&c.stream.outbox)
     data = c.input.data + c.input.start
@@ -157,7 +157,7 @@ cdef void forward_begin(ReplicaState *replica, Client *c, uint32_t master) noexc
     forward_hang_up(replica, c)
     replica.stream_generation += 1
     c.stream.id = replica.stream_generation << 32 | c.id
-    c.stream.master = master
+    c.stream.master, c.stream.is_long = master, False
     c.stream.sent = c.stream.answered = c.stream.received_bytes = c.stream.reported_bytes = c.stream.recalled_in = 0
 
 
@@ -320,6 +320,7 @@ cdef void forward_on_replies(
         return
     forward_take_replies(replica, c, payload, size, <uint32_t>h.instance, h.commit)
     c.stream.received_bytes += size
+    c.stream.is_long |= not (size or h.instance or h.flags)
     if h.flags:
         c.stream.master = 0   # the master ended the stream: no reset is needed
         reason = min((h.flags & ~STREAM_REFUSED) - 1 & 0xFF, CUT_OFF)

@@ -64,7 +64,7 @@ cdef bint replica_is_ahead(ReplicaState *replica, const char *read) noexcept nog
 cdef bint replica_read_through_log(ReplicaState *replica, Client *c) noexcept nogil:
     # Answer the read after a log entry that advances the log time.
     debug_expect(replica_serving(replica), b"only the master advances the log time")
-    if log_full(&replica.log, batch_size(replica.open)):
+    if log_full_for(&replica.log, batch_size(replica.open), LEFT_BY_READS):
         return replica_refuse(replica, c, ERR_DISK_FULL)
     if clustering_holds_time(replica) or not admit_deferred_read(replica, c, replica.open, READ_HOOK):
         if DUE_TAKES_LONG[db_op_code(request_op(c))]:   # db_reads_expired has listed its keys
@@ -87,7 +87,7 @@ cdef bint replica_keys(ReplicaState *replica, Client *c) noexcept nogil:
     debug_expect(replica_serving(replica) and not c.request.data.start, b"only the master executes KEYS")
     keys_resume(replica, c, &listing)
     if db_reads_expired(&replica.dbs, request_op(c), listing.clock_ms):
-        if log_full(&replica.log, batch_size(replica.open)):
+        if log_full_for(&replica.log, batch_size(replica.open), LEFT_BY_READS):
             return replica_refuse(replica, c, ERR_DISK_FULL)
         return replica_wait_for_expiry(replica, c)
     error = db_list(

@@ -152,7 +152,7 @@ cdef void request_charge_refused(ReplicaState *replica, const Client *c) noexcep
     if not c.request.command or not client_is_invalid(c):
         return
     name = &resp_commands[c.request.command - 1].name
-    if resp_is_long(name, b"FPL.MULTIOP") or resp_is_long(name, b"FPL.SESSION"):
+    if resp_is_long(name, b"FPL.MULTIOP") or resp_is_long(name, b"FPL.SESSION") or resp_is_long(name, b"DEBUG"):
         debug_expect(c.request.kind == RESP_REPLY, b"a refused request must have its error as its reply")
         replica_charge(replica, WORK_REFUSED)
         replica.heaviest = u64_max(replica.heaviest, WORK_REFUSED)

@@ -163,6 +163,7 @@ cdef bint resuming_suspend(ReplicaState *replica, Client *c, uint32_t lost_link)
     forward_hang_up(replica, c)
     f.unanswered, f.unsent = f.unanswered + f.unsent, 0
     buf_leave(&f.outbox)
+    f.is_long &= log_has_unfinished_step(&replica.log)   # then it may have ended the master, and would end the next
     f.is_undecided, f.lost_link = True, lost_link
     f.lost_number = u64_max(f.number, log_reign_of(&replica.log, lost_link))   # it may have boosted
     client_account(replica, c)
@@ -197,7 +198,7 @@ cdef void resuming_decide(ReplicaState *replica, Client *c, uint32_t master, uin
     debug_expect(not f.master and not f.unsent, b"an undecided stream must have ended")
     resuming_relay_own(replica, c)
     is_decided = resuming_is_decided(replica, f)
-    if not host_away(c) or f.own_count or (is_decided and resuming_may_have_published(f)):
+    if not host_away(c) or f.own_count or (is_decided and (f.is_long or resuming_may_have_published(f))):
         forward_end(replica, c, MASTER_CHANGED)
         client_resume(replica, c)
     elif not is_decided:

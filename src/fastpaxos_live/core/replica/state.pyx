@@ -21,6 +21,7 @@ cdef struct Settings:           # see _api.Config
     uint64_t wait_master_us     # how long a request waits while there is no master
     uint64_t write_timeout_us   # after this time the outcome of a write is unknown
     uint64_t work_max           # work units for clients in one turn
+    uint64_t meanwhile_bytes    # see GROWN_MEANWHILE
     uint64_t step_cost_max      # of a request on the copies, in a step that is not announced
     uint64_t busy_us_max        # of the run in one that is
     uint64_t request_bytes_max  # the largest request, as received
@@ -39,7 +40,7 @@ cdef struct ReplicaState:
     Comparing comparing                    # of this state with the others'
     # Time.
     uint64_t now                           # us since boot
-    uint64_t wall                          # ms
+    uint64_t wall                          # the log time that an election now would go on with, by its own clocks
     uint64_t time_ms                       # log time: the maximum over all applied log entries
     uint64_t sealed_ms                     # the time of the last batch sealed here
     MasterClock clock                      # while this replica is the master
@@ -352,6 +353,7 @@ cdef void replica_on_role(void *self) noexcept nogil:
 
 cdef void replica_on_opening(void *self, const uint64_t *walls, uint32_t count, uint32_t quorum) noexcept nogil:
     cdef ReplicaState *replica = <ReplicaState *>self
+    replica_clock(replica, replica.now, replica.clock.wall_ms)   # it may have fetched a new offset a moment ago
     mclock_begin(&replica.clock, replica.time_ms, replica.wall, walls, count, quorum, replica.now)
     replica.sealed_ms = 0
     log_note_master_clock(&replica.log, <int64_t>replica.clock.base_ms - <int64_t>(replica.now // 1000) + 1)

@@ -191,6 +191,9 @@ cdef class Workspace:
         if replica_overshoots(self.replica, before, self.scratch.memory()):
             self.rewind()
             reply = <bytes>REPLY_ERR_OVERSHOOT
+        elif replica_lacks_disk_from(self.replica, self.first):
+            self.rewind()
+            reply = <bytes>ERR_DISK_FULL
         self.replica.refused_memory += (<const char *>reply)[0] == c'-' and reply == <bytes>REPLY_ERR_OVERSHOOT
         if self.scratch.copies.shared.fault != NULL:
             db_blame(shared, FAULT_SUM, NULL, NULL, -1)
@@ -264,7 +267,7 @@ cdef class Workspace:
             self.exceed(EXCESS_OF_TIME)
         elif self.spent >= self.look_at:
             self.look_at = self.spent + COST_LOOK
-            if self.scratch.memory() + self.scratch.copied > self.memory_max + GROWN_MEANWHILE:
+            if self.scratch.memory() + self.scratch.copied > self.memory_max + self.replica.settings.meanwhile_bytes:
                 self.exceed(EXCESS_OF_MEMORY)
             elif self._is_late():
                 self.exceed(EXCESS_OF_TIME)
@@ -422,7 +425,7 @@ cdef class Workspace:
             self.show()
         if kind == RESP_CALL:
             self.has_seen_time = True
-            reply_time(&self.reply, 1000 * self.time_ms)
+            reply_time(&self.reply, 1000 * time_shifted(self.time_ms, self.replica.dbs.shared.offset_ms))
         elif kind == RESP_SELECT:
             self.selected = <uint8_t>self.op.data[0]
             reply_text(&self.reply, REPLY_OK)

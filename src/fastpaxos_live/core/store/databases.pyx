@@ -115,6 +115,9 @@ cdef void db_resume_history(Databases *all) noexcept nogil:
     if entry != NULL and entry.value_size:
         memcpy(&history, db_value(entry), u64_min(entry.value_size, sizeof(history)))
         feed_resume(&all.shared.feed, history)
+    entry = db_entry(all.of[USERS_AT], OFFSET_KEY, strlen(OFFSET_KEY))
+    if entry != NULL and entry.value_size == 8 and time_is_offset(<int64_t>xx_u64(db_value(entry))):
+        all.shared.offset_ms = <int64_t>xx_u64(db_value(entry))
 
 
 cdef void db_flush(Store *s) noexcept nogil:

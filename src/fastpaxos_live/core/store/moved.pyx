@@ -38,6 +38,14 @@ cdef bint db_take_moved(Store *s, Text key, Text value, uint64_t deadline, int f
     return db_take_large(s, slot, key, hash, value, deadline)
 
 
+cdef bint moved_head_fits(Collection *c, Text head) noexcept nogil:
+    # A collection whose times were shifted has lost its sum.
+    cdef Text own = coll_value(c)
+    if own.size == head.size and not xx_u64(head.at + head.size - 8):
+        own.size = head.size = head.size - 8
+    return text_equals(own, head)
+
+
 cdef bint db_take_large(Store *s, Slot *slot, Text key, uint64_t hash, Text value, uint64_t deadline) noexcept nogil:
     # Each piece goes into the key at once, since this cell's own snapshots must have it. The head comes last.
     cdef const Entry *old = slot_entry(slot[0])
@@ -51,7 +59,7 @@ cdef bint db_take_large(Store *s, Slot *slot, Text key, uint64_t hash, Text valu
         coll_init_large(&c, &s.shared.forest, kind)
     elif not (old.meta & ENTRY_TREES and db_type_of(old) == kind and db_open_hash(s, old, hash, &c)):
         return False
-    is_valid = piece_load(&c, value) if is_piece else text_equals(coll_value(&c), value)
+    is_valid = piece_load(&c, value) if is_piece else moved_head_fits(&c, value)
     deadline = fields_key_deadline(&c) if fields_timed(&c) else deadline
     if old != NULL and kind == TYPE_HASH:
         db_close_hash(s, slot, key, hash, &c, deadline, copied)

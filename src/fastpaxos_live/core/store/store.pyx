@@ -103,6 +103,7 @@ cdef struct Shared:
     uint64_t evicted     # keys so far
     uint64_t choices     # calls of RANDOMKEY so far
     Fault *fault         # memory corruption; NULL: none was found
+    int64_t offset_ms    # wall time less log time
     bint is_time_held    # by FPL.FOLLOW
     bint flipped         # a test has changed the memory: a debugging build must not end the process
 

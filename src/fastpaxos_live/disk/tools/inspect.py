@@ -8,6 +8,7 @@ from typing import Any
 from ...codec.check import operations_are_sound
 from ...codec.frames import BadFrame, frame_decode, frame_length, members_decode, value_header
 from ...codec.ops import op_database, op_decode, op_parts, op_places
+from ...codec.times import shifted
 from ...spec import operations
 from ...spec.formats import EPOCH, FRAMES, HEADER_BYTES, LEARNER, MEMBERS, NOOP, OPERATIONS, VALUE_BYTES, VOTER
 from ...spec.limits import GROUP_ALIGN
@@ -15,7 +16,7 @@ from ...spec.operations import CONTAINERS, TO_DATABASE
 from ..files import Readable
 from ..groups import CHUNK_BYTES, group_header
 from ..segments import SEGMENT_HEADER_BYTES, SegmentHeader, read_header
-from ..snapshots import cell_of, check_snapshot, keys_in
+from ..snapshots import cell_of, check_snapshot, keys_in, offset_in
 
 Fields = dict[str, Any]
 
@@ -30,6 +31,7 @@ def snapshot_fields(file: Readable) -> Fields:
     handle = check_snapshot(file, cell_id)
     keys = keys_in(file, handle)
     fields = {"cell_id": f"{cell_id:#018x}", **handle._asdict(), "keys": keys, "sessions": handle.keys - keys}
+    fields["time_ms"] = shifted(handle.time_ms, offset_in(file))
     return {**fields, "history": f"{handle.history:#018x}", "members": _members(handle.members)}
 
 

@@ -1,17 +1,18 @@
 """The state of a stopped replica as it was after an earlier instance, or at an earlier time: point-in-time recovery.
 
-A snapshot and the log after it lead there. The time is the log time: when the master proposed an entry (PML 7).
+A snapshot and the log after it lead there. An entry has the cell's time at which it was proposed (PML 7).
 """
 
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from functools import partial
 from itertools import zip_longest
 from typing import NamedTuple
 
 from ..._api import Config, LogMember, Replica
 from ...codec.frames import members_decode, value_header
+from ...codec.times import shifted, shifted_chunk
 from ...spec.formats import ACCEPT, ENTRIES_VERSION, MEMBERS, OPERATIONS, SECTION_ENTRIES, SNAPSHOT_MORE, VOTER
 from ...spec.limits import INSTANCE_MAX, USERS_AT
 from ..compaction import TIME_MAX
@@ -36,6 +37,12 @@ class TooEarly(Exception):
         self.oldest = oldest
 
 
+class _Incomplete(LostState):
+    def __init__(self, missing: str, last: int) -> None:
+        super().__init__(f"{missing}. The state before that is the one after instance {last}")
+        self.last = last
+
+
 class Moment(NamedTuple):
     """A place in a cell's log. By default it is after the last entry known to be chosen."""
 
@@ -53,10 +60,12 @@ class PointInTime(NamedTuple):
     meta: Meta
     replica: Replica
     instance: int  # the last one applied
-    time_ms: int  # its log time, or the one that was asked for
+    time_ms: int  # its time, or the one that was asked for
     undecided: int  # entries that belong there if they were chosen, which the log does not say
     damages: tuple[Damage, ...] = ()  # of the log; none of them affects this state
     is_assumed: bool = False  # it has the last entries of a log that does not say whether they needed another replica
+    stepped_ms: int = 0  # by how much the clocks were set afterwards, which makes a time ambiguous
+    later: int = 0  # the instance that the time then may mean, too
 
 
 def replay_until(
@@ -67,6 +76,42 @@ def replay_until(
 
     Raises TooEarly, DataDirError, and LostState if the log is damaged before that moment.
     """
+
+    def by_offset(offset_ms: int) -> PointInTime:
+        try:
+            point = _replay(directory, make, make_member, until._replace(time_ms=until.time_ms - offset_ms), progress)
+        except TooEarly as error:
+            raise TooEarly(error.oldest._replace(time_ms=shifted(error.oldest.time_ms, offset_ms))) from None
+        return point._replace(time_ms=shifted(point.time_ms, point.replica.cell_clock().offset_ms))
+
+    if until.time_ms == TIME_MAX:
+        return by_offset(0)
+    point = by_offset(last_ms := _last_offset(directory, make, make_member, progress))
+    if (own_ms := point.replica.cell_clock().offset_ms) == last_ms:
+        return point
+    # Nothing says whether the clocks were wrong then already. The earlier state is the one without the mistake.
+    with suppress(TooEarly, LostState):
+        point, later = sorted((point, by_offset(own_ms)), key=lambda each: each.instance)
+        point = point._replace(later=later.instance)
+    return point._replace(stepped_ms=last_ms - own_ms)
+
+
+def _last_offset(
+    directory: Directory, make: Callable[[Config], Replica], make_member: Callable[[Config], LogMember],
+    progress: Progress | None,
+) -> int:
+    try:
+        last = _replay(directory, make, make_member, Moment(), progress)
+    except _Incomplete as error:
+        last = _replay(directory, make, make_member, Moment(error.last), progress)
+    return last.replica.cell_clock().offset_ms
+
+
+def _replay(
+    directory: Directory, make: Callable[[Config], Replica], make_member: Callable[[Config], LogMember], until: Moment,
+    progress: Progress | None,
+) -> PointInTime:
+    # All times are log times here.
     meta = read_meta(directory)
     files = next(each for each in logs_by_disk(directory, "", [meta]) if each.meta.disk_id == meta.disk_id)
     known, oldest = [], None
@@ -154,7 +199,7 @@ class _Feeder:
             if progress is not None:
                 progress(self.position, self.end)
         if self.missing and self.last < self.until.instance:  # more entries may belong to that moment
-            raise LostState(f"{self.missing}. The state before that is the one after instance {self.last}")
+            raise _Incomplete(self.missing, self.last)
         frames = (frame for groups in self.recent for frame in records(groups, self.meta.cell_id))
         accepted = {frame.instance: frame.payload for frame in frames if frame.type == ACCEPT}
         self._end(b"", list(self._there(self._chosen_alone(accepted))))
@@ -204,11 +249,14 @@ def entries(replica: Replica, time_ms: int, *, sessions: bool = False) -> Iterat
     """Yield all keys that have not expired by then, in an order that depends on the cell's id only.
 
     With `sessions` all of the state comes, also the keys that a cell of a cluster stores for a move. This takes a
-    snapshot, as `write_snapshot` does; a replica that only replays its log can take one.
+    snapshot, as `write_snapshot` does; a replica that only replays its log can take one. Times are wall times.
     """
     share = Share() if sessions else Share(replica.get(MAP_KEY, USERS_AT) or b"")
     with _snapshot(replica) as (_, chunks):
-        parts = ((*chunk[1:], ENTRIES_VERSION) for chunk in chunks if chunk[0] == SECTION_ENTRIES)
+        by = replica.cell_clock().offset_ms
+        parts = (
+            (database, count, shifted_chunk(chunk, count, by), ENTRIES_VERSION)
+            for section, database, count, chunk in chunks if section == SECTION_ENTRIES)
         found = living_in(parts, time_ms, sessions=sessions)
         yield from (entry for entry in found if share.has(entry.database, entry.key))
 

@@ -4,16 +4,14 @@ During a move of slots, a cell of a cluster also stores keys that it has given a
 may be stale or half-loaded. The map in the same snapshot tells them apart.
 """
 
-from collections.abc import Iterator
 from typing import NamedTuple
 
-from ...codec.chunks import entries_of
 from ...codec.slots import key_slot
 from ...spec.cluster import OWNER_SELF, PHASE_IDLE, SLOTS_OF_CLUSTER, ClusterRecord
-from ...spec.formats import CHUNK_BYTES, SECTION_END, SECTION_ENTRIES, SNAPSHOT_BYTES, packing
-from ...spec.limits import DATABASES_MAX, USERS_AT
+from ...spec.formats import packing
+from ...spec.limits import DATABASES_MAX
 from ..files import Readable
-from ..snapshots import _CHUNK, BadSnapshot, Handle, _chunk, cell_of, keys_in
+from ..snapshots import BadSnapshot, Handle, beside_users, keys_in
 from .walk import walk
 
 MAP_KEY, RECORD_KEY = b"map", b"cluster"  # beside the table of users
@@ -40,7 +38,7 @@ class Share(NamedTuple):
 def share_of(file: Readable) -> Share:
     """Return that of a snapshot, without reading its keys. Raises BadSnapshot, OSError."""
     try:
-        found = dict(_beside_users(file))
+        found = dict(beside_users(file))
     except ValueError as error:
         raise BadSnapshot(str(error)) from None
     map, record = found.get(MAP_KEY, b""), found.get(RECORD_KEY, b"")
@@ -48,19 +46,6 @@ def share_of(file: Readable) -> Share:
         return Share()
     *_, phase, is_suspended = _RECORD.unpack(record)
     return Share(map, phase, bool(is_suspended))
-
-
-def _beside_users(file: Readable) -> Iterator[tuple[bytes, bytes]]:
-    # It ends at a damaged head of a chunk. Whoever reads the keys gets the error there.
-    cell_id, at, number = cell_of(file), SNAPSHOT_BYTES, 0
-    while len(head := file.pread(CHUNK_BYTES, at)) == CHUNK_BYTES:
-        _, length, section, _, database, found, _ = _CHUNK.unpack(head)
-        if section == SECTION_END or found != number:
-            return
-        if (section, database) == (SECTION_ENTRIES, USERS_AT):
-            chunk = _chunk(file, at, number, cell_id)
-            yield from ((entry.key, entry.value) for entry in entries_of(chunk.payload, chunk.records, chunk.version))
-        at, number = at + CHUNK_BYTES + length, number + 1
 
 
 def own_keys(file: Readable, handle: Handle) -> int:

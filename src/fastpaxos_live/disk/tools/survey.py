@@ -46,6 +46,7 @@ class FoundLog(NamedTuple):
     last_write: tuple[int, int] = (0, 0)  # its epoch and instance, or those of a later entry that is chosen
     members: bytes = b""  # the members entry in force once all its entries are chosen
     has_map: bool = False  # its cell is in a cluster
+    offset_ms: int = 0  # turns `time_ms` into a wall time
 
     @property
     def rank(self) -> tuple[int, int, int]:
@@ -118,7 +119,7 @@ def _read_log(directory: Directory, files: LogFiles, make: MakeReplica) -> Found
         max(incarnation, replica.incarnation()),
         known[snapshot] + snapshot_name(snapshot) if snapshot else "", best.missing, files.prefix,
         () if best.missing else tuple(best.damages), last_write=last_write, members=replica.members(),
-        has_map=bool(replica.get(MAP_KEY, USERS_AT)))
+        has_map=bool(replica.get(MAP_KEY, USERS_AT)), offset_ms=replica.cell_clock().offset_ms)
 
 
 def _commit_all(replica: Replica, meta: Meta, position: int) -> tuple[int, int]:

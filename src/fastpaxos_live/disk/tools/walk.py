@@ -5,9 +5,10 @@ from itertools import islice
 from typing import NamedTuple
 
 from ...codec.chunks import StoredEntry, entries_of, records_of
+from ...codec.times import shifted, shifted_chunk
 from ...spec.formats import CHUNK_BYTES, FORM_COLLECTION, SECTION_ENTRIES
 from ..files import Readable
-from ..snapshots import OF_DATABASES, _chunk, _chunks, _handle, cell_of
+from ..snapshots import OF_DATABASES, _Chunk, _chunk, _chunks, _handle, cell_of, offset_in
 
 Record = tuple[int, bytes, bytes]  # of a collection: the tree, a key and its value
 
@@ -23,30 +24,34 @@ class Stored(NamedTuple):
 class _Pieces:
     """The records of a large collection, which stay in the file."""
 
-    def __init__(self, file: Readable, cell_id: int) -> None:
-        self._file, self._cell_id = file, cell_id
+    def __init__(self, file: Readable, cell_id: int, offset_ms: int) -> None:
+        self._file, self._cell_id, self._offset_ms = file, cell_id, offset_ms
         self.places: list[tuple[int, int, int]] = []  # the offset and the number of a chunk, and the index in it
 
     def __iter__(self) -> Iterator[Record]:
         for offset, number, index in self.places:
             chunk = _chunk(self._file, offset, number, self._cell_id)
-            yield from records_of(next(islice(entries_of(chunk.payload, chunk.records, chunk.version), index, None)))
+            yield from records_of(next(islice(_entries(chunk, self._offset_ms), index, None)))
+
+
+def _entries(chunk: _Chunk, offset_ms: int) -> Iterator[StoredEntry]:
+    return entries_of(shifted_chunk(chunk.payload, chunk.records, offset_ms), chunk.records, chunk.version)
 
 
 def time_of(file: Readable) -> int:
-    """Return the log time of a snapshot, in ms. Raises BadSnapshot, OSError."""
-    return _handle(file, cell_of(file)).time_ms
+    """Return the wall time of a snapshot, in ms. Raises BadSnapshot, OSError."""
+    return shifted(_handle(file, cell_of(file)).time_ms, offset_in(file))
 
 
 def walk(file: Readable, *, only_large: bool = False) -> Iterator[Stored]:
-    """Yield all that has not expired at the snapshot's log time. Raises BadSnapshot, ValueError, OSError."""
+    """Yield all that has not expired at its time, with wall times. Raises BadSnapshot, ValueError, OSError."""
     from ...reference.store.collection import Collection, is_large, is_sound  # late, as in `snapshots`
     from ...reference.store.pieces import raw_records
 
-    cell_id = cell_of(file)
-    handle, pieces = _handle(file, cell_id), _Pieces(file, cell_id)
+    cell_id, offset_ms = cell_of(file), offset_in(file)
+    handle, pieces = _handle(file, cell_id), _Pieces(file, cell_id, offset_ms)
     for number, chunk in enumerate(_chunks(file, cell_id, handle, OF_DATABASES), 1):  # the first has the members
-        entries = entries_of(chunk.payload, chunk.records, chunk.version) if chunk.section == SECTION_ENTRIES else ()
+        entries = _entries(chunk, offset_ms) if chunk.section == SECTION_ENTRIES else ()
         for index, entry in enumerate(entries):
             records: Iterable[Record] | None = None
             if entry.is_piece:
@@ -59,6 +64,6 @@ def walk(file: Readable, *, only_large: bool = False) -> Iterator[Stored]:
                     raise ValueError("a collection is malformed")
                 records = pieces if is_large(entry.value) else list(raw_records(Collection.from_value(entry.value)))
             if pieces.places:
-                pieces = _Pieces(file, cell_id)
-            if not 0 < entry.deadline <= handle.time_ms:
+                pieces = _Pieces(file, cell_id, offset_ms)
+            if not 0 < entry.deadline <= handle.time_ms + offset_ms:
                 yield Stored(chunk.database, entry, records)

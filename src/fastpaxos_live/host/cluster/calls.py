@@ -93,6 +93,7 @@ class Part(Struct, frozen=True):
     level: int
     clock_ms: int  # of the source's master
     is_last: bool
+    offset_ms: int = 0  # of the source's clock. If it changes, the stream ends
 
 
 class Cancel(Request, frozen=True):

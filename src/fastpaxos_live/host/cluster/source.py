@@ -75,10 +75,10 @@ class _Stream:
         self._number, self._asked_at = -1, self._reign.context.now()
         steps = await self._keys(number) if self._is_copying else await self._writes()
         self._check()
-        core = self._replica._cluster_state()
+        core, offset_ms = self._replica._cluster_state(), self._replica.cell_clock().offset_ms
         is_last = self._reign.is_ending_stream and not core.queued_bytes
         self._number, self._asked_at = -1 if is_last else number + 1, self._reign.context.now()
-        return Part(steps, core.stamp, core.epoch, self._level, core.clock_ms, is_last)
+        return Part(steps, core.stamp, core.epoch, self._level, core.clock_ms, is_last, offset_ms)
 
     async def _keys(self, number: int) -> list[tuple[int, int, int, bytes]]:
         steps, room = [], self._limits.move_part_bytes

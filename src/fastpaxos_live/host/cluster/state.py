@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 import msgspec
-from msgspec import Struct
+from msgspec import UNSET, Struct, UnsetType
 from msgspec.structs import replace
 
 from ...generated import move as machine
@@ -46,6 +46,7 @@ class Move(Struct, frozen=True):
     source: int
     slots: Slots
     stamp: int = 0  # of the source's last write before the end of the stream, once that is loaded
+    shift_ms: int | UnsetType = UNSET  # what turns a log time of the source into one of this cell, unless that is 0
 
 
 class Gift(Struct, frozen=True):
@@ -138,9 +139,9 @@ def opened(state: State, move: Move) -> State | None:
     return _with(_after(state, machine.move_open, move.slots), move=move)
 
 
-def ended(state: State, stamp: int) -> State | None:
-    move = state.map.move
-    return _with(_after(state, machine.move_end), move=replace(move, stamp=stamp)) if move else None
+def ended(state: State, stamp: int, shift_ms: int = 0) -> State | None:
+    move = state.map.move and replace(state.map.move, stamp=stamp, shift_ms=shift_ms or UNSET)
+    return _with(_after(state, machine.move_end), move=move) if move else None
 
 
 def abandoned(state: State) -> State | None:

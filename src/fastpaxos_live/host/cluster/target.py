@@ -5,6 +5,7 @@ from functools import partial
 
 from msgspec.structs import replace
 
+from ...codec.times import shifted_chunk
 from ...spec import cluster as spec
 from ...spec.limits import DATABASES_MAX
 from ..runtime import sleep
@@ -16,6 +17,17 @@ from .state import Move, abandoned, answered, ended, opened, swept
 RUNS_MAX = 1024  # of slots in one move: its requests must be short
 _STAMPS = 1 << 52  # an entry has that many versions
 _LOADS = spec.STEP_KEYS, spec.STEP_WRITES
+_INVALID = "ERR the source has sent an invalid part"
+
+
+def _shifted(part: Part, by: int) -> Part:
+    # Returns the part in this cell's log time. Writes come with wall times. Raises Refusal.
+    try:
+        return replace(part, clock_ms=part.clock_ms + by, steps=[
+            (kind, database, keys, shifted_chunk(value, keys, by) if kind == spec.STEP_KEYS else value)
+            for kind, database, keys, value in part.steps])
+    except ValueError:
+        raise Refusal(_INVALID) from None
 
 
 class Target:
@@ -78,12 +90,14 @@ class Target:
         while True:
             asked_ms = self._replica._cluster_state().clock_ms
             part = await reign.ask_at(address, Next(move.source, stream, number), Part, self._limits.move_silence_s)
+            shift_ms = part.offset_ms - self._replica.cell_clock().offset_ms
+            part = _shifted(part, shift_ms)
             await self._check(part, asked_ms)
             state = await reign.state()
             steps = [  # no version of a key may go back
                 Step(kind, value, database, keys, level=part.level, least_stamp=part.stamp, epoch=part.epoch)
                 for kind, database, keys, value in part.steps]
-            if part.is_last and (after := ended(state, part.stamp)):
+            if part.is_last and (after := ended(state, part.stamp, shift_ms)):
                 steps.append(step_to(after, least_stamp=part.stamp, epoch=part.epoch))
             if steps:
                 await reign.make(*steps)
@@ -103,7 +117,7 @@ class Target:
                 f"ERR the source has level {part.level}, and the target {level}: run `upgrade finish` for each cell")
         has_bad_step = any(kind not in _LOADS or not 0 <= at < DATABASES_MAX for kind, at, *_ in part.steps)
         if has_bad_step or not 0 <= part.stamp < _STAMPS or not 0 <= part.epoch < _STAMPS:
-            raise Refusal("ERR the source has sent an invalid part")
+            raise Refusal(_INVALID)
         if self._replica._cluster_state().is_following:
             raise Refusal(FOLLOWING)
         # A lock would end early by the difference, or the slots would wait that long for this cell's time.
@@ -119,8 +133,8 @@ class Target:
 
     # --- the hand-over
     async def _take(self, move: Move) -> None:
-        reign, clock_ms = self._reign, self._replica._cluster_state().clock_ms
-        give = Give(move.source, move.id, move.slots, move.stamp, reign.describe(), clock_ms)
+        reign, clock_ms, shift_ms = self._reign, self._replica._cluster_state().clock_ms, move.shift_ms or 0
+        give = Give(move.source, move.id, move.slots, move.stamp, reign.describe(), clock_ms - shift_ms)
         try:
             _, answer = await reign.ask(give, Answer, self._limits.cluster_call_s)
         except Refusal:  # only the source's log can decide, however long that takes
@@ -128,7 +142,8 @@ class Target:
             return
         # A key that has expired at the source must not be back. It was no further ahead than this when it gave the
         # slots, whatever its clock has done since.
-        given_ms = min(answer.time_ms, self._replica._cluster_state().clock_ms + 2 * self._limits.move_clocks_ms)
+        latest_ms = self._replica._cluster_state().clock_ms + 2 * self._limits.move_clocks_ms
+        given_ms = min(answer.time_ms + shift_ms, latest_ms)
         while answer.revision and (early_ms := given_ms - self._replica._cluster_state().clock_ms) > 0:
             await sleep(min(early_ms / 1000, self._limits.cluster_poll_s))
         if not answer.revision:

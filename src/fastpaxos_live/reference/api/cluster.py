@@ -1,9 +1,9 @@
 """The reference core's `_api._ReplicaCluster`."""
 
-from ..._api import SnapshotStep, _ClusterState
+from ..._api import CellClock, SnapshotStep, _ClusterState
 from ...spec import cluster as spec
 from ...spec.formats import SNAPSHOT_LAST, SNAPSHOT_MORE, ItemHead, packing
-from ...spec.limits import DATABASES_MAX, SCAN_BYTES_MAX, SCAN_SLOTS_MAX
+from ...spec.limits import DATABASES_MAX, FAR_MS, SCAN_BYTES_MAX, SCAN_SLOTS_MAX
 from ...spec.operations import PUBLISH_RELAYED
 from ..replica.state import ReplicaState
 from ..store.cluster import Export
@@ -23,6 +23,21 @@ class ReplicaCluster(ReplicaState):
             record.steps, record.phase, bool(record.is_suspended), max(record.epoch, shared.epoch), shared.stamp,
             shared.time_ms, self.times.master_ms(), export is not None and not export.is_broken,
             export.bytes if export else 0, kept, shared._is_time_held)
+
+    def cell_clock(self) -> CellClock:
+        return CellClock(self.times.base_ms, self.times.base_us, self.dbs.shared.offset_ms)
+
+    def copy_clock(self, base_ms: int, base_us: int) -> bool:
+        if self.log.leads():
+            return False
+        self.times.base_ms, self.times.base_us = base_ms, base_us
+        self.clock(base_us, self._wall_ms)
+        return True
+
+    def propose_offset(self, offset_ms: int) -> None:
+        if abs(offset_ms) >= FAR_MS:
+            raise ValueError("this is no clock offset")
+        self._clustering.propose_offset(offset_ms)
 
     def _cluster_map(self) -> bytes:
         return self.dbs.shared.cluster.map

@@ -38,6 +38,9 @@ class LogInterface:
     def needs_from(self, instance: int) -> int:
         return self.log.needs_from(instance)
 
+    def cut_log(self) -> None:
+        self.log.cut()
+
     def forget_log(self, instance: int, position: int) -> None:
         if not self.log.compacted() <= instance <= self.log.applied():
             raise ValueError("the instance must be applied, and not compacted yet")

@@ -385,6 +385,8 @@ def status(replica: ReplicaState) -> dict[str, Any]:
         "promised": seen.promised,
         "elections": replica.elections,
         "long_steps": replica.scripts._long_steps.count,
+        "long_step": replica.times.now < replica.log.excused_until(),
+        "clock_offset_ms": replica.dbs.shared.offset_ms,
         "clock_refused_ms": replica.times.refused_ms,
         "disk_stalled_ms": seen.disk_stalled_us // 1000,
         "disk_sync_us": seen.disk_sync_us,

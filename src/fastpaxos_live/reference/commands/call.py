@@ -13,6 +13,7 @@ from ...codec.check import Checks
 from ...codec.integer import INTEGER_MAX, parse_integer
 from ...codec.ops import DEADLINE_MAX, Operation
 from ...codec.reply import bulk, null
+from ...codec.times import shifted
 from ...codec.words import unpack_words
 from ...spec.errors import (
     ERR_CHANGED,
@@ -153,9 +154,9 @@ class Call:
         shared = self.all.shared
         if self.opcode in READS:
             shared.choices += 1
-            return xxh64_intdigest(struct.pack("<3Q", 0, shared.choices, self.time_ms))
+            return xxh64_intdigest(struct.pack("<3Q", 0, shared.choices, self.wall_ms))
         self._randoms += 1
-        return xxh64_intdigest(struct.pack("<3Q", shared.cluster.replayed or shared.stamp, self._randoms, self.time_ms))
+        return xxh64_intdigest(struct.pack("<3Q", shared.cluster.replayed or shared.stamp, self._randoms, self.wall_ms))
 
     def afford(self, visited: int, changed: int, size: int) -> None:
         """Raise Refused unless a command may visit, and add or remove, that many members, and handle `size` bytes."""
@@ -194,7 +195,20 @@ class Call:
         """Return the deadline (ms) that the flags and `arg` ask for; it may have passed already."""
         if self.flags & FLAG_RELATIVE:
             return min(self.time_ms + self.arg, DEADLINE_MAX)
-        return self.arg
+        return self.to_log(self.arg)
+
+    def to_log(self, wall_ms: int) -> int:
+        """Return the log time for a time that a client has named."""
+        return shifted(wall_ms, -self.all.shared.offset_ms)
+
+    def to_wall(self, log_ms: int) -> int:
+        """Return a log time as clients see it."""
+        return shifted(log_ms, self.all.shared.offset_ms)
+
+    @property
+    def wall_ms(self) -> int:
+        """The time of the operation as clients see it."""
+        return self.to_wall(self.time_ms)
 
     def move_deadline(self, key: bytes, deadline: int) -> None:
         """Change the deadline of an existing key; delete the key if the deadline has passed."""

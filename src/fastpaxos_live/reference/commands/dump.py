@@ -39,7 +39,17 @@ from ...spec.types.dump import (
 from ..store import fields
 from .call import Call
 from .collections import _visible, new_collection, store
-from .dump_items import KINDS, NAMES, _fields_of_words, _words_of_field, fill, items_of, items_of_words, words_of
+from .dump_items import (
+    KINDS,
+    NAMES,
+    _fields_of_words,
+    _words_of_field,
+    fill,
+    items_of,
+    items_of_words,
+    shifted_item,
+    words_of,
+)
 from .options import Options
 from .request import Encoded, Refused, Request, option_of
 from .strings import run_set
@@ -56,7 +66,7 @@ def run_dump(call: Call) -> bytes:
     c = _visible(call, c)
     extra = c.ordered_count(TREE_EXTRA) if c.type == TYPE_STREAM else 0
     call.afford(c.count + extra, 0, c.total_bytes if extra else c.bytes_of(0, c.count))
-    return bulk(pack_collection(NAMES[c.type], items_of(c)))
+    return bulk(pack_collection(NAMES[c.type], items_of(c, call.all.shared.offset_ms)))
 
 
 def _options(request: Request) -> set[bytes]:
@@ -134,9 +144,10 @@ def run_restore_words(call: Call) -> bytes:
     if call.flags & FLAG_NX and call.store.find(key) is not None:
         return ERR_BUSY
     c = new_collection(call, call.flags >> RESTORE_TYPE_AT & RESTORE_TYPE_MASK)
-    is_timed = call.opcode == OP_RESTORE_FIELDS
+    is_timed, offset_ms = call.opcode == OP_RESTORE_FIELDS, call.all.shared.offset_ms
     try:
-        fill(c, _fields_of_words(call.words) if is_timed else items_of_words(c.type, call.words))
+        items = _fields_of_words(call.words, offset_ms) if is_timed else items_of_words(c.type, call.words)
+        fill(c, (shifted_item(item, -offset_ms) for item in items))
     except Malformed:
         return ERR_DATA
     deadline = call.deadline()

@@ -10,6 +10,7 @@ from ...codec.rdb_items import ID_HALF, Item, sound_stream
 from ...codec.rdb_packed import Malformed
 from ...codec.rdb_read import DOUBLE
 from ...codec.reply import bulk
+from ...codec.times import shifted
 from ...spec.collections import (
     FIELD_DEADLINE_MAX,
     TREE_EXTRA,
@@ -61,14 +62,14 @@ def _words_of_field(field: bytes, value: bytes, deadline: int = 0) -> list[bytes
     return [field, value, deadline.to_bytes(8, "little")]
 
 
-def _fields_of_words(words: list[bytes]) -> Iterator[Item]:
+def _fields_of_words(words: list[bytes], offset_ms: int = 0) -> Iterator[Item]:
     # Yields the items in any words of OP_RESTORE_FIELDS. Raises Malformed.
     if len(words) % 3:
         raise Malformed("words are missing")
     for field, value, time in zip(words[::3], words[1::3], words[2::3], strict=True):
         if len(time) != 8 or (deadline := int.from_bytes(time, "little")) > FIELD_DEADLINE_MAX:
             raise Malformed("the deadline of a field is no time")
-        yield _item(field, value, deadline)
+        yield _item(field, value, shifted(deadline, -offset_ms))
 
 
 def _item(field: bytes, value: bytes, deadline: int) -> Item:
@@ -113,6 +114,13 @@ def items_of_words(kind: int, words: list[bytes]) -> Iterator[Item]:
                 raise Malformed("a record has an unknown tag")
 
 
+def shifted_item(item: Item, by: int) -> Item:
+    """Return an item of a stream with times that are so much later; any other as it is."""
+    if isinstance(item, items.Consumer):
+        return item._replace(seen_ms=shifted(item.seen_ms, by), active_ms=shifted(item.active_ms, by))
+    return item._replace(delivered_ms=shifted(item.delivered_ms, by)) if isinstance(item, items.Pending) else item
+
+
 def _id(ms: int, sequence: int) -> int:
     return (ms & ID_HALF) << 64 | sequence & ID_HALF
 
@@ -134,15 +142,15 @@ def fill(c: Collection, source: Iterable[Item]) -> None:
         raise Malformed("a collection is empty")
 
 
-def items_of(c: Collection) -> Iterator[Item]:
-    """Yield the items of a collection."""
+def items_of(c: Collection, offset_ms: int = 0) -> Iterator[Item]:
+    """Yield the items of a collection, with times that are so much later."""
     if c.type == TYPE_STREAM:
         yield from (items.Message(records.id_of(key), _fields(value)) for key, value, _ in c.walk())
-        yield from _groups(c)
+        yield from (shifted_item(item, offset_ms) for item in _groups(c))
         return
     for member, value, score in c.walk():
         if c.type == TYPE_HASH:
-            yield _item(member, value, timed_fields.deadline_of(c, member))
+            yield _item(member, value, shifted(timed_fields.deadline_of(c, member), offset_ms))
         else:
             yield (member, score) if c.type == TYPE_ZSET else (member,)
 

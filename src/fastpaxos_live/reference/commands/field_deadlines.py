@@ -30,7 +30,7 @@ def _deadline(call: Call, options: Options, form: int, too_late: bytes) -> int:
     deadline = number * (1000 if form & spec.FIELDS_SECONDS else 1) + call.time_ms * (not form & spec.FIELDS_ABSOLUTE)
     if deadline > FIELD_DEADLINE_MAX:
         raise Refused(too_late)
-    return max(deadline, 1)
+    return max(call.to_log(deadline) if form & spec.FIELDS_ABSOLUTE else deadline, 1)
 
 
 def _last_fields(call: Call, at: int, not_positive: bytes = spec.ERR_FIELDS_POSITIVE) -> list[bytes]:
@@ -135,13 +135,14 @@ def _get_and_move(call: Call, c: Collection, fields: list[bytes], deadline: int,
 def run_httl(call: Call) -> bytes:
     c, shared = collection(call, 0, TYPE_HASH), call.all.shared
     unit = 1000 if call.flags & spec.FIELDS_SECONDS else 1
-    now = 0 if call.flags & spec.FIELDS_ABSOLUTE else max(call.time_ms, shared.least_ms)
+    now = max(call.time_ms, shared.least_ms)
 
     def left(field: bytes) -> int:
         if timed_fields.get(c, field, shared.time_ms) is None:
             return spec.FIELD_MISSING
         deadline = timed_fields.deadline_of(c, field)
-        return (max(deadline - now, 0) + unit - 1) // unit if deadline else spec.FIELD_LASTS
+        ms = call.to_wall(deadline) if call.flags & spec.FIELDS_ABSOLUTE else max(deadline - now, 0)
+        return (ms + unit - 1) // unit if deadline else spec.FIELD_LASTS
 
     return array([integer(left(field)) for field in _last_fields(call, 0)])
 

@@ -41,7 +41,8 @@ def run_ttl(call: Call) -> bytes:
     deadline = call.store.deadline(key)
     if not deadline:
         return integer(-1)
-    ms = deadline if call.flags & FLAG_ABSOLUTE else max(deadline - max(call.time_ms, call.all.shared.least_ms), 0)
+    now = max(call.time_ms, call.all.shared.least_ms)
+    ms = call.to_wall(deadline) if call.flags & FLAG_ABSOLUTE else max(deadline - now, 0)
     return integer((ms + call.arg // 2) // call.arg)  # arg is the unit in ms
 
 

@@ -36,7 +36,7 @@ class Scratch:
             self.copies.of(number).clear()
         shared.sweep(shared.garbage)
         shared.time_ms, shared.epoch, shared.least_ms, shared.stamp = time_ms, real.epoch, real.least_ms, real.stamp
-        self.copies.level = self.real.level
+        self.copies.level, shared.offset_ms = self.real.level, real.offset_ms
         self.seen: list[set[bytes]] = [set() for _ in range(STORES_MAX)]  # by database: the keys that were named
         self.origins = list(range(STORES_MAX))  # by database: the real one with its other keys; -1: it was flushed
         self._replaced = [0] * STORES_MAX  # by real database: its bytes that were copied or flushed

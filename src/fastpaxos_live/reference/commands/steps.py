@@ -12,11 +12,13 @@ from ...codec.chunks import entries_of
 from ...codec.ops import DEADLINE_MAX, Operation, op_database, op_decode, op_encode
 from ...codec.reply import OK
 from ...codec.slots import key_slot
+from ...codec.times import shifted
 from ...spec import cluster as spec
-from ...spec.collections import FIELD_DEADLINE_MAX, TYPE_HASH, TYPE_NONE
+from ...spec.collections import FIELD_DEADLINE_MAX, TYPE_HASH, TYPE_NONE, TYPE_STREAM
 from ...spec.events import EVENT_SLOTS
 from ...spec.formats import ITEM_BYTES, packing
-from ...spec.limits import SHOWN_AHEAD_MS, USERS_AT
+from ...spec.levels import LEVEL_CLOCK_OFFSET
+from ...spec.limits import FAR_MS, SHOWN_AHEAD_MS, USERS_AT
 from ...spec.operations import OP_DEL, REPLAYED
 from ..store.cluster import MAP_KEY, Cluster, Record
 from ..store.databases import Databases
@@ -141,6 +143,7 @@ def _replay(call: Call, writes: bytes, own_ms: int) -> bool:
         time_ms, stamp, digest, _ = _WRITE.unpack_from(writes, at)
         if time_ms > FIELD_DEADLINE_MAX:  # the commands compute with it in signed numbers
             return False
+        time_ms = call.to_log(time_ms)
         shared.time_ms, cluster.replayed = time_ms, max(stamp, 1)
         call.engine.execute(call.all, write, 0, time_ms, 2, False)
         cluster.replayed = 0
@@ -155,8 +158,12 @@ def _digest(all: Databases, write: bytes) -> int:
     store, digest = all.of(op_database(write, 0)), 0
     for key, _ in op_decode(write, 0).items:
         if (entry := store.peek(key)) and type_of(entry) not in (TYPE_NONE, TYPE_HASH):
-            seed = (digest + entry.deadline + len(entry.value)) % (1 << 64)
-            digest = xxh64_intdigest(entry.value[: spec.DIGESTED_BYTES], seed)
+            deadline, size = shifted(entry.deadline, all.shared.offset_ms), min(len(entry.value), spec.DIGESTED_BYTES)
+            if all.level >= LEVEL_CLOCK_OFFSET:
+                deadline = min(deadline, FAR_MS)
+                size -= 8 * (type_of(entry) == TYPE_STREAM)  # its sum covers log times
+            seed = (digest + deadline + len(entry.value)) % (1 << 64)
+            digest = xxh64_intdigest(entry.value[:size], seed)
     return digest
 
 
@@ -164,7 +171,8 @@ def export_write(all: Databases, write: bytes, work: int) -> None:
     """Keep a write of REPLAYED that was just applied, if its slot is being copied."""
     shared, export = all.shared, all.shared.cluster.export
     if export is not None and not export.is_broken and export.has(op_decode(write, 0).items[0][0]):
-        shared.cluster.queue(_WRITE.pack(shared.time_ms, shared.stamp, _digest(all, write), work) + write)
+        wall_ms = shifted(shared.time_ms, shared.offset_ms)
+        shared.cluster.queue(_WRITE.pack(wall_ms, shared.stamp, _digest(all, write), work) + write)
 
 
 def export_eviction(all: Databases, database: int, key: bytes) -> None:

@@ -179,7 +179,7 @@ def _trim(call: Call, c: Collection, trim: _Trim, head: Head) -> int:
 def _wanted_id(call: Call, at: int) -> tuple[int, int]:
     # The lowest and the highest ID that XADD may give its entry.
     if at == len(call.words) or call.word_is(at, b"*"):
-        return call.time_ms * SEQUENCES, ID_MAX
+        return call.wall_ms * SEQUENCES, ID_MAX
     text = call.words[at]
     if text.endswith(b"-*") and (low := parse_id(text[:-1] + b"0")) is not None:
         return low, low + SEQUENCES - 1

@@ -223,7 +223,7 @@ def _claim_options(call: Call, at: int, claim: _Claim) -> None:
         elif options.take(b"IDLE", 1):
             claim.delivered_ms = call.time_ms - options.integer(spec.ERR_XCLAIM_IDLE)
         elif options.take(b"TIME", 1):
-            claim.delivered_ms = options.integer(spec.ERR_XCLAIM_TIME)
+            claim.delivered_ms = call.to_log(options.integer(spec.ERR_XCLAIM_TIME))
         elif options.take(b"RETRYCOUNT", 1):
             claim.deliveries = options.integer(spec.ERR_XCLAIM_RETRYCOUNT)
         elif options.take(b"LASTID", 1):

@@ -211,12 +211,13 @@ def _weigh_full(c: Collection, count: int) -> tuple[int, int]:
     return visited, size
 
 
-def _pending_fields(c: Collection, group: int, consumer: int, count: int) -> dict[str, bytes]:
+def _pending_fields(call: Call, c: Collection, group: int, consumer: int, count: int) -> dict[str, bytes]:
     ranks, rows = records.pendings(c, group, consumer), []
     for rank in limited(ranks, count):
         id, pending = records.pending_at(c, rank, group)
         owner = [] if consumer else [bulk(records.consumer_name(c, group, pending.consumer))]
-        rows.append(array([id_reply(id), *owner, integer(pending.delivered_ms), integer(pending.deliveries)]))
+        delivered = integer(call.to_wall(pending.delivered_ms))
+        rows.append(array([id_reply(id), *owner, delivered, integer(pending.deliveries)]))
     return {"pel-count": integer(len(ranks)), "pending": array(rows)}
 
 
@@ -224,13 +225,14 @@ def _full_group(call: Call, c: Collection, rank: int, extent: Extent, count: int
     group_name, group = records.group_at(c, rank)
     consumers = [
         _map(call, {
-            "name": bulk(name), "seen-time": integer(consumer.seen_ms), "active-time": integer(consumer.active_ms),
-            **_pending_fields(c, group.number, consumer.number, count),
+            "name": bulk(name), "seen-time": integer(call.to_wall(consumer.seen_ms)),
+            "active-time": integer(call.to_wall(consumer.active_ms)),
+            **_pending_fields(call, c, group.number, consumer.number, count),
         })
         for name, consumer in (records.consumer_at(c, at) for at in records.consumers(c, group.number))
     ]  # fmt: skip
     return _map(call, {
-        "name": bulk(group_name), **_progress(call, extent, group), **_pending_fields(c, group.number, 0, count),
+        "name": bulk(group_name), **_progress(call, extent, group), **_pending_fields(call, c, group.number, 0, count),
         "consumers": array(consumers),
     })  # fmt: skip
 

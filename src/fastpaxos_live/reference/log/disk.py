@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from ..._api import DiskWrite
 from ...codec.frames import WriteGroup, frame_encode, group_encode
 from ...spec.formats import HEADER_BYTES, PROMISED
-from ...spec.limits import DISK_BYTES_HIGH, GROUP_ALIGN, SEAL_US, SECTOR_BYTES, SEGMENT_BYTES
+from ...spec.limits import DISK_BYTES_HIGH, GROUP_ALIGN, SEAL_US, SECTOR_BYTES, SEGMENT_BYTES, SYNC_US_MAX
 from .settings import LogSettings
 
 STALL_US_MIN = 1_000_000  # the disk is stalled if a write takes longer than this, and than STALL_LEASES
@@ -51,6 +51,7 @@ class LogDisk:
     out_of_space: bool = False  # the next entry did not fit
     is_held: bool = False  # no group leaves until the directory has recorded a level (levels.py)
     was_nonvoting: bool = False  # the replica wrote one of the replayed groups while it was non-voting
+    slow_us: int = 0  # the longest of the last writes; each further one halves it
 
     def _note_start(self) -> None:
         if not self.starts or self.starts[-1] // self.segment != self.base // self.segment:
@@ -60,6 +61,12 @@ class LogDisk:
         """Return the last of `starts` that is not after the position, and whose group is durable."""
         durable = (start for start in self.starts if start < self.durable_position)
         return max((start for start in durable if start <= position), default=self.first)
+
+    def cut(self, promised: int) -> None:
+        """Make the open group one of `starts`."""
+        if not self.is_full(0):
+            self.starts.append(self.base)
+            self.append_promise(promised)
 
     def compact(self, position: int) -> None:
         """Note that the groups before this start are gone."""
@@ -96,8 +103,8 @@ class LogDisk:
         return self.backlog() > DISK_BYTES_HIGH
 
     def is_stalled(self, now: int) -> bool:
-        """Return whether a write hangs without an error."""
-        return (self.writing > 0 or self.is_held) and now > self.writing_since + self.stall_us
+        """Return whether a write hangs without an error. On a disk that is merely slow, it does not."""
+        return (self.writing > 0 or self.is_held) and now > self.writing_since + max(self.stall_us, 2 * self.slow_us)
 
     def overhead(self) -> int:
         """Return the most log space that an entry takes besides its value: a frame in a group of its own."""
@@ -177,6 +184,7 @@ class LogDisk:
     def measure(self, now: int) -> None:
         """Update `sync_us` with the write that has just ended."""
         took = now - self.writing_since
+        self.slow_us = min(max(took, self.slow_us // 2), SYNC_US_MAX)
         # One slow write, as on a machine that was suspended, says little about the next ones.
         self.sync_us = (3 * self.sync_us + min(took, 2 * self.sync_us + 1000)) // 4 if self.sync_us else took
 

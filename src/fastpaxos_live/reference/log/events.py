@@ -186,6 +186,8 @@ class Events:
                 entry = entries.get(entries.applied + 1)
                 header = value_header(entry.value)
                 entries.note_applied(entry, header.checksum)
+                if self.machines.reign.state != M.REIGN_IDLE:
+                    self.questions.commit_us, self.questions.committed_at = self.clock.now - entry.sent, self.clock.now
                 self.host.deliver(entry.instance, entry.value)
                 if header.kind == MEMBERS:
                     self.members.apply(entry.instance, entry.value)
@@ -247,6 +249,7 @@ class Events:
         while self.held and self.held[0].group <= done:
             held = self.held.popleft()
             if not (self.held and self.held[0].covers(held, done)):
+                held.message.now = self.clock.now  # the timers that it starts here count from the end of the write
                 self._send(held.to, held.message)
         self.apply_chosen()
 

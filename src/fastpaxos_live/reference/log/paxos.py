@@ -25,7 +25,15 @@ from ...spec.drops import DROP_REASONS
 from ...spec.formats import CHANGE_BUSY, CHANGE_LEVEL, CHANGE_NOT_MASTER, REMOVED, VOTER
 from ...spec.handover_codes import HAND_ABORTED
 from ...spec.levels import LEVEL_MEMBERS, LEVEL_TOKENS
-from ...spec.limits import BULK_WAITING_BYTES, MEMBER_TEXT_BYTES_MAX, PLACE_BYTES, REPLICAS_MAX, SLOTS, TRANSITIONS_MAX
+from ...spec.limits import (
+    BULK_WAITING_BYTES,
+    LEFT_BY_WRITES,
+    MEMBER_TEXT_BYTES_MAX,
+    PLACE_BYTES,
+    REPLICAS_MAX,
+    SLOTS,
+    TRANSITIONS_MAX,
+)
 from . import machines as M
 from .arrival import Arrival
 from .catchup import CatchUp, FetchServer
@@ -226,6 +234,14 @@ class PaxosLog:
         """Return whether it takes over from a master that has not finished a long step."""
         return self.reign.state == M.REIGN_OPENING and M.election_inherits(self.machines)
 
+    def has_unfinished_step(self) -> bool:
+        """Return whether the last master that announced a long step has not said that it is over."""
+        return M.election_inherits(self.machines)
+
+    def excused_until(self) -> int:
+        """Return until when the master may be silent because of a long step."""
+        return M.election_excused(self.machines)
+
     def quorum(self) -> int:
         return self.members.quorum
 
@@ -367,9 +383,9 @@ class PaxosLog:
         """Return a value that this master has proposed and not applied yet."""
         return self.entries.get(instance).value
 
-    def full(self, size: int = 0) -> bool:
+    def full(self, size: int = 0, left: int = LEFT_BY_WRITES) -> bool:
         """Return whether this replica, or too many peers, lack space for an entry with `size` bytes of operations."""
-        return self.space.is_full(size)
+        return self.space.is_full(size + left * self.settings.relief_bytes // 8)  # which counts it twice
 
     def propose(self, value: bytes) -> None:
         """Propose a value at the instance after `proposed`."""
@@ -624,6 +640,9 @@ class PaxosLog:
 
     def needs_from(self, instance: int) -> int:
         return self.entries.needs_from(instance)
+
+    def cut(self) -> None:
+        self.disk.cut(self.acceptor.promised)
 
     def compact(self, instance: int, position: int) -> None:
         self.entries.compact(instance, position)

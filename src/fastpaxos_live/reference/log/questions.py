@@ -40,6 +40,8 @@ class Questions:
     random: Random
     jitter_us: int = 0  # the random part of the wait before the next election
     offers: dict[int, bytes] = field(default_factory=dict)  # values that came with promises, by instance
+    commit_us: int = 0  # how long a majority took for the last entry of this master
+    committed_at: int = 0
 
     def draw_jitter(self) -> None:
         self.jitter_us = self.random(self.settings.election_us)
@@ -95,3 +97,12 @@ class Questions:
     def grace_period(self) -> int:
         lease_us = self.settings.lease_us
         return max(lease_us // 2, min(COURTESY_SYNCS * self.disk.sync_us, 2 * lease_us))
+
+    def sync_time(self) -> int:
+        return COURTESY_SYNCS * self.disk.slow_us
+
+    def sluggish(self) -> bool:
+        return self.disk.slow_us + self.commit_us > self.settings.lease_us
+
+    def untried(self) -> bool:
+        return self.clock.now > self.committed_at + 2 * self.settings.beat_us

@@ -34,6 +34,7 @@ class LogSettings:
     level_stored: int = 0
     sub_leases: bool = False
     founding: int = 0
+    relief_bytes: int = 0
 
     @classmethod
     def of(cls, config: dict) -> "LogSettings":

@@ -48,8 +48,7 @@ class Timers:
             at = m.reign.beat
             boost_at = max(m.boost.at, m.election.announced)
             is_due = boost_at < at and self.events.may_propose() and m.membership.state == M.MEMBERSHIP_STABLE
-            is_due &= m.handover.state != M.HANDOVER_LEAVING
-            if is_due and not (self.disk.is_stalled(now) or self.space.is_low()):
+            if is_due and not self.disk.is_stalled(now) and M.boost_convenient(m):
                 at = boost_at
         elif m.election.state == M.ELECTION_ASKING:
             at = m.election.deadline

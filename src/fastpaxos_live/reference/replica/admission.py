@@ -34,14 +34,21 @@ from ...spec.limits import (
     HOOKED_BYTES_MAX,
     HOOKED_READS_MAX,
     INSTANCE_MAX,
+    LEFT_BY_DELETIONS,
+    LEFT_BY_FLUSHES,
+    LEFT_BY_READS,
+    LEFT_BY_WRITES,
     REQUEST_KEYS_MAX,
 )
 from ...spec.operations import (
+    BRINGS_NO_RELIEF,
     CONTAINERS,
     COST_FREE_KEYS,
     COST_MAX,
+    DELETES,
     FIELD_ALONE,
     FILLS,
+    FLUSHES,
     HANDLED_BYTES_MAX,
     IN_PLACE,
     MAY_OUTGROW,
@@ -94,6 +101,14 @@ ERR_NO_MASTER = b"-CLUSTERDOWN The cell has no master\r\n"
 ERR_MEMORY = b"-OOM command not allowed when used memory > 'maxmemory'.\r\n"
 ERR_EXEC_MEMORY = b"-EXECABORT Transaction discarded because of: " + ERR_MEMORY[1:]
 ERR_COST = b"-ERR nothing was done: this would hold up the cell for too long, divide it into smaller requests\r\n"
+
+
+def _left_by(operation: bytes) -> int:
+    if op_has(operation, BRINGS_NO_RELIEF):
+        return LEFT_BY_WRITES
+    if op_has(operation, FLUSHES):
+        return LEFT_BY_FLUSHES
+    return LEFT_BY_DELETIONS if op_has(operation, DELETES) else LEFT_BY_READS
 
 
 class Admission:
@@ -237,7 +252,13 @@ class Admission:
         return True
 
     def lacks_disk(self, client: Client) -> bool:
-        return self.batches.is_disk_full(len(client.data))
+        size = len(client.data)
+        return self.batches.is_disk_full(size) and self.batches.is_disk_full(size, _left_by(client.data))
+
+    def lacks_disk_for(self, writes: bytes) -> bool:
+        """Return the same for the writes that a script has added to the open batch."""
+        parts = (writes[at : at + op_size(writes, at)] for at in op_places(writes, 0))
+        return self.batches.is_disk_full() and any(self.batches.is_disk_full(0, _left_by(each)) for each in parts)
 
     def _take_overestimated(self, client: Client) -> bool:
         # The replies of this client may be too long for one more: applying a batch can't pause until it reads them. But

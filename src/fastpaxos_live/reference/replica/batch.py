@@ -6,7 +6,7 @@ from ...codec.frames import value_encode, value_header
 from ...codec.ops import op_size
 from ...spec.formats import EPOCH, FEATURE_VERSIONS, FEATURES, MEMBERS, NOOP, OPERATIONS, VALUE_BYTES
 from ...spec.levels import LEVEL_PRIMARY_ORDER, LEVEL_WATCHES
-from ...spec.limits import FLIGHT_BYTES_MAX, SHOWN_AHEAD_MS
+from ...spec.limits import FLIGHT_BYTES_MAX, LEFT_BY_WRITES, SHOWN_AHEAD_MS
 from ...spec.pushes import MARK_TRACKED
 from ..commands.apply import EPOCH_BYTES, reads_expired, run
 from ..commands.bounds import Growth
@@ -42,9 +42,9 @@ class Batches:
         self._clustering = Clustering(config, log, dbs)
 
     # --- writes under way
-    def is_disk_full(self, more: int = 0) -> bool:
+    def is_disk_full(self, more: int = 0, left: int = LEFT_BY_WRITES) -> bool:
         """Return whether the disks lack space for the open batch with `more` bytes."""
-        return self.log.full(len(self.open.body) + self.open._marks_bytes + more)
+        return self.log.full(len(self.open.body) + self.open._marks_bytes + more, left)
 
     def growths(self) -> list[Growth]:
         """Return the growth of each batch that may be applied before the next operation; the open one is last."""
@@ -69,7 +69,7 @@ class Batches:
         if opens_at is None or clock.now < opens_at:
             self.seal_at = opens_at or 0
             return False
-        if (batch.count or batch.force) and self.is_disk_full():  # it has filled up since the requests were admitted
+        if (batch.count or batch.force) and self.is_disk_full(left=0):  # it has filled up since then
             self.fail_open(DISK_FULL)
             return False
         self._evict(batch)

@@ -102,6 +102,7 @@ class Stream:
     _replies_bytes: int = 0
     _kept: deque[_Kept] = field(default_factory=deque)  # the other ones, with those that are not sent yet
     _kept_bytes: int = 0
+    is_long: bool = field(default=False, kw_only=True)  # by the master's word, one of these takes long
     _has_new_users: bool = False  # since the origin checked the rights for these
     _is_undecided: bool = False  # it has ended, and the log must show what became of them; all count as unanswered
     _lost_link: int = 0  # the master, if it has ended because the connection broke

@@ -12,10 +12,10 @@ class Clock:
 
     def __init__(self) -> None:
         self.now = 0  # us since boot
-        self.wall = 0  # ms
+        self.wall = 0  # the log time that an election now would go on with, by the clocks of this replica
         self.time_ms = 0  # log time: the maximum over all applied log entries
         self.sealed_ms = 0  # the time of the last batch sealed here
-        self.base_ms = 0  # the clock's reading at `base_us`
+        self.base_ms = 0  # the clock's reading at `base_us`; 0: it has not begun
         self.base_us = 0  # a time since boot, at whose rate the clock advances
         self.refused_ms = 0  # how far ahead the wall clock of a replica was that the new master did not trust
         self._is_held: Callable[[], bool] = lambda: False  # whether FPL.FOLLOW holds the log time
@@ -29,6 +29,15 @@ class Clock:
         self.refused_ms = max(0, max(walls) - self.base_ms - CLOCK_BOUND_MS)
         self.sealed_ms = 0
 
+    def read_wall(self, wall_ms: int, ignores_steps: bool) -> None:
+        """Take the wall clock, less the clock offset. Against the clock of the last master, a step shows."""
+        has_stepped = ignores_steps and self.base_ms and abs(wall_ms - self.steady_ms()) > CLOCK_BOUND_MS
+        self.wall = self.steady_ms() if has_stepped else wall_ms
+
+    def steady_ms(self) -> int:
+        """Return the master's clock, which goes on after its mastership, also at the replicas that have copied it."""
+        return self.base_ms - (self.base_us - self.now) // 1000
+
     def master_ms(self) -> int:
         """Return the log time at which a batch takes effect that is sealed now."""
         return self.time_ms if self._is_held() else self._stamp_ms()
@@ -39,7 +48,7 @@ class Clock:
         It rounds up, because the wall clock at its start was cut to milliseconds. Otherwise a client that sets a
         deadline by that wall clock could see a TTL that is too long.
         """
-        return max(self.sealed_ms, self.time_ms, self.base_ms - (self.base_us - self.now) // 1000)
+        return max(self.sealed_ms, self.time_ms, self.steady_ms())
 
     def ahead_ms(self) -> int:
         """Return how far the master's clock is at most ahead of the time since boot, both rounded down."""

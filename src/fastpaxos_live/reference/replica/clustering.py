@@ -8,7 +8,7 @@ from ...codec.check import sound_size
 from ...codec.ops import op_code, op_decode, op_encode, op_places
 from ...spec import cluster as spec
 from ...spec.errors import ERR_SCRIPT_SLOT, ERR_SUSPENDED, ERR_UNSERVED
-from ...spec.operations import LEVELS, OP_CLUSTER, OP_REPLY, OP_SESSION, PARTS_BYTES_MAX
+from ...spec.operations import LEVELS, OP_CLOCK, OP_CLUSTER, OP_REPLY, OP_SESSION, PARTS_BYTES_MAX
 from ..commands.ownership import gone, is_elsewhere, refusal, slot_of
 from ..commands.request import WRITE
 from ..commands.steps import check_cluster
@@ -84,6 +84,10 @@ class Clustering:
             at += size
         if self._log.serving() and self._log.level() >= LEVELS[OP_CLUSTER]:
             self._steps += steps
+
+    def propose_offset(self, offset_ms: int) -> None:
+        if self._log.serving() and self._log.level() >= LEVELS[OP_CLOCK] and not self._steps:
+            self._steps = op_encode(OP_CLOCK, 0, offset_ms, [])
 
     def on_deposed(self) -> None:
         self._steps, self.holds_writes = b"", False

@@ -184,7 +184,7 @@ class Forwarding:
         if busy and stream.request_bytes > FORWARD_BYTES_MAX:
             return False
         if not busy:
-            stream.progress_at, stream._has_new_users = self.clock.now, False
+            stream.progress_at, stream._has_new_users, stream.is_long = self.clock.now, False, False
             stream._number = self._resuming.number_for(master)
         if is_exec(client):  # its operation, in arguments that are not too long for a request
             if self.log.level() < LEVEL_NUMBERS:
@@ -320,6 +320,7 @@ class Forwarding:
             return
         self._take_replies(client, payload, count, frame.commit)
         stream.received_bytes += len(payload)
+        stream.is_long |= not (payload or count or frame.flags)
         if frame.flags:
             stream.master = 0  # the master ended the stream, and needs no reset
             reason = min((frame.flags & ~STREAM_REFUSED) - 1 & 0xFF, CUT_OFF)

@@ -1,7 +1,7 @@
 """Reads at the master, and the lease check before their replies leave (PML 5.2)."""
 
 from ...codec.ops import asks_time, op_code, op_counts, op_database, op_decode, op_has
-from ...spec.limits import SHOWN_AHEAD_MS
+from ...spec.limits import LEFT_BY_READS, SHOWN_AHEAD_MS
 from ...spec.operations import DUE_TAKES_LONG, MULTIOPS, OP_KEYS, PUBLISHES
 from ..commands.apply import reads_expired, shows_time_left
 from ..commands.reply_bounds import reply_bound
@@ -77,7 +77,7 @@ class Reads:
 
     def _read_through_log(self, client: Client) -> bool:
         # Answers the read after a log entry that advances the log time.
-        if self.batches.is_disk_full():
+        if self.batches.is_disk_full(left=LEFT_BY_READS):
             return self.admission.refuse(client, ERR_DISK_FULL)
         if self.batches._holds_time() or not self.admission.admit_deferred_read(client, self.batches.open, READ_HOOK):
             if op_code(client.data, 0) in DUE_TAKES_LONG:  # `reads_expired` has listed its keys
@@ -98,7 +98,7 @@ class Reads:
         if listing is None or listing.epoch != shared.epoch:  # steps of another epoch may have been stale
             listing = client.listing = Listing(shared.epoch, self.clock.master_ms(), now)
         if reads_expired(self.dbs, client.data, 0, listing.clock_ms):
-            if self.batches.is_disk_full():
+            if self.batches.is_disk_full(left=LEFT_BY_READS):
                 return self.admission.refuse(client, ERR_DISK_FULL)
             return self.admission.wait_for_expiry(client)
         [(pattern, _)] = op_decode(client.data, 0).items

@@ -55,6 +55,8 @@ from .workspace import former_reply
 
 ERR_NOT_HERE = b"-ERR this command is not forwarded\r\n"
 
+_UNFOLDING = "fpl.multiop", "fpl.session", "debug"  # see WORK_REFUSED
+
 
 def _looks_up(client: Client) -> bool:
     # Whether a try of the request may have looked up its keys.
@@ -173,7 +175,7 @@ class Requests:
                 self.replies.pushes.follow_caching(client)
         if client.kind in (READ, WRITE):
             client.needs |= self._needs_of(client.data)
-        elif client.kind == REPLY and client.command in ("fpl.multiop", "fpl.session") and client.data[:1] == b"-":
+        elif client.kind == REPLY and client.command in _UNFOLDING and client.data[:1] == b"-":
             self.scheduler.charge(WORK_REFUSED)
             self.scheduler.heaviest = max(self.scheduler.heaviest, WORK_REFUSED)
         if not client.peer:

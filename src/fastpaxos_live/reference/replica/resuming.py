@@ -73,6 +73,7 @@ class Resuming:
         stream = client.stream
         stream.unanswered, stream.unsent = stream.unanswered + stream.unsent, 0
         stream.outbox.clear()
+        stream.is_long &= self.log.has_unfinished_step()  # then it may have ended the master, and would end the next
         stream._is_undecided, stream._lost_link = True, lost_link
         stream._lost_number = max(stream._number, self.log._reign_of(lost_link))  # it may have boosted
         self.clients.account(client)
@@ -102,7 +103,7 @@ class Resuming:
         stream = client.stream
         self._relay_own(client)
         is_decided = self._is_decided(stream)
-        if not client.away() or stream._replies or is_decided and _may_have_published(stream):
+        if not client.away() or stream._replies or is_decided and (stream.is_long or _may_have_published(stream)):
             self.forwarding._end(client, MASTER_CHANGED)
             self.forwarding.replies.resume(client)
         elif not is_decided:

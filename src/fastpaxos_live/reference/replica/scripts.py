@@ -32,6 +32,7 @@ from .connection import DO_RUN, connection_hears, connection_read
 from .long_steps import ANNOUNCED, READY, LongSteps
 from .marks import mark_script, mark_write
 from .reads import _awaits_heartbeat
+from .replies import ERR_DISK_FULL
 from .watched_keys import renew
 from .workspace import Workspace, _Driver
 
@@ -160,6 +161,9 @@ class Scripts:
             self._long_steps.note_run()
         if self.admission.overshoots(before, self.workspace.memory()):
             reply = ERR_OVERSHOOT
+            self.workspace.undo()
+        elif self.admission.lacks_disk_for(bytes(batch.body[first:])):
+            reply = ERR_DISK_FULL
             self.workspace.undo()
         self.admission.refused_memory += reply == ERR_OVERSHOOT
         self.admission.admitted_at = self.clock.now

@@ -8,8 +8,9 @@ from collections import deque
 from functools import partial
 
 from ...codec.frames import Frame, value_header, value_level
+from ...codec.times import shifted
 from ...spec.formats import COMPARE, PUBLISHED, STREAM_WATCHES
-from ...spec.levels import LEVEL_MAX
+from ...spec.levels import LEVEL_CLOCK_OFFSET, LEVEL_MAX
 from ...spec.limits import FEED_BYTES, WORK_MAX
 from ..commands.apply import operations_level, value_is_sound
 from ..log.paxos import PaxosLog
@@ -91,6 +92,7 @@ class ReplicaState:
         self.show_state, self.hear_state = self.comparing.heartbeat_hash, self.comparing.on_heartbeat
         self.confirm_state = self.comparing.on_confirmed
         self.loaded = 0  # the instance of the snapshot that the store was loaded from; 0: none
+        self._wall_ms = 0  # as the driver has read it
         self.last_master = 0
         self.elections = 0  # how often this replica became master
         self.timeouts_at = 0  # when to look for requests that wait too long
@@ -105,8 +107,9 @@ class ReplicaState:
 
     def clock(self, boot_us: int, wall_ms: int) -> None:
         self.times.now = max(self.times.now, boot_us)
-        self.times.wall = wall_ms
-        self.log.clock(self.times.now, wall_ms)
+        self._wall_ms = wall_ms
+        self.times.read_wall(shifted(wall_ms, -self.dbs.shared.offset_ms), self.log.level() >= LEVEL_CLOCK_OFFSET)
+        self.log.clock(self.times.now, self.times.wall)
 
     def turn(self, boot_us: int, wall_ms: int) -> None:
         # The order matters: reads are executed before the clock for their lease check is sampled.
@@ -238,6 +241,7 @@ class ReplicaState:
         return True
 
     def on_opening(self, walls: list[int], quorum: int) -> None:
+        self.clock(self.times.now, self._wall_ms)  # it may have fetched a new offset a moment ago
         self.times.begin(walls, quorum)
         self.log.note_master_clock(self.times.ahead_ms())
 

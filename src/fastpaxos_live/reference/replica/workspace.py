@@ -21,6 +21,7 @@ from ...codec.ops import (
     part_asks_time,
 )
 from ...codec.reply import OK, integer
+from ...codec.times import shifted
 from ...scripts.interface import _EXCESS_OF_MEMORY, _EXCESS_OF_TIME, _EXCESS_OF_WRITES, _NO_EXCESS
 from ...spec import errors
 from ...spec import operations as spec
@@ -60,6 +61,7 @@ class Workspace:
 
         self._dbs, self._access, self._tap, self._pushes = dbs, access, tap, pushes
         self._scratch = Scratch(dbs, config.get("hash_seed", config["cell_id"]))
+        self._meanwhile_bytes = config.get("meanwhile_bytes", GROWN_MEANWHILE)
         options = config.get("interpreter", {})
         self._runner = Runner(self, options)
         self._clock, self._wall = options.get("clock"), options.get("wall", options.get("clock"))
@@ -174,7 +176,7 @@ class Workspace:
             self._exceed(_EXCESS_OF_TIME)
         elif self._spent >= self._look_at:
             self._look_at = self._spent + spec.COST_LOOK
-            if self._scratch.memory() + self._scratch._copied > self._memory_max + GROWN_MEANWHILE:
+            if self._scratch.memory() + self._scratch._copied > self._memory_max + self._meanwhile_bytes:
                 self._exceed(_EXCESS_OF_MEMORY)
             elif self._is_late():
                 self._exceed(_EXCESS_OF_TIME)
@@ -295,7 +297,7 @@ class Workspace:
         reply: bytes | None = data
         if kind == CALL:
             self._has_seen_time = True
-            reply = time_reply(1000 * self.time_ms)
+            reply = time_reply(1000 * shifted(self.time_ms, self._dbs.shared.offset_ms))
         elif kind == SELECT:
             self._selected, reply = data[0], OK
         elif kind != REPLY:

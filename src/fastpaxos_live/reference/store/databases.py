@@ -10,6 +10,7 @@ from collections.abc import Callable
 from xxhash import xxh64_intdigest
 
 from ...codec.chunks import state_decode, state_encode
+from ...codec.times import OFFSET_KEY, offset_decode
 from ...spec.cluster import PHASE_LOADING, PHASE_SWEEPING, SLOTS_OF_CLUSTER, ClusterRecord
 from ...spec.events import EVENT_FLUSHALL, EVENT_FLUSHDB, EVENT_SWAPDB
 from ...spec.formats import SECTION_END, SECTION_ENTRIES, SECTION_STATE, SNAPSHOT_GIVEN_UP, STATE_BYTES, packing
@@ -293,6 +294,7 @@ class Databases:
                 self._note_position()
                 if database == USERS_AT:
                     self._read_cluster()
+                    self.shared.offset_ms = offset_decode(self.of(USERS_AT).string(OFFSET_KEY))
                 if database == USERS_AT and (history := self.of(USERS_AT).get(HISTORY_KEY)):
                     self.shared.feed.resume(int.from_bytes(history[:8], "little"))
             else:

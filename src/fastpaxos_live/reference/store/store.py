@@ -597,7 +597,10 @@ class Store(Tables):
             return False
         if (c := self.collection(key, writes=True) if old else Collection(kind, large=True)) is None:
             return False
-        is_valid = _add_piece(c, entry._replace(key=b"")) if entry.is_piece else c.value() == value
+        if entry.is_piece:
+            is_valid = _add_piece(c, entry._replace(key=b""))
+        else:  # one whose times were shifted has lost its sum
+            is_valid = value in (c.value(), c.value()[:-8] + bytes(8))
         if c.count or kind == TYPE_STREAM:
             self._put_settled(key, c, timed_fields.key_deadline(c) if timed_fields.timed(c) else entry.deadline)
         self._shared.check_used()

@@ -107,8 +107,10 @@ class LuaEngine:
     """
 
     def __init__(
-        self, clock: Callable[[], float] | None = None, log: Callable[[int, bytes], None] | None = None
+        self, clock: Callable[[], float] | None = None, log: Callable[[int, bytes], None] | None = None,
+        memory_max: int = MEMORY_BYTES_MAX,
     ) -> None:
+        self._memory_max = min(memory_max, MEMORY_BYTES_MAX)
         self._clock = clock
         self._log = log
         self._compiled: Compiled | None = None
@@ -121,7 +123,7 @@ class LuaEngine:
         if compiled is None:
             # The seed keeps a new master from repeating the random numbers of the last one.
             seed = view.time_ms
-            interpreter = Interpreter(STEPS_MAX, MEMORY_BYTES_MAX, SECONDS_MAX, seed, self._clock, self._log)
+            interpreter = Interpreter(STEPS_MAX, self._memory_max, SECONDS_MAX, seed, self._clock, self._log)
             compiled = Compiled(interpreter, self._clock)
         self._compiled = None  # until it has survived the request
         interpreter = compiled.interpreter
@@ -162,6 +164,8 @@ class LuaEngine:
 
     def _stopped(self, interpreter: Interpreter, what: bytes, limit: Limit) -> Outcome:
         budget = b"%d steps" % interpreter.steps_max if limit == Limit.STEPS else BUDGETS[limit]
+        if limit == Limit.MEMORY:
+            budget = b"%d MiB of memory" % (self._memory_max >> 20)
         reply = b"-ERR %b exceeded its budget of %b, and has changed nothing\r\n" % (what, budget)
         has_no_time = limit in (Limit.STEPS, Limit.TIME)
         return Outcome(reply, False, self.cost_max if has_no_time else interpreter.steps * STEP_NS)

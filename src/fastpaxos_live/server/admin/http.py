@@ -12,8 +12,9 @@ import re
 import socket
 import time
 from abc import ABC, abstractmethod
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import aclosing
 from http import HTTPStatus
 from typing import Any, NamedTuple
 from urllib.parse import unquote, urlsplit
@@ -25,6 +26,7 @@ from ... import __version__
 from ..._api import ReplicaDriver
 from ...disk.files import Directory, File
 from ...disk.snapshots import snapshot_name, snapshots
+from ...host.saving import Saving
 from ..access.gate import Gate
 from ..commands.info import ALIASES, STANDINGS, View, assessment_of, state_checksum
 from ..config import CellConfig
@@ -37,6 +39,7 @@ from ..tls.certificates import Certificates
 from ..tls.stream import Stream
 from . import metrics, page
 from .cluster import cluster_status
+from .live import live_snapshot
 from .rights import CHALLENGE, PUBLIC, refusal
 
 log = structlog.get_logger()
@@ -52,6 +55,7 @@ NONE = b"HTTP/1.1 404 Not Found\r\nContent-Length: 0\r\nConnection: close\r\n\r\
 CONNECTIONS_MAX = 32
 REQUEST_S = 5.0  # from the connection to the end of the reply
 DOWNLOAD = "/snapshot"
+FROM_MEMORY = "/snapshot/new"
 LIVE = "/livez"
 METRICS = "/metrics"
 PAGE = "/page"
@@ -87,6 +91,9 @@ class Download(NamedTuple):
 
     directory: Directory
     instance_max: int  # that of the users which allowed it: a snapshot from a peer is ahead of them until the restart
+
+
+_Reply = bytes | Awaitable[bytes] | Download | AsyncGenerator[bytes, None]
 
 
 async def read_request(loop: asyncio.AbstractEventLoop, sock: socket.socket | Stream) -> Request:
@@ -154,6 +161,14 @@ async def send_snapshot(
             await asyncio.sleep(took)
     finally:
         await asyncio.to_thread(file.close)
+
+
+async def _send_parts(stream: Stream, parts: AsyncGenerator[bytes, None]) -> None:
+    async with aclosing(parts):
+        await stream.sendall(b"HTTP/1.1 200 OK\r\nContent-Type: application/octet-stream\r\nConnection: close\r\n\r\n")
+        async for part in parts:
+            async with asyncio.timeout(PART_S):
+                await stream.sendall(part)
 
 
 def _open_newest(directory: Directory, instance_max: int) -> tuple[File, int] | None:
@@ -224,7 +239,10 @@ class HttpServer(ABC):
                     await stream.sendall(reply)
                     return
             self._downloads.add(stream.sock)
-            await send_snapshot(self._loop, stream, *reply)
+            if isinstance(reply, Download):
+                await send_snapshot(self._loop, stream, *reply)
+            else:
+                await _send_parts(stream, reply)
         except (OSError, TimeoutError):
             pass  # the client is gone, or sent nothing in time
 
@@ -239,7 +257,7 @@ class HttpServer(ABC):
         return request
 
     @abstractmethod
-    def _reply(self, request: Request) -> bytes | Awaitable[bytes] | Download:
+    def _reply(self, request: Request) -> _Reply:
         """Return the whole response, or the snapshot that the client gets."""
 
 
@@ -255,6 +273,7 @@ class Admin(HttpServer):
         self._view = view
         self.gate = gate or Gate(replica, cell.password)
         self.replica = replica
+        self.saving = Saving()  # the process sets its own
         self.counters = counters
         self.directory = directory
         self.cell = cell
@@ -274,7 +293,9 @@ class Admin(HttpServer):
             self._routes["/page.json"] = lambda: (200, page.readings(view(), self.status(), self.profile()))
         self._began = time.monotonic()
 
-    def _reply(self, request: Request) -> bytes | Awaitable[bytes] | Download:
+    def _reply(self, request: Request) -> _Reply:
+        if is_from_memory := request.path == FROM_MEMORY:  # it needs the same rights
+            request = request._replace(path=DOWNLOAD)
         allowed = ("GET",) if request.path == DOWNLOAD else METHODS
         if request.method not in allowed:
             answer = 405, f"expected {' or '.join(allowed)}\n"
@@ -286,7 +307,11 @@ class Admin(HttpServer):
             return response((200, page.HTML), allowed, request.method != "HEAD", "text/html", page.HEADERS)
         elif request.path != DOWNLOAD:
             answer = self._answer(request.path)
+        elif is_from_memory and not (self.saving.failed and self.saving.is_disk_error):  # it holds up the others
+            answer = 404, f"the disk has refused no snapshot: use BGSAVE and {DOWNLOAD}\n"
         elif all(map(self._is_own, request.authorities)):
+            if is_from_memory:
+                return live_snapshot(self.replica, self.saving, self.cell.id)
             return Download(self.directory, self.replica.status()["instance_applied"])
         else:
             answer = 403, f"the Host header names another host: use http://{self.me.admin}, or an IP address\n"

@@ -209,6 +209,7 @@ class Context:
         self.numbered: dict[int, Client] = {}  # the same clients, by CLIENT ID, until they are killed
         self.tools = Tools(replica, self.clients, self._address_of, self.hub.outlets.push, touch, later)
         self.tools.configure(self.settings.values)
+        self.has_sentinels = False  # a client has asked SENTINEL for the master
         self._named: ReplicaConfig | None = None  # the last master that SENTINEL could name
         self._named_at = time.monotonic()  # when it could last name one
         self.shutdowns: dict[int, Client] = {}  # by CLIENT ID: their SHUTDOWN waits for a snapshot

@@ -19,6 +19,7 @@ from typing import NamedTuple
 from ... import __version__
 from ..._api import Checks, Levels, Memory, Status, Waiting
 from ..._api import Counts as CoreCounts
+from ...codec.times import shifted
 from ...host.cluster.slots import Range, Slots, count, owned, slots_text
 from ...host.cluster.state import PHASES, State
 from ...host.pushes.hub import NO_PUSHES, PushCounts
@@ -768,11 +769,12 @@ replica_section = Section(
           "How far a voter's clock was ahead when this process last became master, if too far to be trusted; else 0. "
           "Then one replica's clock is wrong.", "clock_refused_ms", metric="fastpaxos_clock_skew_seconds"),
     Field("disk_stalled_ms", lambda v: v.status["disk_stalled_ms"],
-          "The age of a disk write that has hung for more than a second or four leases, whichever is longer; else 0. "
+          "The age of a disk write that has hung for more than a second, four leases, and twice as long as the "
+          "last writes took; else 0. "
           "The replica then neither votes nor runs for election, and a master resigns if the others have a majority.",
           metric="fastpaxos_disk_stalled_seconds"),
     Field("disk_sync_us", lambda v: v.status["disk_sync_us"],
-          "The smoothed time until a write is durable. Above a sixth of `[lease] replica_ms`, elections may fail."),
+          "The smoothed time until a write is durable. Above a sixth of `[lease] replica_ms`, hand-overs may fail."),
     Field("operations_applied", lambda v: v.status["operations"], "Logged operations applied since the start.",
           metric="fastpaxos_operations_applied_total"),
     Field("reads_answered", lambda v: v.status["reads"], "Reads answered since the start.",
@@ -791,7 +793,13 @@ replica_section = Section(
     Field("memory_entries_checked", lambda v: v.checks["entries"], "Entries that the scrubber has checked."),
     Field("memory_faults", lambda v: v.counters.memory_faults,
           "Memory faults found by earlier processes of this replica, up to 8.", metric="fastpaxos_memory_faults"),
-    Field("time_ms", lambda v: v.status["time_ms"], "The log time in Unix milliseconds; it decides when keys expire."),
+    Field("time_ms", lambda v: shifted(v.status["time_ms"], v.status.get("clock_offset_ms", 0)),
+          "The cell's time at its last log entry, in Unix milliseconds; it decides when keys expire."),
+    Field("clock_offset_ms", lambda v: v.status.get("clock_offset_ms", 0),
+          "The sum of all [steps of the clocks](guarantees.md#time) that the cell has followed.",
+          metric="fastpaxos_clock_offset_seconds"),
+    Field("long_step", lambda v: int(v.status.get("long_step", False)),
+          "1 while the master runs a large script or transaction, and answers nothing else."),
 )  # fmt: skip
 
 SECTIONS = {

@@ -1,6 +1,7 @@
 """SENTINEL: each replica tells clients in Sentinel mode where the master is (docs/connect.md).
 
-Nothing depends on the answer being current: a former master forwards the requests of those who stay with it.
+Nothing depends on the answer being current: a former master forwards the requests of those who stay with it,
+or lets them go (`server/dismissal.py`).
 """
 
 import time
@@ -25,7 +26,8 @@ _NO_SUCH_MASTER = "ERR No such master with that name"
 def _master_id(context: Context, status: Status) -> int:
     # A follower keeps its grant for a moment after the master has died.
     master = status["master"]
-    is_usable = status["serving"] if master == context.me.id else master in status["linked"]
+    has_majority = len(status["heard"]) >= status["quorum"] or status.get("long_step")
+    is_usable = status["serving"] and has_majority if master == context.me.id else master in status["linked"]
     return master if is_usable and context.cell.by_id(master) else 0
 
 
@@ -50,7 +52,7 @@ def _place(replica: ReplicaConfig) -> str:
 def _once_elected(context: Context, client: Client, make: Callable[[ReplicaConfig | None], object]) -> object:
     # Most clients raise an error if no Sentinel names a master. So an answer waits for an election, but not for the end
     # of an outage: another replica may know better.
-    lease = context.cell.lease
+    lease, context.has_sentinels = context.cell.lease, True
     until = context._named_at + (max(lease.replica_ms, lease.patience_ms) + 2 * lease.election_ms) / 1000 + _SLACK_S
 
     def reply() -> object:
@@ -112,7 +114,12 @@ def sentinel_get_master_addr_by_name(context: Context, client: Client, args: Arg
 
 def sentinel_master(context: Context, client: Client, args: Args) -> object:
     _check_name(context, args[2])
-    return _once_elected(context, client, lambda master: _described(context, master))
+
+    def make(master: ReplicaConfig | None) -> object:
+        # node-redis believes the first Sentinel that answers, and asks the next one only after an error.
+        return _described(context, master) if master else CommandError("CLUSTERDOWN This replica knows no master")
+
+    return _once_elected(context, client, make)
 
 
 def sentinel_masters(context: Context, client: Client, args: Args) -> object:

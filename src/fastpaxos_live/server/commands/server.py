@@ -43,7 +43,8 @@ def config_set(context: Context, client: Client, args: Args) -> object:
     is_logging = context.replica.levels().current >= LEVEL_SETTINGS and hasattr(context, "user_changes")  # and an edge
     before = context.settings.values
     logged = _for_the_cell(changed, before, before | changed) if is_logging else {}
-    if _evicts(changed) and not is_logging:
+    may_be_logged = not context.replica.delivered() and context.cell.quorum > 1  # it does not know the level yet
+    if not is_logging and (_evicts(changed) or may_be_logged and _for_the_cell(changed, before, before | changed)):
         raise CommandError(context.level_error(LEVEL_SETTINGS))
 
     def edit(book: Book) -> None:

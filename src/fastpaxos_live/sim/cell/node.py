@@ -308,6 +308,7 @@ class Node:
 
         self.pushes = Pushes(host, started.replica.made, host.data_dir.meta.replica_id)
         started.replica.trace_rows(world.trace.with_rows)
+        host.health.processor_s = float  # work takes no time here, so late timers are the only sign
         host.start(host.store(self.saving, keep_free), self.lease_us)
         return started
 
@@ -335,7 +336,7 @@ class Node:
                 self._refuse(str(error))
             return None
         found, data_dir = started.found, self.data_dir
-        if self.damage and self.sure:
+        if self.damage and self.sure and not self.world.plan.scrub_bytes_per_s:  # that may have mended a header
             raise Violation(f"replica {self.id} starts with a damaged disk: {self.damage}")
         if found.position < self.writer.durable:
             raise Violation(
@@ -538,7 +539,7 @@ class Node:
             window=own.window, batch_bytes=own.batch_bytes, value_bytes_max=plan.value_bytes_max,
             wait_master_us=plan.wait_master_us, write_timeout_us=own.write_timeout_us, redirect=own.redirect,
             quorum_reads=plan.quorum_reads, memory_bytes_max=plan.memory_bytes_max, work_max=plan.work_max,
-            eviction=plan.eviction,
+            eviction=plan.eviction, relief_bytes=plan.relief_bytes,
             sub_leases=plan.sub_leases and Random(f"{world.seed} reads {self.id} {self.boots}").random() < 0.9,
             feed_bytes=plan.feed_bytes, busy_us_max=plan.busy_us, step_cost_max=plan.step_cost_max,
             # States are small here. So with short turns, catch-up has many parts, and values wait for their turn.

@@ -141,6 +141,9 @@ class Plan:
     step_cost_max: int = field(default=SCRIPT_COST_MAX, repr=False)  # a script that costs more needs one
     eviction: int = field(default=0, repr=False)  # the policy (spec/eviction.py)
     cells: int = field(default=0, repr=False)  # of a cluster (`sim/cluster/`), each with this plan; 0: no cluster
+    scrub_bytes_per_s: int = field(default=0, repr=False)  # of the disk's scrubber; 0: there is none
+    relief_bytes: int = field(default=0, repr=False)  # of a full log, that only deletions and reads may use
+    slow_sync_us: int = field(default=0, repr=False)  # at a majority, after the run (`sim/checks/sick.py`); 0: none
 
     @property
     def drift_bound_ppm(self) -> int:

@@ -13,6 +13,7 @@ from random import Random
 from typing import Any, TypeVar
 
 from ...disk.datadir import InstallFailed
+from ...disk.scrub import Damaged
 from ...disk.snapshots import BadSnapshot
 from ...host.limits import HostLimits
 from ...host.runtime import ANY_THREAD, Job
@@ -45,6 +46,7 @@ def small_limits(plan: Plan, fetch_bytes: int) -> HostLimits:
         transfer_retry_s=4 * lease_s, pin_s=PINNED_LEASES * lease_s, pin_growth_bytes=1 << 20, fetch_bytes=fetch_bytes,
         vote_check_s=lease_s / 4, notes_s=NOTES_US / 1e6 / (1 + LATE), evidence_s=lease_s,
         facts_check_s=lease_s, facts_s=lease_s / 2, facts_age_s=FACTS_AGE_LEASES * lease_s,
+        starved_s=6 * lease_s, clock_s=2 * lease_s, scrub_bytes_per_s=plan.scrub_bytes_per_s, scrub_pause_s=2 * lease_s,
         fit_s=2 * lease_s, fit_poll_s=lease_s / 20, change_s=6 * lease_s,
         drain_s=4 * lease_s, drain_grace_s=lease_s / 2, drain_quiet_s=lease_s / 10, drain_poll_s=lease_s / 20)
     return replace(limits, **plan.limits)
@@ -150,7 +152,7 @@ class VirtualRuntime:
             if isinstance(job.error, Died):
                 job.is_done = False  # the host never learns of it
                 self._node.fail(job.error)
-            elif job.error is not None and not isinstance(job.error, OSError | BadSnapshot | InstallFailed):
+            elif job.error is not None and not isinstance(job.error, OSError | BadSnapshot | InstallFailed | Damaged):
                 raise job.error
             else:
                 job.reported.set()

@@ -29,6 +29,8 @@ class Writer:
         self.world = world
         self.writing: tuple[int, bytes, bool] | None = None  # the current group: position, bytes, must be synced
         self.writing_since = 0  # true time
+        self.sync_us = 0  # that each write takes besides
+        self.slow_us = 0  # the longest of the last writes; each further one halves it
         self.writes = 0  # groups begun so far
         self._recording: list[_MetaWrite] = []  # under way
         self.syncing = False  # the end of an interval is scheduled
@@ -80,11 +82,12 @@ class Writer:
         time = self.node.slow * (low + int(world.random.random() * (high - low)))
         if world.now < self.node.disk_slow_until:
             time += int(world.random.random() * 1_000_000)
-        return time
+        return time + self.sync_us
 
     def _written(self, boots: int, write: int) -> None:
         if boots != self.node.boots or self.writing is None or write != self.writes:
             return
+        self.slow_us = max(self.world.now - self.writing_since, self.slow_us // 2)
         if self.world.now < self.node.disk_hangs_until:
             self.world.at(self.node.disk_hangs_until, self._written, boots, write)
             return

@@ -43,11 +43,12 @@ class Done(NamedTuple):
 
 
 def execute(
-    operation: bytes, entries: dict[bytes, Entry | None], time_ms: int, stamp: int, resp: int, level: int = LEVEL_MAX
+    operation: bytes, entries: dict[bytes, Entry | None], time_ms: int, stamp: int, resp: int, level: int = LEVEL_MAX,
+    offset_ms: int = 0,
 ) -> Done:
     """Run an operation on these keys; `stamp` is the version that a write gives. Raises Violation."""
     databases, opcode = Databases(0), ops.op_code(operation, 0)
-    databases.level = level
+    databases.level, databases.shared.offset_ms = level, offset_ms
     shared, store = databases.shared, databases.of(ops.op_database(operation, 0))
     shared.time_ms = max([time_ms, *map(_hidden_until, entries.values())])
     for key, entry in entries.items():

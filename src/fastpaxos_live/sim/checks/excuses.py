@@ -21,7 +21,6 @@ class Excuse(StrEnum):
     ABANDONED_LEVEL = auto()  # its abandoned log has the higher level, so it yields only to a majority
     NEW_CELL = auto()  # it waits for all others
     # The faults have ended, but ...
-    SLOW_DISKS = auto()  # masters change: a majority needs a disk that takes longer than a lease for each promise
     TRANSFER_OR_BACKLOG = auto()  # the cell is late: a large snapshot is under way, or a backlog shrinks
     LOST_FRAMES = auto()  # errors go unchecked: the time-outs of catch-up may outlast the time to settle
     OVERLOAD = auto()  # a request fails: with that many, the last may wait too long for a batch

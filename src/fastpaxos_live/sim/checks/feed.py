@@ -119,7 +119,7 @@ class Events(Model):
 
     def run(self, operation: bytes) -> tuple[object, list[bytes]]:
         opcode = ops.op_code(operation, 0)
-        if opcode in _WITHOUT_EVENTS:
+        if opcode in _WITHOUT_EVENTS or opcode == operations.OP_CLOCK:
             return super().run(operation)
         if opcode == operations.OP_EVICT:
             reply, places = super().run(operation)

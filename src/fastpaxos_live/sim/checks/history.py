@@ -35,7 +35,7 @@ from ...codec.frames import value_header
 from ...codec.ops import op_code, op_decode
 from ...spec.formats import ACCEPT, HEADER_BYTES, LEARN
 from ...spec.limits import SHOWN_AHEAD_MS
-from ...spec.operations import OP_CURSOR, OP_EVICT, OP_STOPCHANGES
+from ...spec.operations import OP_CLOCK, OP_CURSOR, OP_EVICT, OP_STOPCHANGES
 from .collections import WAITS, Entry, _key_deadline, _next_expiry
 from .invariants import Violation
 from .messages import messages_in
@@ -43,7 +43,7 @@ from .model import Model
 from .requests import EPOCH_PLACE, FOREVER, OK, Kind, Request, database_of, without_tests
 from .scripts import run_entry
 
-_JUDGED_ELSEWHERE = {OP_CURSOR, OP_STOPCHANGES, OP_EVICT}  # see feed.py; the last one is no request
+_JUDGED_ELSEWHERE = {OP_CURSOR, OP_STOPCHANGES, OP_EVICT, OP_CLOCK}  # see feed.py; the last two are no requests
 NEVER = 1 << 62  # a place after all others
 SLACK_MS = 50  # rounding, and the time from a candidate's promises, which give its clock, to its mastership
 

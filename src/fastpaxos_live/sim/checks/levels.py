@@ -47,6 +47,7 @@ OPCODE_LEVELS |= dict.fromkeys(range(80, 211), 2)  # on collections
 OPCODE_LEVELS |= dict.fromkeys((*range(37, 44), *range(184, 188), 195, 196), 3)  # of Redis 8
 OPCODE_LEVELS |= dict.fromkeys((*range(102, 108), 206), 3)  # on the deadlines of fields
 OPCODE_LEVELS |= {59: 3, 62: 3, 208: 3}  # EVICT, CLUSTER and FOLLOW
+OPCODE_LEVELS |= {209: 4}  # CLOCK
 COMMAND_LEVELS = dict.fromkeys(
     b"DELIFEQ EVAL EVAL_RO EVALSHA EVALSHA_RO HSET HGET RPUSH BLPOP SADD ZADD BZPOPMIN XADD XGROUP XREAD".split(), 2)
 RELEASE_LEVEL = 2

@@ -39,6 +39,7 @@ class Model:
         self._timed: set[bytes] = set()  # keys that have had fields with deadlines
         self._expiring: list[bytes] = []  # keys that had hidden fields when the present log entry began
         self.time_ms = 0
+        self.offsets = [0]  # each clock offset so far
         self.told_ms = 0  # no reply of this epoch counts the time left from an earlier time
         self.epoch = 0
         self.level = 1
@@ -110,6 +111,9 @@ class Model:
             return self._session(opcode, arg, items)
         if opcode == operations.OP_EVICT:
             return OK, self._evict(items)
+        if opcode == operations.OP_CLOCK:
+            self.offsets.append(arg)
+            return OK, []
         self.database = ops.op_database(operation, 0)
         if is_typed(opcode):
             return self._typed(operation, [key for key, _ in items])
@@ -122,7 +126,8 @@ class Model:
 
     def _typed(self, operation: bytes, keys: list[bytes]) -> tuple[object, list[bytes]]:
         entries = {key: self.entries.get(place_of(self.database, key)) for key in keys}
-        reply, changed, self.reported = execute(operation, entries, self.time_ms, self.stamp, self.resp, self.level)
+        reply, changed, self.reported = execute(
+            operation, entries, self.time_ms, self.stamp, self.resp, self.level, self.offsets[-1])
         for key, entry in changed.items():
             if entry is None:
                 del self.entries[place_of(self.database, key)]

@@ -59,7 +59,8 @@ class ToleranceCheck:
         long_ago = world.now - self._true_us(int(2 * FACTS_AGE_LEASES * world.plan.lease_us))
         if since[era] > long_ago or len(voters) < 3:
             return
-        noticed = long_ago - self._true_us(max(STALL_US_MIN, STALL_LEASES * world.plan.lease_us_max))
+        slow_us = max(node.writer.slow_us + node.held_up_us for node in voters)
+        noticed = long_ago - self._true_us(max(STALL_US_MIN, 2 * slow_us, STALL_LEASES * world.plan.lease_us_max))
         broken = {id: what[0] for id, what in troubles if since[id, what] <= (noticed if HANGS in what else long_ago)}
         cut = {frozenset(link[0]) for link in links if since[link] <= long_ago}
         if broken or cut:

@@ -483,7 +483,7 @@ def disk_hang(ctx: FaultContext) -> str:
     for node in nodes:
         node.hang_disk(until)
     if len(nodes) > plan.replicas // 2 and master is not None and calm and set(plan.faults) == {"disk_hang"}:
-        world.at(until, _must_stay, ctx, master, world.check.views[master.id].reigns, _boosts_ended(master))
+        world.after(master.lease_us, _watch_master, ctx, master, until)
     if who == "one" and nodes[0].serving and plan.replicas > 2 and set(plan.faults) == {"disk_hang"}:
         world.at(world.now, _must_move, ctx, nodes[0], until)
     return f"of {sorted(node.id for node in nodes)} until {until} us"
@@ -499,23 +499,21 @@ def _must_move(ctx: FaultContext, node: "Node", until: int) -> None:
         world.after(MOVE_LEASES * world.plan.lease_us_max, _moved, ctx, node)
         return
     since = max(node.writer.writing_since, node.disk_hung_at)
-    due = since + max(STALL_US, STALL_LEASES * node.lease_us) + END_LEASES * node.lease_us
+    due = since + max(STALL_US, STALL_LEASES * node.lease_us, 2 * node.writer.slow_us) + END_LEASES * node.lease_us
     if node.writer.writing is not None and world.now > due:
         raise Violation(f"replica {node.id} is master, though its disk hangs since {since / 1e6:.6f} and others' don't")
     world.after(node.lease_us, _must_move, ctx, node, until)
 
 
-def _boosts_ended(node: "Node") -> int:
+def _watch_master(ctx: FaultContext, node: "Node", until: int) -> None:
+    # A boost that was under way when the disks stopped can't be taken back. No later one may begin.
     status = node.replica.status()
-    is_boosting = status["promised"] > status["sequence_number"]
-    return int(node.replica.rows()["boost.drained"] - is_boosting)
+    if node.serving and status["promised"] == status["sequence_number"]:
+        ctx.world.at(until, _must_stay, ctx, node, ctx.world.check.views[node.id].reigns)
 
 
-def _must_stay(ctx: FaultContext, node: "Node", epoch: int | None, boosts: int) -> None:
+def _must_stay(ctx: FaultContext, node: "Node", epoch: int | None) -> None:
     # No majority can write without this disk, so no other replica could do better, and reads go on.
-    # Only a boost that has begun can't be given up: it needs a majority of disks, or ends the mastership.
-    if node.replica.rows()["boost.drained"] > boosts:
-        return
     if ctx.world.happened[-1].name == ctx.name and ctx.world.check.views[node.id].reigns != epoch:
         raise Violation(f"replica {node.id} left the mastership of epoch {epoch}, though no majority could write")
 

@@ -158,6 +158,27 @@ def wall_wrong(ctx: FaultContext) -> str | None:
     return f"replica {node.id} is {offset} ms off"
 
 
+def walls_set(ctx: FaultContext) -> str:
+    """Set all wall clocks within a moment, as a time server does: mostly right, sometimes wrong."""
+    offset = ctx.random.choice((0, 0, *WALL_JUMPS_MS[::5]))
+    for node in ctx.nodes():
+        ctx.world.after(ctx.leases(0, 1), node._clock.set_wall, offset)
+    return f"to {offset} ms off"
+
+
+def throttle(ctx: FaultContext) -> str:
+    """Starve a process for a while, as a processor quota does: it runs for a twentieth of each period."""
+    node, period, periods = ctx.target(), ctx.leases(0.4, 1.6), ctx.random.randint(5, 25)
+
+    def stop() -> None:
+        if ctx.world.faulty and node.replica is not None:
+            node.pause(period * 19 // 20)
+
+    for number in range(periods):
+        ctx.world.after(number * period, stop)
+    return f"replica {node.id} for {periods} periods of {period} us"
+
+
 def drift(ctx: FaultContext) -> str:
     """Change the rate of a clock; it is as wrong as the leases allow, or less."""
     node, bound = ctx.target(), ctx.world.plan.drift_bound_ppm
@@ -168,5 +189,5 @@ def drift(ctx: FaultContext) -> str:
 
 KINDS: tuple[Fault, ...] = (
     crash, sigterm, outage, crash_sending, crash_all, quick_restart, pause, vm_pause, stall, slow_disk, wall_jump,
-    wall_wrong, drift, stall_holder,
+    wall_wrong, drift, stall_holder, walls_set, throttle,
 )  # fmt: skip

@@ -310,7 +310,7 @@ def check_backup(world: World, backup: Backup, log: Log) -> None:
     wanted = {key: (contents(entry[0]), *entry[1:]) for key, entry in entries.items() if entry}
     found = {
         place_of(entry.database, entry.key): (entry.collection or entry.value, entry.deadline, entry.version)
-        for entry in entries_in(backup.file, world.cell_id)}
+        for entry in entries_in(backup.file, world.cell_id, as_stored=True)}
     for key in sorted(found.keys() | wanted.keys()):
         if found.get(key) != wanted.get(key):
             raise Violation(

@@ -13,7 +13,6 @@ from ...spec.levels import LEVEL_MAX
 from ...spec.limits import SNAPSHOT_CHUNK_BYTES
 from ..cell.plan import (
     BATCHES,
-    LEASE_PERCENTS,
     WINDOWS,
     Plan,
     draw_settings,
@@ -34,6 +33,7 @@ NOT_IN_SWARM = frozenset((
     "rot_snapshot", "power_in_takeover", "flip", "flip_sum", "outage", "sigterm", "recover", "backup",
     "zero_end", "upgrade", "downgrade", "finish", "first_start", "wipe_majority", "change_members", "disturb_change",
     "oversleep", "removed_returns", "cut_followers", "hang_follower", "stall_holder", "hidden_rollback", "late_nack",
+    "walls_set", "throttle",
 ))  # fmt: skip
 NOT_IN_BASIC = frozenset(("disk_hang", "wall_wrong"))
 DRAWN = tuple(kind for kind in FAULTS if kind not in NOT_IN_SWARM)
@@ -49,6 +49,7 @@ PUSHES_SHARE = 0.25  # in which clients publish, subscribe and cache
 COLLECTIONS_SHARE = 0.5  # in which clients use collections
 QUEUES_SHARE = 0.5  # in which consumers wait for jobs
 ALWAYS_NEW_SHARE = 0.25  # in which each start has --new
+SICK_SHARE = 0.12  # in which all clocks are corrected; as many with starved replicas, and with slow syncs
 _SLIPS_SHARE = 0.1  # after which a clumsy operator gets a cell
 
 DRIFT_SMALL_PPM = 200  # the drift of quartz clocks
@@ -83,7 +84,29 @@ def draw_plan(random: Random) -> Plan:
         plan = _with_collections(user, plan, 150_000)
     if user.random() < QUEUES_SHARE:
         plan = _with_queues(user, plan, 2 * plan.lease_us)
+    plan = _with_sickness(Random(f"sickness {plan!r}"), plan)
     return _with_changes(operator, plan) if operator.random() < MEMBERS_SHARE else plan
+
+
+def _with_sickness(random: Random, plan: Plan) -> Plan:
+    if random.random() < SICK_SHARE:
+        wrong = (random.choice((-3_600_000, 7_200_000)),) * plan.replicas
+        plan = replace(plan, wall_offset_ms=wrong, faults=plan.faults | {"walls_set": 2_000_000})
+    if random.random() < SICK_SHARE:
+        plan = replace(plan, faults=plan.faults | {"throttle": 3_000_000}, limits={"sick_s": 0.2, **plan.limits})
+    if random.random() < SICK_SHARE:
+        plan = replace(plan, slow_sync_us=random.choice((400_000, 1_000_000, 2_000_000)))
+    if random.random() < 2 * SICK_SHARE:
+        plan = replace(plan, scrub_bytes_per_s=8 << 20, relief_bytes=plan.segment_bytes // 8)
+    return plan
+
+
+def stepping_plan(random: Random) -> Plan:
+    """Draw a plan in which all wall clocks step, and the master changes. It ends with slow syncs."""
+    plan = replace(basic_plan(random), replicas=3, drift_ppm=(0,) * 3, wall_offset_ms=(-3_600_000,) * 3)
+    return replace(
+        _with_collections(random, plan, 150_000), faults={"walls_set": 1_000_000, "failover": 5 * plan.lease_us},
+        slow_sync_us=random.choice((400_000, 1_000_000, 2_000_000)))
 
 
 def _with_changes(random: Random, plan: Plan) -> Plan:
@@ -180,10 +203,7 @@ def _harden(random: Random, plan: Plan) -> Plan:
     if random.random() < 0.1:
         plan = replace(plan, wall_offset_ms=_draw_wrong(random, plan.wall_offset_ms))
     if random.random() < 0.1:
-        slow = _draw_slow(random, plan.replicas)
-        # No replica is elected if a lease is shorter than a write of a replica that the majority needs.
-        if SLOW * plan.disk_us[1] <= lease * min(LEASE_PERCENTS) // 100:
-            plan = replace(plan, slow=slow)
+        plan = replace(plan, slow=_draw_slow(random, plan.replicas))
     if random.random() < 0.15:
         plan = _differ(random, plan)
     if random.random() < 0.05:
@@ -930,4 +950,5 @@ PLANS.update((draw.__name__.removesuffix("_plan"), draw) for draw in (
     members_plan, changes_plan, sub_leases_plan, masked_plan, lost_snapshot_plan, outdated_plan, scripts_plan,
     pushes_plan, feed_plan, collections_plan, queues_plan, slips_plan, late_nack_plan,
     long_steps_plan, troubled_long_steps_plan, script_reads_plan, eviction_plan, cluster_plan, moves_plan,
+    stepping_plan,
 ))  # fmt: skip

@@ -42,6 +42,7 @@ from ..checks.progress import Progress
 from ..checks.queues import Jobs
 from ..checks.requests import FOREVER, TYPED_DATABASE, Request
 from ..checks.restarted import RestartedCheck
+from ..checks.sick import TimeCheck, check_slow_majority
 from ..checks.tolerance import ToleranceCheck
 from ..checks.trace import FAULT, Trace
 from ..cluster.cells import Cells
@@ -66,6 +67,7 @@ LOAD = 0.85  # part of the time after which clients send no new requests
 LIVENESS_US = 12_000_000  # from the end of the faults until the cell must be healthy
 PROGRESS_US = 20_000_000  # under a steady load: from the end of the faults to catch-up and compaction
 BROKEN_US = 8_000_000  # more for each replica that stays broken: clients notice only by time-outs
+SETTLE_SYNCS = 8  # besides, with a disk that is slow for its lease: those of an election and a take-over
 SETTLE_LEASES = 5  # from the end of the faults: time for the elections that they caused
 CHANGES_MAX = 1  # of the mastership after that, until the end of the run
 WATCH_LEASES = 15  # from the end of the faults, at least, if a minority stays broken
@@ -140,6 +142,8 @@ class Simulation:
             self.plan.replicas, lambda master, sent: self.nodes[master].relies_us(sent),
             self._exceeds if self.plan.lease_percent or self.plan.changes else None)
         self.levels = LevelCheck()
+        self.times = TimeCheck(self)
+        self._offsets = [0]  # of the clock, in the log
         self.finished_in: int | None = None
         self.cell_id = self.random.getrandbits(64) | 1
         self.hash_seed = Random(f"{seed} hash").getrandbits(64)
@@ -226,6 +230,8 @@ class Simulation:
         # A disk that was full counts as full until its replica tries again. A master may need the replica that ends.
         full = {"disk_full", "all_full"} & self.plan.faults.keys()
         healthy = max(self.heal_at, self.fetched_at, self.members.changed_at)
+        sync_us = max(self.plan.slow, default=0) * self.plan.disk_us[1]
+        healthy += SETTLE_SYNCS * sync_us if 2 * sync_us > self.plan.lease_us else 0
         return healthy + SETTLE_LEASES * self.plan.silence_us_max + (RETRY_US if full else 0)
 
     def is_settled(self, since: int) -> bool:
@@ -246,6 +252,7 @@ class Simulation:
         self.outcome.elections += 1
         self.elected.append((self.now, replica))
         self.streams.elected(replica)
+        self.times.elected(self.nodes[replica])
 
     # --- a run
     def run(self) -> Outcome:
@@ -305,7 +312,7 @@ class Simulation:
         if not self.plan.doomed:
             backlog = [request for client in self.clients for request in client.asked]
             self._await(
-                lambda: self._problem() or tolerance.missing(), patience, "not live",
+                lambda: self._problem() or tolerance.missing() or self.times.missing(), patience, "not live",
                 lambda: self._transfer_us() + self._backlog_us(backlog))
             self._check_churn()
             voters = self.members.voters
@@ -316,6 +323,9 @@ class Simulation:
             if node.replica is not None and not node.damage:
                 node.revive()
         self._check_answers()
+        if self.plan.slow_sync_us and not (self.plan.doomed or self.broken or self.restart or self.backups):
+            self.fetched_at = FOREVER  # the cell is not settled any more
+            check_slow_majority(self, self._advance)
         if self.restart is not None:
             SecondPhase(self, self.restart).check_all()
         if self.backups:
@@ -391,15 +401,9 @@ class Simulation:
     def _check_churn(self) -> None:
         # A broken minority must not disturb the others: they keep their master. A broken replica that is master, loses
         # the mastership and comes back disturbs no other one.
-        sync_us, lease_us = self.plan.disk_us[1], self.plan.lease_us
-        voters = [self.nodes[id] for id in self.members.voters]
-        well = [node for node in voters if node.id not in self.broken and not node.damage]
-        fit = [node for node in well if node.slow * sync_us < lease_us]
         settled = self._settled_at()
         changes = sum(time > settled and replica not in self.broken for time, replica in self.elected)
-        if changes > CHANGES_MAX and len(fit) <= len(voters) // 2:
-            self.outcome.excuses.add(Excuse.SLOW_DISKS)
-        elif changes > CHANGES_MAX:
+        if changes > CHANGES_MAX:
             raise Violation(f"the mastership changed {changes} times since {settled / 1e6:.6f}, without a fault")
 
     def _askers(self) -> list[Client | Watcher]:
@@ -450,6 +454,7 @@ class Simulation:
     def _check_answers(self) -> None:
         # The replay of the log decides; the search is a second opinion, if it finishes.
         log, history = self._applied_log(), list(possible(self.history))
+        self._offsets = log.model.offsets
         problem = self.jobs.check(history, log) or check_answers(history, log, self._clocks())
         problem = problem or check_scans(history, log)
         if problem := problem or self._check_state(log.model) or self._check_feed(log) or self._search(history):
@@ -506,9 +511,11 @@ class Simulation:
         # To a candidate that is paused while promises wait for it, the clocks of the others look slow.
         held_up_ms = max(node.held_up_us for node in self.nodes[1:]) // 1000
         behind_ms = max(node._clock.wall_behind_ms for node in self.nodes[1:])
+        # After a restart of all, the log time goes on from the wall clocks less an offset. A copied clock lags.
+        behind_ms += max(self._offsets) + CLOCK_BOUND_MS * (ahead[0] + behind_ms > CLOCK_BOUND_MS)
         return Clocks(
             wall_ms=WALL_MS,
-            ahead_ms=min(ahead[0], agreed + CLOCK_BOUND_MS),
+            ahead_ms=min(ahead[0], agreed + CLOCK_BOUND_MS) - min(self._offsets),
             behind_ms=behind_ms + max(0, held_up_ms - CLOCK_BOUND_MS),
             drift_ppm=self.drift_ppm_max,
             late_us=max(plan.write_timeout_us, *plan.timeouts_us, 2_000_000 if plan.changes else 0) * 11 // 10

@@ -1,0 +1,92 @@
+"""The scrubber: finds damage on the disk while the replica runs, and heals it from memory.
+
+Otherwise only a start would find it, and replicas tend to start together. The cure is a snapshot, which a peer confirms
+like any other. Then the log's beginning moves past the damage, as in any compaction. So a start skips nothing but what
+`meta.json` records as replaced.
+"""
+
+from collections.abc import Iterator
+from contextlib import suppress
+
+from ..disk.compaction import log_end
+from ..disk.names import META, snapshots
+from ..disk.scrub import Damaged, check_files, check_log, check_snapshot, is_meta_damaged, mend_header
+from ..disk.segments import file_name, file_number
+from .context import Context
+from .health import Health
+from .runtime import sleep
+from .snapshots import Snapshots
+
+THREAD = "scrub"  # of its own, since a bad sector may hold a read for a minute
+
+
+class Scrubber:
+    """That of one process."""
+
+    def __init__(self, context: Context, health: Health, snapshots: Snapshots) -> None:
+        self._context, self._health, self._snapshots = context, health, snapshots
+        self._replica, self._data_dir, self._limits = context.replica, context.data_dir, context.limits
+
+    async def run(self) -> None:
+        """Check all files again and again, until the task is cancelled."""
+        limits, written = self._limits, -1
+        pause_s = limits.scrub_pause_s
+        while True:
+            await sleep(pause_s)
+            before, written = written, self._replica.durable_position()
+            was_damaged = bool(self._health.damage)
+            try:
+                await self._check_all()
+                self._health.damage = ""
+            except Damaged as damage:
+                was_damaged |= self._health.healed > 0  # a failing disk must not get a snapshot each second
+                await self._heal(damage)
+            except (OSError, MemoryError, RuntimeError):
+                pass  # a lack of resources, which the next pass may not meet
+            is_eager = written != before and not was_damaged
+            pause_s = limits.scrub_pause_s if is_eager else min(2 * pause_s, limits.scrub_pause_s_max)
+
+    async def _check_all(self) -> None:
+        context, directory, meta = self._context, self._data_dir.directory, self._data_dir.meta
+        await self._check(check_files(directory, meta, self._replica.durable_position()))
+        for number in map(file_number, await context.run(directory.names, thread=THREAD)):
+            with suppress(FileNotFoundError):
+                if number is not None and await context.run(mend_header, directory, meta, number, thread=THREAD):
+                    self._note_mended(file_name(number))
+        if await context.run(self._data_dir.mend, is_meta_damaged, thread=THREAD):
+            self._note_mended(META)
+        await self._check(check_log(directory, meta, meta.begins.position, self._replica.durable_position()))
+        for instance in await context.run(snapshots, directory, thread=THREAD):
+            await self._check(check_snapshot(directory, meta, instance))
+
+    def _note_mended(self, name: str) -> None:
+        self._context.log.warning("a file was damaged, and is healed", file=name)
+        self._health.healed += 1
+
+    async def _check(self, steps: Iterator[int]) -> None:
+        context = self._context
+        try:
+            while work := await context.run(lambda: next(steps, 0), thread=THREAD):
+                await sleep(work / self._limits.scrub_bytes_per_s)
+        except Damaged as damage:
+            kept = await context.run(snapshots, self._data_dir.directory, thread=THREAD)
+            begins = self._data_dir.meta.begins
+            if damage.snapshot in kept or damage.position >= begins.position or max(kept, default=0) < begins.instance:
+                raise
+
+    async def _heal(self, damage: Damaged) -> None:
+        context, replica = self._context, self._replica
+        if str(damage) != self._health.damage:
+            context.log.error("a file is damaged: a snapshot will replace it", place=str(damage))
+            self._health.damage = str(damage)
+        if 0 <= damage.position < replica.durable_position():  # more may follow, so the log begins anew at its end
+            end, until = replica.durable_position(), context.now() + self._limits.log_wait_s
+            replica.cut_log()
+            context.touch()
+            while log_end(replica) < end and context.now() < until:
+                await sleep(self._limits.poll_s)
+        if log_end(replica) > damage.position and await self._snapshots.replace(damage):
+            self._health.damage, self._health.healed = "", self._health.healed + 1
+            context.log.warning(
+                "the damage is healed; `replay` no longer reaches a state before this instance",
+                instance=self._data_dir.meta.begins.instance)

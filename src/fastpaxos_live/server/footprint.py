@@ -1,0 +1,138 @@
+"""Keeps the resident memory of a replica within its container.
+
+The limit for data counts what entries need. The allocator also keeps what deleted ones have left. Whole free pages go
+back to the system. The holes between entries can't, so near the end of the memory they count against the limit.
+"""
+
+import asyncio
+import ctypes
+import mmap
+import os
+from collections.abc import Callable, Iterator
+
+from .._api import ReplicaDriver
+from ..host.health import Health
+from .memory import PROCESS_BYTES, memory_bytes
+
+POLL_S = 0.25
+HASTY_POLL_S = 0.01  # above half of the memory, while the store changes
+STEP_S = 0.002  # between two steps that give memory back
+REST_S, REST_S_MAX = 5.0, 60.0  # between two rounds of them; it doubles while nothing changes
+MARGIN_SHARE = 16  # this part of the memory stays free, for the kernel and for the writes between two polls
+MARGIN_BYTES = 32 << 20  # in a small container up to an eighth: a request with the largest value takes half of it
+RESIZE_S = 10.0  # between two looks at the size of the container
+GROWTH_BYTES = 1 << 20  # less is noise
+UNUSED_BYTES_MIN = 32 << 20  # less is not worth giving back
+UNUSED_SHARE = 16  # and this part of the resident memory
+BLOCK_SIZES = 512 << 10, 64 << 10, 16 << 10  # below MMAP_BYTES, so that they come from the heap
+STEP_BLOCKS = 16  # at most 8 MiB, or about a millisecond
+MISSES_MAX = 16  # malloc sorts only 10,000 freed chunks in a call, so its first miss proves nothing
+
+
+def give_back_in_steps() -> Iterator[None]:
+    """Return the free pages within the heap to the system.
+
+    malloc_trim(3) does that in one call, which holds the allocator for longer than a lease if gigabytes are free. This
+    allocates the free memory block by block, drops the pages, and frees the blocks at the end.
+    """
+    libc, blocks = ctypes.CDLL(None), []
+    libc.malloc.restype = libc.sbrk.restype = ctypes.c_size_t
+    heap_end = libc.sbrk(ctypes.c_long(0))
+    for size in BLOCK_SIZES:
+        misses = 0
+        while misses < MISSES_MAX and (block := libc.malloc(ctypes.c_size_t(size))):
+            blocks.append(block)
+            misses += block + size > heap_end  # at once with an allocator that has no such heap
+            first, end = block + -block % mmap.PAGESIZE, block + size - (block + size) % mmap.PAGESIZE
+            if first < end:
+                libc.madvise(ctypes.c_size_t(first), ctypes.c_size_t(end - first), mmap.MADV_DONTNEED)
+            if len(blocks) % STEP_BLOCKS == 0:
+                yield
+    while blocks:
+        libc.free(ctypes.c_size_t(blocks.pop()))
+        if len(blocks) % (16 * STEP_BLOCKS) == 0:
+            yield
+
+
+class Capacity:
+    """How much data fits into a container, going by what the process takes."""
+
+    def __init__(self, memory: int) -> None:
+        margin = max(memory // MARGIN_SHARE, min(MARGIN_BYTES, memory // 8))
+        self._ceiling, self._leeway = memory - margin, margin // 2
+        self._resident = 0
+        self.bytes = memory
+
+    def note(self, resident: int, store: int) -> None:
+        # Deleted entries leave holes that new ones may fill, so only growth of the process lowers the capacity, and at
+        # first only by as much. Otherwise no deletion would make room, and eviction would never end.
+        room, growth = self._ceiling - resident, resident - self._resident
+        if growth > GROWTH_BYTES:
+            self.bytes = max(1, store + max(room, -growth + min(0, room + self._leeway)))
+            self._resident = resident
+        else:
+            self.bytes, self._resident = max(self.bytes, store + room), min(self._resident, resident)
+
+
+class Footprint:
+    """Watches one process. `limit` returns the configured limit for data; 0: there is none."""
+
+    def __init__(
+        self, loop: asyncio.AbstractEventLoop, replica: ReplicaDriver, health: Health, limit: Callable[[], int]
+    ) -> None:
+        self._loop, self._replica, self._health, self._limit = loop, replica, health, limit
+        self._memory, self._sized_at = memory_bytes(), loop.time()
+        self._capacity = Capacity(self._memory)
+        self._timer: asyncio.TimerHandle | None = None
+        self._steps: Iterator[None] | None = None  # while it gives memory back
+        self._unused = 0  # resident bytes without a use, when it last began
+        self._ended_at, self._rest_s = 0.0, REST_S
+        self._store = 0
+
+    def start(self) -> None:
+        try:
+            self._statm = os.open("/proc/self/statm", os.O_RDONLY | os.O_CLOEXEC)  # later none may be left
+        except OSError:
+            return
+        self._poll()
+
+    def stop(self) -> None:
+        if self._timer is not None:
+            self._timer.cancel()
+            os.close(self._statm)
+
+    def _poll(self) -> None:
+        if self._loop.time() > self._sized_at + RESIZE_S:
+            before, self._memory, self._sized_at = self._memory, memory_bytes(), self._loop.time()
+            self._capacity = self._capacity if self._memory == before else Capacity(self._memory)
+        _, pages, of_files, *_ = map(int, os.pread(self._statm, 256, 0).split())
+        resident, memory = (pages - of_files) * mmap.PAGESIZE, self._replica.memory()
+        self._give_back(resident, resident - memory["used"])
+        self._capacity.note(resident, memory["store"])
+        self._apply(memory["store"])
+        is_hasty, self._store = 2 * resident > self._memory and memory["store"] != self._store, memory["store"]
+        self._timer = self._loop.call_later(STEP_S if self._steps else HASTY_POLL_S if is_hasty else POLL_S, self._poll)
+
+    def _give_back(self, resident: int, unused: int) -> None:
+        # No count says how much of it is in whole pages, or when a snapshot lets go of it. So this tries now and then.
+        now = self._loop.time()
+        has_changed = abs(unused - self._unused) > UNUSED_BYTES_MIN // 4
+        if self._steps is not None:
+            if next(self._steps, True):
+                self._steps, self._ended_at = None, now
+        elif unused > PROCESS_BYTES + max(UNUSED_BYTES_MIN, resident // UNUSED_SHARE):
+            if now >= self._ended_at + (REST_S if has_changed else self._rest_s):
+                self._rest_s = REST_S if has_changed else min(2 * self._rest_s, REST_S_MAX)
+                self._steps, self._unused = give_back_in_steps(), unused
+
+    def _apply(self, store: int) -> None:
+        # The capacity only counts once the data is near it: until then it is a poor guess, and INFO shows the limit.
+        limit, own = self._limit(), self._capacity.bytes
+        is_short = own < min(limit or self._memory, store + self._memory // 4)
+        self._health.store_bytes_max = own if is_short else 0
+        # Followers must apply all that the master admits, so a majority must have room for it, too.
+        status = self._replica.status()
+        peers = (facts for id, facts in self._health.peer_facts().items() if id in status["heard"])
+        short = sorted(facts.store_bytes_max for facts in peers if facts.store_bytes_max)
+        needed = short[max(0, len(status["heard"]) - status["quorum"]) :]
+        self._replica.limit_memory(min(filter(None, (limit, self._health.store_bytes_max, *needed)), default=0))

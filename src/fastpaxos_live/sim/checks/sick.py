@@ -1,0 +1,86 @@
+"""What must hold on machines that are sick: with clocks that step, and with disks that are slow."""
+
+from collections.abc import Callable
+from random import Random
+from typing import TYPE_CHECKING, NamedTuple
+
+from ...host.tolerance import CLOCK_APART_MS
+from ...spec.levels import LEVEL_CLOCK_OFFSET
+from ..cell.clock import PPM
+from .invariants import Violation
+
+if TYPE_CHECKING:
+    from ..cell.node import Node
+    from ..cell.world import World
+
+ELECTION_SYNCS = 30  # and as many leases, within which a slow majority has a master
+STAY_SYNCS = 5  # for which that must then stay
+
+
+def _clock_ms(node: "Node") -> int:
+    clock = node.replica.cell_clock()
+    return int(clock.base_ms + (node.boot_us() - clock.base_us) // 1000)
+
+
+class _Mastership(NamedTuple):
+    began_us: int
+    clock_ms: int  # then
+    number: int
+    boots: list[int]  # of all machines
+
+
+class TimeCheck:
+    """A relative deadline lasts its time, and the cell's time follows a majority of the wall clocks."""
+
+    def __init__(self, world: "World") -> None:
+        self._world = world
+        self._last: _Mastership | None = None
+
+    def elected(self, master: "Node") -> None:
+        """Check that the log time has not jumped, if all processes were there to copy the last master's clock."""
+        world, last, status = self._world, self._last, master.replica.status()
+        clock_ms, boots = max(_clock_ms(master), status["time_ms"]), [node.boots for node in world.nodes[1:]]
+        has_level = master.replica.levels().current >= LEVEL_CLOCK_OFFSET and not world.check.chosen.is_blind
+        self._last = _Mastership(world.now, clock_ms, status["sequence_number"], boots) if has_level else None
+        running = (node for node in world.nodes[1:] if node.replica is not None)
+        if last and last.boots == boots and all(node.host.health._timekeeper.number >= last.number for node in running):
+            passed_ms = (world.now - last.began_us) * (PPM + world.drift_ppm_max) // PPM // 1000
+            if (early_ms := clock_ms - last.clock_ms - passed_ms) > 2 * CLOCK_APART_MS:
+                raise Violation(f"under replica {master.id}, all deadlines end {early_ms} ms early")
+
+    def missing(self) -> str | None:
+        """Return what is wrong with the time of a cell that has recovered, or None."""
+        world = self._world
+        voters = [world.nodes[id] for id in world.members.voters]
+        master = next((node for node in voters if node.serving), None)
+        if master is None or master.program.level < LEVEL_CLOCK_OFFSET or world.broken:
+            return None
+        if any(node.replica is None or node.damage or node.writer.lacking for node in voters):
+            return None
+        if lacking := [node.id for node in voters if not node.replica.cell_clock().base_ms]:
+            return f"replicas {lacking} have not copied the master's clock"
+        time_ms = _clock_ms(master) + master.replica.cell_clock().offset_ms
+        for side, sign in ("ahead of", 1), ("behind", -1):
+            if 2 * sum(sign * (time_ms - node.wall_ms()) > 2 * CLOCK_APART_MS for node in voters) > len(voters):
+                return f"the cell's time is {side} a majority of the clocks"
+        return None
+
+
+def check_slow_majority(world: "World", advance: Callable[[int], None]) -> None:
+    """Slow down the syncs of a majority or more in a sound cell, and end its master. It must get one that stays."""
+    plan, random = world.plan, Random(f"{world.seed} slow")
+    voters = [world.nodes[id] for id in world.members.voters]
+    if any(node.replica is None or node.damage or node.writer.lacking for node in voters):
+        return
+    for node in random.sample(voters, random.randint(len(voters) // 2 + 1, len(voters))):
+        node.writer.sync_us = int(plan.slow_sync_us * random.uniform(0.7, 1))
+    for node in voters:
+        if node.serving:
+            node.crash()
+            world.after(1000, node.start)
+    world.count("slow_majority")
+    until = world.now + ELECTION_SYNCS * (plan.slow_sync_us + plan.silence_us_max)
+    while not any(node.serving for node in voters) or world.now < world.elected[-1][0] + STAY_SYNCS * plan.slow_sync_us:
+        if world.now > until:
+            raise Violation(f"with syncs of {plan.slow_sync_us} us the cell gets no master that stays")
+        advance(world.now + plan.lease_us)

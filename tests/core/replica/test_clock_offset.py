@@ -1,0 +1,80 @@
+"""With a clock offset, clients see what they would in a cell whose log time is their wall time."""
+
+import pytest
+from tests.kit import CORES
+from tests.kit.moves import AWAITED, Owner
+
+from fastpaxos_live.codec.times import shifted_chunk
+from fastpaxos_live.spec.cluster import PHASE_LOADING
+from fastpaxos_live.spec.limits import FAR_MS
+from fastpaxos_live.testing import request
+
+DAY_MS = 86_400_000
+pytestmark = [pytest.mark.parametrize("core", CORES)]
+
+
+def shift(cell, offset_ms):
+    """Change the offset, and return the cell's time."""
+    cell.replica.propose_offset(offset_ms)
+    cell.run(10_000)
+    return cell.state.time_ms + cell.replica.cell_clock().offset_ms
+
+
+@pytest.mark.parametrize("offset_ms", [DAY_MS, -DAY_MS])
+def test_each_absolute_time_is_converted(core, offset_ms):
+    cell = Owner(core, None)
+    cell.say("SET lock 1 EX 600", "MSET b 1 c 1", "HSET h f 1 g 1")
+    now = shift(cell, offset_ms)
+    at = now + 600_000
+    cell.say(f"SET a 1 PXAT {at}", f"PEXPIREAT b {at}", f"GETEX c PXAT {at}", f"MSETEX 1 d 1 PXAT {at}",
+             f"EVAL redis.call('SET','e',1,'PXAT','{at}') 0", f"HPEXPIREAT h {at} FIELDS 1 f")
+    for key in "abcde":
+        assert cell.say(f"TTL {key}", f"PEXPIRETIME {key}") == [600, at]
+    dump = cell.say("DUMP h")[0].encode("latin-1")
+    assert at.to_bytes(8, "little") in dump
+    cell.replica.feed_client(5, request(b"RESTORE", b"copy", b"%d" % at, dump, b"ABSTTL"))
+    assert cell.answers(1) == ["OK"]
+    assert cell.say("HTTL copy FIELDS 1 f", "HPEXPIRETIME copy FIELDS 1 f", "TTL copy") == [[600], [at], 600]
+    assert cell.say("TTL lock", f"PEXPIREAT a {now}", "PEXPIREAT b 5", "EXISTS a b") == [600, 1, 1, 0]
+    assert cell.say(f"PEXPIREAT c {1 << 62}", "PEXPIRETIME c") == [1, 1 << 62]
+    id, [seconds, _] = cell.say("XADD s * f 1", "EVAL return␣redis.call('TIME') 0")
+    assert abs(int(id.partition("-")[0]) - now) < 1000 and abs(1000 * int(seconds) - now) < 2000
+    assert cell.is_intact()
+
+
+@pytest.mark.parametrize("offset_ms", [DAY_MS, -DAY_MS])
+def test_a_pending_entry_keeps_its_idle_time(core, offset_ms):
+    cell = Owner(core, None)
+    cell.say("XADD s 1 f 1", "XGROUP CREATE s g 0", "XREADGROUP GROUP g c STREAMS s >")
+    now = shift(cell, offset_ms)
+    assert 0 < cell.say("XPENDING s g - + 1")[0][0][2] < 1000
+    cell.say(f"XCLAIM s g c 0 1 TIME {now - 5000}")
+    dump = cell.say("DUMP s")[0].encode("latin-1")
+    assert (now - 5000).to_bytes(8, "little") in dump
+    cell.replica.feed_client(5, request(b"RESTORE", b"copy", b"0", dump))
+    cell.answers(1)
+    assert 5000 <= cell.say("XPENDING copy g - + 1")[0][0][2] < 6000
+    assert str(now - 5000) in str(cell.say("XINFO STREAM copy FULL"))
+    assert 0 < cell.say("XINFO CONSUMERS copy g")[0][0][5] < 1000
+
+
+def test_a_move_has_one_pair_of_offsets(core):
+    source, target = Owner(core), Owner(core, AWAITED)
+    at = shift(source, DAY_MS) + 600_000
+    source.say(f"SET {{m}}k 1 PXAT {at}", f"HSETEX {{m}}h PXAT {at} FIELDS 1 f 1")
+    shift(target, DAY_MS)
+    assert target.replica.cell_clock().offset_ms == 0
+    for step in source.export():
+        assert target.take(step._replace(value=shifted_chunk(step.value, step.keys, DAY_MS))) == PHASE_LOADING
+    target.set_map(1)
+    assert target.say("PEXPIRETIME {m}k", "HPEXPIRETIME {m}h FIELDS 1 f") == [at, [at]] and target.is_intact()
+    shift(source, 0)
+    assert not source.state.is_exporting
+
+
+def test_an_offset_needs_its_level_and_bounds(core):
+    cell = Owner(core, None, level_max=3, level_stored=3)
+    shift(cell, DAY_MS)
+    assert cell.replica.cell_clock().offset_ms == 0
+    with pytest.raises(ValueError, match="no clock offset"):
+        cell.replica.propose_offset(FAR_MS)
