@@ -110,7 +110,7 @@ def test_each_way_to_ask_for_a_snapshot_says_why_it_failed(tmp_path: Path, capsy
         with pytest.raises(redis.ResponseError, match="no snapshot was taken: Input/output error"):
             client.save()
         assert cell.info(1)["snapshot_error"] == "Input/output error"
-        assert run(["backup", f"{HOST}:{cell.ports[1]}", str(tmp_path / "backup")]) == 1
+        assert run(["backup", f"{HOST}:{cell.ports[1]}", str(tmp_path / "backup")]) == 0  # from its memory
         assert "could not take a snapshot: Input/output error" in capsys.readouterr().err
         disks.release()
         assert client.save()

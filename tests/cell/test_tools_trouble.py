@@ -4,7 +4,6 @@ import errno
 import io
 import json
 import os
-import re
 import signal
 import subprocess
 import time
@@ -345,7 +344,7 @@ def test_no_backup_of_another_cell(
 @pytest.mark.long
 @pytest.mark.parametrize("lacking", ["log", "snapshot"])
 def test_a_backup_of_a_full_disk(tmp_path: Path, capsys: Capture, lacking: str) -> None:
-    """The error names another way, which leads to each acknowledged write."""
+    """It comes from memory, with each acknowledged write."""
     backup, keys = tmp_path / "backup", {"key": b"x"}
     with full_cell(tmp_path, "cython", 1) as (cell, disks):
         address = f"{HOST}:{cell.ports[1]}"
@@ -356,9 +355,6 @@ def test_a_backup_of_a_full_disk(tmp_path: Path, capsys: Capture, lacking: str) 
             assert len(asked(capsys, "export", address).splitlines()) == len(keys)  # a snapshot still fits
         disks.strike(Fault(SNAPSHOTS, Call.WRITE, errno.ENOSPC))
         assert "replay" not in asked(capsys, "snapshot", address, code=1)
-        said = asked(capsys, "backup", address, backup, code=1)
-        assert cell.stop(1) == 0
-    (advice,) = re.findall("`fastpaxos-live (.*?)`", said)
-    asked(capsys, *({"DIR": cell.data(1), "FILE": backup}.get(word, word) for word in advice.split()))
+        assert run(["backup", address, str(backup)]) == 0 and "its memory instead" in capsys.readouterr().err
     found = map(parse_line, asked(capsys, "export", backup).splitlines())
     assert {entry.key.decode(): entry.value for entry in found} == keys

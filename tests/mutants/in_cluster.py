@@ -45,10 +45,10 @@ MUTANTS = (
         "        shared.cluster.map = map\n"
         "    elif shared.cluster.map and is_elsewhere(shared.cluster, slot := slot_of(call.items[0][1])):\n"
         "        reply = gone(shared.cluster, slot)"),
-    mutant(
+    Mutant(
         "a new master loads a second stream", TARGET,
         "                raise Refusal(\"TRYAGAIN the target's master has changed\")",
-        "                self.progress = Progress(move.id)"),
+        "                self.progress = Progress(move.id)", "troubled_moves"),
     mutant(
         "a part that was lost is skipped", TARGET,
         "            part = await reign.ask_at(address, Next(move.source, stream, number), Part, "

@@ -918,6 +918,11 @@ def cluster_plan(random: Random) -> Plan:
     return _with_changes(random, plan) if random.random() < MEMBERS_SHARE / 2 else plan
 
 
+def troubled_moves_plan(random: Random) -> Plan:
+    """Draw a plan like `moves` in which the replicas crash."""
+    return replace(moves_plan(random), faults={"crash": 500_000})
+
+
 def moves_plan(random: Random) -> Plan:
     """Draw a plan like `cluster` with many moves: cells have one replica, and only the calls between them fail."""
     plan = replace(failover_plan(random), replicas=1, faults={}, drift_ppm=(0,), wall_offset_ms=(0,))
@@ -950,5 +955,5 @@ PLANS.update((draw.__name__.removesuffix("_plan"), draw) for draw in (
     members_plan, changes_plan, sub_leases_plan, masked_plan, lost_snapshot_plan, outdated_plan, scripts_plan,
     pushes_plan, feed_plan, collections_plan, queues_plan, slips_plan, late_nack_plan,
     long_steps_plan, troubled_long_steps_plan, script_reads_plan, eviction_plan, cluster_plan, moves_plan,
-    stepping_plan,
+    stepping_plan, troubled_moves_plan,
 ))  # fmt: skip
