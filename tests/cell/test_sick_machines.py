@@ -69,6 +69,10 @@ def test_a_master_that_is_cut_off_lets_sentinel_clients_go(tmp_path):
         lose_packets(cell, 1)
         assert client.is_closed()
         assert cell.client(3).sentinel_get_master_addr_by_name("mymaster") is None
+        assert cell.client(3).sentinel_master("mymaster")["is_sdown"]
+        with Connection(cell.ports[3]) as node:
+            node.ask(b"CLIENT", b"SETINFO", b"LIB-NAME", b"node-redis")
+            assert node.ask(b"SENTINEL", b"MASTER", b"mymaster").startswith(b"-CLUSTERDOWN")
 
 
 @pytest.mark.long

@@ -93,5 +93,5 @@ MUTANTS = (
         'if not self._replica.status()["lease_us_left"]:', "if False:", "cluster"),
     Mutant(
         "moved slots wait for a clock that has jumped", TARGET, "min(answer.time_ms + shift_ms, latest_ms)",
-        "answer.time_ms + shift_ms", "cluster"),
+        "answer.time_ms + shift_ms", "troubled_moves"),
 )

@@ -49,7 +49,7 @@ MUTANTS = (
         "count a clock for each time that a promise arrives", "reference/log/events",
         "peer, ahead = self.peers[m.sender], ",
         "peer, ahead = next((p for p in self.peers if not p.clock_known), self.peers[0]), ",
-        "large_cell",
+        "uncopied_clocks",
     ),
     Mutant(
         "count entries accepted below an entry as chosen on replay", "reference/log/replay",

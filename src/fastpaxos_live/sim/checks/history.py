@@ -92,6 +92,7 @@ class Clocks(NamedTuple):
     behind_ms: int = 0
     drift_ppm: int = 0  # of the clocks that drive the log's time
     late_us: int = 0  # from a request to its execution, if the clock was read before it came
+    offset_ms: int = 0  # the part of `ahead_ms` that only a clock offset allows, once it is logged
 
     def latest_ms(self, now: int) -> int:
         """Return the highest log time that is possible at true time `now` (us)."""
@@ -137,6 +138,7 @@ class Log:
         self.applied_at = [0, *applied_at]  # from here on indexed by instance
         self.starts = [0]  # first place of each instance
         self.times = [0]  # log time
+        self.least_offsets = [0]  # of the clock, before each instance
         self._levels = [self.model.level]
         self.told = [0]  # the time from which a write counts the time left
         self.states: dict[bytes, Places] = {}  # by key: Entry or None
@@ -156,6 +158,7 @@ class Log:
         self.last += 1
         self.starts.append(self.last)
         self.times.append(model.time_ms)
+        self.least_offsets.append(min(model.offsets))
         self._levels.append(model.level)
         self.told.append(model.told_ms)
         if model.epoch != epoch:
@@ -238,8 +241,8 @@ class HistoryCheck:
     def _time(self) -> str | None:
         log = self.log
         for instance, (time, now) in enumerate(zip(log.times, log.applied_at, strict=True)):
-            if time > self.clocks.latest_ms(now):
-                ahead = time - self.clocks.latest_ms(now)
+            unlogged_ms = max(0, self.clocks.offset_ms + log.least_offsets[instance])
+            if (ahead := time - self.clocks.latest_ms(now) + unlogged_ms) > 0:
                 return f"the log time at instance {instance} is {ahead} ms ahead of what the clocks allow"
         return None
 

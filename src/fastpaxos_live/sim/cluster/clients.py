@@ -9,6 +9,7 @@ from random import Random
 from ...codec.ops import is_read, op_code
 from ...host.runtime import sleep
 from ...reference.commands.dispatch import encode
+from ...reference.replica.clock import CLOCK_BOUND_MS
 from ...spec.cluster import PHASE_READY
 from ..cell.link import Error
 from ..checks.invariants import Violation
@@ -98,6 +99,16 @@ class Counter(Client):
         count.seen, count.version = max(count.seen, value), max(count.version, version or 0)
 
 
+def _has_wrong_clocks(cell: Cell) -> bool:
+    plan = cell.plan
+    return any(kind.startswith("wall") for kind in plan.faults) or max(map(abs, plan.wall_offset_ms)) > CLOCK_BOUND_MS
+
+
+def _without_time(reply: object) -> object:
+    """Reduce deadlines to whether there is one."""
+    return [*map(_without_time, reply)] if isinstance(reply, list) else min(reply, 0) if type(reply) is int else reply
+
+
 class Collector(Client):
     """The only writer of some keys of one type. They don't change between its writes, wherever they go."""
 
@@ -151,6 +162,9 @@ class Collector(Client):
         forms += [(b"HPEXPIRETIME", b"FIELDS", b"%d" % MEMBERS, *_MEMBERS)] * (self._letter == "h")
         forms += [(b"XPENDING", b"group")] * (self._letter == "x")
         found = await self.router.read(*((name, key, *rest) for key in self._keys for name, *rest in forms))
+        if any(_has_wrong_clocks(cell) for cell in self.cells.all):  # deadlines then move with the clock offset
+            found = [_without_time(reply) if name.endswith(b"EXPIRETIME") else reply
+                     for (name, *_), reply in zip(forms * len(self._keys), found, strict=True)]
         if self._known is not None and found != self._known:
             before, after = next(pair for pair in zip(self._known, found, strict=True) if pair[0] != pair[1])
             raise Violation(f"a key of {self._keys} changed without a write: {before!r:.200} became {after!r:.200}")

@@ -9,7 +9,7 @@ from dataclasses import replace
 from random import Random
 
 from ...spec.eviction import POLICIES
-from ...spec.levels import LEVEL_MAX
+from ...spec.levels import LEVEL_CLOCK_OFFSET, LEVEL_MAX
 from ...spec.limits import SNAPSHOT_CHUNK_BYTES
 from ..cell.plan import (
     BATCHES,
@@ -686,6 +686,14 @@ def clocks_plan(random: Random) -> Plan:
     return replace(plan, drift_ppm=right, wall_offset_ms=_draw_wrong(random, right), faults=faults)
 
 
+def uncopied_clocks_plan(random: Random) -> Plan:
+    """Draw a plan in which two clocks of five are far ahead, at a level where each election goes by the wall clocks."""
+    return replace(
+        failover_plan(random), replicas=5, clients=2, readers=0, think_us=50_000, lossy=True, repeat=0.5,
+        drift_ppm=(0,) * 5, wall_offset_ms=(0, 0, 0, WRONG_MS[0], WRONG_MS[0]), program_level=LEVEL_CLOCK_OFFSET - 1,
+        faults={"double_failover": 200_000})
+
+
 def large_cell_plan(random: Random) -> Plan:
     """Draw a plan for cells of seven and nine, with a slow minority and frames that arrive twice."""
     replicas = random.choice((7, 9))
@@ -919,8 +927,8 @@ def cluster_plan(random: Random) -> Plan:
 
 
 def troubled_moves_plan(random: Random) -> Plan:
-    """Draw a plan like `moves` in which the replicas crash."""
-    return replace(moves_plan(random), faults={"crash": 500_000})
+    """Draw a plan like `moves` in which the replicas crash, and their clocks step."""
+    return replace(moves_plan(random), faults={"crash": 500_000, "walls_set": 1_000_000})
 
 
 def moves_plan(random: Random) -> Plan:
@@ -955,5 +963,5 @@ PLANS.update((draw.__name__.removesuffix("_plan"), draw) for draw in (
     members_plan, changes_plan, sub_leases_plan, masked_plan, lost_snapshot_plan, outdated_plan, scripts_plan,
     pushes_plan, feed_plan, collections_plan, queues_plan, slips_plan, late_nack_plan,
     long_steps_plan, troubled_long_steps_plan, script_reads_plan, eviction_plan, cluster_plan, moves_plan,
-    stepping_plan, troubled_moves_plan,
+    stepping_plan, troubled_moves_plan, uncopied_clocks_plan,
 ))  # fmt: skip

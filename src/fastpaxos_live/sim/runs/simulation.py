@@ -518,6 +518,7 @@ class Simulation:
             ahead_ms=min(ahead[0], agreed + CLOCK_BOUND_MS) - min(self._offsets),
             behind_ms=behind_ms + max(0, held_up_ms - CLOCK_BOUND_MS),
             drift_ppm=self.drift_ppm_max,
+            offset_ms=-min(self._offsets),
             late_us=max(plan.write_timeout_us, *plan.timeouts_us, 2_000_000 if plan.changes else 0) * 11 // 10
             + 3 * plan.lease_us_max,
         )
