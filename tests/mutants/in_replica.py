@@ -63,12 +63,12 @@ MUTANTS = (
     Mutant(
         "believe the higher clock of two", "reference/replica/clock",
         "agreed = sorted(walls, reverse=True)[quorum - 1]", "agreed = sorted(walls)[len(walls) // 2]",
-        "clocks",
+        "uncopied_clocks",
     ),
     Mutant(
         "begin at the master's clock, whatever the others say", "reference/replica/clock",
         "wall if wall <= agreed else min(wall, agreed + CLOCK_BOUND_MS)", "wall",
-        "clocks",
+        "uncopied_clocks",
     ),
     Mutant(
         "file a batch under the instance before its own", "reference/replica/batch",

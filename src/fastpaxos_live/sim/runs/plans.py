@@ -687,11 +687,13 @@ def clocks_plan(random: Random) -> Plan:
 
 
 def uncopied_clocks_plan(random: Random) -> Plan:
-    """Draw a plan in which two clocks of five are far ahead, at a level where each election goes by the wall clocks."""
+    """Draw a plan in which a minority of the clocks is far ahead, at a level where each election goes by them."""
+    plan, wrong = failover_plan(random), random.choice((1, 2))
+    replicas = 2 * wrong + 1
     return replace(
-        failover_plan(random), replicas=5, clients=2, readers=0, think_us=50_000, lossy=True, repeat=0.5,
-        drift_ppm=(0,) * 5, wall_offset_ms=(0, 0, 0, WRONG_MS[0], WRONG_MS[0]), program_level=LEVEL_CLOCK_OFFSET - 1,
-        faults={"double_failover": 200_000})
+        plan, replicas=replicas, clients=2, readers=0, think_us=50_000, lossy=True, repeat=0.5,
+        drift_ppm=(0,) * replicas, wall_offset_ms=(0,) * (wrong + 1) + (WRONG_MS[0],) * wrong,
+        program_level=LEVEL_CLOCK_OFFSET - 1, faults={"double_failover": 200_000})
 
 
 def large_cell_plan(random: Random) -> Plan:
