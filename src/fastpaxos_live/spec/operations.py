@@ -155,8 +155,9 @@ SEARCHES_EACH = BY_WORDS | _ON_DEADLINES | {
     hashes.OP_MEMBERS_DELETE, sets.OP_SADD, sets.OP_SMISMEMBER, sorted_sets.OP_ZREM, streams.OP_XDEL, streams.OP_XACK,
     streams.OP_XDELEX, streams.OP_XACKDEL, hashes.OP_HTTL}
 PUTS_MEMBER = {_OF_TYPES[name] for name in ("OP_HSET", "OP_SADD", "OP_ZADD")}  # worth a prefetch
-# A member is in two trees, or has numbers to convert.
-IN_TWO_ORDERS = _ON_SCORES | _ON_DEADLINES | {streams.OP_XACK, streams.OP_XACKDEL, streams.OP_XNACK}
+# The keys of pending entries share their prefix, so each comparison of a search goes down to a leaf.
+ON_PENDING = {streams.OP_XACK, streams.OP_XACKDEL, streams.OP_XNACK}
+IN_TWO_ORDERS = _ON_SCORES | _ON_DEADLINES | ON_PENDING  # a member is in two trees, or has numbers to convert
 DROPS_DEADLINES = {hashes.OP_MEMBERS_DELETE, hashes.OP_HSET}  # of fields, each of which is in two more places
 STORES_FIRST = COPIES & storing_first()  # the others of COPIES and MOVES give their last key the members
 # After these a collection may have more members.
@@ -305,7 +306,7 @@ COST_PART = 100  # for each part
 COST_READ_KEY = 200  # for each key that a part reads, in a store that fits no cache
 COST_WRITTEN_KEY = 400  # for each key that a part writes
 COST_SWAPPED_KEY = 300  # after SWAPDB, for each key in each database that has keys
-# A word costs as much as a key. SEARCHES_EACH doubles that, and so does IN_TWO_ORDERS.
+# A word costs as much as a key. SEARCHES_EACH doubles that, and so do IN_TWO_ORDERS and ON_PENDING.
 COST_TIMED_FACTOR = 4  # for the words of DROPS_DEADLINES, in a database where some field has a deadline
 COST_READ_KIB = 140  # for each KiB of a value that is read or changed in place
 COST_COPIED_KIB = 2000  # for each KiB that is returned or copied

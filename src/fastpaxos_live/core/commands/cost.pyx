@@ -112,7 +112,7 @@ cdef uint64_t cost_of_keys(Databases *all, const char *part, const Costing *cost
     # Return the cost of the look-ups, without making any.
     cdef uint8_t opcode = db_op_code(part)
     cdef uint64_t each = COST_READ_KEY if READS[opcode] else COST_WRITTEN_KEY
-    cdef uint64_t words = db_part_words(part) << SEARCHES_EACH[opcode] << IN_TWO_ORDERS[opcode]
+    cdef uint64_t words = db_part_words(part) << SEARCHES_EACH[opcode] << IN_TWO_ORDERS[opcode] << ON_PENDING[opcode]
     cdef uint32_t i
     if DROPS_DEADLINES[opcode] and db_of(all, part).next_field:
         words *= COST_TIMED_FACTOR

@@ -103,8 +103,8 @@ class _Costing:
         each = spec.COST_READ_KEY if is_read(op_code(part, 0)) else spec.COST_WRITTEN_KEY
         if self._growth.swaps:
             each += spec.COST_SWAPPED_KEY * sum(map(self._all.has_keys, range(DATABASES_MAX)))
-        doublings = sum(op_code(part, 0) in opcodes for opcodes in (spec.SEARCHES_EACH, spec.IN_TWO_ORDERS))
-        words = op_words(part) << doublings
+        doubling = spec.SEARCHES_EACH, spec.IN_TWO_ORDERS, spec.ON_PENDING
+        words = op_words(part) << sum(op_code(part, 0) in opcodes for opcodes in doubling)
         if op_code(part, 0) in spec.DROPS_DEADLINES and self._all.of(op_database(part, 0))._next_field:
             words *= spec.COST_TIMED_FACTOR
         return each * (part_keys(part) + words)
