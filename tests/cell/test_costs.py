@@ -51,3 +51,20 @@ def test_the_master_stays(tmp_path: Path) -> None:
             connection.send(request(b"DEL", *keys[:300_000]))
             assert connection.reply() == b":300000"
             assert connection.ask(b"FPL.EPOCH") == epoch
+
+
+@pytest.mark.long
+@pytest.mark.timed
+def test_a_backlog_is_acknowledged_at_once(tmp_path):
+    ids = [b"1-%d" % number for number in range(1, 120_001)]
+    with Cell(tmp_path, 3) as cell:
+        client = cell.client(master := cell.wait_ready())
+        with client.pipeline(transaction=False) as pipeline:
+            for id in ids:
+                pipeline.xadd("s", {"f": "v"}, id)
+            pipeline.xgroup_create("s", "g", 0).execute()
+        while client.xreadgroup("g", "c", {"s": ">"}, 10_000):
+            pass
+        epoch = cell.info(master)["epoch"]
+        assert client.xack("s", "g", *sorted(ids, key=lambda id: id[::-1])) == len(ids)
+        assert cell.info(master)["epoch"] == epoch
