@@ -28,7 +28,8 @@ cdef uint64_t timers_wakeup(Log *log) noexcept nogil:
         at = u64_min(s.coordinator.deadline, s.coordinator.resend)
     elif s.reign.state != REIGN_IDLE:
         at = s.reign.beat
-        if boost_at < at and log_may_propose(log) and members_are_stable(log) and not is_stalled and boost_convenient(s):
+        if (boost_at < at and log_may_propose(log) and members_are_stable(log) and not is_stalled
+                and boost_convenient(s)):
             at = boost_at
     elif s.election.state == ELECTION_ASKING:
         at = s.election.deadline
