@@ -92,9 +92,9 @@ cdef inline int64_t db_to_log(const DbCall *call, int64_t wall_ms) noexcept nogi
     return time_shifted(wall_ms, -call.all.shared.offset_ms)
 
 
-cdef inline int64_t db_to_wall(const DbCall *call, int64_t log_ms) noexcept nogil:
+cdef inline int64_t db_to_wall(const DbCall *call, int64_t time_ms) noexcept nogil:
     # Return a log time as clients see it.
-    return time_shifted(log_ms, call.all.shared.offset_ms)
+    return time_shifted(time_ms, call.all.shared.offset_ms)
 
 
 cdef inline int64_t db_wall_ms(const DbCall *call) noexcept nogil:
