@@ -118,7 +118,7 @@ def sentinel_master(context: Context, client: Client, args: Args) -> object:
     def make(master: ReplicaConfig | None) -> object:
         # node-redis believes the first Sentinel that answers, and asks the next one only after an error.
         if master is None and client.lib_name.startswith("node-redis"):
-            return CommandError("CLUSTERDOWN This replica knows no master")
+            return Encoded(b"-CLUSTERDOWN This replica knows no master\r\n")
         return _described(context, master)
 
     return _once_elected(context, client, make)
