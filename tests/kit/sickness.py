@@ -99,4 +99,4 @@ def lose_packets(cell, share):
                     copy.setsockopt(socket.SOL_SOCKET, SO_ATTACH_FILTER, pointer)
     os.close(process)
     if not found:
-        pytest.skip("this system does not allow pidfd_getfd")
+        pytest.skip("this system does not allow pidfd_getfd")  # it needs ptrace, which containers may forbid
