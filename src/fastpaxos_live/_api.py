@@ -875,6 +875,9 @@ class _ReplicaCluster(Protocol):
     def _publish(self, channel: bytes, message: bytes) -> None:
         """As master, publish a message of another cell."""
 
+    def skip_messages(self) -> None:
+        """As master, let all replicas close their subscribers, since messages of another cell were lost."""
+
 
 class ReplicaDriver(LogInterface, ReplicaTools, _ReplicaCluster, Protocol):
     """A replica, which a driver feeds and drains.

@@ -581,6 +581,10 @@ cdef class Replica(LogInterface):
     def _publish(self, bytes channel not None, bytes message not None):
         cluster_publish(&self.state, channel, message)
 
+    def skip_messages(self):
+        if replica_serving(&self.state):
+            pushes_skip(&self.state)
+
     def newest(self) -> int:
         return log_newest(&self.state.log) or self.state.opened
 

@@ -67,7 +67,7 @@ MUTANTS = (
         "== spec.PHASE_LOADING"),
     mutant(
         "the target's stamp is not raised", STEPS, "shared.stamp = max(shared.stamp, step.least_stamp + 1)", "pass"),
-    mutant("any hint replaces the last one", STATE, " and theirs.revision > ours.revision else", " else"),
+    mutant("any hint replaces the last one", STATE, " else later(ours, theirs)", " else theirs"),
     mutant(
         "the target removes expired keys by its own clock", "reference/store/cluster",
         "min(time_ms, self.record.horizon_ms) if self.record.phase == PHASE_LOADING else time_ms", "time_ms"),

@@ -76,9 +76,15 @@ LEVEL_XNACK = 3
 """XPENDING shows an entry that XNACK has released with the idle time -1"""
 LEVEL_POLYGONS = 3
 """GEOSEARCH takes BYPOLYGON"""
+LEVEL_CELL_STATUS = 4
+"""the map of a cluster has each cell's last repair, and its members that are down"""
 LEVEL_ECHOES = 4
 """a follower sends its own replies through a stream, and with them its changes of the database"""
 LEVEL_PRIMARY_ORDER = 4
 """a batch of another epoch, or the no-op for a gap, ends the epoch"""
 LEVEL_CLOCK_OFFSET = 4
 """the log time ignores the steps of wall clocks, and the state has an offset between the two"""
+LEVEL_ORIGINS = 4
+"""`meta.json` says from which backup its generation was restored, or when it was recovered"""
+LEVEL_ARRIVALS = 4
+"""an expiry is reported by the cell that had the slot at the deadline"""

@@ -41,4 +41,9 @@ class Move:
         resume()
         step()
 
-    ignore(Open, End, Abandon, Given, Refused, Give, Swept, Repair)
+    def give_way(c: "idle | loading | ready | sweeping", m: Overruled):  # it keeps its keys, and ends its hand-over
+        when(not suspended())
+        suspend()
+        step()
+
+    ignore(Open, End, Abandon, Given, Refused, Give, Swept, Repair, Overruled)

@@ -26,6 +26,7 @@ NOTICE_LOST = 4  # stands for notices that the driver does not get. Its detail i
 LOST_IN_QUEUE = 0  # the driver took them too late
 LOST_ON_THE_WAY = 1  # messages did not get here from the master, or not in time
 LOST_BEHIND = 2  # this replica is stranded
+LOST_BETWEEN_CELLS = 3  # messages did not get here from another cell of the cluster
 
 NOBODY_ID = 0x7FFFFFFF  # in place of a connection
 NOTICES_MAX = 2048  # in one drain: a few milliseconds of Python

@@ -208,6 +208,20 @@ cdef int64_t pushes_publish(void *self, const char *op) noexcept nogil:
     return pushes_count(replica, op)
 
 
+cdef void pushes_skip(ReplicaState *replica) noexcept nogil:
+    # Leave out a serial number, so that each peer finds a gap, and close the subscribers here.
+    cdef Pushes *pushes = &replica.pushes
+    cdef uint64_t epoch = replica.dbs.shared.epoch
+    pushes_send(replica)
+    if epoch != pushes.outbox_epoch:
+        pushes.outbox_epoch, pushes.serial = epoch, 0
+    if epoch >= pushes.newest_epoch:
+        pushes.newest_epoch, pushes.newest_serial = epoch, 0
+    pushes.serial += 1
+    pushes_remind(replica)
+    pushes_lose(pushes, LOST_BETWEEN_CELLS)
+
+
 cdef void pushes_note_messages(ReplicaState *replica, const char *ops, size_t size) noexcept nogil:
     cdef size_t at = 0
     while at < size:

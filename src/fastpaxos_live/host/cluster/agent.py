@@ -5,16 +5,20 @@ from collections.abc import Callable
 from msgspec.structs import replace
 
 from ...spec import cluster as spec
+from ...spec.levels import LEVEL_CELL_STATUS
 from ...spec.operations import LEVELS, OP_CLUSTER
 from ..context import Context
+from ..pushes.hub import Hub
 from . import calls
 from .calls import NOT_MASTER, Refusal, Send, View
 from .polls import Outbox, Polls
 from .reign import Applied, Reign, Step, step_to
 from .slots import ALL_SLOTS, UNKNOWN, are_runs, assigned, owned
 from .source import Source
-from .state import Cell, Map, Member, State, repaired
-from .target import Target
+from .state import Cell, Map, Member, State, renewed, repaired
+from .target import STAMPS, Target
+
+_CALLER_POLLS = 10  # a caller counts for the time of so many polls: it may wait that long at replicas that hang
 
 
 class _Master:
@@ -24,6 +28,21 @@ class _Master:
         self.reign, self.outbox, self.polls = reign, Outbox(reign), Polls(reign)
         self.source, self.target = Source(reign, lease_s), Target(reign)
         self._has_begun = False
+        self._listens_until = reign.context.now() + reign.limits.cluster_poll_s + reign.limits.cluster_call_s
+        self._callers: dict[int, tuple[float, Cell]] = {}  # by id, each with the time of its last call
+
+    def note_caller(self, caller: Cell) -> None:
+        if caller.members and len(self.callers()) <= 2 * spec.CELLS_MAX:
+            self._callers[caller.id] = self.reign.context.now(), caller
+
+    def callers(self) -> tuple[Cell, ...]:
+        state = self.reign.applied.state()
+        oldest = self.reign.context.now() - _CALLER_POLLS * self.reign.limits.cluster_poll_s
+        self._callers = {id: call for id, call in self._callers.items() if call[0] > oldest}
+        return tuple(cell for _, cell in self._callers.values()) if state and state.is_suspended else ()
+
+    def awaits_callers(self) -> bool:
+        return self.reign.context.now() < self._listens_until
 
     def begin(self) -> None:
         if not self._has_begun:
@@ -38,7 +57,7 @@ class _Master:
 
 
 class Agent:
-    """Its driver calls `on_notice` and `on_message` for the core's notices, and `answer` for FPL.CLUSTER CALL."""
+    """Its driver calls `listen_to` once, and `answer` for FPL.CLUSTER CALL."""
 
     def __init__(self, context: Context, send: Send, lease_s: float) -> None:
         self._context, self._replica, self._send, self._lease_s = context, context.replica, send, lease_s
@@ -46,13 +65,22 @@ class Agent:
         self.on_change: Callable[[], None] = lambda: None  # the map may have changed
         self._master: _Master | None = None
 
+    def listen_to(self, hub: Hub) -> None:
+        """Take the core's notices about the cluster."""
+        hub._on_cluster, hub._on_relay, hub.on_overflow = self.on_notice, self.on_message, self._on_overflow
+
     def describe(self) -> Cell:
         """Return this cell, with its master first, or else its last one."""
         status, meta = self._replica.status(), self._context.data_dir.meta
         first = status["master"] or status["last_master"] or meta.replica_id
         seats = sorted(self._context.roster.seats.values(), key=lambda seat: (seat.id != first, seat.id))
         members = tuple(Member(seat.id, seat.name, seat.client, seat.peer, seat.admin) for seat in seats)
-        return Cell(meta.cell_id, meta.cell, status["epoch"], members)
+        state = self.applied.state()
+        return Cell(meta.cell_id, meta.cell, status["epoch"], members, state.map.repair if state else 0)
+
+    def callers(self) -> tuple[Cell, ...]:
+        """Return the cells that poll this replica, if it is the master of a suspended cell."""
+        return self._master.callers() if self._master else ()
 
     def silent(self) -> dict[int, str]:
         """Return by id why other cells don't answer this replica, if it is the master."""
@@ -84,6 +112,10 @@ class Agent:
         if self._master is not None:
             self._master.outbox.add(channel, message)
 
+    def _on_overflow(self) -> None:
+        if self._master is not None:
+            self._master.outbox.skip()
+
     async def answer(self, data: bytes, is_cell: bool) -> bytes:
         """Return the reply to a request; `is_cell`: it comes with the cluster's key, not a user. Raises Refusal."""
         request = calls.request_of(data)
@@ -105,12 +137,15 @@ class Agent:
         return View(
             self.describe(), state and state.map, core.phase, core.is_suspended, core.stamp, core.epoch,
             replica.levels().current, replica.status()["keys"], memory["store"], memory["limit"],
-            master.target.progress, self.silent(), self._context._lacks_space())
+            master.target.progress, self.silent(), self._context._lacks_space(), master.callers(),
+            master.awaits_callers())
 
     async def _answer_tool(self, master: _Master, request: calls.Request) -> None:
         reign = master.reign
-        for cell in request.cells if isinstance(request, calls.Look) else ():
-            master.polls.meet(cell)
+        if isinstance(request, calls.Look) and request.cells:
+            if reign.is_short_of_space():
+                raise Refusal(calls.DISK_FULL)
+            await master.polls.introduce(tuple(cell for cell in request.cells if cell.members))
         if isinstance(request, calls.Look) and not request.fences:
             if not self._replica.status()["lease_us_left"]:  # no step confirms this view, and it may have a successor
                 raise Refusal(calls.NO_LEASE)
@@ -129,6 +164,9 @@ class Agent:
             step = self._first_step(state, request)
         elif isinstance(request, calls.Repair):
             step = self._repair(state, request)
+        elif isinstance(request, calls.Look) and request.revision and state:
+            _check_counters(request)
+            step = step_to(renewed(state, request.revision), least_stamp=request.least_stamp, epoch=request.epoch)
         else:
             step = _leave(state) if isinstance(request, calls.Leave) else Step()
         await reign.make(step)
@@ -151,11 +189,14 @@ class Agent:
         own = self._context.data_dir.meta.cell_id
         if state is None or not request.stamp or not are_runs(request.slots):
             raise Refusal("ERR this cell is in no cluster, or the request is invalid")
+        _check_counters(request)
         if state.map.own != own:  # it was restored from the backup of another cell
             ranges = assigned(state.map.ranges, owned(state.map.ranges, state.map.own), own, 0)
             state = state._replace(map=replace(state.map, own=own, ranges=ranges))
         if (after := repaired(state, request.slots, request.revision, request.cells)) is None:
             raise Refusal("TRYAGAIN this cell is not suspended, or is still deleting keys of other cells")
+        if self._replica.levels().current >= LEVEL_CELL_STATUS:
+            after = after._replace(map=replace(after.map, repair=request.revision))
         return step_to(after, stamp=request.stamp, least_stamp=request.least_stamp, epoch=request.epoch)
 
 
@@ -163,6 +204,7 @@ async def _answer_cell(master: _Master, request: calls.Request) -> object:
     match request:
         case calls.Poll():
             if request.caller is not None:
+                master.note_caller(request.caller)
                 master.polls.meet(request.caller)
             master.outbox.forget()
             return await master.outbox.answer(request)
@@ -175,6 +217,11 @@ async def _answer_cell(master: _Master, request: calls.Request) -> object:
         case calls.Cancel():
             master.source.end(request.move)
     return None
+
+
+def _check_counters(request: calls.Look | calls.Repair) -> None:
+    if not all(0 <= counter < STAMPS for counter in (request.revision, request.least_stamp, request.epoch)):
+        raise Refusal("ERR the versions of keys can't rise that far: check the clock of the tool's machine")
 
 
 def _leave(state: State | None) -> Step:

@@ -125,6 +125,9 @@ class Look(Request, frozen=True):
 
     fences: bool = False
     cells: tuple[Cell, ...] = ()  # that it may have lost sight of, as they describe themselves now
+    revision: int = 0  # with `fences`, this and the next two are those of a Repair of other cells
+    least_stamp: int = 0
+    epoch: int = 0
 
 
 class Create(Request, frozen=True):
@@ -186,6 +189,12 @@ class View(Struct, frozen=True):
     progress: Progress | None
     silent: dict[int, str]  # by id: why another cell does not answer its polls
     is_disk_full: bool = False  # the master's, or most of the others: its steps wait, or soon will
+    callers: tuple[Cell, ...] = ()  # that poll this suspended cell: its map may be older than they are
+    awaits_callers: bool = False  # its master is so new that some may have yet to find it
+
+    @property
+    def is_in_service(self) -> bool:
+        return self.map is not None and not self.is_suspended
 
 
 OF_CELLS = Poll | Begin | Next | Cancel | Give

@@ -3,15 +3,21 @@
 from collections import deque
 from itertools import islice
 
+from msgspec.structs import replace
 from xxhash import xxh3_64_intdigest
 
+from ...spec.cluster import CELLS_MAX
+from ...spec.levels import LEVEL_CELL_STATUS
 from ..runtime import Event, Task, sleep
 from .calls import News, Poll, Polled, Refusal, encode
 from .reign import Reign, step_to
-from .slots import Ranges, covers_all
-from .state import Cell, Map, learned
+from .slots import Ranges, covers_all, owned
+from .state import Cell, Map, State, is_outranked, is_replaced, learned, overruled
 
 _MESSAGE_BYTES = 128  # counted for each, besides its channel and text
+# A reply takes a few turns of the loop, so it must carry what clients can publish in those.
+_REPLY_MESSAGES = 16384
+_REPLY_BYTES = 8 << 20
 
 
 class Outbox:
@@ -31,6 +37,12 @@ class Outbox:
         self._bytes += _MESSAGE_BYTES + len(channel) + len(message)
         self._serial += 1
         self.forget()
+        self.wake()
+
+    def skip(self) -> None:
+        """Leave a gap in the serial numbers, since messages may have been lost before they got here."""
+        self._messages.clear()
+        self._bytes, self._serial = 0, self._serial + 1
         self.wake()
 
     def forget(self) -> None:
@@ -53,12 +65,12 @@ class Outbox:
         while self._refresh() == poll.version and serial >= self._serial and context.now() < until:
             await self._arrived.wait(until - context.now())
         left = min(self._serial - serial, len(self._messages))
-        messages, room = [], self._limits.move_part_bytes
+        messages, room = [], _REPLY_BYTES
         for _, channel, message in reversed([*islice(reversed(self._messages), max(left, 0))]):
-            if room <= 0:
+            room -= len(channel) + len(message)
+            if messages and (room < 0 or len(messages) == _REPLY_MESSAGES):
                 break
             messages.append((channel, message))
-            room -= _MESSAGE_BYTES + len(channel) + len(message)
         news = None if self._version == poll.version else self._news
         return Polled(self._version, news, reign.epoch, self._serial - max(left, 0) + len(messages), messages)
 
@@ -68,10 +80,17 @@ class Outbox:
         if self._reign.is_over() or state is None or state.is_suspended:
             raise Refusal("TRYAGAIN it waits for `cluster repair`" if state and state.is_suspended else
                           "TRYAGAIN its mastership or its part in the cluster has ended")
-        if (known := (state.map, self._reign.describe())) != self._known:
+        if (known := (state.map, self._describe())) != self._known:
             self._known, self._news = known, News(known[1], state.map.cells, state.map.ranges)
             self._version = xxh3_64_intdigest(encode(self._news)) | 1
         return self._version
+
+    def _describe(self) -> Cell:
+        status = self._reign.replica.status()
+        down = sorted(  # a learner acknowledges nothing
+            id for id, seat in self._reign.context.roster.seats.items()
+            if id != status["master"] and id not in (status["heard"] if seat.is_voter else status["linked"]))
+        return replace(self._reign.describe(), down=tuple(down))
 
 
 class Polls:
@@ -81,51 +100,141 @@ class Polls:
         self._reign, self._limits = reign, reign.limits
         self.silent: dict[int, str] = {}  # by cell: why it does not answer
         self._tasks: dict[int, Task] = {}
+        self._visits: dict[int, Task] = {}  # by cell that the map lacks, until it has answered once
         self._positions: dict[int, tuple[int, int]] = {}  # by cell: epoch and serial of its messages
         self._met: dict[int, Cell] = {}  # by cell: as it has last announced itself
         self._heard: dict[int, tuple[Cell, tuple[Cell, ...], Ranges | None]] = {}  # by cell, until it is logged
+        self._news: dict[int, News] = {}  # by cell: its last ones. Slots that arrive later may be among its claims
+        self._checked: Map | None = None  # which has no rival in those
 
     async def run(self) -> None:
         reign = self._reign
         while True:
             state = await reign.settled()
-            self._follow({cell.id for cell in state.map.cells} if state and not state.is_suspended else set())
-            if state is None or state.is_suspended or reign.is_ending_stream or not self._heard:
-                await reign.change()
-                continue
-            heard, self._heard, after = self._heard, {}, state
-            for cell, others, ranges in heard.values():
-                after = learned(after, ranges, (*(one for one in others if self._is_news(after.map, one)), cell))
-            if after != state:
+            self._follow(state)
+            is_due = state and not state.is_suspended and not reign.is_ending_stream
+            if state and is_due and (after := self._give_way(state) or self._learn(state)) != state:
                 await reign.make(step_to(after))
+            else:
+                await reign.change()
+
+    def _has_status(self) -> bool:
+        # Whether each master of this cell will keep `Cell.repair` and `Cell.down` up to date.
+        return self._reign.replica.levels().current >= LEVEL_CELL_STATUS
+
+    def _give_way(self, state: State) -> State | None:
+        map, checked, self._checked = state.map, self._checked, state.map
+        for id, news in self._news.items():
+            if (map is not checked or id in self._heard) and (rival := self._rival(map, news)):
+                self._reign.context.log.error(
+                    "a repair has given slots of this cell to another one: it serves no keys until `cluster repair`",
+                    cell=rival.name, address=rival.members[0].client)
+                return overruled(state, rival)
+        return None
+
+    def _rival(self, map: Map, news: News) -> Cell | None:
+        for cell in news.cells if self._has_status() else ():
+            if cell.id == map.own and cell.repair > map.repair and cell.members:
+                return cell
+        return news.cell if is_outranked(map, news.cell.id, news.ranges) else None
+
+    def _learn(self, state: State) -> State:
+        heard, self._heard = self._heard, {}
+        for cell, others, ranges in heard.values():
+            if is_replaced(state.map, cell):
+                continue
+            cells = (*(one for one in others if self._is_news(state.map, one)), cell)
+            state = learned(state, ranges, tuple(map(self._as_logged, cells)))
+            for other in others:
+                if state.map.cell(other.id) is None and other.id != state.map.own and other.id not in self._news:
+                    self._visit(other)
+        return state
+
+    def _as_logged(self, cell: Cell) -> Cell:
+        return cell if self._has_status() else replace(cell, down=())
 
     def _is_news(self, map: Map, hearsay: Cell) -> bool:
-        # A cell's own word counts for more: after it was wiped, its epochs are lower than before.
-        known = map.cell(hearsay.id)
-        return known is None or hearsay.id in self.silent and hearsay.epoch > known.epoch
+        # Epochs compare only between two repairs: a cell that was wiped begins with low ones.
+        if (known := map.cell(hearsay.id)) is None or hearsay.repair > known.repair:
+            return True
+        return hearsay.id in self.silent and hearsay.repair == known.repair and hearsay.epoch > known.epoch
 
-    def _follow(self, ids: set[int]) -> None:
+    def _follow(self, state: State | None) -> None:
+        ids = {cell.id for cell in state.map.cells} if state and not state.is_suspended else set()
         for id in sorted(self._tasks.keys() - ids):
             self._tasks.pop(id).cancel()
-            self.silent.pop(id, None)
-            self._positions.pop(id, None)
-            self._met.pop(id, None)
+            for table in self.silent, self._positions, self._met, self._news:
+                table.pop(id, None)
         for id in sorted(ids - self._tasks.keys()):
             self._tasks[id] = self._reign.spawn(self._poll, id)
+        if state is None or state.is_suspended:
+            while self._visits:
+                self._visits.popitem()[1].cancel()
+            self._heard.clear()
+            self._news.clear()
 
+    # --- cells at other addresses
     def meet(self, caller: Cell) -> None:
         """Take the word of a master that has begun to poll this cell. Its predecessor may hang, with our poll."""
         state = self._reign.applied.state()
-        known = state and state.map.cell(caller.id)
-        is_new = caller not in (known, self._met.get(caller.id))  # on a full disk it is never logged
-        if known and is_new and caller.members and caller.epoch >= known.epoch and caller.id in self._tasks:
+        if state is None or state.is_suspended or not caller.members or caller.id == state.map.own:
+            return
+        if (known := state.map.cell(caller.id)) is None:
+            return self._visit(caller)
+        is_new = caller not in (replace(known, down=()), self._met.get(caller.id))  # on a full disk it is never logged
+        if is_new and caller.repair == known.repair and caller.epoch >= known.epoch and caller.id in self._tasks:
             self._met[caller.id] = caller
             self._heard.setdefault(caller.id, (caller, (), None))
-            self._reign.note_master(caller)
-            self._tasks[caller.id].cancel()
-            self._tasks[caller.id] = self._reign.spawn(self._poll, caller.id)
-            self._reign.wake()
+            self._turn_to(caller)
 
+    async def introduce(self, cells: tuple[Cell, ...]) -> None:
+        """Take a tool's word for where these cells are, unless one serves at its known place. Raises Refusal."""
+        reign, map = self._reign, (await self._reign.state()).map
+        for cell in cells:
+            if (known := map.cell(cell.id)) is None:
+                self.meet(cell)
+            elif not known.is_like(cell) and cell.id not in self.silent:
+                if (news := await self._ask_once(known)) and not news.cell.is_like(cell):
+                    raise Refusal(
+                        f"ERR cell {known.name} still serves at {news.cell.members[0].client}, so the one at "
+                        f"{cell.members[0].client} is a copy")
+        state = await reign.state()
+        cells = tuple(cell for cell in cells if state.map.cell(cell.id))
+        if (after := learned(state, None, cells)) != state:
+            await reign.make(step_to(after))
+        for cell in cells:
+            self._heard.pop(cell.id, None)
+            self._turn_to(cell)
+
+    def _turn_to(self, cell: Cell) -> None:
+        self._reign.note_master(cell)
+        if cell.id in self._tasks:
+            self._tasks[cell.id].cancel()
+            self._tasks[cell.id] = self._reign.spawn(self._poll, cell.id)
+        self._reign.wake()
+
+    def _visit(self, cell: Cell) -> None:
+        # A cell that the map lacks has no slots, unless the map comes from a backup: then it may be a rival.
+        async def visit() -> None:
+            while (news := await self._ask_once(cell)) is None:
+                await sleep(self._limits.cluster_poll_s)
+            del self._visits[cell.id]
+            if owned(news.ranges, cell.id):
+                self._hear(news)
+
+        if cell.id in self._visits or len(self._visits) == CELLS_MAX:
+            self._visits.pop(cell.id if cell.id in self._visits else next(iter(self._visits))).cancel()
+        self._visits[cell.id] = self._reign.spawn(visit)
+
+    async def _ask_once(self, cell: Cell) -> News | None:
+        try:
+            _, polled = await self._reign.ask(Poll(cell.id, 0, 0, 0), Polled, self._limits.cluster_call_s, cell)
+            self._check(polled.news)
+        except Refusal:
+            return None
+        return polled.news
+
+    # --- polls
     async def _poll(self, id: int) -> None:
         reign, limits, version, own = self._reign, self._limits, 0, None
         while True:
@@ -133,6 +242,7 @@ class Polls:
             poll = Poll(id, version, *self._positions.get(id, (0, 0)), None if own == told else own)
             try:
                 _, polled = await reign.ask(poll, Polled, limits.cluster_poll_s + limits.cluster_call_s)
+                self._check(polled.news or self._news.get(id))
             except Refusal as refusal:
                 self._note(id, refusal.reason)
                 version = 0
@@ -140,13 +250,30 @@ class Polls:
                 continue
             self._note(id, "")
             version, self._positions[id] = polled.version, (polled.epoch, polled.serial)
-            if (news := polled.news) is not None and covers_all(news.ranges) and news.cell.members:
-                self._heard[id] = news.cell, news.cells, news.ranges
-                reign.wake()
-            for channel, message in polled.messages:
-                reign.replica._publish(channel, message)
-            if polled.messages:
-                reign.context.touch()
+            if polled.news is not None:
+                self._hear(polled.news)
+            self._relay(poll, polled)
+
+    def _check(self, news: News | None) -> None:
+        if news is None or not news.cell.members:
+            raise Refusal("ERR its reply is not understood")
+        if (state := self._reign.applied.state()) and is_replaced(state.map, news.cell):
+            self._reign.forget_master(news.cell.id)
+            raise Refusal(f"TRYAGAIN {news.cell.members[0].client} has its data from before its last repair")
+
+    def _hear(self, news: News) -> None:
+        if covers_all(news.ranges):
+            self._news[news.cell.id], self._heard[news.cell.id] = news, (news.cell, news.cells, news.ranges)
+            self._reign.wake()
+
+    def _relay(self, poll: Poll, polled: Polled) -> None:
+        had = poll.serial if poll.epoch == polled.epoch else 0
+        if has_gap := poll.epoch > 0 and polled.serial - len(polled.messages) > had:
+            self._reign.replica.skip_messages()
+        for channel, message in polled.messages:
+            self._reign.replica._publish(channel, message)
+        if has_gap or polled.messages:
+            self._reign.context.touch()
 
     def _note(self, id: int, trouble: str) -> None:
         state = self._reign.applied.state()

@@ -156,10 +156,13 @@ class Reign:
         state = self.applied.state()
         return await ask(self._send, address, state.map.key if state else "", request, kind, timeout_s)
 
-    async def ask(self, request: Request, kind: type[T], timeout_s: float) -> tuple[str, T]:
-        """Return the address and the reply of that cell's master, after at most one try at each replica."""
+    async def ask(self, request: Request, kind: type[T], timeout_s: float, cell: Cell | None = None) -> tuple[str, T]:
+        """Return the address and the reply of that cell's master, after at most one try at each replica.
+
+        `cell` describes one that the map may lack.
+        """
         state = self.applied.state()
-        cell = state and state.map.cell(request.cell)
+        cell = (state.map.cell(request.cell) if state else None) or cell
         addresses = [member.client for member in cell.members] if cell else []
         addresses[:0] = [self._masters[request.cell]] if request.cell in self._masters else []
         refusal, tried = Refusal("TRYAGAIN no replica of that cell is known"), set[str]()
@@ -180,3 +183,6 @@ class Reign:
 
     def note_master(self, cell: Cell) -> None:
         self._masters[cell.id] = cell.members[0].client
+
+    def forget_master(self, id: int) -> None:
+        self._masters.pop(id, None)

@@ -74,6 +74,20 @@ def owners(ranges: Ranges, slots: Slots = ALL_SLOTS) -> set[int]:
     return {one.owner for one in ranges if any(first <= one.last and one.first <= last for first, last in slots)}
 
 
+def shared(ours: Slots, theirs: Slots) -> Slots:
+    """Return the slots that are in both sets."""
+    return runs({*each(ours)} & {*each(theirs)})
+
+
+def last_revision(ranges: Ranges) -> int:
+    return max(one.revision for one in ranges)
+
+
+def later(ours: Range, theirs: Range) -> Range:
+    """Return the one that counts. Only two histories, as after a restore, can give two owners the same revision."""
+    return theirs if (theirs.revision, theirs.owner) > (ours.revision, ours.owner) else ours
+
+
 def combined(ours: Ranges, theirs: Ranges, choose: Callable[[Range, Range], Range]) -> Ranges:
     """Return for each slot the owner and the revision of the chosen one of its two ranges."""
     found: list[Range] = []

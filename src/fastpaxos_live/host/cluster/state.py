@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from ...generated import move as machine
 from ...spec import cluster as spec
-from .slots import NOBODY, Range, Ranges, Slots, assigned, combined, owned, owners
+from .slots import NOBODY, UNKNOWN, Range, Ranges, Slots, assigned, combined, last_revision, later, owners
 
 PHASES = {
     spec.PHASE_IDLE: "idle", spec.PHASE_LOADING: "loading", spec.PHASE_READY: "ready", spec.PHASE_SWEEPING: "sweeping"}
@@ -30,13 +30,24 @@ class Member(Struct, frozen=True):
     admin: str = ""
 
 
-class Cell(Struct, frozen=True):
+class Cell(Struct, frozen=True, omit_defaults=True):
     """A cell, as one of its masters has described it."""
 
     id: int
     name: str = ""
     epoch: int = 0
     members: tuple[Member, ...] = ()  # that master comes first
+    repair: int = 0  # see `Map.repair`. Of two cells with one id, the one with the later repair counts
+    down: tuple[int, ...] = ()  # the ids of the members that its master does not hear
+
+    @property
+    def addresses(self) -> set[str]:
+        """The client addresses of its members."""
+        return {member.client for member in self.members}
+
+    def is_like(self, other: "Cell") -> bool:
+        """Return whether two descriptions of one id, and of about one moment, are of the same cell."""
+        return self.repair == other.repair and not self.addresses.isdisjoint(other.addresses)
 
 
 class Move(Struct, frozen=True):
@@ -57,7 +68,7 @@ class Gift(Struct, frozen=True):
     revision: int
 
 
-class Map(Struct, frozen=True):
+class Map(Struct, frozen=True, omit_defaults=True):
     """The cluster as one cell knows it. Only what it says about that cell's own slots is certain."""
 
     cluster: str  # its id
@@ -67,6 +78,8 @@ class Map(Struct, frozen=True):
     cells: tuple[Cell, ...] = ()  # the others that own slots, by id
     gifts: tuple[Gift, ...] = ()
     move: Move | None = None
+    repair: int = 0  # the revision of this cell's last repair; 0: it has had none from LEVEL_CELL_STATUS on
+    rival: Cell | None = None  # to which this cell has given way, until its next repair
 
     def cell(self, id: int) -> Cell | None:
         return next((cell for cell in self.cells if cell.id == id), None)
@@ -110,7 +123,7 @@ def _after(
     if effects & (machine.DO_GAIN | machine.DO_LOSE):
         owner = map.own if effects & machine.DO_GAIN else target
         map = replace(map, ranges=assigned(map.ranges, slots, owner, revision))
-    is_suspended = state.is_suspended and not effects & machine.DO_RESUME
+    is_suspended = bool(effects & machine.DO_SUSPEND) or state.is_suspended and not effects & machine.DO_RESUME
     return State(map, asked.move, is_suspended) if effects & machine.DO_STEP else None
 
 
@@ -153,14 +166,16 @@ def answered(state: State, move: int, revision: int) -> State | None:
     if state.map.move is None or state.map.move.id != move:
         return None
     event = machine.move_given if revision else machine.move_refused
+    revision = max(revision, 1 + last_revision(state.map.ranges))  # so each gain raises the epoch that clients see
     return _with(_after(state, event, state.map.move.slots, revision))
 
 
 def given(state: State, move: int, slots: Slots, target: Cell) -> State | None:
     map = state.map
-    revision = 1 + max(one.revision for one in map.ranges)
+    revision = 1 + last_revision(map.ranges)
     gifts = (*(gift for gift in map.gifts if gift.target != target.id), Gift(target.id, move, revision))
-    after = _after(state, machine.move_give, slots, revision, target.id) if target.id != map.own else None
+    is_other = target.id != map.own and not is_replaced(map, target)
+    after = _after(state, machine.move_give, slots, revision, target.id) if is_other else None
     return _with(after, cells=_cells_with(map, target), gifts=gifts)
 
 
@@ -169,10 +184,42 @@ def swept(state: State) -> State | None:
 
 
 def repaired(state: State, slots: Slots, revision: int, cells: tuple[Cell, ...]) -> State | None:
-    """Give a suspended cell exactly these slots. The other cells tell it who has the rest."""
+    """Give a suspended cell exactly these slots, and only these other cells. They tell it who has the rest."""
+    map = replace(state.map, cells=())  # a copy must not call the cluster that it came from
+    others = {cell.id for cell in cells} - {map.own}
+    hints = combined(map.ranges, UNKNOWN, lambda hint, unknown: hint if hint.owner in others else unknown)
+    ranges = assigned(hints, slots, map.own, revision)
+    return _with(_after(state, machine.move_repair), ranges=ranges, cells=_cells_with(map, *cells), rival=None)
+
+
+def renewed(state: State, revision: int) -> State:
+    """Raise the slots of a cell in service to the revision of a repair, above all hints of an abandoned history."""
     map = state.map
-    ranges = assigned(assigned(map.ranges, owned(map.ranges, map.own), NOBODY, 0), slots, map.own, revision)
-    return _with(_after(state, machine.move_repair), ranges=ranges, cells=_cells_with(map, *cells))
+
+    def choose(ours: Range, _: Range) -> Range:
+        return replace(ours, revision=max(ours.revision, revision)) if ours.owner == map.own else ours
+
+    ranges = map.ranges if state.is_suspended else combined(map.ranges, map.ranges, choose)
+    return state._replace(map=replace(map, ranges=ranges))
+
+
+def is_replaced(map: Map, cell: Cell) -> bool:
+    """Return whether a map knows of a later repair of that cell than the cell itself."""
+    return (known := map.cell(cell.id)) is not None and known.repair > cell.repair
+
+
+def is_outranked(map: Map, rival: int, ranges: Ranges) -> bool:
+    """Return whether another cell's own map has a later claim to a slot of this one. No move can cause that."""
+
+    def choose(ours: Range, theirs: Range) -> Range:
+        return later(ours, theirs) if (ours.owner, theirs.owner) == (map.own, rival) else Range(0, 0)
+
+    return rival != map.own and rival in owners(combined(map.ranges, ranges, choose))
+
+
+def overruled(state: State, rival: Cell) -> State | None:
+    """Suspend a cell whose slots or id a repair has given to that one."""
+    return _with(_after(state, machine.move_overruled), rival=rival)
 
 
 def learned(state: State, ranges: Ranges | None, cells: tuple[Cell, ...]) -> State:
@@ -180,7 +227,7 @@ def learned(state: State, ranges: Ranges | None, cells: tuple[Cell, ...]) -> Sta
     map = state.map
 
     def choose(ours: Range, theirs: Range) -> Range:
-        return theirs if map.own not in (ours.owner, theirs.owner) and theirs.revision > ours.revision else ours
+        return ours if map.own in (ours.owner, theirs.owner) else later(ours, theirs)
 
     merged = map.ranges if ranges in (None, map.ranges) else combined(map.ranges, ranges or (), choose)
     return state._replace(map=_pruned(replace(map, ranges=merged, cells=_cells_with(map, *cells)), state.phase))

@@ -15,7 +15,7 @@ from .slots import Slots, are_runs, count, owners
 from .state import Move, abandoned, answered, ended, opened, swept
 
 RUNS_MAX = 1024  # of slots in one move: its requests must be short
-_STAMPS = 1 << 52  # an entry has that many versions
+STAMPS = 1 << 52  # an entry has that many versions
 _LOADS = spec.STEP_KEYS, spec.STEP_WRITES
 _INVALID = "ERR the source has sent an invalid part"
 
@@ -93,7 +93,8 @@ class Target:
             shift_ms = part.offset_ms - self._replica.cell_clock().offset_ms
             part = _shifted(part, shift_ms)
             await self._check(part, asked_ms)
-            state = await reign.state()
+            if (state := await reign.state()).is_suspended:
+                raise Refusal("ERR the target waits for `cluster repair`")
             steps = [  # no version of a key may go back
                 Step(kind, value, database, keys, level=part.level, least_stamp=part.stamp, epoch=part.epoch)
                 for kind, database, keys, value in part.steps]
@@ -116,7 +117,7 @@ class Target:
             raise Refusal(
                 f"ERR the source has level {part.level}, and the target {level}: run `upgrade finish` for each cell")
         has_bad_step = any(kind not in _LOADS or not 0 <= at < DATABASES_MAX for kind, at, *_ in part.steps)
-        if has_bad_step or not 0 <= part.stamp < _STAMPS or not 0 <= part.epoch < _STAMPS:
+        if has_bad_step or not 0 <= part.stamp < STAMPS or not 0 <= part.epoch < STAMPS:
             raise Refusal(_INVALID)
         if self._replica._cluster_state().is_following:
             raise Refusal(FOLLOWING)

@@ -25,6 +25,7 @@ _LOSSES = {
     spec.LOST_IN_QUEUE: "messages and events come faster than they can be delivered",
     spec.LOST_ON_THE_WAY: "messages from the master did not arrive",
     spec.LOST_BEHIND: "this replica has not kept up with a master for wait_master_ms",
+    spec.LOST_BETWEEN_CELLS: "messages from another cell of the cluster did not arrive",
 }
 _TABLE_BYTE_WORK = 64  # for reading a table of users
 _END_WORK = 4096  # for ending a connection's pushes, and again for each of its subscriptions
@@ -60,6 +61,7 @@ class Hub:
         self.on_users: Callable[[], None] = lambda: None  # their table has changed: rights, or logged settings
         self._on_cluster: Callable[[], None] = lambda: None  # for NOTICE_CLUSTER
         self._on_relay: Callable[[bytes, bytes], None] = lambda channel, message: None
+        self.on_overflow: Callable[[], None] = lambda: None  # messages for other cells may be among the lost notices
         self._events_in: Callable[[bytes], str | None] = lambda table: None  # the keyspace events that a table sets
         self._revision = 0  # of the last table that was taken
         self._notices: deque[Notice] = deque()  # taken from the core, and left for the next step
@@ -200,6 +202,8 @@ class Hub:
             self.tracking.on_change(conn, EVENT_LOST, key)
             self._close_subscribers(detail)
             self._follow_users(self._replica.users())  # their notice may be among the lost ones
+            if detail == spec.LOST_IN_QUEUE:
+                self.on_overflow()
             self._on_cluster()
         elif kind == spec.NOTICE_CLUSTER:
             self._on_cluster()

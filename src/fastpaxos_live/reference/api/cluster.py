@@ -89,3 +89,7 @@ class ReplicaCluster(ReplicaState):
     def _publish(self, channel: bytes, message: bytes) -> None:
         if self.log.serving():
             self.pushes.publish(channel, message, PUBLISH_RELAYED)
+
+    def skip_messages(self) -> None:
+        if self.log.serving():
+            self.pushes.skip()

@@ -158,6 +158,17 @@ class Pushes:
             self._add(Notice(spec.NOTICE_RELAY, spec.NOBODY_ID, 0, 0, channel, message))
         return self.count(channel, flags)
 
+    def skip(self) -> None:
+        """Leave out a serial number, so that each peer finds a gap, and close the subscribers here."""
+        self.send()
+        if (epoch := self.dbs.shared.epoch) != self.outbox_epoch:
+            self.outbox_epoch, self.serial = epoch, 0
+        if epoch >= self.newest[0]:
+            self.newest = epoch, 0
+        self.serial += 1
+        self._remind()
+        self._lose(spec.LOST_BETWEEN_CELLS)
+
     def _note_messages(self, messages: bytes) -> None:
         for at in op_places(messages, 0):
             _, flags, _, [(channel, message)] = op_decode(messages, at)

@@ -10,7 +10,7 @@ from typing import NamedTuple
 from ..._api import Status
 from ...codec.slots import SLOTS_OF_CLUSTER as SLOTS_OF_CLUSTER
 from ...codec.slots import key_slot
-from ...host.cluster.slots import ALL_SLOTS, Slots, count, owned, owners, slots_text
+from ...host.cluster.slots import ALL_SLOTS, Slots, count, last_revision, owned, owners, slots_text
 from ...host.cluster.state import Cell, State
 from ...host.pushes.audience import SHARD
 from ...spec.cluster import OWNER_SELF
@@ -36,7 +36,7 @@ class _Node(NamedTuple):
     client: Address
     peer_port: int
     is_master: bool
-    has_failed: bool = False  # known only within this cell
+    has_failed: bool = False
     is_me: bool = False
 
 
@@ -89,10 +89,11 @@ class Cluster:
             _Node(self.node_id(one), one.client, one.peer.port, one is master, self.failed(status, one), one is self.me)
             for one in self._ordered(status)]
         own = owned(map.ranges, map.own) if map else () if self.cell.cluster else ALL_SLOTS
+        moves = last_revision(map.ranges) if map else 0  # by a new epoch, a client's scan knows that slots have come
         others = (
-            _Shard(owned(map.ranges, cell.id), [*_nodes_of(cell)], cell.epoch, 0)
+            _Shard(owned(map.ranges, cell.id), [*_nodes_of(cell)], cell.epoch + moves, 0)
             for cell in (map.cells if map else ()) if map and cell.members)
-        return [_Shard(own, nodes, status["epoch"], status["instance_applied"]), *others]
+        return [_Shard(own, nodes, status["epoch"] + moves, status["instance_applied"]), *others]
 
     def slots(self, status: Status) -> list[object]:
         """Return the reply to CLUSTER SLOTS."""
@@ -146,7 +147,7 @@ class Cluster:
             "cluster_known_nodes": sum(len(shard.nodes) for shard in shards),
             "cluster_size": sum(bool(shard.slots) for shard in shards),
             "cluster_current_epoch": max(shard.epoch for shard in shards),
-            "cluster_my_epoch": status["epoch"],
+            "cluster_my_epoch": shards[0].epoch,
             "cluster_stats_messages_sent": 0,  # there is no cluster bus
             "cluster_stats_messages_received": 0,
             "total_cluster_links_buffer_limit_exceeded": 0,
@@ -157,7 +158,9 @@ class Cluster:
 def _nodes_of(cell: Cell) -> Iterator[_Node]:
     for member in cell.members:
         peer_port = parse_address(member.peer).port if member.peer else 0
-        yield _Node(_node_id(cell.id, member.id), parse_address(member.client), peer_port, member is cell.members[0])
+        yield _Node(
+            _node_id(cell.id, member.id), parse_address(member.client), peer_port, is_master=member is cell.members[0],
+            has_failed=member.id in cell.down)
 
 
 def _seen(context: Context, client: Client) -> Cluster:
@@ -181,8 +184,11 @@ def _check_slot(context: Context, channels: Args) -> None:
 
 
 def _follow_map(context: Context) -> None:
-    """End the subscriptions of shard channels whose slots have left."""
-    if context.hub.channels.receivers[SHARD] and (table := context.replica._cluster_map()):
+    """End the subscriptions of shard channels whose slots have left. A suspended cell serves no slot."""
+    if context.replica._cluster_state().is_suspended:
+        context.hub.channels._keep_shards(lambda name: False)
+        context.hub.tracking.invalidate_all()
+    elif context.hub.channels.receivers[SHARD] and (table := context.replica._cluster_map()):
         context.hub.channels._keep_shards(lambda name: table[key_slot(name)] == OWNER_SELF)
 
 

@@ -24,5 +24,6 @@ def fpl_cluster_call(context: Context, client: Client, args: Args) -> object:
             reply = context.failed(client)
         context.answer(client, reply)
 
+    context.tools.end(client)  # a poll waits for a second, which is no latency
     context.host.spawn(carry_out)  # it goes on without its client: a step may be under way
     return LATER

@@ -232,7 +232,7 @@ class Context:
         lines = Lines(certificates, self.cell.tls_optional)
         agent = self._agent = Agent(host.context, lines, self.cell.lease.replica_ms / 1000)
         agent.on_change = on_map
-        self.hub._on_cluster, self.hub._on_relay = agent.on_notice, agent.on_message
+        agent.listen_to(self.hub)
 
     def _address_of(self, id: int) -> str:
         return str((self.cell.by_id(id) or self.me).client)

@@ -21,7 +21,7 @@ from ..._api import Checks, Levels, Memory, Status, Waiting
 from ..._api import Counts as CoreCounts
 from ...codec.times import shifted
 from ...host.cluster.slots import Range, Slots, count, owned, slots_text
-from ...host.cluster.state import PHASES, State
+from ...host.cluster.state import PHASES, Cell, State
 from ...host.pushes.hub import NO_PUSHES, PushCounts
 from ...host.saving import Saving
 from ...host.tolerance import Assessment
@@ -117,6 +117,7 @@ class View:
     _cluster: State | None = None
     _silent_cells: Mapping[int, str] | None = None  # by id: why another cell does not answer
     _is_moving: bool = False  # as target or as source
+    callers: tuple[Cell, ...] = ()  # the cells that poll this suspended one
 
     @cached_property
     def _slots(self) -> defaultdict[int, Slots]:
@@ -167,6 +168,7 @@ def view_of(context: Context) -> View:
         _policy=context.settings.values["maxmemory-policy"], _is_copying=bool(replica.get(b"position", USERS_AT)),
         _cluster=context._cluster(), _silent_cells=context._agent.silent() if context._agent else None,
         _is_moving=bool(context._agent and context._agent.is_moving()),
+        callers=context._agent.callers() if context._agent else (),
     )  # fmt: skip
 
 
@@ -377,6 +379,18 @@ def _other_cells(view: View) -> Fields:
             f"silent={int(cell.id in (view._silent_cells or ()))}")
         for number, cell in enumerate(view._cluster.map.cells if view._cluster else (), 1)
     }
+
+
+def _cell_record(cell: Cell) -> str:
+    return f"id={cell.id:#018x},name={cell.name},clients={' '.join(member.client for member in cell.members)}"
+
+
+def _callers(view: View) -> Fields:
+    return {f"cluster_caller{number}": _cell_record(cell) for number, cell in enumerate(view.callers, 1)}
+
+
+def _rival(view: View) -> str | None:
+    return _cell_record(view._cluster.map.rival) if view._cluster and view._cluster.map.rival else None
 
 
 def _move(view: View) -> str | None:
@@ -671,8 +685,10 @@ cluster_section = Section(
     Field("cluster_sending", lambda v: v._cluster and int(v._is_moving and v._cluster.phase == PHASE_IDLE),
           "1 at the master of a cell while another one copies keys from it.", metric="fastpaxos_cluster_sending"),
     Field("cluster_suspended", lambda v: v._cluster and int(v._cluster.is_suspended),
-          "1 from a restore or recovery until `cluster repair`: it serves no keys.",
+          "1 from a restore, a recovery or a rival claim until `cluster repair`: it serves no keys.",
           metric="fastpaxos_cluster_suspended"),
+    Field("cluster_rival", _rival, "The cell to whose later claim this one has given way: `id`, `name` and `clients`."),
+    Field("cluster_callerN", _callers, "At the master of a suspended cell: the same for each cell that calls it."),
 )  # fmt: skip
 keyspace_section = Section(
     "Keyspace",

@@ -174,6 +174,6 @@ class Tools:
         command, args, at_ns = begun
         took_us = (time.monotonic_ns() - at_ns) // 1000
         self.timings[command].add(took_us, 1, self.is_tracking)
-        if took_us >= self._wanted_us:
+        if took_us >= self._wanted_us and "skip_slowlog" not in FLAGS[command]:
             args = redacted(command, args)
             self._on_slow(client, command, took_us, shortened(args, [*map(len, args)], len(args)))

@@ -79,7 +79,7 @@ class Cells:
         """Give a new process its agent, as the server does."""
         agent = self.agents[node] = Agent(node.host.context, partial(self.send, node), node.lease_us / 1e6)
         agent.on_change = partial(self._observe, node)
-        node.pushes.hub._on_cluster, node.pushes.hub._on_relay = agent.on_notice, agent.on_message
+        agent.listen_to(node.pushes.hub)
 
     def _observe(self, node: Node) -> None:
         id = node.world.cell_id
