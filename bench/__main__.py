@@ -19,7 +19,7 @@ from redis import RedisError
 from rich.console import Console
 
 from fastpaxos_live import _busy
-from fastpaxos_live.server.config import ConfigError
+from fastpaxos_live.config.cell import ConfigError
 from fastpaxos_live.spec.cluster import CELLS_MAX
 from fastpaxos_live.testing import HOST, Cell
 

@@ -17,7 +17,7 @@ from random import Random
 from typing import Any, NamedTuple
 
 from fastpaxos_live import _core
-from fastpaxos_live.server.config import parse_config, replica_config
+from fastpaxos_live.config.cell import parse_config, replica_config
 from fastpaxos_live.server.memory import give_back
 
 IDS = (1, 2, 3)

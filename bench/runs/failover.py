@@ -11,7 +11,7 @@ import msgspec
 import numpy as np
 from rich.console import Console
 
-from fastpaxos_live.server.config import Lease
+from fastpaxos_live.config.cell import Lease
 from fastpaxos_live.testing import Cell, Closed, Connection, wait_until
 
 from ..load import generator

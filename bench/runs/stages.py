@@ -4,8 +4,8 @@ from typing import Any
 
 from rich.console import Console
 
-from fastpaxos_live.cli import profile
-from fastpaxos_live.cli.errors import CommandFailed
+from fastpaxos_live.ops.errors import CommandFailed
+from fastpaxos_live.ops.profile.measure import loaded_cell, measure
 from fastpaxos_live.server.edge.stages import DOES
 
 from ..load.measuring import Steps
@@ -21,8 +21,8 @@ def run(seconds: float, console: Console) -> dict[str, Any]:
     with results.workspace() as (directory, facts), Steps(1, console) as step:
         step(f"SET {SHAPE}")
         try:
-            with profile._loaded_cell(SHAPE.clients, SHAPE.depth, "set", directory) as addresses:
-                master = profile.measure(addresses, seconds, None)["replicas"][0]
+            with loaded_cell(SHAPE.clients, SHAPE.depth, "set", directory) as addresses:
+                master = measure(addresses, seconds, None)["replicas"][0]
         except CommandFailed as error:
             raise LoadError(str(error)) from None
     rows = [{key: row[key] for key in ("stage", "share", "ns_per_operation")} for row in master["stages"]]

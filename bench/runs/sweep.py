@@ -22,7 +22,7 @@ import redis
 from rich.console import Console
 
 from fastpaxos_live import _busy
-from fastpaxos_live.server.config import Limits, convert, parse_fsync
+from fastpaxos_live.config.cell import Limits, convert, parse_fsync
 from fastpaxos_live.testing import Cell
 
 from ..load import generator

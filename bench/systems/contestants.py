@@ -6,7 +6,7 @@ from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
-from fastpaxos_live.server.config import Limits
+from fastpaxos_live.config.cell import Limits
 from fastpaxos_live.testing import HOST, Cell, connect, free_ports, wait_until
 
 from ..load.generator import Load

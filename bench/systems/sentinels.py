@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
-from fastpaxos_live.server.config import Lease
+from fastpaxos_live.config.cell import Lease
 from fastpaxos_live.testing import HOST, connect, free_ports, wait_until
 
 from .contestants import REPLICAS, process

@@ -20,7 +20,7 @@ TAPPED = 0xFFFFFFFE  # in place of a connection's id, in a `Call` without argume
 
 
 class Config(TypedDict, total=False):
-    """Settings of one replica; `replica_config` in `server/config.py` makes them from those of the cell."""
+    """Settings of one replica; `replica_config` in `config/cell.py` makes them from those of the cell."""
 
     cell_id: int  # u64, seeds every checksum
     hash_seed: int  # u64, seeds the hash of the table, equal on all replicas; absent: the cell id

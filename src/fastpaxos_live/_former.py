@@ -11,19 +11,21 @@ from typing import Any, NamedTuple, cast
 
 import structlog
 
-from .cli import status as status_command
-from .cli.query import Info, Member
-from .cli.sources import files, server
-from .cli.sources.tally import Tally
 from .codec.glob import Glob
 from .codec.ops import op_decode
 from .codec.rdb import seal
+from .config.cell import CellConfig
 from .disk.datadir import DataDir
 from .disk.files import Directory
 from .disk.snapshots import Entry
 from .host import rebuild, removals, throttle, transfers
 from .host.context import Context
 from .host.limits import HostLimits
+from .ops.health import report as reports
+from .ops.migrate.read import files, server
+from .ops.migrate.read.tally import Tally
+from .ops.remote.cell import RemoteCell
+from .ops.remote.query import Info, Member
 from .reference.commands import bits, databases, dispatch, dump, keys, sessions, strings
 from .reference.commands import multiop as multiops
 from .reference.commands import scan as scans
@@ -34,7 +36,6 @@ from .server.commands import arguments, info, introspection
 from .server.commands import cluster as clusters
 from .server.commands.access import WRONG_PASSWORD
 from .server.commands.reply import OK, CommandError
-from .server.config import CellConfig
 from .server.files import truncate_unused
 from .spec import commands, errors
 from .spec.limits import VALUE_BYTES_MAX
@@ -61,7 +62,7 @@ def names(value: object) -> list[str]:
 def report(cell: str, members: Sequence[Member], infos: Sequence[Info | None]) -> dict[str, Any]:
     """Return the report of `status`, also from INFO as redis-py parses it."""
     joined = [one and one | ({"heard": ",".join(names(one["heard"]))} if "heard" in one else {}) for one in infos]
-    return status_command.report(cell, members, joined)
+    return reports.report(cell, members, joined)
 
 
 # --- the host, with the limits of production
@@ -278,3 +279,11 @@ def function_flush(context: object, client: object, args: list[bytes]) -> object
 def function_list(context: object, client: object, args: list[bytes]) -> object:
     _check_function(b"LIST", args)
     return []
+
+
+def repeated(target: RemoteCell, attempt: Callable[[], Any]) -> Any:
+    return target.at_master(attempt)
+
+
+def repeat(self: RemoteCell, attempt: Callable[[], Any], wait_s: float = 20.0) -> Any:
+    return self.at_master(attempt, wait_s)

@@ -8,8 +8,8 @@ from tests.compat.redis_server.served import STEPS_MAX, cell_of
 from tests.compat.redis_server.witness import Reader
 from tests.kit.cells import Cell
 
+from fastpaxos_live.config.logins import configured_login
 from fastpaxos_live.server.access.changes import UserChanges
-from fastpaxos_live.server.access.gate import configured_login
 from fastpaxos_live.server.commands.dispatch import Commands
 from fastpaxos_live.spec.levels import LEVEL_MAX
 from fastpaxos_live.testing import request

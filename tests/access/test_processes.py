@@ -14,7 +14,7 @@ from tests.kit.programs import command
 
 from fastpaxos_live.cli.application import run
 from fastpaxos_live.client import AsyncClient, Client
-from fastpaxos_live.login import Login
+from fastpaxos_live.client.login import Login
 from fastpaxos_live.server.admin.rights import PUBLIC
 from fastpaxos_live.testing import HOST, LONG_LEASE, WAIT_S, Cell, wait_until
 from fastpaxos_live.text import Address

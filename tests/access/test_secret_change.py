@@ -10,14 +10,14 @@ from tests.cell.test_tools import Capture, asked
 from tests.kit.counting import counting
 from tests.server.test_handshake import NONCES, talk
 
-from fastpaxos_live.cli.local import config_text
-from fastpaxos_live.cli.secret import Step, after_step
 from fastpaxos_live.client import Client
+from fastpaxos_live.config.cell import ConfigError, FsyncPolicy, cell_terms, parse_config, replica_config
+from fastpaxos_live.config.environment import load_settings
+from fastpaxos_live.config.secret import cell_secret, read_secret
+from fastpaxos_live.ops.local.cell import config_text
+from fastpaxos_live.ops.setup.secret import Step, after_step
 from fastpaxos_live.peers.handshake import Greeter, Refused, handshake_key
 from fastpaxos_live.peers.secret import Secret
-from fastpaxos_live.server.access.secret import cell_secret, read_secret
-from fastpaxos_live.server.config import ConfigError, FsyncPolicy, cell_terms, parse_config, replica_config
-from fastpaxos_live.server.environment import load_settings
 from fastpaxos_live.server.joining import hello_of
 from fastpaxos_live.testing import HOST, LONG_LEASE, Cell, wait_until
 from fastpaxos_live.text import Address

@@ -4,10 +4,10 @@ from pathlib import Path
 
 import pytest
 
-from fastpaxos_live.login import Login
-from fastpaxos_live.server.access.password import with_password
-from fastpaxos_live.server.config import CellConfig, ConfigError
-from fastpaxos_live.server.environment import load_settings, misspelled_variables
+from fastpaxos_live.client.login import Login
+from fastpaxos_live.config.cell import CellConfig, ConfigError
+from fastpaxos_live.config.environment import load_settings, misspelled_variables
+from fastpaxos_live.config.password import with_password
 
 SECRET = {"FASTPAXOS_SECRET": "5a" * 32}
 REPLICA = '[[replica]]\nname = "a"\nclient = "{0}:1"\npeer = "{0}:2"\nadmin = "{0}:3"\ndata = "a"\n'

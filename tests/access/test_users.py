@@ -7,8 +7,8 @@ from tests.access.guarded import OK, Guarded
 from tests.kit.hand import config
 
 from fastpaxos_live._select import load_core
+from fastpaxos_live.config.logins import configured_login
 from fastpaxos_live.server.access.changes import WAITING_MAX, request_of
-from fastpaxos_live.server.access.gate import configured_login
 from fastpaxos_live.server.access.users import Book
 from fastpaxos_live.spec import rights
 from fastpaxos_live.spec.formats import SNAPSHOT_MORE

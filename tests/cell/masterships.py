@@ -29,7 +29,7 @@ import uvloop
 from bench.load.noise import beside, witness
 from bench.systems.relay import Link, LinkedCell
 
-from fastpaxos_live.server.config import Lease
+from fastpaxos_live.config.cell import Lease
 from fastpaxos_live.spec.formats import HEADER_BYTES, HEARTBEAT
 from fastpaxos_live.testing import HOST, Connection, request, wait_until
 

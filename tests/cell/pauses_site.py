@@ -20,8 +20,8 @@ import tomli_w
 from tests.cell.pauses_history import Garbled, History, Reply, parse
 from tests.cell.pauses_machines import Machine, Machines
 
-from fastpaxos_live.cli.authority import for_replica, new_authority
 from fastpaxos_live.host.exits import AGAIN, STAY_DOWN
+from fastpaxos_live.ops.setup.authority import for_replica, new_authority
 from fastpaxos_live.testing import JOINED_OFFSETS, PROGRAM, Closed, free_ports, request
 
 T = TypeVar("T")

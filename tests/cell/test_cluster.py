@@ -14,9 +14,9 @@ from redis.crc import key_slot
 from tests.kit.clusters import cells, client, cluster, key_in, slots_of, tool
 
 from fastpaxos_live.cli.application import run
-from fastpaxos_live.cli.clusters.cells import Remote
-from fastpaxos_live.cli.errors import CommandFailed
 from fastpaxos_live.host.cluster import calls
+from fastpaxos_live.ops.cluster.cells import Remote
+from fastpaxos_live.ops.errors import CommandFailed
 from fastpaxos_live.spec.cluster import PHASE_IDLE
 from fastpaxos_live.spec.rights import CELL_USER
 from fastpaxos_live.testing import HOST, WAIT_S, Cell, Connection, free_ports, wait_until

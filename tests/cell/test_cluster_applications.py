@@ -23,7 +23,7 @@ from tests.compat.queues.test_queues import installed
 from tests.kit import clusters
 from tests.kit.programs import command, require_tool
 
-from fastpaxos_live.cli.clusters.cells import Remote
+from fastpaxos_live.ops.cluster.cells import Remote
 from fastpaxos_live.spec.cluster import PHASE_LOADING, PHASE_READY
 from fastpaxos_live.testing import HOST, LONG_LEASE, WAIT_S, wait_until
 

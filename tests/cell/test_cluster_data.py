@@ -21,17 +21,21 @@ from tests.kit.clusters import cells, client, cluster, key_in, slots_of, tool, w
 from tests.kit.following import CAUGHT_UP, Follower, fill, writing
 from tests.kit.servers import server_of
 
-from fastpaxos_live.cli import backup, import_, pieces
+from fastpaxos_live.cli import import_
 from fastpaxos_live.cli.application import run
-from fastpaxos_live.cli.errors import CommandFailed
-from fastpaxos_live.cli.follow import copy, cutover
-from fastpaxos_live.cli.follow.cell import Destination
-from fastpaxos_live.cli.follow.routing import divided
-from fastpaxos_live.cli.follow.steps import COMMANDS_MAX, cut, encoded
-from fastpaxos_live.cli.query import parse_info
-from fastpaxos_live.cli.sources import server
 from fastpaxos_live.client import Client
 from fastpaxos_live.disk.snapshots import Entry
+from fastpaxos_live.ops.backup import fetch
+from fastpaxos_live.ops.errors import CommandFailed
+from fastpaxos_live.ops.migrate.follow import copy, cutover
+from fastpaxos_live.ops.migrate.follow.cell import Destination
+from fastpaxos_live.ops.migrate.follow.routing import divided
+from fastpaxos_live.ops.migrate.follow.steps import COMMANDS_MAX, cut, encoded
+from fastpaxos_live.ops.migrate.read import server
+from fastpaxos_live.ops.migrate.write import keys as key_writer
+from fastpaxos_live.ops.migrate.write import pieces
+from fastpaxos_live.ops.migrate.write.target import Target
+from fastpaxos_live.ops.remote.query import parse_info
 from fastpaxos_live.testing import HOST, LONG_LEASE, PROGRAM, Cell, connect, wait_until
 
 LOW, HIGH = range(8192), range(8192, 16384)
@@ -156,7 +160,7 @@ def test_a_full_disk_is_not_blamed_on_the_cell(pair, said, tmp_path, monkeypatch
     def fail(*_):
         raise OSError(errno.ENOSPC, "No space left on device")
 
-    monkeypatch.setattr(backup, "check_download", fail)
+    monkeypatch.setattr(fetch, "check_download", fail)
     assert said("backup", pair[0], tmp_path / "all", code=1) == (
         f"fastpaxos-live: {tmp_path / 'all'}: No space left on device\n")
     assert "TMPDIR" in said("export", pair[0], code=1) and not os.listdir(tmp_path)
@@ -177,7 +181,7 @@ def test_a_replica_that_lacks_the_map_does_not_pass_for_a_single_cell(pair, said
         return {name: value for name, value in parse_info(*args, **options).items() if name != "cluster_id"} | {
             "ready": 0}
 
-    monkeypatch.setattr("fastpaxos_live.cli.sources.server.parse_info", as_in_a_rebuild)
+    monkeypatch.setattr("fastpaxos_live.ops.migrate.read.server.parse_info", as_in_a_rebuild)
     assert "has not caught up" in said("compare", pair[0], pair[1], code=1)
 
 
@@ -207,7 +211,7 @@ def test_a_dump_has_all_cells(pair, capfdbinary, tmp_path):
 @pytest.mark.parametrize("gainer", [0, pytest.param(1, marks=pytest.mark.long)])
 def test_a_move_between_two_files_is_noticed(pair, said, tmp_path, monkeypatch, gainer):
     put(pair[0])
-    before_call(monkeypatch, backup, "take", 2, lambda: tool("move", pair[gainer], "4000-12000"))
+    before_call(monkeypatch, fetch, "take", 2, lambda: tool("move", pair[gainer], "4000-12000"))
     assert "copying their cells again" in said("backup", pair[0], tmp_path / "all")
     assert exported(said, tmp_path / "all") == KEYS
 
@@ -412,8 +416,8 @@ def test_an_import_goes_by_slot_through_moves(pair, source, said, monkeypatch):
     there("FUNCTION", "LOAD", LIBRARY.format("f", 7))
     there("ACL", "SETUSER", "app", "on", ">secret", "~*", "+get")
     slot = key_slot(b"a{list")
-    before_call(monkeypatch, import_, "write_once", 1, lambda: tool("move", pair[0], "8192-9000"))
-    before_call(monkeypatch, import_, "repeated", 4, lambda: tool("move", pair[slot in slots_of(pair[0])], slot))
+    before_call(monkeypatch, key_writer, "write_once", 1, lambda: tool("move", pair[0], "8192-9000"))
+    before_call(monkeypatch, Target, "at_master", 4, lambda: tool("move", pair[slot in slots_of(pair[0])], slot))
     assert "301 keys were written" in said("import", url, pair[1])
     assert "A has 301 keys, and B has 301" in said("compare", url, pair[0])
     assert all(ask(cell, "FCALL", "f", 0) == 7 and b"app" in ask(cell, "ACL", "USERS") for cell in pair)
@@ -490,7 +494,7 @@ def failing_at(monkeypatch, cell, is_due):
     apply = Destination.apply
 
     def failing(self, step, position):
-        if self.target._address.port in cell.ports.values() and is_due(step, position):
+        if self.target.addresses[0].port in cell.ports.values() and is_due(step, position):
             raise CommandFailed("the tool has failed")
         apply(self, step, position)
 

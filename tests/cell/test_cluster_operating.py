@@ -18,10 +18,10 @@ from tests.kit.programs import assert_one_line, command
 from tests.kit.programs import run as run_process
 
 from fastpaxos_live.cli.application import run
-from fastpaxos_live.cli.clusters.overview import _of_masters
-from fastpaxos_live.cli.clusters.survey import Reading
-from fastpaxos_live.cli.query import Member, fetch
-from fastpaxos_live.server.config import load_config
+from fastpaxos_live.config.cell import load_config
+from fastpaxos_live.ops.cluster.overview import _of_masters
+from fastpaxos_live.ops.cluster.survey import Reading
+from fastpaxos_live.ops.remote.query import Member, fetch
 from fastpaxos_live.testing import HOST, WAIT_S, Cell, listens, wait_until
 from fastpaxos_live.text import Address
 

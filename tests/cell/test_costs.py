@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 from tests.kit.costs import Alone, Case, cases
 
-from fastpaxos_live.server.config import Lease
+from fastpaxos_live.config.cell import Lease
 from fastpaxos_live.spec.limits import REQUEST_KEYS_MAX
 from fastpaxos_live.testing import Cell, Connection, request
 

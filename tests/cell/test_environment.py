@@ -18,12 +18,12 @@ import pytest
 import redis
 from tests.kit.names import Names
 
-from fastpaxos_live.cli import profile
 from fastpaxos_live.cli.application import run
-from fastpaxos_live.cli.errors import CommandFailed
 from fastpaxos_live.client import AsyncClient, Client
-from fastpaxos_live.server.config import data_bytes, load_config
-from fastpaxos_live.server.memory import SHARE
+from fastpaxos_live.config.cell import data_bytes, load_config
+from fastpaxos_live.config.memory import SHARE
+from fastpaxos_live.ops.errors import CommandFailed
+from fastpaxos_live.ops.profile import sampling
 from fastpaxos_live.testing import HOST, WAIT_S, Cell, Connection, connect, free_ports, request, wait_until
 from fastpaxos_live.text import Address
 
@@ -185,12 +185,12 @@ def test_profile_ignores_a_proxy(trio: Cell, monkeypatch: pytest.MonkeyPatch) ->
 
 def test_a_flame_graph_is_only_of_the_replica_itself(trio: Cell, monkeypatch: pytest.MonkeyPatch) -> None:
     admin = Address(HOST, trio.admin_ports[1])
-    monkeypatch.setattr(profile, "ACCEPT_S", WAIT_S)
-    profile.check_process(trio.pid(1), admin)
-    monkeypatch.setattr(profile, "ACCEPT_S", 0.1)
+    monkeypatch.setattr(sampling, "ACCEPT_S", WAIT_S)
+    sampling.check_process(trio.pid(1), admin)
+    monkeypatch.setattr(sampling, "ACCEPT_S", 0.1)
     for stranger in (trio.pid(2), os.getpid(), 1 << 23):  # what its id may be in another namespace
         with pytest.raises(CommandFailed, match=f"process {stranger} here is not the master"):
-            profile.check_process(stranger, admin)
+            sampling.check_process(stranger, admin)
 
 
 def test_py_spy_is_found_next_to_the_program(
@@ -201,7 +201,7 @@ def test_py_spy_is_found_next_to_the_program(
     spy.write_text(f'#!/bin/sh\necho "$@" > "$0.arguments"\necho "{stack}" > "${{2#--output=}}"\n')
     spy.chmod(0o755)
     monkeypatch.setenv("PATH", "")
-    monkeypatch.setattr(profile, "sysconfig", SimpleNamespace(get_path={"scripts": str(tmp_path)}.get))
+    monkeypatch.setattr(sampling, "sysconfig", SimpleNamespace(get_path={"scripts": str(tmp_path)}.get))
     assert run(["profile", address(trio, 1), "--flame", str(tmp_path / "flame.svg")]) == 0
     assert (tmp_path / "py-spy.arguments").read_text().endswith(f" --pid {trio.pid(trio.master())}\n")
 

@@ -12,8 +12,8 @@ import redis
 from bench.systems.disks import FOREVER_MS, LOGS, META, SNAPSHOTS, Call, Disks, Fault
 from tests.kit import CORES, PATIENT
 
-from fastpaxos_live.cli.snapshot import take
-from fastpaxos_live.server.config import parse_address
+from fastpaxos_live.config.cell import parse_address
+from fastpaxos_live.ops.backup.snapshot import take
 from fastpaxos_live.testing import HOST, Cell, wait_until
 
 VALUE_BYTES = 5000

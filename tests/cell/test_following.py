@@ -20,10 +20,10 @@ from tests.kit.payloads import filling
 from tests.kit.servers import server_of
 
 from fastpaxos_live.cli.application import run
-from fastpaxos_live.cli.follow import cutover
-from fastpaxos_live.cli.follow.cell import Destination
-from fastpaxos_live.cli.follow.copy import Copy
-from fastpaxos_live.cli.sources.extras import Extras
+from fastpaxos_live.ops.migrate.follow import cutover
+from fastpaxos_live.ops.migrate.follow.cell import Destination
+from fastpaxos_live.ops.migrate.follow.copy import Copy
+from fastpaxos_live.ops.migrate.read.extras import Extras
 from fastpaxos_live.testing import HOST, LONG_LEASE, WAIT_S, Cell, connect, free_ports, wait_until
 
 AT_ONCE = "--repl-diskless-sync-delay", "0"

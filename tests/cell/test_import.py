@@ -14,9 +14,9 @@ from tests.cell.test_tools import asked
 from tests.compat.redis_server.witness import redis_server
 
 from fastpaxos_live.cli.application import COMMANDS, application, run
-from fastpaxos_live.cli.errors import CommandFailed
-from fastpaxos_live.cli.sources import server
-from fastpaxos_live.cli.sources.tally import Tally
+from fastpaxos_live.ops.errors import CommandFailed
+from fastpaxos_live.ops.migrate.read import server
+from fastpaxos_live.ops.migrate.read.tally import Tally
 from fastpaxos_live.testing import HOST, LONG_LEASE, Cell, connect, wait_until
 from fastpaxos_live.text import parse_url
 

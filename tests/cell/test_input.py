@@ -12,10 +12,10 @@ from tests.compat.redis_server.witness import redis_server
 from tests.server.test_config import GOOD, load
 
 from fastpaxos_live.cli.application import application
-from fastpaxos_live.cli.local import add_secret
+from fastpaxos_live.config.cell import load_config
+from fastpaxos_live.config.secret import read_secret
 from fastpaxos_live.disk.snapshots import Entry
-from fastpaxos_live.server.access.secret import read_secret
-from fastpaxos_live.server.config import load_config
+from fastpaxos_live.ops.local.cell import add_secret
 from fastpaxos_live.testing import HOST, LONG_LEASE, Cell, connect, wait_until
 from fastpaxos_live.text import InputError, parse_duration
 

@@ -16,11 +16,11 @@ from pathlib import Path
 import pytest
 import redis
 
-from fastpaxos_live.cli.join import Join
-from fastpaxos_live.cli.member_requests import Remote
 from fastpaxos_live.cli.up import Supervisor
+from fastpaxos_live.config.cell import load_config
 from fastpaxos_live.host.member_changes import Request
-from fastpaxos_live.server.config import load_config
+from fastpaxos_live.ops.members.join import Join
+from fastpaxos_live.ops.members.requests import Remote
 from fastpaxos_live.spec.levels import LEVEL_MAX
 from fastpaxos_live.testing import HOST, WAIT_S, Cell, Connection, connect, free_ports, listens, request, wait_until
 
@@ -357,7 +357,7 @@ def test_up_lets_a_removed_replica_go_and_follows_one_that_joined(tmp_path: Path
 @pytest.mark.long
 def test_a_joiner_finds_its_address_and_a_restore_goes_back_to_the_file(tmp_path: Path, monkeypatch) -> None:
     first, backup = free_ports(2, (0, 1000, 2000))[0], str(tmp_path / "backup.fpl")
-    monkeypatch.setattr("fastpaxos_live.cli.join.PORT", first)
+    monkeypatch.setattr("fastpaxos_live.ops.members.join.PORT", first)
     with Cell(tmp_path, lease=LEASE, restarts=True) as cell, socket.create_server((HOST, first + 1000)):
         seed = f"{HOST}:{founded(cell).ports[1]}"
         settings, known = Join(seed, "r4", None, None, {"FASTPAXOS_DATA": str(tmp_path / "r4")}).settings()

@@ -11,7 +11,7 @@ import pytest
 from tests.cell.masterships import Frames, Heard, Phase, Run, Sizes, ask_again_and_again
 
 from fastpaxos_live.codec.frames import frame_encode
-from fastpaxos_live.server.config import Lease
+from fastpaxos_live.config.cell import Lease
 from fastpaxos_live.spec.formats import ACCEPT, HEARTBEAT
 from fastpaxos_live.testing import HOST, LONG_LEASE, wait_until
 

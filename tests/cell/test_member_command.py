@@ -16,9 +16,9 @@ from tests.kit.terminal import Terminal
 from fastpaxos_live.cli.application import run
 from fastpaxos_live.cli.member import Action, next_steps, request_of
 from fastpaxos_live.client import Client
+from fastpaxos_live.config.layout import Place
 from fastpaxos_live.host.exits import STAY_DOWN
 from fastpaxos_live.host.member_changes import Request
-from fastpaxos_live.server.layout import Place
 from fastpaxos_live.testing import HOST, LONG_LEASE, Cell, free_ports, wait_until
 from fastpaxos_live.text import InputError
 

@@ -19,8 +19,8 @@ from tests.kit.payloads import content, filling
 from tests.kit.programs import children_of
 from tests.kit.servers import RELEASES, cli_of, server_of
 
-from fastpaxos_live.cli.files import ReadFile
-from fastpaxos_live.cli.sources.rdb import Rdb
+from fastpaxos_live.ops.files import ReadFile
+from fastpaxos_live.ops.migrate.read.rdb import Rdb
 from fastpaxos_live.server.rdb_file import rdb_of
 from fastpaxos_live.testing import HOST, LONG_LEASE, WAIT_S, Cell, Connection, connect, request, wait_until
 

@@ -10,9 +10,11 @@ from tests.cell.test_tools import asked
 from tests.compat.redis_server.witness import redis_server
 from tests.kit.payloads import content, filling
 
-from fastpaxos_live.cli import compound, import_, pieces
 from fastpaxos_live.cli.application import run
-from fastpaxos_live.cli.sources import paging, server
+from fastpaxos_live.ops.migrate import compound
+from fastpaxos_live.ops.migrate.read import paging, server
+from fastpaxos_live.ops.migrate.write import pieces
+from fastpaxos_live.ops.migrate.write.target import Target
 from fastpaxos_live.testing import HOST, LONG_LEASE, Cell, connect
 
 pytestmark = pytest.mark.long
@@ -105,7 +107,7 @@ def test_reading_in_pages(source, port, capsys, monkeypatch, way):
 
 def test_a_failure_or_a_repetition_leaves_a_whole_value(source, port, capsys, small_pieces, monkeypatch):
     _, there, wanted = source
-    words, ask, repeated = ["import", f"redis://{HOST}:{there}", f"{HOST}:{port}"], asker(port), import_.repeated
+    words, ask, repeated = ["import", f"redis://{HOST}:{there}", f"{HOST}:{port}"], asker(port), Target.at_master
 
     def losing_the_draft(target, attempt):
         for key in ask(b"KEYS", b"list:many" + pieces.SUFFIX + b"*"):
@@ -114,16 +116,16 @@ def test_a_failure_or_a_repetition_leaves_a_whole_value(source, port, capsys, sm
         return repeated(target, attempt)
 
     ask(b"RPUSH", b"list:many", b"old")
-    monkeypatch.setattr(import_, "repeated", losing_the_draft)
+    monkeypatch.setattr(Target, "at_master", losing_the_draft)
     assert "key 'list:many': the import has paused" in asked(capsys, *words, code=1)
     assert ask(b"LRANGE", b"list:many", 0, -1) == [b"old"]
-    monkeypatch.setattr(import_, "repeated", lambda target, attempt: (attempt(), attempt())[1])
+    monkeypatch.setattr(Target, "at_master", lambda target, attempt: (attempt(), attempt())[1])
     asked(capsys, *words)
     assert state(port) == wanted
 
 
 def test_a_list_above_the_limits_of_a_request_through_a_failover(capsys, monkeypatch, tmp_path):
-    count, repeated, calls = 1_100_000, import_.repeated, []
+    count, repeated, calls = 1_100_000, Target.at_master, []
     with redis_server(tmp_path) as there, Cell(tmp_path / "cell") as cell:
         for at in range(0, count, 10_000):
             connect(there).rpush("list", *range(at, at + 10_000))
@@ -136,7 +138,7 @@ def test_a_list_above_the_limits_of_a_request_through_a_failover(capsys, monkeyp
                 return repeated(target, attempt)
             return calls[-1]
 
-        monkeypatch.setattr(import_, "repeated", killing)
+        monkeypatch.setattr(Target, "at_master", killing)
         asked(capsys, "import", f"redis://{HOST}:{there}", f"{HOST}:{cell.ports[first]}")
         with closing(cell.client(cell.master())) as client:
             assert (client.keys(), client.llen("list"), client.ttl("list")) == ([b"list"], count, -1)

@@ -10,9 +10,9 @@ from tests.cli.test_import_collections import read
 from tests.compat.redis_server.witness import redis_server
 from tests.kit.servers import server_of
 
-from fastpaxos_live.cli import compound
 from fastpaxos_live.cli.application import run
-from fastpaxos_live.cli.sources import server
+from fastpaxos_live.ops.migrate import compound
+from fastpaxos_live.ops.migrate.read import server
 from fastpaxos_live.testing import HOST, connect, wait_until
 from fastpaxos_live.text import InputError
 

@@ -10,8 +10,8 @@ from tests.kit.payloads import content, filling
 from tests.kit.servers import RELEASES, server_of
 
 from fastpaxos_live.cli.application import run
-from fastpaxos_live.cli.sources import server
-from fastpaxos_live.cli.sources.tally import Tally
+from fastpaxos_live.ops.migrate.read import server
+from fastpaxos_live.ops.migrate.read.tally import Tally
 from fastpaxos_live.testing import HOST, LONG_LEASE, Cell, connect
 from fastpaxos_live.text import parse_url
 

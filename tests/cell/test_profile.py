@@ -8,7 +8,7 @@ from xml.etree import ElementTree
 import pytest
 from tests.kit.programs import assert_one_line, run
 
-from fastpaxos_live.cli.profile import measure
+from fastpaxos_live.ops.profile.measure import measure
 from fastpaxos_live.testing import HOST, Cell, connect, free_ports
 
 pytestmark = pytest.mark.unforked

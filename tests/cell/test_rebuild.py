@@ -16,10 +16,10 @@ from tests.cell.test_up import Up, ports_of_up, status
 from tests.kit.programs import assert_one_line, run
 from tests.kit.sampling import MORE
 
-from fastpaxos_live.cli.local import state_of
 from fastpaxos_live.disk.datadir import read_meta, write_meta
 from fastpaxos_live.disk.segments import SEGMENT_HEADER_BYTES
 from fastpaxos_live.host.exits import AGAIN
+from fastpaxos_live.ops.local.cell import state_of
 from fastpaxos_live.server.files import OsDirectory
 from fastpaxos_live.testing import Cell, connect, listens, wait_until
 

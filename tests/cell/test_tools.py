@@ -15,11 +15,11 @@ import pytest
 from tests.kit import PATIENT
 
 from fastpaxos_live.cli.application import run
-from fastpaxos_live.cli.local import open_cell
-from fastpaxos_live.server.config import load_config
+from fastpaxos_live.config.cell import load_config
+from fastpaxos_live.ops.local.cell import open_cell
 from fastpaxos_live.testing import Cell, connect, free_ports, wait_until
 
-restoring = import_module("fastpaxos_live.cli.restore")
+restoring = import_module("fastpaxos_live.ops.backup.restore")
 Capture = pytest.CaptureFixture[str]
 
 

@@ -20,9 +20,9 @@ from tests.cell.test_tools import Capture, asked
 from tests.compat.redis_server.witness import redis_server
 
 from fastpaxos_live.cli.application import run
-from fastpaxos_live.cli.entries import Format, lines_of, parse_line
-from fastpaxos_live.cli.files import unwinding
 from fastpaxos_live.disk.snapshots import Entry
+from fastpaxos_live.ops.files import unwinding
+from fastpaxos_live.ops.migrate.entries import Format, lines_of, parse_line
 from fastpaxos_live.server.files import OsFile
 from fastpaxos_live.testing import HOST, Cell, connect, request
 
@@ -322,7 +322,7 @@ def test_no_backup_of_another_cell(
     """A replica is reached through a tunnel, and another cell has its addresses on this machine."""
     other = Cell(tmp_path / "other", 1)
     other.config.write_text(other.config.read_text().replace("id = 4711", "id = 4712"))
-    asking = import_module("fastpaxos_live.cli.query")
+    asking = import_module("fastpaxos_live.ops.remote.query")
     parse_info = asking.parse_info
 
     def tunneled(text: bytes, **_: object) -> object:

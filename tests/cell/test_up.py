@@ -18,7 +18,7 @@ from tests.kit import CORES
 from tests.kit.programs import assert_one_line, command, run
 from tests.kit.terminal import Terminal
 
-from fastpaxos_live.cli.local import ADMIN_OFFSET, PEER_OFFSET
+from fastpaxos_live.ops.local.cell import ADMIN_OFFSET, PEER_OFFSET
 from fastpaxos_live.testing import HOST, WAIT_S, Cell, Connection, connect, free_ports, listens, wait_until
 
 REPLICA_KEYS = {

@@ -6,8 +6,9 @@ from base64 import b64encode
 import pytest
 from tests.kit.payloads import DUMPS
 
-from fastpaxos_live.cli import compare, compound
 from fastpaxos_live.cli.application import run
+from fastpaxos_live.ops.migrate import compound
+from fastpaxos_live.ops.migrate.compare import sides
 
 LATE = 4_000_000_000_000
 PAST = 1_500_000_000_000
@@ -73,7 +74,7 @@ CASES = [
 @pytest.mark.parametrize("piece_bytes", [compound.PIECE_BYTES, 0], ids=["in memory", "on disk"])
 def test_what_counts_as_a_difference(compared, monkeypatch, piece_bytes):
     monkeypatch.setattr(compound, "PIECE_BYTES", piece_bytes)
-    monkeypatch.setattr(compare, "STEP_KEYS", 4)
+    monkeypatch.setattr(sides, "STEP_KEYS", 4)
     a, b = ([{"key": f"{number}"} | case[side] for number, case in enumerate(CASES)] for side in (0, 1))
     code, out = compared(a, b[::-1], "--json")
     found = {int(each["key"]): each["difference"] for each in json.loads(out)["differing_keys"]}

@@ -2,7 +2,7 @@
 
 from xml.etree import ElementTree
 
-from fastpaxos_live.cli import flame
+from fastpaxos_live.ops.profile import flame
 
 EDGE, CORE = "(fastpaxos_live/server/edge/_edge.cpython-311.so)", "(fastpaxos_live/_core.cpython-311.so)"
 LOOP = (

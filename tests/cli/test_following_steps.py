@@ -2,9 +2,9 @@
 
 import pytest
 
-from fastpaxos_live.cli.errors import CommandFailed
-from fastpaxos_live.cli.follow import link
-from fastpaxos_live.cli.follow.steps import COMMANDS_MAX, IDEMPOTENT, SCRIPT_WORDS_MAX, cut, encoded
+from fastpaxos_live.ops.errors import CommandFailed
+from fastpaxos_live.ops.migrate.follow import link
+from fastpaxos_live.ops.migrate.follow.steps import COMMANDS_MAX, IDEMPOTENT, SCRIPT_WORDS_MAX, cut, encoded
 
 
 def stream(text):

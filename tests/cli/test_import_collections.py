@@ -6,12 +6,12 @@ import pytest
 from tests.cli.test_import_files import LATE
 from tests.kit.payloads import DUMPS
 
-from fastpaxos_live.cli import compound
-from fastpaxos_live.cli.compound import Compound, Items
-from fastpaxos_live.cli.entries import Format, fields_of, lines_of
-from fastpaxos_live.cli.sources import files
-from fastpaxos_live.cli.sources.tally import ONLY_STRINGS, Tally
 from fastpaxos_live.codec.rdb_items import Consumer, Group, Message, Pending, State
+from fastpaxos_live.ops.migrate import compound
+from fastpaxos_live.ops.migrate.compound import Compound, Items
+from fastpaxos_live.ops.migrate.entries import Format, fields_of, lines_of
+from fastpaxos_live.ops.migrate.read import files
+from fastpaxos_live.ops.migrate.read.tally import ONLY_STRINGS, Tally
 from fastpaxos_live.text import InputError
 
 # Of the pending entries, one was trimmed, two were deleted, and one is there.

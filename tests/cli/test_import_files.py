@@ -7,11 +7,11 @@ from random import Random
 import pytest
 from tests.kit import ROOT
 
-from fastpaxos_live.cli.entries import Format, lines_of
-from fastpaxos_live.cli.sources import files, rdb, records
-from fastpaxos_live.cli.sources.tally import Tally
 from fastpaxos_live.codec.crc64 import crc64
 from fastpaxos_live.disk.snapshots import Entry
+from fastpaxos_live.ops.migrate.entries import Format, lines_of
+from fastpaxos_live.ops.migrate.read import files, rdb, records
+from fastpaxos_live.ops.migrate.read.tally import Tally
 from fastpaxos_live.testing import request
 from fastpaxos_live.text import InputError
 from fastpaxos_live.text import files as text_files

@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 
 from fastpaxos_live.cli.application import run
-from fastpaxos_live.server.access.secret import cell_secret, make_secret
-from fastpaxos_live.server.config import CellConfig, ConfigError, load_config
+from fastpaxos_live.config.cell import CellConfig, ConfigError, load_config
+from fastpaxos_live.config.secret import cell_secret, make_secret
 
 
 @pytest.fixture(autouse=True)

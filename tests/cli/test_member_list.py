@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 
 from fastpaxos_live.cli.application import run
-from fastpaxos_live.cli.member_list import _recorded
-from fastpaxos_live.server.config import load_config, parse_config
+from fastpaxos_live.config.cell import load_config, parse_config
+from fastpaxos_live.ops.members.recorded import _recorded
 from fastpaxos_live.testing import HOST, LONG_LEASE, Cell, free_ports, wait_until
 
 Capture = pytest.CaptureFixture[str]

@@ -5,10 +5,10 @@ from pathlib import Path
 
 import pytest
 
-from fastpaxos_live.cli.errors import CommandFailed
-from fastpaxos_live.cli.member import transfer
-from fastpaxos_live.cli.member_requests import Remote
-from fastpaxos_live.login import Login
+from fastpaxos_live.client.login import Login
+from fastpaxos_live.ops.errors import CommandFailed
+from fastpaxos_live.ops.members.changes import transfer
+from fastpaxos_live.ops.members.requests import Remote
 from fastpaxos_live.testing import HOST, Cell, free_ports
 
 

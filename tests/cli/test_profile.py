@@ -5,8 +5,8 @@ import pytest
 import typer
 
 from fastpaxos_live import _busy
-from fastpaxos_live.cli.errors import CommandFailed
 from fastpaxos_live.cli.profile import DOES, MEASURES, distributions, profile, table
+from fastpaxos_live.ops.errors import CommandFailed
 from fastpaxos_live.server.admin.profile import BUCKETS, bounds, difference, parts, quantile
 from fastpaxos_live.server.edge import _edge
 

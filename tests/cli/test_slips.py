@@ -9,7 +9,7 @@ import pytest
 from tests.kit import programs
 
 from fastpaxos_live.cli.application import run
-from fastpaxos_live.server.config import load_config
+from fastpaxos_live.config.cell import load_config
 from fastpaxos_live.testing import HOST, PROGRAM, free_ports, listens, wait_until
 
 Capture = pytest.CaptureFixture[str]

@@ -8,14 +8,17 @@ import pytest
 from rich.console import Console
 from tests.kit import ROOT
 
-from fastpaxos_live.cli.changes import ENDED, LASTING_S, Changes
-from fastpaxos_live.cli.doctor import _OF_CLUSTER, CHECK_OF, CHECKS, NEED_ALL, diagnosis, listing
-from fastpaxos_live.cli.health import confirmed
-from fastpaxos_live.cli.query import Asker, Info, Member, Survey, info_of, members_of, parse_info
-from fastpaxos_live.cli.status import _AWAY, _finding, _findings, _verdict, cell_table, look, report
-from fastpaxos_live.cli.style import size_text
-from fastpaxos_live.cli.terminal import number_text
+from fastpaxos_live.cli.doctor import listing
+from fastpaxos_live.cli.output.changes import ENDED, LASTING_S, Changes
+from fastpaxos_live.cli.output.status import cell_table
 from fastpaxos_live.cli.up import Rates
+from fastpaxos_live.ops.health.checks import CHECK_OF, CHECKS, NEED_ALL, OF_CLUSTER, diagnosis
+from fastpaxos_live.ops.health.report import report
+from fastpaxos_live.ops.health.summary import AWAY, cell_verdict, finding_of, findings_of
+from fastpaxos_live.ops.health.survey import look
+from fastpaxos_live.ops.health.verdict import confirmed
+from fastpaxos_live.ops.remote.query import Asker, Info, Member, Survey, info_of, members_of, parse_info
+from fastpaxos_live.ops.words import number_text, size_text
 from fastpaxos_live.text import Address
 
 MEMBERS = [Member(f"r{i}", Address("127.0.0.1", 7000 + i), f"p{i}", f"a{i}") for i in (1, 2, 3)]
@@ -341,7 +344,7 @@ def test_each_documented_cause_belongs_to_a_check_of_the_doctor() -> None:
         for table in (ROOT / "docs/health.md").read_text().split("| severity | kind |")[1:])
     seen_from_outside = {"no_master", "replica", "secret", "import", "certificate", "memory"}
     assert of_cell == CHECK_OF.keys() - seen_from_outside
-    assert of_cluster == {kind for _, kinds in _OF_CLUSTER.values() for kind in kinds.split()}
+    assert of_cluster == {kind for _, kinds in OF_CLUSTER.values() for kind in kinds.split()}
 
 
 class Answers(Asker):
@@ -389,7 +392,7 @@ def test_a_missing_replica_is_one_problem() -> None:
         "  -> do this",
     ]
     assert shown(without_r3(lease_held=0), 200)[5] == "unavailable: 2 of 3 replicas are up; r1 has lost its lease"
-    assert _verdict(without_r3(failures_tolerated=1)) == "2 of 3 replicas are up; the cell serves"
+    assert cell_verdict(without_r3(failures_tolerated=1)) == "2 of 3 replicas are up; the cell serves"
 
 
 def test_a_certificate_that_expires_soon_fails_the_doctor() -> None:
@@ -425,22 +428,23 @@ def test_a_rebuilding_replica_is_one_problem_and_lost_data_is_the_verdict() -> N
 
 def test_a_survivor_that_is_down_is_started_before_anything_is_given_up() -> None:
     result = report("test", MEMBERS, [None, *(info(i, **NEW, voting=0, incarnation=0) for i in (2, 3))])
-    assert "too few" not in _verdict(result)
+    assert "too few" not in cell_verdict(result)
     assert [hint for hint in result["hints"] if "recover" in hint][0].index("start those that are down") > 0
 
 
 def test_a_master_that_does_not_answer_is_not_said_to_be_gone() -> None:
     busy = report("test", MEMBERS, [None, info(2, master="r1"), info(3, master="r1")])
-    assert _verdict(busy) == "2 of 3 replicas are up; the master r1 does not answer"
+    assert cell_verdict(busy) == "2 of 3 replicas are up; the master r1 does not answer"
     assert shown(busy, 200)[0].startswith("cell test: master none,") and "no master" in busy["problems"]
     assert (busy["health"], busy["master"], failed(busy)["majority"]) == ("unavailable", None, "failed")
-    assert _verdict(report("test", MEMBERS, [None] * 3)) == "no replica answers"
-    assert _verdict(report("test", MEMBERS, [None, info(2, master=""), info(3, master="")])).endswith("has no master")
+    assert cell_verdict(report("test", MEMBERS, [None] * 3)) == "no replica answers"
+    masterless = report("test", MEMBERS, [None, info(2, master=""), info(3, master="")])
+    assert cell_verdict(masterless).endswith("has no master")
 
 
 def test_a_verdict_has_its_reason_if_all_are_up() -> None:
     assert "are up, but r3 is rebuilding" in news(Changes(), 0, sound(voting=0, incarnation=0))[-1]
-    assert "are up, but r1 does not count on all of them;" in _verdict(told(failures_tolerated=0))
+    assert "are up, but r1 does not count on all of them;" in cell_verdict(told(failures_tolerated=0))
 
 
 def test_the_doctor_ends_with_the_verdict_and_a_count() -> None:
@@ -478,12 +482,12 @@ def test_sizes_and_states_are_those_of_the_page() -> None:
     sizes = (0, 999, 1023, 1024, 1_023_900, 5 << 30, 2 << 40)
     assert [*map(size_text, sizes)] == ["0 B", "999 B", "1023 B", "1 KiB", "1000 KiB", "5 GiB", "2048 GiB"]
     page = (ROOT / "src/fastpaxos_live/server/admin/page.js").read_text()
-    assert f"const AWAY = {list(_AWAY)};".replace("'", '"') in page
+    assert f"const AWAY = {list(AWAY)};".replace("'", '"') in page
 
 
 def news(changes: Changes, now: float, result: dict[str, Any], *ends: str) -> list[str]:
-    findings = [*(_finding(ENDED, "problem", end) for end in ends), *_findings(result)]
-    return [line.plain for line in changes.lines(now, result["health"], _verdict(result), {"": "r1"}, findings)]
+    findings = [*(finding_of(ENDED, "problem", end) for end in ends), *findings_of(result)]
+    return [line.plain for line in changes.lines(now, result["health"], cell_verdict(result), {"": "r1"}, findings)]
 
 
 def test_up_tells_a_restart_in_three_lines() -> None:
@@ -498,30 +502,30 @@ def test_up_tells_a_restart_in_three_lines() -> None:
 
 
 def test_up_calls_no_replica_resolved_that_has_died_meanwhile() -> None:
-    changes, silent = Changes(), _finding("silent", "problem", "r3 is silent", ["r3"])
+    changes, silent = Changes(), finding_of("silent", "problem", "r3 is silent", ["r3"])
     for now in (0, LASTING_S):
         changes.lines(now, "degraded", "2 are up", {}, [silent])
-    killed = [_finding(ENDED, "problem", "r3 was killed", ["r3"])]
+    killed = [finding_of(ENDED, "problem", "r3 was killed", ["r3"])]
     said = [line.plain for now in (10, 20, 30) for line in changes.lines(now, "degraded", "2 are up", {}, killed)]
     assert said == ["problem: r3 was killed"]
 
 
 def test_up_tells_of_a_return_while_another_problem_lasts() -> None:
-    changes, silent = Changes(), _finding("silent", "problem", "r5 is silent", ["r5"])
+    changes, silent = Changes(), finding_of("silent", "problem", "r5 is silent", ["r5"])
     for now in (0, LASTING_S):
         changes.lines(now, "degraded", "4 are up", {}, [silent])
-    changes.lines(10, "degraded", "3 are up", {}, [silent, _finding(ENDED, "problem", "r4 was killed", ["r4"])])
+    changes.lines(10, "degraded", "3 are up", {}, [silent, finding_of(ENDED, "problem", "r4 was killed", ["r4"])])
     said = [line.plain for line in changes.lines(11, "degraded", "4 are up", {}, [silent])]
     assert said == ["degraded: 4 are up", "resolved: r4 was killed"]
-    changes.lines(20, "degraded", "3 are up", {}, [silent, _finding(ENDED, "problem", "r4 was killed", ["r4"])])
-    passing = _finding("no_link", "problem", "r1 and r4 are not connected", ["r1", "r4"])
+    changes.lines(20, "degraded", "3 are up", {}, [silent, finding_of(ENDED, "problem", "r4 was killed", ["r4"])])
+    passing = finding_of("no_link", "problem", "r1 and r4 are not connected", ["r1", "r4"])
     said = [line.plain for line in changes.lines(21, "degraded", "4 are up", {}, [silent, passing])]
     assert said == ["degraded: 4 are up", "resolved: r4 was killed"]
 
 
 def test_the_links_to_a_dead_replica_are_not_the_state_of_the_others() -> None:
     result = without_r3()
-    result["causes"] = [_finding("no_link", "problem", "r1 and r3 are not connected", ["r1", "r3"])]
+    result["causes"] = [finding_of("no_link", "problem", "r1 and r3 are not connected", ["r1", "r3"])]
     table = "\n".join(shown(result, 200)[:5])
     assert "no link" not in table and "no answer" in table
 

@@ -12,12 +12,12 @@ from pathlib import Path
 import pytest
 from xxhash import xxh64_hexdigest
 
-from fastpaxos_live.cli.errors import CommandFailed
-from fastpaxos_live.cli.local import ADMIN_OFFSET, CONFIG, DRAFT, PEER_OFFSET, lock_directory, open_cell
-from fastpaxos_live.cli.up import STABLE_S, Child, message_of, signal_name
+from fastpaxos_live.config.cell import CellConfig, FsyncPolicy, load_config
+from fastpaxos_live.config.secret import read_secret
 from fastpaxos_live.host.exits import STAY_DOWN
-from fastpaxos_live.server.access.secret import read_secret
-from fastpaxos_live.server.config import CellConfig, FsyncPolicy, load_config
+from fastpaxos_live.ops.errors import CommandFailed
+from fastpaxos_live.ops.local.cell import ADMIN_OFFSET, CONFIG, DRAFT, PEER_OFFSET, lock_directory, open_cell
+from fastpaxos_live.ops.local.child import STABLE_S, Child, message_of, signal_name
 from fastpaxos_live.testing import free_ports, wait_until
 
 

@@ -4,8 +4,8 @@ import pytest
 from tests.cli.test_status import MEMBERS, info
 
 from fastpaxos_live import __version__
-from fastpaxos_live.cli.status import report
-from fastpaxos_live.cli.upgrade import progress_of
+from fastpaxos_live.ops.health.report import report
+from fastpaxos_live.ops.upgrade import progress_of
 from fastpaxos_live.spec.levels import LEVEL_MAX
 
 NEW = {"fastpaxos_version": __version__, "level": 1, "level_needed": 1, "level_supported": LEVEL_MAX}

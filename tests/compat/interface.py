@@ -176,7 +176,7 @@ def _first(*candidates):
 
 
 def settings():
-    config = import_module("fastpaxos_live.server.config")
+    config = _first("config.cell", "server.config")
     tables = {"cell": config._Cell, "replica": config._Replica, "limits": config.Limits, "lease": config.Lease}
     for table, kind in tables.items():
         yield from (f"setting {table}.{key}" for key in kind.__struct_fields__)

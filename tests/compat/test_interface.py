@@ -16,7 +16,7 @@ from tests.compat.recorded import FOLDER, RELEASES, recorded
 
 import fastpaxos_live
 from fastpaxos_live._aliases import RENAMED, _Attribute
-from fastpaxos_live.server.config import CellConfig, Lease, Limits, parse_fsync
+from fastpaxos_live.config.cell import CellConfig, Lease, Limits, parse_fsync
 from fastpaxos_live.smc.__main__ import main as smc
 
 NOT_KEPT = tomllib.loads((FOLDER / "not_kept.toml").read_text())["group"]
@@ -172,7 +172,7 @@ def test_an_old_path_is_the_module_of_today():
     ("old", "today"),
     [("fastpaxos_live.peers._tokens", "fastpaxos_live.peers.tokens"), ("bench.load._traffic", "bench.load.traffic"),
      ("fastpaxos_live.host._cluster.slots", "fastpaxos_live.host.cluster.slots"),
-     ("fastpaxos_live.cli._cluster.moves", "fastpaxos_live.cli.clusters.moves")],
+     ("fastpaxos_live.cli._cluster.moves", "fastpaxos_live.ops.cluster.moves")],
 )  # fmt: skip
 def test_a_path_with_an_underscore_is_the_module_of_today(old, today):
     assert import_module(old) is import_module(today)
@@ -196,7 +196,8 @@ def test_a_name_that_never_existed_is_an_error():
 def test_the_aliases_import_nothing_by_themselves():
     program = "import sys, fastpaxos_live.cli; print(*sorted(m for m in sys.modules if m.startswith('fastpaxos_live')))"
     done = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, check=True)
-    assert done.stdout.split() == ["fastpaxos_live", "fastpaxos_live._aliases", "fastpaxos_live.cli"]
+    own = {"", "._aliases", ".cli", ".cli.output", ".cli.output.listener", ".ops", ".ops.feedback"}
+    assert {name.removeprefix("fastpaxos_live") for name in done.stdout.split()} == own
 
 
 def test_the_five_machines_of_the_first_release_compile(capsys):

@@ -16,11 +16,11 @@ from tests.kit.programs import assert_one_line, command, run
 from tests.kit.releases import release_env
 
 from fastpaxos_live import __version__
-from fastpaxos_live.cli import health
-from fastpaxos_live.cli.query import Asker, Survey
-from fastpaxos_live.cli.status import look
-from fastpaxos_live.cli.upgrade import finish
 from fastpaxos_live.host.exits import AGAIN
+from fastpaxos_live.ops.health import verdict as health
+from fastpaxos_live.ops.health.survey import look
+from fastpaxos_live.ops.remote.query import Asker, Survey
+from fastpaxos_live.ops.upgrade import finish
 from fastpaxos_live.spec.levels import LEVEL_MAX
 from fastpaxos_live.testing import HOST, WAIT_S, Cell, wait_until
 

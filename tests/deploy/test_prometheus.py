@@ -18,7 +18,7 @@ from tests.kit import clusters
 from tests.kit.clusters import waiting_cells
 from tests.kit.programs import require_tool
 
-from fastpaxos_live.login import Login, Trust
+from fastpaxos_live.client.login import Login, Trust
 from fastpaxos_live.testing import HOST, LONG_LEASE, WAIT_S, Cell, free_ports, listens, wait_until
 from fastpaxos_live.text import Address
 

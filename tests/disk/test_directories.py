@@ -17,15 +17,15 @@ from tests.disk.test_snapshots import MEMBERS
 from tests.kit.hand import CELL_ID
 
 from fastpaxos_live.cli.application import run
-from fastpaxos_live.cli.errors import CommandFailed
-from fastpaxos_live.cli.local import open_cell
-from fastpaxos_live.cli.recover import later_generation
 from fastpaxos_live.cli.replay import parse_moment
 from fastpaxos_live.disk.datadir import open_data_dir
 from fastpaxos_live.disk.names import is_of_volume, snapshot_name, snapshots
 from fastpaxos_live.disk.snapshots import Handle, SnapshotWriter
 from fastpaxos_live.disk.startup import REFUSALS
 from fastpaxos_live.disk.storage import Storage
+from fastpaxos_live.ops.backup.recover import later_generation
+from fastpaxos_live.ops.errors import CommandFailed
+from fastpaxos_live.ops.local.cell import open_cell
 from fastpaxos_live.peers.notes import is_restored
 from fastpaxos_live.server import files
 from fastpaxos_live.server.files import OsDirectory, warn_of_copy_on_write

@@ -12,8 +12,8 @@ from fastpaxos_live.sim.cell.disk import Disk
 
 PACKAGE = Path(fastpaxos_live.__file__).parent
 NEAR_DATA = (
-    "disk/**/*.py", "host/*.py", "server/**/*.py", "embed/*.py", *(f"cli/{name}.py" for name in (
-        "child", "inspect", "local", "recover", "replay", "restore", "serve", "up", "verify")),
+    "disk/**/*.py", "host/*.py", "server/**/*.py", "embed/*.py", "config/*.py", "cli/*.py", "ops/local/*.py",
+    *(f"ops/backup/{name}.py" for name in ("directories", "recover", "replay", "restore", "verify")),
 )  # fmt: skip
 DESTROYS = {"unlink", "rmtree", "truncate", "ftruncate"}
 MAY_DESTROY = {
@@ -21,8 +21,8 @@ MAY_DESTROY = {
     "host/removals.py": None,  # frees the files that disk/removal.py hands to it
     "server/files.py": {"os.unlink", "os.ftruncate"},  # implements Directory.unlink and Runtime.truncate
     "server/watcher.py": {"os.ftruncate"},  # gives its shared memory a size
-    "server/access/secret.py": {"os.unlink"},  # its temporary file
-    "cli/local.py": {"replica.data.unlink", "other.unlink", "unfinished.unlink"},  # a link, and copies of cell.toml
+    "config/secret.py": {"os.unlink"},  # its temporary file
+    "ops/local/cell.py": {"replica.data.unlink", "other.unlink", "unfinished.unlink"},  # a link; copies of cell.toml
 }
 
 

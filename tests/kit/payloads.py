@@ -7,8 +7,8 @@ from random import Random
 
 from tests.kit import ROOT
 
-from fastpaxos_live.cli.compound import Compound
-from fastpaxos_live.cli.sources.rdb import Rdb
+from fastpaxos_live.ops.migrate.compound import Compound
+from fastpaxos_live.ops.migrate.read.rdb import Rdb
 
 DUMPS = sorted((ROOT / "tests/data/dumps").glob("*.rdb"))
 TOP = (1 << 64) - 1

@@ -4,9 +4,9 @@ from dataclasses import replace
 from pathlib import Path
 
 from fastpaxos_live._select import load_core
-from fastpaxos_live.cli.local import config_text
+from fastpaxos_live.config.cell import CellConfig, FsyncPolicy, parse_config, replica_config
+from fastpaxos_live.ops.local.cell import config_text
 from fastpaxos_live.server.commands.dispatch import Commands
-from fastpaxos_live.server.config import CellConfig, FsyncPolicy, parse_config, replica_config
 from fastpaxos_live.testing import request
 
 WALL_MS = 1_800_000_000_000

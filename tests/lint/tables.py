@@ -17,7 +17,7 @@ from tests.kit import ROOT
 
 from fastpaxos_live.check.scopes import SCOPES
 from fastpaxos_live.cli.application import application
-from fastpaxos_live.server import config
+from fastpaxos_live.config import cell as config
 from fastpaxos_live.server.admin.metrics import HISTOGRAMS, STAGES, UP
 from fastpaxos_live.server.commands.info import SECTIONS
 from fastpaxos_live.smc.compile import compile_files

@@ -14,8 +14,8 @@ from tests.kit.scenario import scenarios
 from tests.lint.tables import PAGES, command_line, regenerated
 
 from fastpaxos_live import __version__
+from fastpaxos_live.config import cell as config
 from fastpaxos_live.generated.machines import ROWS
-from fastpaxos_live.server import config
 from fastpaxos_live.smc.__main__ import main as smc
 from fastpaxos_live.spec import MACHINES
 

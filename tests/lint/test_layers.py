@@ -42,15 +42,17 @@ MAY_IMPORT = {
     "disk": BOTTOM | {"disk", "peers"},
     "peers": BOTTOM | {"peers"},
     "host": BOTTOM | {"disk", "generated", "host", "peers"},
-    "server": BOTTOM | {"disk", "host", "peers", "scripts", "server", "text", "__init__"},
+    "config": BOTTOM | {"config", "disk", "peers", "text"},
+    "ops": BOTTOM | {"client", "config", "disk", "host", "ops", "peers", "scripts", "server", "text", "__init__"}
+    | {"_busy", "multiop", "testing"},
+    "cli": BOTTOM | {"check", "cli", "client", "config", "disk", "host", "ops", "peers", "server", "sim", "text"}
+    | {"_busy", "mutants", "smc", "__init__"},
+    "server": BOTTOM | {"config", "disk", "host", "peers", "scripts", "server", "text", "__init__"},
     "sim": BOTTOM | {"disk", "host", "mutants", "peers", "sim", "smc", "spec", "__init__"},
-    "client": {"_keys", "_routing", "login", "multiop", "spec", "subscribers", "text", "watch"},
-    "_routing": {"_keys", "multiop", "text", "watch"},
+    "client": {"_keys", "client", "multiop", "spec", "text", "watch"},
     "_keys": {"spec"},
-    "login": {"text"},
     "text": {"text"},
     "multiop": {"_keys"},
-    "subscribers": {"text"},
     "watch": set(),
     "testing": set(),
 }
@@ -185,6 +187,15 @@ def test_imports_run_down() -> None:
         if kind == "ours" and name not in allowed
     ]
     assert wrong == []
+
+
+def test_commands_reach_no_server_by_themselves() -> None:
+    assert [path for path in (PACKAGE / "cli").rglob("*.py") if ("other", "redis") in imports(path)] == []
+
+
+def test_operations_neither_parse_arguments_nor_print() -> None:
+    terminal = re.compile(r"\btyper\b|\brich\.(?!filesize)|from rich import|\bprint\(|sys\.std(out|err)")
+    assert [path for path in (PACKAGE / "ops").rglob("*.py") if terminal.search(path.read_text())] == []
 
 
 def modules() -> dict[str, ast.Module]:

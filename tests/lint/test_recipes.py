@@ -77,9 +77,9 @@ assert [cell.rows(other, "election.greeted") for other in cell.others(master)] =
     ),
     "A new setting": Toy(
         (
-            ("server/settings.py", "    wait_master_ms: ",
+            ("config/settings.py", "    wait_master_ms: ",
              "    toy_ms: Annotated[int, _within(1, 1000, 'A toy.')] = 5\n    wait_master_ms: "),
-            ("server/config.py", "        wait_master_us=cell",
+            ("config/cell.py", "        wait_master_us=cell",
              "        toy_us=cell.limits.toy_ms * 1000,\n        wait_master_us=cell"),
             ("_api.py", "    wait_master_us: int", "    toy_us: int\n    wait_master_us: int"),
             ("reference/replica/state.py", "        self.config = config\n",

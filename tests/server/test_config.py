@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from fastpaxos_live._api import Config
-from fastpaxos_live.server.config import (
+from fastpaxos_live.config.cell import (
     Address,
     CellConfig,
     ConfigError,

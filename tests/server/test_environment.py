@@ -5,9 +5,8 @@ from pathlib import Path
 
 import pytest
 
-from fastpaxos_live.server.access.secret import cell_secret
-from fastpaxos_live.server.config import Address, CellConfig, ConfigError, load_config
-from fastpaxos_live.server.environment import (
+from fastpaxos_live.config.cell import Address, CellConfig, ConfigError, load_config
+from fastpaxos_live.config.environment import (
     KNOWN,
     LINKS,
     SETTINGS,
@@ -16,6 +15,7 @@ from fastpaxos_live.server.environment import (
     local_environment,
     misspelled_variables,
 )
+from fastpaxos_live.config.secret import cell_secret
 
 DIGITS = "0123456789abcdef" * 4
 ALONE = {"REPLICAS": "a=127.0.0.1, b=127.0.0.1", "CELL_ID": "1f", "DATA": "/data"}

@@ -10,8 +10,8 @@ from typing import Any
 import pytest
 from structlog.testing import capture_logs
 
+from fastpaxos_live.config.environment import load_settings
 from fastpaxos_live.server import listening
-from fastpaxos_live.server.environment import load_settings
 from fastpaxos_live.server.listening import binding
 from fastpaxos_live.server.sockets import Binding, Endpoint, Listener, is_ip_address, local_endpoints
 from fastpaxos_live.testing import HOST, free_ports, wait_until

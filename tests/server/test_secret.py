@@ -10,9 +10,9 @@ from types import SimpleNamespace
 import pytest
 from structlog.testing import capture_logs
 
-from fastpaxos_live.cli.local import config_text
-from fastpaxos_live.server.access.secret import cell_secret, is_open_to_others, make_secret, read_secret
-from fastpaxos_live.server.config import CellConfig, ConfigError, FsyncPolicy, parse_config
+from fastpaxos_live.config.cell import CellConfig, ConfigError, FsyncPolicy, parse_config
+from fastpaxos_live.config.secret import cell_secret, is_open_to_others, make_secret, read_secret
+from fastpaxos_live.ops.local.cell import config_text
 
 TEXT = "00112233445566778899aAbBcCdDeEfF" * 2
 

@@ -2,8 +2,8 @@
 
 from pathlib import Path
 
-from fastpaxos_live.cli.authority import Issued, for_client, for_replica, new_authority
-from fastpaxos_live.server.config import CellConfig, parse_config
+from fastpaxos_live.config.cell import CellConfig, parse_config
+from fastpaxos_live.ops.setup.authority import Issued, for_client, for_replica, new_authority
 from fastpaxos_live.testing import HOST
 
 EXPIRED = -0.5  # days

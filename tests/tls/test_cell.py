@@ -15,9 +15,9 @@ from tests.kit.programs import require_tool
 from tests.tls.files import EXPIRED, directory_of
 
 from fastpaxos_live.cli.application import run
-from fastpaxos_live.cli.authority import DAYS, for_client, for_replica, new_authority, read_authority
 from fastpaxos_live.client import AsyncClient, Client
-from fastpaxos_live.login import Login
+from fastpaxos_live.client.login import Login
+from fastpaxos_live.ops.setup.authority import DAYS, for_client, for_replica, new_authority, read_authority
 from fastpaxos_live.testing import HOST, LONG_LEASE, WAIT_S, Cell, wait_until
 from fastpaxos_live.text import Address
 

@@ -11,11 +11,11 @@ from structlog.testing import capture_logs
 from tests.tls.files import EXPIRED, config_with, directory_of
 
 from fastpaxos_live.cli.application import run
-from fastpaxos_live.cli.authority import DAYS, PEM, Issued, for_client, for_replica, new_authority
 from fastpaxos_live.client import AsyncClient, Client
-from fastpaxos_live.login import Trust
-from fastpaxos_live.server.config import load_config
-from fastpaxos_live.server.environment import load_settings
+from fastpaxos_live.client.login import Trust
+from fastpaxos_live.config.cell import load_config
+from fastpaxos_live.config.environment import load_settings
+from fastpaxos_live.ops.setup.authority import DAYS, PEM, Issued, for_client, for_replica, new_authority
 from fastpaxos_live.server.tls.certificates import Certificates, _meet
 from fastpaxos_live.text import InputError
 

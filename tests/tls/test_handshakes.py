@@ -12,8 +12,8 @@ from structlog.testing import capture_logs
 from tests.server.test_links import CELL, KEY, addresses, until
 from tests.tls.files import EXPIRED, config_with, directory_of
 
-from fastpaxos_live.cli.authority import Issued, for_client, for_replica, new_authority
-from fastpaxos_live.login import Trust
+from fastpaxos_live.client.login import Trust
+from fastpaxos_live.ops.setup.authority import Issued, for_client, for_replica, new_authority
 from fastpaxos_live.peers.handshake import Greeter, Terms
 from fastpaxos_live.server.links import Links
 from fastpaxos_live.server.sockets import Listener

@@ -11,11 +11,11 @@ from pathlib import Path
 
 import pytest
 
-from fastpaxos_live.cli import authority
 from fastpaxos_live.cli.application import run
-from fastpaxos_live.cli.errors import CommandFailed
-from fastpaxos_live.cli.join import Join
-from fastpaxos_live.server.environment import with_options
+from fastpaxos_live.config.environment import with_options
+from fastpaxos_live.ops.errors import CommandFailed
+from fastpaxos_live.ops.members.join import Join
+from fastpaxos_live.ops.setup import authority
 from fastpaxos_live.testing import HOST, LONG_LEASE, PROGRAM, Cell, free_ports, wait_until
 
 Capture = pytest.CaptureFixture[str]
@@ -93,7 +93,7 @@ def test_it_joins_by_a_host_of_its_certificate(
     cell: Cell, tmp_path: Path, capsys: Capture, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(authority, "LOCAL_HOSTS", ())  # loopback stands for the address that the certificate lacks
-    monkeypatch.setattr("fastpaxos_live.cli.join.PORT", free_ports(1, (0, 1000, 2000))[0])
+    monkeypatch.setattr("fastpaxos_live.ops.members.join.PORT", free_ports(1, (0, 1000, 2000))[0])
     shutil.copy(cell.directory / "tls/ca.crt", tmp_path)
     authority.for_replica(authority.read_authority(cell.directory / "tls"), "r3", [OTHER]).save(tmp_path, "replica-r3")
     with pytest.raises(CommandFailed, match=f"lacks the host {HOST}.*the cell is unchanged"):

@@ -9,7 +9,7 @@ import pytest
 from tests.server import test_edge
 from tests.server.test_edge import CLIENTS_MAX, KEPT, MIB
 
-from fastpaxos_live.login import Trust
+from fastpaxos_live.client.login import Trust
 from fastpaxos_live.server.tls.session import Session
 from fastpaxos_live.testing import HOST, WAIT_S, Cell, Connection, request, wait_until
 

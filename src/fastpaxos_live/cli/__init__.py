@@ -4,7 +4,12 @@ import gc
 import sys
 from importlib import import_module
 
+from ..ops import feedback
+from .output.listener import Printer
+
 BUILT = ("generated", "_core", "_edge")  # modules that a checkout lacks until it is built
+
+feedback.listen(Printer())  # here, since programs also call the functions of commands
 
 
 def main() -> None:

@@ -17,13 +17,13 @@ from typing import Annotated, Any, get_args
 
 import typer
 
-from ..login import Login
-from ..server.config import parse_path, read_tables
-from ..server.layout import PORT
+from ..client.login import Login
+from ..config.cell import parse_path, read_tables
+from ..config.layout import PORT
+from ..ops.errors import CommandFailed
 from ..text import STANDARD, InputError
 from ..text.passwords import PASSWORD, REQUIREPASS, USER, _is_quoted
 from ..text.tls import CA, CA_FILE, CERT_FILE, KEY_FILE, TLS_DIR
-from .errors import CommandFailed
 from .serve_early import _at_home, _cell_file
 
 _PASSWORD_FILE = f"{PASSWORD}_FILE"
@@ -107,7 +107,7 @@ def _shift(name: str, given: dict[str, Any]) -> bool:
     # Gives the word in the place of an address that was left out to the next argument. Returns whether it did.
     word = given.get("address", "")
     if name == "backup" and given["file"] is None and not _ADDRESSES.fullmatch(word):
-        from .files import file_name  # late: few commands need its imports
+        from ..ops.files import file_name  # late: few commands need its imports
 
         given["file"] = file_name(word)
         return True

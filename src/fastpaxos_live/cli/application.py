@@ -18,9 +18,9 @@ import typer
 from typer.exceptions import TyperException
 
 from .. import __version__
+from ..ops.errors import CommandFailed
 from ..spec.levels import LEVEL_MAX
 from ..text import InputError, escape, hide_passwords
-from .errors import CommandFailed
 
 # Modules of this package, each with a function of the same name. Only the requested one is imported: a replica starts
 # in half the time without the dependencies of the simulator and of the other commands' clients.

@@ -1,46 +1,21 @@
 """`fastpaxos-live backup`: a copy of all keys of a running cell, in one file; for a cluster, one for each cell."""
 
 import json
-import re
 import shutil
 import sys
-import tempfile
-import time
-from collections.abc import Iterator
-from contextlib import closing, contextmanager
-from errno import EFBIG
-from http.client import HTTPException
 from pathlib import Path
 from typing import Annotated, Any
 
 import typer
 
-from ..disk.datadir import META
-from ..disk.files import EXHAUSTED, UNFINISHED
-from ..disk.snapshots import BadSnapshot, Handle, snapshot_name
-from ..disk.tools.backup import OtherCell, check_download
-from ..disk.tools.slots import own_keys, share_of
-from ..disk.tools.walk import time_of
-from ..host.cluster.plans import claims
-from ..host.cluster.state import Map
-from ..login import Login, status_text
-from ..server.files import OsDirectory
-from ..text import STANDARD, Address, InputError, escape, parse_size
-from .cell_files import SUFFIX, flaw_of, map_in, map_of, slots_in
-from .cells import info_at, is_in_cluster, only_one, owners_in, remote_of, surveyed
+from ..disk.snapshots import snapshot_name
+from ..ops.backup.fetch import check_single, fetch, fetched, save_cluster, summary, take_for_copy
+from ..ops.cluster.layout import info_at, is_in_cluster
+from ..ops.errors import CommandFailed
+from ..ops.files import file_name, placed
+from ..ops.remote.query import ADDRESS_HELP, answering
+from ..text import STANDARD, InputError, escape, parse_size
 from .choices import number_or
-from .clusters.cells import Remote
-from .errors import CommandFailed
-from .files import file_name, lack_of_room, placed, read, refuse_existing, sync, unwinding
-from .query import ADDRESS_HELP, Info, answering
-from .replay import time_text
-from .snapshot import Taken, take
-from .terminal import progress
-
-PART_BYTES = 1 << 20
-TIMEOUT_S = 30.0
-_ROUNDS = 10  # in which the cells of a cluster are copied again, if slots have moved
-_JOINED = "the cell has just joined a cluster: run the command again"
 
 
 def megabytes(text: str) -> float:
@@ -82,17 +57,17 @@ def backup(
     if is_in_cluster(info := info_at(replica)) and not one_cell:
         if is_piped:
             raise CommandFailed("the backup of a cluster is a directory: name one, or copy one cell with --one-cell")
-        return _of_cluster(replica, info, file, limit, as_json)
+        return _print_cluster(file, save_cluster(replica, info, file, limit), as_json)
     if is_piped:
         with fetched(replica, limit) as (path, handle), path.open("rb") as copy:
-            _check_single(path, one_cell)
+            check_single(path, one_cell)
             said = summary(file, path, handle)
             shutil.copyfileobj(copy, sys.stdout.buffer)
             sys.stdout.flush()
     else:
         with placed(file) as directory:
             handle = fetch(take_for_copy(replica), directory, limit)
-            _check_single(Path(directory.path) / snapshot_name(handle.instance), one_cell)
+            check_single(Path(directory.path) / snapshot_name(handle.instance), one_cell)
         said = summary(file, file, handle)
     name = "standard output" if is_piped else escape(str(file))
     print(json.dumps(said, indent=2) if as_json else _line(name, said), file=sys.stderr if is_piped else sys.stdout)
@@ -103,183 +78,10 @@ def _line(name: str, said: dict[str, Any]) -> str:
             f"at {said['time']}")
 
 
-def _check_single(path: Path, may_be_part: bool) -> None:
-    # Only the file can tell: the replica may have lagged when it was asked.
-    with read(path) as file:
-        share = share_of(file)
-    if share.map and not may_be_part:
-        raise CommandFailed(_JOINED)
-    if share.map:
-        print(only_one("the copy", share.slot_count), file=sys.stderr)
-
-
-def _of_cluster(replica: Address, info: Info, directory: Path, limit: float | None, as_json: bool) -> None:
-    refuse_existing(directory)
-    if (directory.parent / META).exists():
-        raise CommandFailed(f"{directory.parent} is a replica's directory, which must have no other files")
-    try:
-        with unwinding(), tempfile.TemporaryDirectory(prefix=f".{directory.name}.", dir=directory.parent) as name:
-            (draft := Path(name) / "cells").mkdir()
-            handles = _fetch_cells(replica, info, draft, limit)
-            cells: list[dict[str, Any]] = [
-                summary(directory / path.name, path, handle) for path, handle in handles.items()]
-            sync(draft)
-            refuse_existing(directory)
-            draft.rename(directory)
-        sync(directory.parent)
-    except (OSError, BadSnapshot) as error:
-        raise CommandFailed(f"{directory}: {getattr(error, 'strerror', None) or error}") from None
+def _print_cluster(directory: Path, cells: list[dict[str, Any]], as_json: bool) -> None:
     keys, size = (sum(said[name] for said in cells) for name in ("keys", "bytes"))
     if as_json:
         print(json.dumps({"directory": str(directory), "bytes": size, "keys": keys, "cells": cells}, indent=2))
         return
     print(*(_line(escape(said["file"]), said) for said in cells), sep="\n")
     print(f"{escape(str(directory))}: {keys} keys, in all {len(cells)} cells of the cluster")
-
-
-def _fetch_cells(replica: Address, info: Info, folder: Path, limit: float | None = None) -> dict[Path, Handle]:
-    """Fill an empty folder with a backup of the cluster of a replica. Raises CommandFailed, OSError.
-
-    A file of any time has all earlier writes to the slots that its map gives it. So only those whose slots have changed
-    are taken again.
-    """
-    cells = [remote_of(info)]
-    handles: dict[Path, Handle] = {}
-    maps: dict[Path, Map] = {}
-    for _ in range(_ROUNDS):
-        with closing(surveyed(cells)) as cluster:
-            cells = owners_in(cluster)
-        paths = {folder / _file_of(cell, cells): cell for cell in cells}
-        for path in [path for path in maps if path not in paths or slots_in(maps[path]) != claims(paths[path].view)]:
-            path.unlink()
-            del maps[path]
-        for path, cell in paths.items():
-            if path not in maps:
-                handles[path] = _fetch_cell(cell, replica, path, limit)
-                maps[path] = map_in(path)
-        if not flaw_of(maps):
-            return {path: handles[path] for path in paths}
-        print("slots have moved meanwhile: copying their cells again", file=sys.stderr)
-    raise CommandFailed("slots keep moving between the cells: run the command again when that has ended")
-
-
-def _file_of(cell: Remote, cells: list[Remote]) -> str:
-    def stem(one: Remote) -> str:
-        return re.sub(r"[^\w-]", "_", one.name)
-
-    is_unique = [stem(one).lower() for one in cells].count(stem(cell).lower()) == 1
-    return f"{stem(cell)}{'' if is_unique else f'.{cell.id:016x}'}{SUFFIX}"
-
-
-def _fetch_cell(cell: Remote, named: Address, path: Path, limit: float | None) -> Handle:
-    # The replica that the user has named comes first, and the master last.
-    master, *followers = cell.addresses
-    failures = []
-    for address in sorted([*followers, master], key=lambda address: address != named):
-        try:
-            if (taken := take_for_copy(address)).cell_id != cell.id:
-                raise CommandFailed(f"another cell answers at {address}")
-            with tempfile.TemporaryDirectory(dir=path.parent) as name, closing(OsDirectory(Path(name))) as directory:
-                directory.enter(make=False)
-                handle = fetch(taken, directory, limit)
-                (Path(name) / snapshot_name(handle.instance)).rename(path)
-                return handle
-        except CommandFailed as error:
-            failures.append(str(error))
-        except (BadSnapshot, OSError) as error:
-            if isinstance(error, OSError) and error.errno in (*EXHAUSTED, EFBIG):  # no other replica would help
-                raise
-            failures.append(f"{address}: {getattr(error, 'strerror', None) or error}")
-    raise CommandFailed(f"no replica of {cell} gives a snapshot: {'; '.join(dict.fromkeys(failures))}")
-
-
-@contextmanager
-def _fetched_cells(replica: Address, info: Info) -> Iterator[list[Path]]:
-    """Yield temporary files with a new backup of the cluster of a replica. Raises CommandFailed."""
-    with unwinding(), tempfile.TemporaryDirectory(prefix="fastpaxos-") as name:
-        try:
-            paths = [*_fetch_cells(replica, info, Path(name))]
-        except OSError as error:
-            raise lack_of_room(error) from None
-        yield paths
-
-
-def summary(name: Path, path: Path, handle: Handle) -> dict[str, object]:
-    """Read the backup at `path` back, and return the JSON of the command. Raises CommandFailed."""
-    with read(path) as copy:
-        map = map_of(share_of(copy))
-        return {
-            "file": str(name), "bytes": copy.size, "keys": own_keys(copy, handle), "instance": handle.instance,
-            "time": time_text(time_of(copy)), **({"cluster": map.cluster, "slots": slots_in(map)} if map else {}),
-        }  # fmt: skip
-
-
-@contextmanager
-def fetched(address: Address, limit: float | None = None) -> Iterator[tuple[Path, Handle]]:
-    """Yield a temporary file with a new, checked snapshot of the replica at that address. Raises CommandFailed."""
-    with unwinding(), tempfile.TemporaryDirectory(prefix="fastpaxos-") as name:
-        directory = OsDirectory(Path(name))
-        directory.enter(make=False)
-        try:
-            handle = fetch(take_for_copy(address), directory, limit)
-        except (BadSnapshot, OSError) as error:
-            lacks = isinstance(error, OSError) and error.errno in EXHAUSTED
-            place = f"{tempfile.gettempdir()} (TMPDIR can name another place)" if lacks else address
-            raise CommandFailed(f"{place}: {getattr(error, 'strerror', None) or error}") from None
-        finally:
-            directory.close()
-        yield Path(name) / snapshot_name(handle.instance), handle
-
-
-def take_for_copy(address: Address) -> Taken:
-    """Have a replica take a snapshot, if its disk has room. Raises CommandFailed."""
-    return take(address, may_fail=True)
-
-
-def fetch(taken: Taken, directory: OsDirectory, limit: float | None = None) -> Handle:
-    """Copy a replica's newest snapshot to that directory, and check it; return its handle.
-
-    `limit` is in MB/s. Raises CommandFailed, OSError, BadSnapshot.
-    """
-    name = "backup" + UNFINISHED
-    copy = directory.create(name)
-    connection = Login.of_environment().admin(taken.admin, TIMEOUT_S)
-    try:
-        with progress(size=True) as bar:
-            try:
-                response = connection.get("/snapshot/new" if taken.failure else "/snapshot")
-            except OSError as error:
-                raise CommandFailed(
-                    f"the admin address {taken.admin} of {taken.replica}: {error.strerror or error}") from None
-            if taken.failure and response.status == 404:  # as from a version before 0.4.0
-                raise CommandFailed(
-                    f"{taken.failure}. Ask another replica, or stop this one: `fastpaxos-live replay DIR --until "
-                    f"{taken.instance} --save FILE` writes a backup of its directory to another disk, and "
-                    "`export FILE` prints that")
-            if response.status != 200:
-                raise CommandFailed(f"{taken.replica}: {status_text(response)}")
-            if taken.failure:
-                print(escape(f"{taken.failure}; copying its memory instead"), file=sys.stderr)
-            task = bar.add_task(taken.replica, total=response.length)
-            size, began = 0, time.monotonic()
-            while part := response.read(PART_BYTES):
-                copy.pwrite(part, size)
-                size += len(part)
-                bar.advance(task, len(part))
-                if limit:
-                    time.sleep(max(0.0, size / limit / 1e6 - (time.monotonic() - began)))
-            if response.length:
-                raise CommandFailed(f"{taken.replica} closed the connection before the end: try again")
-        copy.sync()
-        handle = check_download(copy, taken.cell_id, taken.instance)
-    except OtherCell:
-        raise CommandFailed(f"another cell answers at {taken.admin}, the admin address of {taken.replica}") from None
-    except HTTPException as error:
-        raise CommandFailed(f"{taken.admin}: {error!r}") from None
-    except (ConnectionError, TimeoutError) as error:
-        raise CommandFailed(f"{taken.replica} stopped sending: {error.strerror or error}") from None
-    finally:
-        connection.close()
-        copy.close()
-    directory.rename(name, snapshot_name(handle.instance))
-    return handle

@@ -7,7 +7,7 @@ from typing import Annotated
 
 import typer
 
-from .errors import CommandFailed
+from ..ops.errors import CommandFailed
 
 PACKAGE = Path(__file__).parents[1]
 CONTEXT = {"ignore_unknown_options": True, "allow_interspersed_args": False, "help_option_names": []}

@@ -9,13 +9,13 @@ from typing import Annotated
 
 import typer
 
-from ..server.settings import NAME
+from ..config.settings import NAME
+from ..ops.errors import CommandFailed
+from ..ops.setup.authority import CA_DAYS, CA_KEY, DAYS, for_client, for_replica, new_authority, read_authority
 from ..server.tls.certificates import _hosts_in
 from ..text import InputError, escape, quoted
 from ..text.hosts import parse_endpoint, split_list
 from ..text.tls import CA
-from .authority import CA_DAYS, CA_KEY, DAYS, for_client, for_replica, new_authority, read_authority
-from .errors import CommandFailed
 
 
 def cert(

@@ -13,8 +13,9 @@ from rich.table import Table
 from ..check import run
 from ..check.run import Found
 from ..check.scopes import SCOPES
+from ..ops.errors import CommandFailed
 from .choices import seconds_option
-from .errors import CommandFailed, from_source_tree
+from .errors import from_source_tree
 
 
 def check(

@@ -2,25 +2,22 @@
 
 import json
 import re
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from contextlib import ExitStack, closing
 from enum import StrEnum
-from typing import Annotated, Any, NamedTuple
+from typing import Annotated, Any
 
-import redis
 import typer
 
-from ..client import code_of
-from ..host.cluster.calls import Look
-from ..host.cluster.plans import Transfer, balance, claims, gather
-from ..host.cluster.slots import ALL_SLOTS, Slots, count, runs
+from ..host.cluster.plans import Transfer, claims, gather
+from ..host.cluster.slots import Slots, count, runs
+from ..ops.cluster.actions import Options, add_cells, move_slots, remove_cell, repair_cells
+from ..ops.cluster.call import call_each
+from ..ops.cluster.cells import PATIENCE_S, Cluster, Remote
+from ..ops.errors import CommandFailed
 from ..spec.cluster import SLOTS_OF_CLUSTER
 from ..text import InputError, escape, quoted
 from .choices import seconds_option
-from .clusters import joining, repair
-from .clusters.cells import PATIENCE_S, Cluster, Remote
-from .clusters.moves import Mover, Plan, forecast, planned
-from .errors import CommandFailed
 
 _RUN = re.compile(r"([0-9]{1,9})(?:-([0-9]{1,9}))?")
 
@@ -31,12 +28,6 @@ class _Action(StrEnum):
     REMOVE = "remove"
     REPAIR = "repair"
     CALL = "call"
-
-
-class _Options(NamedTuple):
-    is_dry: bool
-    patience_s: float
-    say: Callable[[str], None]
 
 
 def cluster(
@@ -71,7 +62,7 @@ def cluster(
     lines: list[str] = []
     _check_usage(action, words, yes=yes, accept_loss=accept_loss, alone=alone, dry_run=dry_run)
     slots = _parse_slots(words) if action == _Action.MOVE else ()
-    options = _Options(dry_run, wait, lines.append if as_json else lambda line: print(escape(line), flush=True))
+    options = Options(dry_run, wait, lines.append if as_json else lambda line: print(escape(line), flush=True))
     with ExitStack() as stack:
         named = [address, *(words if action in (_Action.ADD, _Action.REPAIR) else ())]
         given = [stack.enter_context(closing(Remote.at(text))) for text in named]
@@ -84,13 +75,13 @@ def cluster(
         elif action == _Action.CALL:
             return _call(cells, words, as_json)
         elif action == _Action.REPAIR:
-            moves = _repair(cells, given[0], options, accept_loss, alone)
+            moves = repair_cells(cells, given[0], options, accept_loss, alone)
         elif action == _Action.ADD:
-            moves = _add(cells, given, options, yes)
+            moves = add_cells(cells, given, options, yes)
         else:
             cells.settle()
             is_move = action == _Action.MOVE
-            moves = _move(cells, lambda own: gather(own, slots, given[0].id), options) if is_move else _remove(
+            moves = move_slots(cells, lambda own: gather(own, slots, given[0].id), options) if is_move else remove_cell(
                 cells, given[0], options)
         if as_json:
             print(json.dumps(_result(cells, moves, dry_run, lines), indent=2))
@@ -119,81 +110,9 @@ def _parse_slots(words: Sequence[str]) -> Slots:
     return runs(slots)
 
 
-def _move(cells: Cluster, plan: Plan, options: _Options) -> list[Transfer]:
-    if not (moves := planned(cells, plan)):
-        options.say("no slot has to move")
-    for move in moves if options.is_dry else ():
-        options.say(f"would move {forecast(cells, move)}")
-    if options.is_dry or not moves:
-        return moves
-    mover = Mover(cells, plan, options.patience_s, options.say)
-    mover.run()
-    return mover.done
-
-
-def _add(cells: Cluster, given: list[Remote], options: _Options, is_agreed: bool) -> list[Transfer]:
-    if cells.map is not None:
-        cells.settle()
-    joining.check_new(cells, given, is_agreed)
-    is_new, staying = cells.map is None, [*cells.cells]
-    if is_new and not options.is_dry:
-        joining.create(cells, given[0])
-    if is_new:
-        options.say(f"{given[0]} {'would become' if options.is_dry else 'is'} the first cell of a new cluster")
-    for cell in () if options.is_dry else given:
-        if not claims(cell.view):
-            joining.equip(cell, next(one for one in cells.cells.values() if claims(one.view)), options.say)
-            joining.join(cells, cell)
-            joining.await_map(cells, cell)
-    first = {given[0].id: ALL_SLOTS} if is_new and options.is_dry else {}
-    return _move(cells, lambda own: balance(own | first, staying), options)
-
-
-def _remove(cells: Cluster, cell: Remote, options: _Options) -> list[Transfer]:
-    staying = [id for id, other in cells.cells.items() if other is not cell and claims(other.view)]
-    if not staying:
-        return _leave(cell, options)
-    moves = _move(cells, lambda own: balance(own, staying) if own[cell.id] else [], options)
-    for other in () if options.is_dry else (cells.cells[id] for id in staying):
-        try:
-            other.ensure(lambda view: Look(view.cell.id) if view.map and view.map.cell(cell.id) else None)
-        except CommandFailed as error:
-            more = f"It may still send clients to {cell}, which has no slots: keep that running, and repeat this."
-            raise CommandFailed(str(error), more) from None
-    if not options.is_dry:
-        options.say(f"{cell} has no slots, and no other cell needs it: it can be stopped")
-    return moves
-
-
-def _leave(cell: Remote, options: _Options) -> list[Transfer]:
-    if not options.is_dry:
-        repair.leave(cell, options.patience_s)
-    options.say(
-        f"{cell} {'would be' if options.is_dry else 'is'} a single cell, with its keys. If its configuration has "
-        "`cluster = true`, it serves them only once its replicas have restarted without that")
-    return []
-
-
-def _repair(cells: Cluster, cell: Remote, options: _Options, accepts_loss: bool, is_alone: bool) -> list[Transfer]:
-    if is_alone and not cell.view.is_suspended:
-        raise CommandFailed(f"{cell} was not restored or recovered: `cluster remove` takes it out of its cluster")
-    if is_alone:
-        return _leave(cell, options)
-    if not repair.repair(
-        cells, options.say, accepts_loss=accepts_loss, is_dry=options.is_dry, patience_s=options.patience_s
-    ):
-        options.say("no cell needs a repair")
-    return []
-
-
 def _call(cells: Cluster, words: Sequence[str], as_json: bool) -> None:
-    cells.settle()
     rows = []
-    for cell in sorted(cells.cells.values(), key=lambda cell: claims(cell.view)):
-        try:
-            reply, error = _plain(_raw(cell, words)), None
-        except redis.RedisError as failure:
-            reply, error = None, _error_text(failure)
+    for cell, reply, error in call_each(cells, words):
         rows.append({"cell": cell.name, "address": str(cell.addresses[0]), "reply": reply, "error": error})
         if not as_json:
             text = f"(error) {error}" if error else reply if isinstance(reply, str) else json.dumps(reply)
@@ -202,29 +121,6 @@ def _call(cells: Cluster, words: Sequence[str], as_json: bool) -> None:
         print(json.dumps(rows, indent=2))
     if failed := sum(row["error"] is not None for row in rows):
         raise CommandFailed(f"the command failed at {failed} of {len(rows)} cells")
-
-
-def _error_text(error: redis.RedisError) -> str:
-    # redis-py takes the codes that it knows out of the text.
-    code = code_of(error) if isinstance(error, redis.ResponseError) else ""
-    return str(error) if str(error).startswith(code) else f"{code} {error}"
-
-
-def _raw(cell: Remote, words: Sequence[str]) -> Any:
-    # Without redis-py's conversions, and with the arguments' own bytes.
-    with cell.client().client() as client:
-        connection: Any = client.connection
-        connection.send_command(*(word.encode(errors="surrogateescape") for word in words))
-        return connection.read_response()
-
-
-def _plain(reply: Any) -> Any:
-    if isinstance(reply, dict):
-        return {str(_plain(name)): _plain(value) for name, value in reply.items()}
-    if isinstance(reply, list | set):
-        return [*map(_plain, reply)]
-    return reply.decode(errors="backslashreplace") if isinstance(reply, bytes) else reply if (
-        reply is None or isinstance(reply, int)) else str(reply)
 
 
 def _result(cells: Cluster, moves: list[Transfer], is_dry: bool, said: list[str]) -> dict[str, Any]:

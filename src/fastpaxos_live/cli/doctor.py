@@ -11,72 +11,20 @@ import typer
 from rich.console import Group
 from rich.text import Text
 
-from ..host.tolerance import _CERTIFICATE_DAYS, NOTE, PROBLEM, WARNING
-from ..spec.levels import LEVEL_FACTS
-from . import health, memory
-from .errors import CommandFailed
-from .query import Asker
-from .status import (
-    _CERTIFICATE,
-    _COPYING,
-    _SHOWN_DOWN,
-    ADDRESS,
-    DEFAULT,
-    LONG_SCRIPT,
-    NO_MASTER,
-    TOLERATES,
-    TWO_SECRETS,
-    _cluster_table,
-    _Survey,
-    _verdict,
-    look,
-    text,
-    title,
-)
-from .style import Lines, labelled, remedy
-from .terminal import output
+from ..host.tolerance import NOTE
+from ..ops.errors import CommandFailed
+from ..ops.health import verdict as health
+from ..ops.health.checks import FAILED, OF_CLUSTER, OK, UNKNOWN, diagnosis
+from ..ops.health.summary import cell_verdict
+from ..ops.health.survey import ClusterSurvey, look
+from ..ops.remote.query import Asker
+from .output.status import cluster_table, text, title
+from .output.style import Lines, labelled, remedy
+from .output.terminal import output
+from .status import ADDRESS, DEFAULT
 
-OK, FAILED, UNKNOWN = "ok", "failed", "unknown"
 STYLES = {OK: "green", FAILED: "bold red", UNKNOWN: "yellow", NOTE: ""}
 INDENT = len(UNKNOWN) + 2
-
-CHECKS = {
-    "majority": ("a master has a majority", "no_majority no_master"),
-    "answers": ("each replica answers here, and is ready", "replica"),
-    "voters": ("each voter acknowledges, and keeps up",
-               "never_heard misspelled refused missing silent unheard unreported lagging rebuilding stopping starved"),
-    "links": ("the voters reach each other", "no_link lossy_link"),
-    "members": ("the voters are an odd number, and nobody else wants in", "even_size stranger learner"),
-    "hosts": ("no voters share a host or a disk", "shared_host local"),
-    "disks": ("the disks are durable, have space, and sync within a sixth of a lease",
-              "disk_full disk_stalled disk_overdue disk_damaged disk_healed slow_disk volatile"),
-    "memory": (f"the data takes at most {memory.PERCENT} % of the memory limit, or keys can be evicted",
-               "memory memory_short"),
-    "clocks": ("the clocks agree in time and rate", "clock_offset clock_drift cell_time"),
-    "versions": ("all run one version, and no upgrade is unfinished", "version"),
-    "secret": ("no change of the secret is unfinished", "secret"),
-    "certificates": (f"no replica's certificate expires within {_CERTIFICATE_DAYS} days", "certificate"),
-    "import": ("no copy from Redis is unfinished", "import"),
-    "state": ("the replicas have the same data", "diverged"),
-}  # fmt: skip
-"""By name: what the check asks for, and the kinds of causes that belong to it."""
-CHECK_OF = {kind: name for name, (_, kinds) in CHECKS.items() for kind in kinds.split()}
-# These can't pass if a voter is silent.
-NEED_ALL = ("links", "hosts", "disks", "clocks", "versions", "secret", "certificates", "state")
-NEED_FACTS = ("hosts", "clocks")  # can't pass unless a master has the facts of all
-
-_OF_CLUSTER = {
-    "cells": ("each cell of the cluster answers, and has its full tolerance",
-              "cell_silent cell_no_master cell_degraded cell_unreachable"),
-    "memories": ("the memory of no other cell is nearly full", "cell_memory"),
-    "slots": ("each slot has a cell that is in service", "no_map suspended wiped foreign unowned"),
-    "functions": ("the cells have the same functions", "functions"),
-    "users": ("the cells have the same users", "users"),
-    "settings": ("each cell has `cluster = true`, and prefers only a member", "unguarded prefer"),
-    "masters": ("the masters are spread over the machines", "crowded"),
-}  # fmt: skip
-
-Finding = dict[str, Any]
 
 
 def doctor(
@@ -90,7 +38,7 @@ def doctor(
     cell in a cluster it checks that, too. It changes nothing.
     """
     with closing(Asker()) as asker:
-        cell = _Survey(asker, address)
+        cell = ClusterSurvey(asker, address)
         report = cell.with_cluster(health.check(partial(look, cell)))
     result = diagnosis(report)
     if as_json:
@@ -102,85 +50,18 @@ def doctor(
     raise typer.Exit(0 if result["ok"] else 1)
 
 
-def diagnosis(report: health.Report) -> dict[str, Any]:
-    """Return the JSON of `doctor`, from that of `status`."""
-    found: dict[str, list[Finding]] = {name: [] for name in CHECKS}
-    for finding in findings(report):
-        found[CHECK_OF.get(finding["kind"], "voters")].append(finding)  # a later version may know more kinds
-    has_facts = (report["level"] or 1) >= LEVEL_FACTS and report["host_failures_tolerated"] is not None
-    has_all = all(row["role"] != "down" for row in report["replicas"] if row["standing"] != "learner")
-    has_memory = any(row["role"] == "master" and row["used_memory"] is not None for row in report["replicas"])
-
-    def result(name: str) -> str:
-        if any(finding["severity"] != NOTE for finding in found[name]):
-            return FAILED
-        if found[name]:
-            return NOTE
-        lacks = name in NEED_ALL and not has_all or name in NEED_FACTS and not (has_facts and report["master"])
-        return UNKNOWN if lacks or name == "memory" and not has_memory or not report["replicas"] else OK
-
-    checks = [
-        {"name": name, "asks": asks, "result": result(name), "findings": found[name]}
-        for name, (asks, _) in CHECKS.items()
-    ]  # fmt: skip
-    same = (
-        "cell", "master", "master_not_answering", "failures_tolerated", "failures_configured",
-        "host_failures_tolerated", "cluster")
-    checks += _cluster_checks(report["cluster"]) if "cluster" in report else []
-    return {key: report[key] for key in same if key in report} | {
-        "ok": all(check["result"] != FAILED for check in checks), "checks": checks}
-
-
-def _cluster_checks(cluster: dict[str, Any]) -> list[dict[str, Any]]:
-    checks = []
-    has_all = cluster["id"] and all(cell["master"] for cell in cluster["cells"])
-    for name, (asks, kinds) in _OF_CLUSTER.items():
-        found = [cause for cause in cluster["causes"] if cause["kind"] in kinds.split()]
-        is_known = name in cluster["compared"] if name in ("functions", "users") else has_all
-        has_failed = any(cause["severity"] != NOTE for cause in found)
-        result = FAILED if has_failed else NOTE if found else OK if is_known else UNKNOWN
-        checks.append({"name": name, "asks": asks, "result": result, "findings": found})
-    return checks
-
-
-def findings(report: health.Report) -> list[Finding]:
-    """Return the causes that the replicas know, and what shows only from outside."""
-    def finding(kind: str, severity: str, said: str, what_to_do: str = "") -> Finding:
-        return {"kind": kind, "severity": severity, "replicas": [], "text": said, "remedy": what_to_do}
-
-    found = list(report["causes"])
-    told = {cause["text"] for cause in found}
-    for problem in report["problems"]:
-        if problem.startswith(NO_MASTER) or problem.endswith("has lost its lease") or LONG_SCRIPT in problem:
-            found.insert(0, finding("no_master", PROBLEM, problem.partition(":")[0]))
-        elif problem.endswith("are not connected") and problem not in told:
-            found.append(finding("no_link", PROBLEM, problem, "open the network between their peer addresses"))
-        elif problem not in told and not (problem.startswith(TOLERATES) and ":" in problem):
-            found.append(finding("replica", PROBLEM, problem))
-    for hint in report["hints"]:
-        if hint.startswith(_SHOWN_DOWN):  # it only explains the table of `status`
-            continue
-        kind = "secret" if hint.startswith(TWO_SECRETS) else "version" if "upgrade" in hint else "no_majority"
-        kind = "certificate" if hint.startswith(_CERTIFICATE) else kind
-        kind = "memory" if hint.startswith(memory.NEARLY_FULL) else kind
-        found.append(finding("import" if hint == _COPYING else kind, WARNING, hint))
-    if {row["level_supported"] for row in report["replicas"]} - {None} == {1}:
-        found.append(finding("version", WARNING, "the replicas are too old to report causes", "upgrade them"))
-    return found
-
-
 def listing(result: dict[str, Any], report: health.Report | None = None) -> Group:
     """Return the result of `diagnosis` for people; with the report of `status`, also its verdict."""
     of_cell, of_cluster = [Text(text(title(result)))], list[Text]()
     for check in result["checks"]:
-        (of_cluster if check["name"] in _OF_CLUSTER else of_cell).extend(_check_lines(check))
+        (of_cluster if check["name"] in OF_CLUSTER else of_cell).extend(_check_lines(check))
     if report is not None:
-        of_cell.append(labelled(report["health"], _verdict(report)))
+        of_cell.append(labelled(report["health"], cell_verdict(report)))
     results = Counter(check["result"] for check in result["checks"])
     words = {OK: OK, FAILED: FAILED, UNKNOWN: "unknown for lack of facts", NOTE: "with a note"}
     total = labelled("checks", ", ".join(f"{results[key]} {word}" for key, word in words.items() if results[key]))
     if "cluster" in result:
-        return Group(Lines(*of_cell), "", _cluster_table(result["cluster"], ()), Lines(*of_cluster, total))
+        return Group(Lines(*of_cell), "", cluster_table(result["cluster"], ()), Lines(*of_cluster, total))
     return Group(Lines(*of_cell, total))
 
 

@@ -3,13 +3,7 @@
 from importlib import import_module
 from types import ModuleType
 
-
-class CommandFailed(Exception):
-    """The command failed: exit code 1. The text is one line for the user, and `more` is printed below it."""
-
-    def __init__(self, text: str, more: str = "") -> None:
-        super().__init__(text)
-        self.more = more
+from ..ops.errors import CommandFailed
 
 
 def from_source_tree(name: str) -> ModuleType:

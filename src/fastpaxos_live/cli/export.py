@@ -2,30 +2,26 @@
 
 import os
 import sys
-from collections.abc import Iterator
 from contextlib import ExitStack
 from enum import StrEnum
-from functools import cache
 from itertools import chain
 from pathlib import Path
 from typing import Annotated
 
 import typer
 
-from ..disk.snapshots import Entry, cell_of, check_snapshot
+from ..disk.snapshots import cell_of, check_snapshot
 from ..disk.tools.slots import share_of
-from ..disk.tools.walk import time_of
+from ..ops.backup.cell_files import files_in, is_of_cluster
+from ..ops.backup.fetch import check_single, fetched, fetched_cells
+from ..ops.cluster.layout import info_at, is_in_cluster, only_one
+from ..ops.errors import CommandFailed
+from ..ops.files import ReadFile, file_name, read
+from ..ops.migrate.entries import Format, lines_of
+from ..ops.migrate.export import keys_of
+from ..ops.remote.query import answering
 from ..server.rdb_file import _MAGIC_TIMED, Unportable, _rdb_of_all
 from ..text import STANDARD, InputError, escape
-from .backup import _check_single, _fetched_cells, fetched
-from .cell_files import files_in, is_of_cluster
-from .cells import info_at, is_in_cluster, only_one
-from .compound import Compound
-from .entries import Format, found_of, lines_of
-from .errors import CommandFailed
-from .files import ReadFile, file_name, read
-from .libraries import LEFT_OUT, keys_in
-from .query import answering
 
 
 class _Output(StrEnum):
@@ -72,10 +68,10 @@ def export(
     except InputError as error:
         raise CommandFailed(f"there is no file {source}, and {error}") from None
     if is_in_cluster(info := info_at(address)) and not one_cell:
-        with _fetched_cells(address, info) as paths:
+        with fetched_cells(address, info) as paths:
             return _write_all(paths, format)
     with fetched(address) as (path, _):
-        _check_single(path, one_cell)
+        check_single(path, one_cell)
         _write_all([path], format)
 
 
@@ -106,13 +102,5 @@ def _print(files: list[ReadFile], format: Format | _Output) -> None:
             raise CommandFailed(str(error)) from None
         return
     is_shown = sys.stdout.isatty()
-    for line in lines_of(_keys(files), Format(format)):
+    for line in lines_of(keys_of(files), Format(format)):
         sys.stdout.buffer.write(escape(line.replace(b"\r\n", b"\n"), keep="\n").encode() if is_shown else line)
-
-
-def _keys(files: list[ReadFile]) -> Iterator[Entry | Compound]:
-    note_libraries = cache(lambda: print(LEFT_OUT, file=sys.stderr))  # once, though each cell has them
-    for file in files:
-        share, time_ms = share_of(file), time_of(file)
-        own = (entry for entry in keys_in(file, note_libraries) if share.has(entry.database, entry.key))
-        yield from (found_of(entry, time_ms) for entry in own)

@@ -17,13 +17,12 @@ from ..disk.tools.inspect import Fields, log_groups, snapshot_fields
 from ..disk.tools.slots import own_keys, share_of
 from ..host.cluster.slots import slots_text
 from ..host.cluster.state import PHASES
+from ..ops.backup.cell_files import map_of, slots_in
+from ..ops.errors import CommandFailed
+from ..ops.files import ReadFile, file_name, read
+from ..ops.words import number_text, time_text
 from ..server.files import ReadOnlyDirectory
 from ..text import escape
-from .cell_files import map_of, slots_in
-from .errors import CommandFailed
-from .files import ReadFile, file_name, read
-from .replay import time_text
-from .terminal import number_text
 
 
 class Kind(StrEnum):

@@ -8,29 +8,35 @@ from contextlib import closing
 from enum import StrEnum
 from itertools import count
 from pathlib import Path
-from typing import Annotated, Any
+from typing import Annotated
 
 import typer
 from rich.table import Table
 
+from ..config.layout import PORT, Place, parse_places
+from ..config.settings import NAME, ROLES
 from ..host.member_changes import Request
-from ..login import Trust
-from ..server.layout import PORT, Place, parse_places
-from ..server.settings import NAME, ROLES
-from ..text import Address, InputError, did_you_mean, escape, hide_passwords, parse_address, quoted
+from ..ops.errors import CommandFailed
+from ..ops.members.changes import (
+    NEAR_INSTANCES,
+    Row,
+    change,
+    check_replacement,
+    client_of,
+    has_tls,
+    host_text,
+    join_steps,
+    rows_of,
+    transfer,
+    voters_in,
+)
+from ..ops.members.requests import PATIENCE_S, Remote, View
+from ..ops.remote.query import ADDRESS_HELP
+from ..text import Address, InputError, escape, hide_passwords, parse_address, quoted
 from ..text.hosts import parse_endpoint, split_list
-from ..text.tls import CA
 from .access import _is_file, _program
 from .choices import seconds_option
-from .errors import CommandFailed
-from .member_requests import PATIENCE_S, NotYet, Remote, View
-from .query import ADDRESS_HELP
-from .terminal import output
-
-Row = dict[str, Any]
-
-NEAR_INSTANCES = 1000  # a learner that is this close is worth proposing; the master decides whether it has caught up
-TRANSFER_MS = 10_000  # for a successor to get ready, as after its start
+from .output.terminal import output
 
 
 class Action(StrEnum):
@@ -97,7 +103,7 @@ def member(
             if action is Action.TRANSFER:
                 result = transfer(cell, items[0] if items else None, dry_run)
             else:
-                before = cell.repeat(cell.master, min(wait, PATIENCE_S))
+                before = cell.at_master(cell.master, min(wait, PATIENCE_S))
                 request = request_of(action, items, before, others)._replace(force=force, dry_run=dry_run)
                 result = change(cell, request._replace(promote=()) if learner else request, wait)
                 result |= {"changed": rows_of(result) != rows_of(before), "next": next_steps(before, result)}
@@ -110,18 +116,18 @@ def member(
 
 
 def _list(source: str, config: Path | None, *, as_toml: bool, as_json: bool, dry_run: bool) -> None:
-    from .files import file_name
-    from .member_list import _as_toml, _stored_view  # late: a change needs none of its imports
+    from ..ops.files import file_name
+    from ..ops.members.recorded import stored_view, toml_of  # late: a change needs none of its imports
 
     if _is_file(source):
-        view = _stored_view(file_name(source))
+        view = stored_view(file_name(source))
     elif "/" in source and "://" not in source:
         raise InputError(f"there is no file or directory {quoted(source)}")
     else:
         with closing(Remote(source)) as cell:
             view = cell.members()
     if as_toml:
-        sys.stdout.buffer.write(_as_toml(view, config).encode())  # TOML is UTF-8 in any locale
+        sys.stdout.buffer.write(toml_of(view, config).encode())  # TOML is UTF-8 in any locale
     else:
         _print(view, as_json=as_json, dry_run=dry_run, is_change=False)
 
@@ -183,22 +189,6 @@ def request_of(action: Action, items: Sequence[str], view: View, others: dict[st
     return Request(add=texts, promote=tuple(item.partition("=")[0] for item in new), remove=tuple(old))
 
 
-def check_replacement(old: str, new: str, rows: Sequence[Row], view: View) -> None:
-    """Raise InputError for a pair that can't be meant as one. `rows` has the addresses of both."""
-    if old == new:
-        raise InputError(f"to keep the name {old}, give it the new machine's address with `member move`")
-    leaving = next((row for row in view["members"] if row["name"] == old), None)
-    if leaving is None:
-        return
-    if any(row["name"] == new and row["client"] == leaving["client"] for row in rows):
-        raise InputError(
-            f"{old} is at {leaving['client']}. A new machine with that address needs no change: start it as {old} on "
-            "an empty directory")
-    # An even number may be the middle of a replacement of all voters, which the same command must complete.
-    if new in (voters := voters_in(view)) and len(voters) % 2:
-        raise InputError(f"{new} is a voter already, and can't replace {old}: expected pairs, as in OLD NEW OLD NEW")
-
-
 def row_of(item: str, known: Row | None, members: Sequence[Row]) -> Row:
     """Return the name and addresses for NAME=HOST[:PORT].
 
@@ -218,117 +208,6 @@ def row_of(item: str, known: Row | None, members: Sequence[Row]) -> Row:
     taken = {row[role] for row in members for role in ROLES}
     rows = (Place(place.name, place.host, first).row() for first in count(PORT))
     return next(row for row in rows if taken.isdisjoint(row[role] for role in ROLES))
-
-
-def change(cell: Remote, request: Request, wait_s: float) -> View:
-    """Carry out a request: first the learners, then, once they have caught up, the voters. Raises CommandFailed."""
-    patience_s = min(wait_s, PATIENCE_S)
-    if request.dry_run or not request.promote:
-        return cell.change(request, patience_s)
-    cell.change(request._replace(dry_run=True), patience_s)  # what is refused in the end must not leave learners
-    view = cell.change(Request(add=request.add), patience_s) if request.add else cell.repeat(cell.master, patience_s)
-    for step in join_steps(view, [row for row in learners(view, request) if not row["connected"]]):
-        print(escape(step), file=sys.stderr, flush=True)
-
-    def attempt() -> View:
-        late = [text for row in learners(cell.master(), request) if (text := lateness(cell, row))]
-        if late:
-            raise NotYet("; ".join(late))
-        return cell.change(request._replace(add=()), patience_s)
-
-    try:
-        return cell.repeat(attempt, wait_s)
-    except NotYet as reason:
-        raise CommandFailed(f"{reason}. Repeat the command to go on; `member remove` takes learners out") from None
-
-
-def learners(view: View, request: Request) -> list[Row]:
-    return [row for row in view["members"] if row["name"] in request.promote and row["standing"] == "learner"]
-
-
-def lateness(cell: Remote, row: Row) -> str:
-    """Return why a learner can't vote yet, or ""."""
-    if not row["connected"]:
-        return f"{row['name']} is not connected at {row['peer']}"
-    if row["behind"] is None or row["silent"]:
-        return f"{row['name']} does not answer"
-    if row["behind"] <= NEAR_INSTANCES:
-        return ""
-    reason = cell.why_not_ready(row["client"])  # the master sees no progress during a snapshot, or on a full disk
-    own = f" ({reason})" if reason and "instances behind" not in reason else ""
-    return f"{row['name']} is {row['behind']} instances behind{own}"
-
-
-def transfer(cell: Remote, name: str | None, dry_run: bool) -> View:
-    """Pass the mastership to that voter, or to any other. Raises CommandFailed."""
-    first = cell.repeat(cell.master)
-    members = {row["name"]: row for row in first["members"]}
-    if name is not None and name not in members:
-        raise CommandFailed(f"no member is called {quoted(name)}{did_you_mean(name, list(members))}")
-    if name == first["master"]:
-        return first
-    chosen = [row for row in members.values() if name in (None, row["name"]) and row["name"] != first["master"]]
-    if not any(row["standing"] == "voter" and row["connected"] for row in chosen):
-        raise CommandFailed(f"{name} is not a connected voter" if name else "no other voter is connected")
-    if dry_run:
-        return first | {"changed": True, "master": name}  # without a name, the master chooses at the last moment
-    to = () if name is None else ("TO", *parse_address(members[name]["client"]))
-    is_sent = False
-
-    def attempt() -> View:
-        nonlocal is_sent
-        view = cell.master()
-        if view["master"] == name or name is None and view["master"] != first["master"]:
-            return view | {"changed": True}
-        info = cell.send("INFO", "replication")
-        if info["master_failover_state"] == "no-failover":
-            if is_sent and info["failover_error"]:
-                raise CommandFailed(f"{view['master']} is still the master: {info['failover_error']}")
-            cell.send("FAILOVER", *to, "TIMEOUT", TRANSFER_MS)
-            is_sent = True
-        raise NotYet(f"{view['master']} is still the master")
-
-    return cell.repeat(attempt)
-
-
-def rows_of(view: View) -> dict[str, tuple[str, ...]]:
-    """Return all that a change can alter, by name."""
-    return {row["name"]: (row["standing"], *(row[role] for role in ROLES)) for row in view["members"]}
-
-
-def voters_in(view: View) -> list[str]:
-    return [row["name"] for row in view["members"] if row["standing"] == "voter"]
-
-
-def client_of(view: View) -> str:
-    """Return the address at which a further command reaches the cell: the master's, if it stays."""
-    best = min(view["members"], key=lambda row: (row["name"] != view["master"], row["standing"] != "voter"))
-    return str(best["client"])
-
-
-def join_steps(view: View, rows: Sequence[Row]) -> list[str]:
-    files = "".join(f" --{what}-file FILE" for what in ("secret", "password") if view[f"has_{what}"])
-    steps = []
-    if rows and _has_tls(view):
-        files += " --tls-dir DIR"
-        hosts = " ".join(f"{row['name']}={_host_text(row)}" for row in rows)
-        steps.append(
-            f"a new replica needs a certificate: `fastpaxos-live cert CA_DIR {hosts}`; copy {CA} and its two files to "
-            "DIR on its machine")
-    return steps + [
-        f"unless {row['name']} runs, start it on {parse_address(row['peer']).host}: `fastpaxos-live serve --join "
-        f"{client_of(view)} --name {row['name']} --data DIRECTORY{files}`"
-        for row in rows
-    ]  # fmt: skip
-
-
-def _has_tls(view: View) -> bool:
-    # Replicas of 0.2.0 don't say.
-    return bool(view["has_tls"] if "has_tls" in view else Trust.of_environment())
-
-
-def _host_text(row: Row) -> str:
-    return str(row["client"]).rpartition(":")[0]
 
 
 def next_steps(before: View, after: View) -> list[str]:
@@ -354,8 +233,8 @@ def next_steps(before: View, after: View) -> list[str]:
     ]  # fmt: skip
     steps += [
         f"unless the certificate of {row['name']} has its new host, run `fastpaxos-live cert CA_DIR --renew "
-        f"{row['name']}={_host_text(row)}` (add the hosts that it must keep, with commas), and copy its two files"
-        for row in after["members"] if row["name"] in moved and _has_tls(after)
+        f"{row['name']}={host_text(row)}` (add the hosts that it must keep, with commas), and copy its two files"
+        for row in after["members"] if row["name"] in moved and has_tls(after)
     ]  # fmt: skip
     if len(first := voters_in(before)) == 1 < len(voters) and first[0] in voters:
         steps.append(

@@ -1,31 +1,20 @@
 """`fastpaxos-live recover`: restarts a cell from the log of one replica."""
 
 import json
-import secrets
-import time
-from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
-from datetime import UTC, datetime
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Annotated, Any
 
 import typer
 
 from .._select import load_core
-from ..disk.datadir import DataDirError, Identity, lock
-from ..disk.files import LostState
-from ..disk.names import LOCK, META, is_aside, is_data
-from ..disk.tools.recover import next_generation, recover_cell
-from ..disk.tools.survey import FoundLog, survey, survey_all
-from ..server.config import CellConfig, ReplicaConfig
-from ..server.environment import REPLICAS, load_settings, named_replica, variables
-from ..server.files import OsDirectory, ReadOnlyDirectory, kernel_boot_id
+from ..config.environment import REPLICAS, load_settings, named_replica, variables
+from ..disk.tools.survey import FoundLog, survey_all
+from ..ops.backup.directories import IN_USE, identity_of, log_name, named, opened
+from ..ops.backup.recover import describe, go_on
+from ..ops.errors import CommandFailed
 from ..text import escape
-from .errors import CommandFailed
 from .serve_early import _cell_file
-from .terminal import number_text
-
-IN_USE = "current"  # the name of the log that was not set aside
 
 
 def recover(
@@ -93,77 +82,3 @@ def report(chosen: FoundLog, others: list[dict[str, Any]]) -> Iterator[str]:
         state = "in use" if other["log"] == IN_USE else "set aside"
         damage_text = f"; there may have been more: {other['damage']}" if other["damage"] else ""
         yield f"Another log, {state} (--log {other['log']}): {end(other)}{damage_text}"
-
-
-def log_name(prefix: str) -> str:
-    """Return how a user names the log whose files have this prefix."""
-    return prefix.removesuffix(".") or IN_USE
-
-
-def named(logs: list[FoundLog], name: str) -> FoundLog:
-    """Return the log that a user names. Raises CommandFailed."""
-    for log in logs:
-        if log_name(log.prefix) == name.strip().rstrip(".*"):
-            return log
-    usable = ", ".join(log_name(log.prefix) for log in logs)
-    raise CommandFailed(f"there is no log {name!r} that can be used, only {usable}")
-
-
-def identity_of(cell: CellConfig, replica: ReplicaConfig) -> Identity:
-    """Return the owner of that replica's directory."""
-    return Identity(cell.id, cell.name, replica.id, replica.name)
-
-
-@contextmanager
-def opened(path: Path, *, changes: bool = False, make: bool = False) -> Iterator[OsDirectory]:
-    """Lock a data directory, which the caller only reads unless it `changes` it; `make` allows an empty or missing one.
-
-    Raises CommandFailed, also for errors of its files within the context.
-    """
-    directory = OsDirectory(path) if changes else ReadOnlyDirectory(path)
-    try:
-        directory.enter(make=make)
-        is_replicas = any(is_data(name) or is_aside(name) for name in directory.names())
-        if not is_replicas and (inside := min(path.glob(f"[!.]*/{META}"), default=None)) is not None:
-            raise CommandFailed(f"{path} is no replica's directory: name one of those in it, such as {inside.parent}")
-        if changes and (is_replicas or make):
-            lock(directory)
-        elif changes:
-            raise CommandFailed(f"{path}: no file says which replica this is, and it has no log")
-        else:
-            directory.lock(LOCK)
-        yield directory
-    except BlockingIOError:
-        raise CommandFailed(f"data directory in use: {path}") from None
-    except (DataDirError, LostState) as error:
-        raise CommandFailed(str(error)) from None
-    except OSError as error:
-        raise CommandFailed(f"{path}: {error.strerror}") from None
-    finally:
-        directory.close()
-
-
-def survey_left(directory: OsDirectory) -> FoundLog | None:
-    """Return the newest log in a locked directory, or None if it has no log. Raises DataDirError."""
-    return survey(directory, load_core("cython").Replica)
-
-
-def go_on(directory: OsDirectory, chosen: FoundLog, others: Sequence[FoundLog] = ()) -> None:
-    """Begin the next generation of the cell with this log; `others` are the other logs of its directory."""
-    recover_cell(directory, chosen, others, time.time(), secrets.randbits(64), kernel_boot_id())
-
-
-def later_generation(generation: int = 0) -> int:
-    """Return the generation of a recovery that happens now, after that one."""
-    return next_generation(generation, time.time(), secrets.randbits(64))
-
-
-def describe(log: FoundLog) -> dict[str, Any]:
-    """Return the end of the log, for the operator."""
-    written = datetime.fromtimestamp((log.time_ms + log.offset_ms) / 1000, UTC).isoformat(" ", "milliseconds")
-    said = {"cell": log.meta.cell, "replica": log.meta.replica}
-    return {
-        **said, "sequence_number": number_text(log.newest), "instances": log.instances, "time": written,
-        "damage": log.damage, "rank": list(log.rank), "log": log_name(log.prefix),
-        **({"needs_repair": True} if log.has_map else {}),
-    }  # fmt: skip

@@ -4,26 +4,25 @@ import json
 import sys
 import time
 from contextlib import suppress
-from datetime import UTC, datetime
+from datetime import datetime
 from pathlib import Path
 from typing import Annotated
 
 import typer
 
-from .._select import load_core
 from ..disk.datadir import read_meta
 from ..disk.snapshots import Entry, entries_in
-from ..disk.tools.replay import Moment, PointInTime, TooEarly, differences, entries, replay_until, write_snapshot
+from ..disk.tools.replay import Moment, PointInTime, differences, entries, write_snapshot
 from ..disk.tools.slots import share_of
+from ..ops.backup.directories import opened
+from ..ops.backup.replay import state_at
+from ..ops.errors import CommandFailed
+from ..ops.files import placed, read
+from ..ops.migrate.entries import Format, fields_of, found_of, json_line, lines_of
+from ..ops.words import time_text
 from ..spec.limits import DATABASES_MAX, INSTANCE_MAX, SCRIPTS_AT, SESSIONS_AT, USERS_AT
 from ..text import InputError, escape, parse_duration
-from .entries import Format, fields_of, found_of, json_line, lines_of
-from .errors import CommandFailed
-from .files import placed, read
-from .recover import opened
-from .terminal import progress
 
-TIME_MS_MAX = 253_402_300_799_000  # the end of the year 9999
 DOUBT = "the last write until then may be missing: the next start finds out whether it was chosen"
 ASSUMED = "if the cell has other replicas, the last write may not have been acknowledged: this log does not name them"
 
@@ -83,14 +82,6 @@ def replay(
         print(DOUBT if point.undecided else ASSUMED, file=sys.stderr)
 
 
-def put(data: bytes) -> None:
-    """Print these bytes as they are; on a terminal, in a form that can't control it."""
-    if sys.stdout.isatty():
-        sys.stdout.write(escape(data, keep="\n\t"))
-    else:
-        sys.stdout.buffer.write(data)
-
-
 def parse_moment(text: str) -> Moment:
     """Return the moment that a user means. Raises typer.BadParameter."""
     text = text.strip()
@@ -104,21 +95,6 @@ def parse_moment(text: str) -> Moment:
     except (ValueError, OverflowError):
         raise typer.BadParameter(
             f"{text[:40]!r} is not an instance, a time such as '2026-03-01 14:05', or an age such as 5m") from None
-
-
-def state_at(directory: Path, until: Moment) -> PointInTime:
-    """Return the state of a replica at that moment. Raises CommandFailed."""
-    core = load_core("cython")
-    with opened(directory) as files, progress() as bar:
-        task = bar.add_task("the log", total=None)
-        try:
-            return replay_until(
-                files, core.Replica, core.LogMember, until,
-                lambda done, end: bar.update(task, completed=done, total=end))
-        except TooEarly as error:
-            raise CommandFailed(
-                f"the oldest state that {directory} leads to is that after instance {error.oldest.instance}, at "
-                f"{time_text(error.oldest.time_ms)}; `[limits] retention_s` sets the retention") from None
 
 
 def summarize(point: PointInTime, save: Path | None, as_json: bool) -> None:
@@ -140,15 +116,6 @@ def summarize(point: PointInTime, save: Path | None, as_json: bool) -> None:
         return
     print(escape(f"{said['replica']} of cell {said['cell']} after instance {point.instance}, at {when}: {keys} keys"
                  + (f"; saved as {save}" if save else "")))
-
-
-def time_text(time_ms: int) -> str:
-    """Return a time of the log for people, in UTC."""
-    if not time_ms:
-        return "the beginning"
-    if time_ms > TIME_MS_MAX:  # in a program's log
-        return str(time_ms)
-    return datetime.fromtimestamp(time_ms / 1000, UTC).isoformat(sep=" ", timespec="milliseconds")
 
 
 def show(point: PointInTime, key: str, database: int, as_json: bool) -> None:
@@ -204,3 +171,11 @@ def without_key(entry: Entry | None) -> dict[str, object] | None:
         return None
     fields = {name: value for name, value in fields_of(entry).items() if not name.startswith(("key", "database"))}
     return {**fields, "version": entry.version}
+
+
+def put(data: bytes) -> None:
+    """Print these bytes as they are; on a terminal, in a form that can't control it."""
+    if sys.stdout.isatty():
+        sys.stdout.write(escape(data, keep="\n\t"))
+    else:
+        sys.stdout.buffer.write(data)

@@ -18,17 +18,17 @@ from typing import Annotated, TypeVar
 import typer
 
 from .._select import CORES
+from ..config.cell import CellConfig, ConfigError
+from ..config.environment import CONFIG, NAME, load_settings, path_in, with_options
+from ..config.password import read_password
 from ..disk.names import JOINED
+from ..ops.errors import CommandFailed
 from ..peers.seats import Membership
 from ..server import restart as restarts
-from ..server.access.password import read_password
-from ..server.config import CellConfig, ConfigError
-from ..server.environment import CONFIG, NAME, load_settings, path_in, with_options
 from ..server.restart import Restart
 from ..text import escape
 from ..text.passwords import _is_quoted
 from .choices import Core, LogFormat, LogLevel
-from .errors import CommandFailed
 from .serve_early import LOG_FORMAT, _cell_file
 
 T = TypeVar("T")
@@ -171,7 +171,7 @@ def settings_for(
 ) -> tuple[CellConfig, Membership | None]:
     """Return the configuration for these options, and the first members of a replica that has joined."""
     if join is not None:
-        from .join import Join  # late, like `run`
+        from ..ops.members.join import Join  # late, like `run`
 
         return Join(join, name, config, address, environ).settings()
     if address is not None:

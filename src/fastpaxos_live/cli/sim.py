@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from ..ops.errors import CommandFailed
 from ..sim.checks.excuses import overused
 from ..sim.checks.outcome import Outcome
 from ..sim.runs.campaign import LARGE, Campaign
@@ -19,8 +20,8 @@ from ..sim.runs.plans import FORMER_PLANS, PLANS
 from ..sim.runs.shrink import ShrinkFailed, shrink
 from ..sim.runs.workers import SpreadFailed, spread
 from .choices import Core, seconds_option
-from .errors import CommandFailed, from_source_tree
-from .sim_report import counting, print_campaign, print_catches, print_shrunk, story
+from .errors import from_source_tree
+from .output.sim import counting, print_campaign, print_catches, print_shrunk, story
 
 if TYPE_CHECKING:
     from ..mutants.score import Catch

@@ -1,10 +1,7 @@
 """`fastpaxos-live up`: a local cell with a process for each replica."""
 
 import math
-import os
-import re
 import select
-import signal
 import subprocess
 import sys
 import time
@@ -19,29 +16,33 @@ from rich.console import Group
 from rich.live import Live
 from rich.text import Text
 
-from ..host.exits import AGAIN, STAY_DOWN
+from ..client.login import Login, Trust
+from ..config.cell import CellConfig, parse_fsync
+from ..config.environment import ignored_by_up, local_environment
+from ..config.password import read_password
 from ..host.tolerance import NOTE, PROBLEM
-from ..login import Login, Trust
-from ..server.access.password import read_password
-from ..server.config import CellConfig, parse_fsync
-from ..server.environment import ignored_by_up, local_environment
+from ..ops.cluster.overview import overview
+from ..ops.cluster.survey import Reading
+from ..ops.errors import CommandFailed
+from ..ops.files import sync
+from ..ops.health.report import report
+from ..ops.health.summary import AWAY, cell_verdict, cluster_verdict, finding_of, findings_of
+from ..ops.health.verdict import HINT
+from ..ops.local.cell import CLUSTER, CLUSTER_DRAFT, CONFIG, cell_id_text, lock_directory, open_cell
+from ..ops.local.child import REFUSED_S, Child, message_of
+from ..ops.local.cluster import open_cells
+from ..ops.local.signals import Signals
+from ..ops.remote.query import Asker, Info, Member
 from ..server.members import on_this_machine
 from ..spec.cluster import CELLS_MAX
 from ..spec.levels import LEVEL_MAX
 from ..text import escape
-from .changes import ENDED, Changes, Finding
 from .choices import Core
-from .clusters.local import open_cells
-from .clusters.overview import overview
-from .clusters.survey import Reading
-from .errors import CommandFailed
-from .files import sync
-from .local import _CLUSTER, _CLUSTER_DRAFT, CONFIG, cell_id_text, lock_directory, open_cell
-from .query import Asker, Info, Member
+from .output.changes import ENDED, Changes, Finding
+from .output.status import cell_view, cluster_table
+from .output.style import Lines
+from .output.terminal import output
 from .serve import choose_core
-from .status import _AWAY, _cell_view, _cluster_table, _cluster_verdict, _finding, _findings, _verdict, report
-from .style import HINT, Lines
-from .terminal import output
 
 POLL_S = 0.1  # until the cell is ready
 READY_S = 5.0  # after this, problems are printed, and a cell with a master is ready even if a replica is silent
@@ -49,16 +50,7 @@ HEAD_START_S = 0.5  # of the first replica, so that it is usually the master: cl
 REFRESH_S = 1.0  # between two polls of a cell that is ready
 STOP_S = 10.0  # a replica that has not stopped by then is killed
 ASK_TIMEOUT_S = 1.0
-
-STABLE_S = 10.0  # a replica that ran for so long is restarted at once, any other after a back-off
-BACKOFF_S = 0.1  # the first back-off; each further one is twice as long
-BACKOFF_MAX_S = 5.0
-REFUSED_S = 10.0  # the pause after a process that could not start: the reason may be gone by then
-TAIL_BYTES = 4096
 _ADD_LOG = "cluster.log"  # of the last `cluster add`
-FATAL = re.compile(r""" event=(['"])(?:FATAL )?(?P<message>(?:\\.|(?!\1).)*)\1$""")  # also an end that is expected
-
-STOPS = frozenset({signal.SIGINT, signal.SIGTERM, signal.SIGHUP})
 
 
 def up(
@@ -97,7 +89,7 @@ def up(
     policy = parse_fsync(fsync) if fsync is not None else None
     lock_directory(data)
     live = sys.stdout.isatty() and not plain
-    if cells is not None or any((data / name).exists() for name in (_CLUSTER, _CLUSTER_DRAFT)):
+    if cells is not None or any((data / name).exists() for name in (CLUSTER, CLUSTER_DRAFT)):
         configs = open_cells(data, cells, replicas, port, policy)
         _check_environment(core, configs[0])
         with closing(_ClusterSupervisor(data, configs, core, restart=not no_restart, live=live)) as cluster:
@@ -126,174 +118,6 @@ def takes_output() -> bool:
     later instead.
     """
     return bool(select.select([], [sys.stdout], [], 0)[1])
-
-
-def message_of(line: str) -> str:
-    """Return the message in the last line of a replica's output, which is an error or an entry of the log."""
-    logged = FATAL.search(line)
-    return logged["message"] if logged else line.removeprefix("fastpaxos-live: ")
-
-
-def signal_name(number: int) -> str:
-    """Return the name of a signal; most real-time signals only have a number."""
-    return signal.Signals(number).name if number in set(signal.Signals) else f"signal {number}"
-
-
-class Child:
-    """One `fastpaxos-live serve`, whose output goes to a file in the cell's directory."""
-
-    def __init__(self, config: Path, name: str, directory: Path, core: str | None) -> None:
-        self.name = name
-        self.log = directory / f"{name}.log"
-        self.answered = False  # since its last start
-        self.problem = ""  # how it ended, one line, until it answers again
-        self.restart_at = math.inf  # when to restart it (monotonic)
-        self._command = [sys.executable, "-m", "fastpaxos_live", "serve", "--with-parent", "--no-restart"]
-        self._command += ["--config", str(config), "--name", name]
-        if core:
-            self._command += ["--core", core]
-        self._process: subprocess.Popen[bytes] | None = None
-        self._log_start = 0  # where the output of the last start begins
-        self._refused = False
-        self._started = 0.0
-        self._backoff = 0.0  # before its last restart
-
-    @property
-    def pid(self) -> int | None:
-        return self._process.pid if self._process else None
-
-    def start(self) -> None:
-        """Start the process in a new session, so that Ctrl-C at the terminal reaches only `up`. Raises OSError."""
-        with self.log.open("ab") as log:
-            self._log_start = log.tell()
-            self._process = subprocess.Popen(
-                self._command,
-                stdin=subprocess.PIPE,  # closes when `up` is gone: see `serve`
-                stdout=log,
-                stderr=subprocess.STDOUT,
-                start_new_session=True,
-                env=local_environment(),
-            )
-        self.answered = False
-        self.restart_at = math.inf
-        self._started = time.monotonic()
-
-    def restart(self) -> None:
-        """Start the process again. If that fails, as for lack of memory, try once more after a pause."""
-        try:
-            self.start()
-        except OSError as error:
-            where = f"{error.filename} " if error.filename else ""
-            self.problem = f"{self.name} can't be started: {where}{error.strerror}"
-            self._delay()
-
-    def _delay(self) -> None:
-        self._backoff = min(BACKOFF_MAX_S, max(BACKOFF_S, 2 * self._backoff))
-        self.restart_at = time.monotonic() + self._backoff
-
-    def answers(self) -> None:
-        """Note that the running process has answered."""
-        self.answered = True
-        self.problem = ""
-
-    def is_running(self) -> bool:
-        return self._process is not None
-
-    def has_ended(self) -> bool:
-        """Return True once for each end of the process; `problem` then says how it ended."""
-        if self._process is None or (code := self._process.poll()) is None:
-            return False
-        self._close_pipe()
-        self._process = None
-        if code < 0:
-            how = f"was killed by {signal_name(-code)}"
-        else:
-            said = self.last_line().replace("--new begins a new cell", "`up` begins a new cell in a new directory")
-            how = f"exited with code {code}: {said}"
-        self.problem = f"{self.name} {how}"
-        self._refused = code not in (0, AGAIN, STAY_DOWN) and code > 0 and not self.answered
-        if self._refused:
-            self.restart_at = time.monotonic() + REFUSED_S
-        elif code != STAY_DOWN:
-            if time.monotonic() - self._started < STABLE_S:
-                self._delay()
-            else:
-                self._backoff, self.restart_at = 0.0, time.monotonic()
-        return True
-
-    def _close_pipe(self) -> None:
-        assert self._process is not None and self._process.stdin is not None
-        self._process.stdin.close()
-
-    def refused(self) -> bool:
-        """Return whether the process failed before it ever answered, so that another start may fail as well."""
-        return self._refused
-
-    def should_restart(self) -> bool:
-        """Return whether it is time to restart the process."""
-        return self.restart_at <= time.monotonic()
-
-    def last_line(self) -> str:
-        """Return the last line that the process has printed since its start."""
-        try:
-            with self.log.open("rb") as log:
-                size = log.seek(0, os.SEEK_END)
-                log.seek(max(self._log_start, size - TAIL_BYTES))
-                lines = log.read().decode(errors="replace").splitlines()
-        except OSError as error:
-            return f"{self.log} can't be read: {error.strerror}"
-        printed = [line for line in lines if line.strip()]
-        return message_of(printed[-1]) if printed else f"no output{self._why_empty()}"
-
-    def _why_empty(self) -> str:
-        # Explains an empty log: perhaps the file can't be written.
-        try:
-            with self.log.open("ab") as log:
-                log.write(b"\n")
-        except OSError as error:
-            return f", since {self.log.name} can't be written: {error.strerror}"
-        return ""
-
-    def terminate(self) -> None:
-        """Send SIGTERM if the process runs."""
-        if self._process:
-            self._process.terminate()
-
-    def wait(self, deadline: float) -> None:
-        """Wait for the process to end until `deadline` (monotonic), then kill it."""
-        if self._process is None:
-            return
-        try:
-            self._process.wait(max(0.0, deadline - time.monotonic()))
-        except subprocess.TimeoutExpired:
-            self._process.kill()
-            self._process.wait()
-        self._close_pipe()
-
-
-class Signals:
-    """Wakes the main thread when the process is asked to stop, or when one of its children has ended.
-
-    Python writes the number of each signal into a pipe. A handler that sets a `threading.Event` could run while the
-    same thread holds the event's lock in `wait`, and block forever.
-    """
-
-    def __init__(self) -> None:
-        self._stopping = False
-        self._reader, self._writer = os.pipe2(os.O_NONBLOCK | os.O_CLOEXEC)
-        signal.set_wakeup_fd(self._writer, warn_on_full_buffer=False)
-        for number in (*STOPS, signal.SIGCHLD):
-            signal.signal(number, lambda *_: None)  # without a handler, nothing is written
-
-    def wake(self) -> None:
-        """End the present or the next `wait`. Any thread may call this."""
-        os.write(self._writer, b"\0")
-
-    def wait(self, seconds: float) -> bool:
-        """Wait for the next signal or `wake`, for at most that long. Return whether a stop was requested."""
-        if not self._stopping and select.select([self._reader], [], [], seconds)[0]:
-            self._stopping = not STOPS.isdisjoint(os.read(self._reader, 4096))
-        return self._stopping
 
 
 class Supervisor:
@@ -382,7 +206,7 @@ class Supervisor:
                     continue
                 self.print_changes(result)
                 if screen:
-                    view = _cell_view(result, self._findings(result), self.rates.of(result))
+                    view = cell_view(result, self._findings(result), self.rates.of(result))
                     screen.update(Group("", view), refresh=True)
 
     @contextmanager
@@ -437,7 +261,7 @@ class Supervisor:
     def print_changes(self, result: dict[str, Any]) -> None:
         """Print what is new: the end of a process, the master, the verdict, hints, and findings that last."""
         masters = {result["cell"]: name} if (name := _followed(result)) else {}
-        self._tell(result["health"], _verdict(result), masters, self._findings(result))
+        self._tell(result["health"], cell_verdict(result), masters, self._findings(result))
 
     def _tell(self, health: str, verdict: str, masters: dict[str, str], findings: Sequence[Finding]) -> None:
         self._changes.has_table = self.live and self.ready
@@ -453,9 +277,9 @@ class Supervisor:
     def _findings(self, result: dict[str, Any]) -> list[Finding]:
         """Return those of `status`, with how a process has ended in place of the problems that follow from it."""
         ended = {child.problem: child.name for child in self.children if child.problem in result["problems"]}
-        found = [_finding(ENDED, PROBLEM, problem, [name]) for problem, name in ended.items()]
-        for one in _findings(result):
-            is_trouble = one["severity"] == PROBLEM or one["kind"] in _AWAY
+        found = [finding_of(ENDED, PROBLEM, problem, [name]) for problem, name in ended.items()]
+        for one in findings_of(result):
+            is_trouble = one["severity"] == PROBLEM or one["kind"] in AWAY
             is_explained = is_trouble and {*one["replicas"]} & {*ended.values()}
             is_early = one["kind"] == HINT and not self.ready  # a new cell may still have its first level
             if not (one["text"] in ended or is_explained or is_early):
@@ -500,7 +324,7 @@ class _ClusterSupervisor:
         self, directory: Path, cells: Sequence[CellConfig], core: str | None, *, restart: bool, live: bool
     ) -> None:
         self._directory, self._signals = directory, Signals()
-        self._is_joined = (directory / _CLUSTER).exists()
+        self._is_joined = (directory / CLUSTER).exists()
         self._cells = [
             Supervisor(
                 cell, directory / f"cell-{number}", core, restart=restart, signals=self._signals, live=live,
@@ -574,7 +398,7 @@ class _ClusterSupervisor:
                         stdin=subprocess.DEVNULL, stdout=file, stderr=file, env=local_environment(),
                         start_new_session=True)
             elif self._adding.poll() == 0:
-                (self._directory / _CLUSTER_DRAFT).rename(self._directory / _CLUSTER)
+                (self._directory / CLUSTER_DRAFT).rename(self._directory / CLUSTER)
                 sync(self._directory)
                 self._is_joined = True
             elif self._adding.returncode is not None:  # the remedy may need the cells, so they go on
@@ -599,9 +423,9 @@ class _ClusterSupervisor:
             cause for cause in cluster["causes"]
             if cause["kind"] not in ("cell_no_master", "cell_unreachable")]  # the cells' own findings tell that
         masters = {one["cell"]: f"{name} of {one['cell']}" for one in reports if (name := _followed(one))}
-        self._first._tell(*_cluster_verdict(cluster), masters, findings)
+        self._first._tell(*cluster_verdict(cluster), masters, findings)
         if screen:
-            screen.update(Group("", _cluster_table(cluster, findings)), refresh=True)
+            screen.update(Group("", cluster_table(cluster, findings)), refresh=True)
 
     def close(self) -> None:
         """Stop all cells at once."""

@@ -19,18 +19,7 @@ from structlog.stdlib import LoggerFactory
 
 from .._api import Config, Replica
 from .._select import CORES, load_core
-from ..disk.datadir import Identity
-from ..disk.files import Directory
-from ..disk.startup import REFUSALS, Started
-from ..host.exits import Fatal, Installed, LogDiverged, Moved, Removed
-from ..host.handover import hand_over_before_stop
-from ..host.host import Host
-from ..host.limits import HostLimits
-from ..host.member_changes import Refused, Request
-from ..host.roster import Roster, recall
-from ..peers.handshake import SECRET_BYTES, handshake_key
-from ..peers.seats import Membership, Seat
-from ..server.config import (
+from ..config.cell import (
     NAME,
     CellConfig,
     Lease,
@@ -42,6 +31,17 @@ from ..server.config import (
     parse_fsync,
     replica_config,
 )
+from ..disk.datadir import Identity
+from ..disk.files import Directory
+from ..disk.startup import REFUSALS, Started
+from ..host.exits import Fatal, Installed, LogDiverged, Moved, Removed
+from ..host.handover import hand_over_before_stop
+from ..host.host import Host
+from ..host.limits import HostLimits
+from ..host.member_changes import Refused, Request
+from ..host.roster import Roster, recall
+from ..peers.handshake import SECRET_BYTES, handshake_key
+from ..peers.seats import Membership, Seat
 from ..server.edge.interface import Hooks
 from ..server.edge.plain import Edge
 from ..server.files import warn_of_copy_on_write

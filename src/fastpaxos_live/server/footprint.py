@@ -11,8 +11,8 @@ import os
 from collections.abc import Callable, Iterator
 
 from .._api import ReplicaDriver
+from ..config.memory import PROCESS_BYTES, memory_bytes
 from ..host.health import Health
-from .memory import PROCESS_BYTES, memory_bytes
 
 POLL_S = 0.25
 HASTY_POLL_S = 0.01  # above half of the memory, while the store changes

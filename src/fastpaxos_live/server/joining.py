@@ -10,10 +10,10 @@ from secrets import token_bytes
 import structlog
 
 from .._api import Status
+from ..config.cell import CellConfig, ReplicaConfig
 from ..peers.handshake import NONCE_BYTES, Handshake, Hello, Refused
 from ..text import Address
 from ..text.tls import tls_reason
-from .config import CellConfig, ReplicaConfig
 from .links import HANDSHAKE_S
 from .tls.certificates import Certificates
 

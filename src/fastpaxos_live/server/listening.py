@@ -10,9 +10,9 @@ from typing import TypeVar
 
 import structlog
 
+from ..config.cell import UNPROTECTED, CellConfig, ReplicaConfig
 from ..text import Address
 from ..text.hosts import ANY, is_loopback
-from .config import UNPROTECTED, CellConfig, ReplicaConfig
 from .sockets import NOT_HERE, Binding, Endpoint, address_text, is_ip_address, local_endpoints, resolve
 from .systemd import Notifier
 

@@ -19,6 +19,11 @@ from msgspec import structs
 
 from .._api import Config, Replica
 from .._select import load_core
+from ..config.cell import CellConfig, ReplicaConfig, cell_terms, replica_config
+from ..config.environment import misspelled_variables
+from ..config.memory import memory_bytes
+from ..config.password import with_password
+from ..config.secret import cell_secret
 from ..disk.compaction import Retention
 from ..disk.datadir import Identity, LevelTooHigh, NoSpaceToStart
 from ..disk.files import EXHAUSTED, TRANSIENT, LostState
@@ -37,8 +42,6 @@ from ..spec.limits import REPLAY_WORK_MAX, REPLICAS_MAX
 from ..text import escape
 from . import losses
 from .access.changes import Loopback
-from .access.password import with_password
-from .access.secret import cell_secret
 from .admin.http import Admin
 from .admin.starting import answering_probes
 from .changes import Changes
@@ -48,11 +51,9 @@ from .commands.info import view_of
 from .commands.remote_clients import on_client_control
 from .commands.sentinel import poll_master
 from .commands.settings import _evicts
-from .config import CellConfig, ReplicaConfig, cell_terms, replica_config
 from .dismissal import Dismissal
 from .dumps import Dumps
 from .edge.interface import Hooks, load_edge
-from .environment import misspelled_variables
 from .files import OsDirectory, warn_of_copy_on_write
 from .footprint import Footprint
 from .json_lines import stderr_as_json
@@ -61,7 +62,7 @@ from .links import Links
 from .listening import _when_routed
 from .logging import DisconnectLog, RowLog, configure_logging, drain_stderr, queue_stderr
 from .members import Listening, _prepare_start, at_start, log_differences, with_seats
-from .memory import give_back, memory_bytes, request_bytes, settle
+from .memory import give_back, request_bytes, settle
 from .monitors import FullMemory, SlowDisk
 from .restart import STOPS, Restart
 from .runtime import AsyncioRuntime

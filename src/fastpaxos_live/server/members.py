@@ -8,18 +8,18 @@ from dataclasses import replace
 import structlog
 
 from .._select import load_core
+from ..config.cell import CellConfig, ReplicaConfig
+from ..config.environment import NO_FILE
+from ..config.settings import ROLES
 from ..disk.datadir import DataDirError, lock
 from ..host.relocation import relocate
 from ..host.roster import _newest, _was_added_again, recall
 from ..peers.handshake import Hello, Refused
 from ..peers.seats import Membership, Seat
 from ..text import Address, InputError, parse_address
-from .config import CellConfig, ReplicaConfig
-from .environment import NO_FILE
 from .files import OsDirectory, kernel_boot_id
 from .joining import hello_of
 from .listening import binding
-from .settings import ROLES
 from .sockets import address_text, is_in_use
 from .tls.certificates import certificates_of
 

@@ -4,8 +4,8 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
 from .._api import ReplicaDriver, Status
+from ..config.cell import CellConfig
 from ..host.tolerance import Assessment
-from .config import CellConfig
 
 WAITS = "a new cell waits for"
 

@@ -13,10 +13,10 @@ from typing import NamedTuple
 import structlog
 
 from .._api import ReplicaDriver
+from ..config.settings import Lease
 from ..spec.formats import CLIENT_CONTROL
 from ..spec.levels import LEVEL_REMOTE_CLIENTS
 from .commands.remote_clients import PROBE
-from .settings import Lease
 
 log = structlog.get_logger()
 

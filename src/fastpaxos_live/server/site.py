@@ -6,9 +6,9 @@ from hashlib import sha256
 from pathlib import Path
 
 from .. import __version__
+from ..config.cell import ReplicaConfig
 from ..host.facts import Site
 from ..text.hosts import is_loopback
-from .config import ReplicaConfig
 from .files import file_system_type, kernel_boot_id
 
 IN_MEMORY = {0x01021994: "tmpfs", 0x858458F6: "ramfs"}  # by `f_type` of statfs(2)

@@ -15,7 +15,7 @@ from zipfile import ZipFile
 import pytest
 from tests.kit import ROOT
 
-from fastpaxos_live.cli.local import ADMIN_OFFSET, PEER_OFFSET
+from fastpaxos_live.ops.local.cell import ADMIN_OFFSET, PEER_OFFSET
 from fastpaxos_live.testing import connect, free_ports
 
 pytestmark = pytest.mark.long

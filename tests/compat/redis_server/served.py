@@ -7,9 +7,9 @@ from pathlib import Path
 
 from tests.kit.cells import Cell
 
+from fastpaxos_live.config.cell import CellConfig, parse_config
 from fastpaxos_live.server.access.changes import UserChanges
 from fastpaxos_live.server.commands.dispatch import Commands
-from fastpaxos_live.server.config import CellConfig, parse_config
 
 STEPS_MAX = 20_000
 

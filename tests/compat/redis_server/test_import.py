@@ -15,11 +15,11 @@ from tests.compat.redis_server.types.beside import NAMES, generator
 from tests.compat.redis_server.witness import Redis, redis_at_least, redis_server
 from tests.kit import ROOT
 
-from fastpaxos_live.cli.compound import Compound
-from fastpaxos_live.cli.sources import files
-from fastpaxos_live.cli.sources.tally import Tally
 from fastpaxos_live.codec.crc64 import crc64
 from fastpaxos_live.codec.rdb_items import Consumer, Group
+from fastpaxos_live.ops.migrate.compound import Compound
+from fastpaxos_live.ops.migrate.read import files
+from fastpaxos_live.ops.migrate.read.tally import Tally
 from fastpaxos_live.testing import connect
 
 LATE = 4_000_000_000_000

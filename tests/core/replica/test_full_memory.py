@@ -10,9 +10,9 @@ from tests.core.replica.test_later_commands import Leveled
 from tests.kit import CORES
 from tests.kit.hand import CLIENT, Cell
 
+from fastpaxos_live.config.cell import data_bytes, parse_config, replica_config
+from fastpaxos_live.config.memory import DATA_BYTES_MIN, PROCESS_BYTES, data_limit, memory_bytes
 from fastpaxos_live.server import monitors
-from fastpaxos_live.server.config import data_bytes, parse_config, replica_config
-from fastpaxos_live.server.memory import DATA_BYTES_MIN, PROCESS_BYTES, data_limit, memory_bytes
 from fastpaxos_live.spec.limits import REMOVED_KEYS
 
 REFUSED = b"-OOM command not allowed when used memory > 'maxmemory'.\r\n"

@@ -11,19 +11,15 @@ import structlog
 
 from ..._api import ReplicaDriver
 from ...codec.users import Check, Demand, Grant, Users
+from ...config.logins import configured_login, hash_of, login_of
 from ...spec import rights as spec
-from .users import DEFAULT, Book, User, hash_of, login_of
+from .users import DEFAULT, Book, User
 
 log = structlog.get_logger()
 
 GROUPED_S = 60.0  # as in Redis: equal refusals within this time are one entry of ACL LOG
 GROUPED_MAX = 10  # the number of newest entries that a refusal may join
 ENTRIES_MAX = 1024  # whatever acllog-max-len says
-
-
-def configured_login(password: bytes | None) -> int:
-    """Return the login of the default user with a replica's `requirepass`."""
-    return login_of(spec.DEFAULT_USER, b"" if password is None else hash_of(password))
 
 
 @dataclass(slots=True)

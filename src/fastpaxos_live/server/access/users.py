@@ -1,12 +1,12 @@
 """Users as `ACL SETUSER` describes them: its rules, their texts, and the table that the cores read."""
 
 import re
-from hashlib import sha256
 
 import msgspec
 from msgspec import Struct, field
 
 from ...codec.users import Grant, Rule, table_encode
+from ...config.logins import hash_of, login_of
 from ...spec import rights as spec
 from ...spec.absent import CATEGORIES_ABSENT, is_absent
 from ...spec.commands import COMMANDS
@@ -149,19 +149,6 @@ def _compiled(rule: bytes) -> Rule:
     if name in CATEGORIES_ABSENT:
         return Rule(kind)
     return Rule(kind, ALL_CATEGORIES if name == "all" else 1 << spec.CATEGORIES.index(name))
-
-
-def hash_of(password: bytes) -> bytes:
-    """Return the hash of a password as Redis has it, so that users can be copied from there."""
-    return sha256(password).hexdigest().encode()
-
-
-def login_of(user: int, hash: bytes) -> int:
-    """Return the login of a user with the password of that hash, or with `nopass` for an empty one."""
-    if user == spec.DEFAULT_USER and not hash:
-        return spec.LOGIN_ANONYMOUS
-    number = int.from_bytes(sha256(b"%d %b" % (user, hash)).digest()[:8], "little")
-    return max(number % (1 << spec.LOGIN_BITS), spec.LOGIN_ANONYMOUS + 1)
 
 
 class User(Struct, array_like=True):

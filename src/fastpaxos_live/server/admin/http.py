@@ -24,12 +24,12 @@ import structlog
 
 from ... import __version__
 from ..._api import ReplicaDriver
+from ...config.cell import CellConfig
 from ...disk.files import Directory, File
 from ...disk.snapshots import snapshot_name, snapshots
 from ...host.saving import Saving
 from ..access.gate import Gate
 from ..commands.info import ALIASES, STANDINGS, View, assessment_of, state_checksum
-from ..config import CellConfig
 from ..edge.interface import EdgeFailed
 from ..listening import binding
 from ..logging import lines_dropped

@@ -10,13 +10,13 @@ from typing import NamedTuple
 from ..._api import Status
 from ...codec.slots import SLOTS_OF_CLUSTER as SLOTS_OF_CLUSTER
 from ...codec.slots import key_slot
+from ...config.cell import CellConfig, ReplicaConfig
 from ...host.cluster.slots import ALL_SLOTS, Slots, count, last_revision, owned, owners, slots_text
 from ...host.cluster.state import Cell, State
 from ...host.pushes.audience import SHARD
 from ...spec.cluster import OWNER_SELF
 from ...spec.errors import ERR_CROSSSLOT, ERR_SUSPENDED, ERR_UNSERVED
 from ...text import Address, parse_address
-from ..config import CellConfig, ReplicaConfig
 from .arguments import text
 from .context import Args, Client, Context
 from .reply import CommandError, Verbatim

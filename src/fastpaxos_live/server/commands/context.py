@@ -12,6 +12,7 @@ import structlog
 
 from ..._api import Counts as CoreCounts
 from ..._api import ReplicaDriver
+from ...config.cell import CellConfig, ReplicaConfig
 from ...host.cluster.agent import Agent
 from ...host.cluster.state import State
 from ...host.context import Context as HostContext
@@ -29,7 +30,6 @@ from ...spec.rights import LOGIN_ANONYMOUS
 from ..access.changes import Loopback, UserChanges
 from ..access.gate import Gate
 from ..cells import Lines
-from ..config import CellConfig, ReplicaConfig
 from ..logging import RateLimit
 from ..readiness import Readiness
 from ..tls.certificates import Certificates

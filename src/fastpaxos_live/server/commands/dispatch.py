@@ -16,12 +16,12 @@ import structlog
 from ..._api import TAPPED, ReplicaDriver
 from ...codec.reply import unknown
 from ...codec.users import Users
+from ...config.cell import CellConfig
 from ...spec.absent import lacked_by
 from ...spec.commands import COMMANDS, HINTS, Command
 from ...spec.errors import ERR_SCRIPT_ARITY, ERR_SCRIPT_BARRED, ERR_SCRIPT_DENIED, ERR_SCRIPT_UNKNOWN
 from ...spec.limits import SCRIPTED
 from ..access.users import Book
-from ..config import CellConfig
 from . import (
     cluster,
     cluster_calls,

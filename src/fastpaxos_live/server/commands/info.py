@@ -20,6 +20,7 @@ from ... import __version__
 from ..._api import Checks, Levels, Memory, Status, Waiting
 from ..._api import Counts as CoreCounts
 from ...codec.times import shifted
+from ...config.cell import CellConfig, ReplicaConfig
 from ...host.cluster.slots import Range, Slots, count, owned, slots_text
 from ...host.cluster.state import PHASES, Cell, State
 from ...host.pushes.hub import NO_PUSHES, PushCounts
@@ -30,7 +31,6 @@ from ...spec.cluster import PHASE_IDLE, PHASE_LOADING, PHASE_READY
 from ...spec.commands import COMMANDS
 from ...spec.formats import LEARNER, RETURNING, VOTER
 from ...spec.limits import USERS_AT
-from ..config import CellConfig, ReplicaConfig
 from ..logging import lines_dropped
 from ..tools.tools import Tools
 from .cluster import shard_id

@@ -7,13 +7,13 @@ from itertools import islice
 
 import structlog
 
+from ...config.settings import NAME, ROLES
 from ...host.member_changes import NoSuchMember, Refused, Request, Undecided, change
 from ...peers.seats import Seat, seat_of
 from ...spec.formats import LEARNER, REMOVED, RETURNING, VOTER
 from ...spec.limits import REPLICAS_MAX
 from ...text import Address, InputError, did_you_mean, quoted
 from ...text.hosts import parse_endpoint
-from ..settings import NAME, ROLES
 from .arguments import SYNTAX, option, text
 from .context import Args, Client, Context
 from .reply import LATER, CommandError, NotQueued

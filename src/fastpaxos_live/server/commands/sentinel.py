@@ -11,7 +11,7 @@ import structlog
 
 from ..._api import Status
 from ...codec.reply import null_array
-from ..config import ReplicaConfig
+from ...config.cell import ReplicaConfig
 from .arguments import text
 from .cluster import Cluster
 from .context import POLL_S, Args, Client, Context

@@ -5,14 +5,14 @@ from collections.abc import Callable
 from typing import NamedTuple
 
 from ..._api import ReplicaDriver
+from ...config.cell import CellConfig, ReplicaConfig
+from ...config.memory import SHARE, memory_bytes
 from ...host.pushes.hub import Hub
 from ...host.pushes.keyspace import normalized
 from ...host.pushes.outlets import SUBSCRIBER_LIMIT, BufferLimit
 from ...host.pushes.tracking import KEYS_MAX
 from ...spec.eviction import POLICIES
 from ...spec.limits import DATABASES_MAX, INSTANCE_MAX
-from ..config import CellConfig, ReplicaConfig
-from ..memory import SHARE, memory_bytes
 from .arguments import parse_integer
 from .reply import CommandError, encode_text
 

@@ -21,10 +21,10 @@ from socket import socket
 from typing import Any
 
 from ..._api import DiskWrite, ReplicaDriver
+from ...config.cell import FsyncPolicy
 from ...disk.storage import NoSpace, Storage, StorageError, log_damaged
 from ...peers.handshake import CHANNELS
 from ...spec.limits import BULK_WAITING_BYTES
-from ..config import FsyncPolicy
 from ..files import allocates_safely
 from ..linger import CLOSE_S, POLL_S
 from ..sockets import error_text

@@ -9,11 +9,11 @@ from typing import Any, NamedTuple
 
 import structlog
 
+from ...config.cell import CellConfig
+from ...config.secret import read_private
 from ...host.tolerance import _CERTIFICATE_DAYS
 from ...text import InputError
 from ...text.tls import CA, REPLICA_URI, no_passphrase, replica_files, tls_reason
-from ..access.secret import read_private
-from ..config import CellConfig
 from .session import Session
 
 log = structlog.get_logger()

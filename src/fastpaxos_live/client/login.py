@@ -1,0 +1,201 @@
+"""How tools and clients connect to a replica, and as which user. All their connections are made with this module.
+
+The user comes from FASTPAXOS_USER, and the password from FASTPAXOS_PASSWORD or the file that FASTPAXOS_PASSWORD_FILE
+names. Arguments never hold one, since other users of a machine can read them.
+
+With a CA in FASTPAXOS_CA_FILE every connection uses TLS, also those to the replicas that the first one lists.
+FASTPAXOS_CERT_FILE and FASTPAXOS_KEY_FILE name a client's certificate.
+"""
+
+import os
+import socket
+import ssl
+from base64 import b64encode
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from functools import cached_property
+from http.client import HTTPConnection, HTTPResponse
+from importlib import import_module
+from inspect import signature
+from pathlib import Path
+from typing import Any
+
+import redis
+from redis.backoff import NoBackoff
+from redis.retry import Retry
+
+from ..text import Address, InputError, parse_addresses
+from ..text.addresses import names_tls
+from ..text.passwords import PASSWORD, REQUIREPASS, USER, password_in
+from ..text.tls import CA, CA_FILE, CERT_FILE, KEY_FILE, NO_TLS, TLS_DIR, no_passphrase, replica_files, tls_reason
+
+DEFAULT_USER = "default"
+ADVICE = f"set {PASSWORD}_FILE or {PASSWORD}, and {USER} for another user than {DEFAULT_USER}"
+NEEDS_TLS = f"it needs TLS (set {CA_FILE} to the cell's {CA}, or give --tls-dir)"
+
+# With RESP3, redis-py asks each connection for notices of maintenance. A replica has none, and would count an error.
+_NO_NOTICES: dict[str, Any] = {}
+if "maint_notifications_config" in signature(redis.Redis.__init__).parameters:  # since redis-py 7
+    _notices = import_module("redis.maint_notifications")
+    _NO_NOTICES["maint_notifications_config"] = _notices.MaintNotificationsConfig(enabled=False)
+
+
+@dataclass(frozen=True)
+class Trust:
+    """The files for TLS: the CA of the replicas, and the client's own certificate if they demand one."""
+
+    ca: Path
+    certificate: Path | None = None
+    key: Path | None = None  # None: it is in the file of the certificate
+
+    @classmethod
+    def of_environment(cls, environ: Mapping[str, str] = os.environ) -> "Trust | None":
+        """Return the files that the variables name; beside a replica, its own. Raises InputError."""
+        ca, certificate, key, directory = (
+            Path(os.path.expanduser(text)) if (text := environ.get(name, "").strip().strip("\"'")) else None
+            for name in (CA_FILE, CERT_FILE, KEY_FILE, TLS_DIR))
+        if key and not certificate:
+            raise InputError(f"{KEY_FILE} is set, and {CERT_FILE} is not")
+        if certificate and not key and os.path.exists(beside := f"{os.path.splitext(certificate)[0]}.key"):
+            key = Path(beside)
+        if ca is None and directory is not None:
+            own = cls.of_replica(directory, environ.get("FASTPAXOS_NAME", "").strip())
+            return own if certificate is None else cls(own.ca, certificate, key)
+        if ca is None and certificate is not None:
+            raise InputError(f"{CERT_FILE} is set, and {CA_FILE} is not")
+        return cls(ca, certificate, key) if ca else None
+
+    @classmethod
+    def of_replica(cls, directory: Path, name: str) -> "Trust":
+        """Return the files of a replica: its CA, and its certificate if this user may use that."""
+        certificate, key = replica_files(directory, name)
+        return cls(directory / CA, certificate, key) if os.access(key, os.R_OK) else cls(directory / CA)
+
+    @cached_property
+    def context(self) -> ssl.SSLContext:
+        """The context that trusts only this CA, and checks host names. Raises InputError."""
+        context, file = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT), f"the CA {self.ca}"
+        try:
+            context.load_verify_locations(self.ca)
+            if self.certificate is not None:
+                file = f"the certificate {self.certificate}" + (f" with {self.key}" if self.key else "")
+                context.load_cert_chain(self.certificate, self.key, no_passphrase)
+        except OSError as error:
+            raise InputError(f"{file}: {tls_reason(error)}") from None
+        return context
+
+    def options(self) -> dict[str, Any]:
+        """Return the options for a client of redis-py."""
+        files = {"ssl_ca_certs": self.ca, "ssl_certfile": self.certificate, "ssl_keyfile": self.key}
+        return {"ssl": True} | {name: str(path) for name, path in files.items() if path is not None}
+
+
+class TlsConnection(redis.Connection):
+    """A connection with a given context. Those of redis-py load the system's CAs each time, and trust them as well."""
+
+    def __init__(self, context: ssl.SSLContext, **options: Any) -> None:
+        super().__init__(**options)
+        self._context = context
+
+    def _connect(self) -> socket.socket:
+        return self._context.wrap_socket(super()._connect(), server_hostname=self.host)
+
+
+@dataclass(frozen=True, slots=True)
+class Login:
+    """A user, and its password; without one a connection sends no AUTH."""
+
+    user: str = DEFAULT_USER
+    password: bytes | None = field(default=None, repr=False)
+    trust: Trust | None = None  # None: no TLS
+
+    @classmethod
+    def of_environment(cls, environ: Mapping[str, str] = os.environ) -> "Login":
+        """Return the login that the variables give. Raises InputError.
+
+        Beside a replica, as in its container, the replica's own variables serve for the default user.
+        """
+        user = environ.get(USER, "").strip() or DEFAULT_USER
+        password = password_in(environ, PASSWORD)
+        trust = Trust.of_environment(environ)
+        if user == DEFAULT_USER:
+            return cls(user, password or password_in(environ, REQUIREPASS), trust)
+        if password is None:
+            raise InputError(f"{USER} is set, and neither {PASSWORD}_FILE nor {PASSWORD} is")
+        return cls(user, password, trust)
+
+    def check(self, text: str) -> None:
+        """Raise InputError if addresses ask for TLS, and this login would connect without."""
+        if self.trust is None and names_tls(text):
+            raise InputError(f"rediss:// and https:// need a CA: set {CA_FILE} to the cell's {CA}, or --tls-dir")
+
+    def addresses(self, text: str) -> list[Address]:
+        """Parse client addresses as a user gives them. Raises InputError."""
+        self.check(text)
+        return parse_addresses(text, tls=True)
+
+    def options(self) -> dict[str, Any]:
+        """Return the options for a client of redis-py."""
+        # With the name of the user, a cell that has no password yet accepts the connection, too.
+        return {} if self.password is None else {"username": self.user, "password": self.password}
+
+    def connect(self, address: Address, **options: Any) -> redis.Redis:
+        """Return a client of the replica at a client address, which never repeats a request."""
+        options = _NO_NOTICES | options
+        client = redis.Redis(address.host, address.port, retry=Retry(NoBackoff(), 0), **self.options(), **options)
+        if self.trust is not None:
+            client.connection_pool.connection_class = TlsConnection
+            client.connection_pool.connection_kwargs["context"] = self.trust.context
+        return client
+
+    def admin(self, address: Address, timeout_s: float) -> "AdminConnection":
+        """Return a connection to an admin address."""
+        return AdminConnection(address, timeout_s, self)
+
+
+class AdminConnection(HTTPConnection):
+    """A direct connection to an admin port: urllib would send requests to the host in `http_proxy`."""
+
+    def __init__(self, address: Address, timeout_s: float, login: Login) -> None:
+        super().__init__(address.host, address.port, timeout=timeout_s)
+        self._login = login
+
+    def connect(self) -> None:
+        super().connect()
+        if self._login.trust is not None:
+            self.sock = self._login.trust.context.wrap_socket(self.sock, server_hostname=self.host)
+
+    def get(self, path: str) -> HTTPResponse:
+        """Send a request, and return its response. Raises OSError, HTTPException."""
+        headers = {}
+        if self._login.password is not None:
+            pair = os.fsencode(self._login.user) + b":" + self._login.password
+            headers["Authorization"] = f"Basic {b64encode(pair).decode()}"
+        self.request("GET", path, headers=headers)
+        return self.getresponse()
+
+
+def refusal_of(error: BaseException) -> str | None:
+    """Return why a replica has refused the user or TLS has failed, in a few words; None for another error."""
+    for each in (error, error.__context__):
+        if isinstance(each, ssl.SSLError):
+            return f"TLS: {NO_TLS if isinstance(each, ssl.SSLEOFError) else tls_reason(each)}"
+    if "this port needs TLS" in str(error):
+        return NEEDS_TLS
+    if isinstance(error, redis.exceptions.NoPermissionError):
+        return str(error)
+    if not isinstance(error, redis.AuthenticationError):
+        return None
+    is_wrong = "invalid username-password" in str(error)
+    return f"{'wrong user or password' if is_wrong else 'it needs a password'} ({ADVICE})"
+
+
+def status_text(response: HTTPResponse) -> str:
+    """Return the status of an admin port's response, with advice if it has refused the user."""
+    text = f"{response.status} {response.reason}"
+    if response.status == 401:
+        return f"{text} ({ADVICE})"
+    if response.status == 403:
+        why = response.read(200).decode(errors="replace").strip()
+        return f"{text}: {NEEDS_TLS if 'needs TLS' in why else why}"
+    return text

@@ -1,0 +1,79 @@
+"""The connections behind `pubsub()` of the clients: each time they connect, they take the first replica that answers.
+
+redis-py connects again after an error, and then repeats the subscriptions.
+"""
+
+from collections.abc import Sequence
+from typing import Any
+
+import redis.asyncio.retry
+import redis.retry
+from redis.backoff import ConstantBackoff
+
+from ..text import Address
+
+PAUSE_S = 0.1  # after no replica has answered
+RETRIES_MAX = 1 << 30  # `retry_timeout` may be infinite
+
+
+def _unless_denied(fail: Any) -> Any:
+    def failed(error: Exception, *rest: Any) -> Any:
+        if isinstance(error, redis.AuthenticationError):  # for redis-py it is an error of the connection
+            raise error
+        return fail(error, *rest)
+
+    return failed
+
+
+class _Retry(redis.retry.Retry):
+    def call_with_retry(self, do: Any, fail: Any, *more: Any, **named: Any) -> Any:
+        return super().call_with_retry(do, _unless_denied(fail), *more, **named)
+
+
+class _AsyncRetry(redis.asyncio.retry.Retry):
+    async def call_with_retry(self, do: Any, fail: Any, *more: Any, **named: Any) -> Any:
+        return await super().call_with_retry(do, _unless_denied(fail), *more, **named)
+
+
+def subscriber_options(options: dict[str, Any], retry_s: float, is_async: bool) -> dict[str, Any]:
+    """Return redis-py's options for subscribers, from those for requests."""
+    retry = _AsyncRetry if is_async else _Retry
+    return {
+        "socket_keepalive": True,
+        **options,
+        "socket_timeout": None,  # a channel may be silent for any time
+        "redis_connect_func": None,
+        "retry": retry(ConstantBackoff(PAUSE_S), int(min(retry_s / PAUSE_S, RETRIES_MAX))),
+    }
+
+
+def roaming(kind: Any, addresses: Sequence[Address]) -> Any:
+    """Return a subclass of a class of connections that tries all these addresses."""
+
+    class Roaming(kind):
+        def _connect(self) -> Any:
+            for address in addresses:
+                self.host, self.port = address
+                try:
+                    return super()._connect()
+                except OSError as error:
+                    last = error
+            raise last
+
+    return Roaming
+
+
+def roaming_async(kind: Any, addresses: Sequence[Address]) -> Any:
+    """Do the same for asyncio."""
+
+    class Roaming(kind):
+        async def _connect(self) -> Any:
+            for address in addresses:
+                self.host, self.port = address
+                try:
+                    return await super()._connect()
+                except OSError as error:
+                    last = error
+            raise last
+
+    return Roaming

@@ -1,0 +1,1 @@
+"""The operator's tools as a library. It parses no arguments, and tells its progress through `feedback`."""

@@ -1,0 +1,1 @@
+"""Backups, restores, recoveries and checks of data directories."""

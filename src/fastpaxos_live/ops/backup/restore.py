@@ -1,0 +1,188 @@
+"""Fills the directories of a new cell with the keys of a backup."""
+
+import json
+import os
+import re
+from collections.abc import Sequence
+from contextlib import ExitStack, closing
+from itertools import count
+from pathlib import Path
+
+from ..._select import load_core
+from ...config.cell import (
+    CellConfig,
+    ConfigError,
+    FsyncPolicy,
+    ReplicaConfig,
+    config_file_text,
+    load_config,
+    parse_config,
+)
+from ...config.environment import variable_of
+from ...config.secret import cell_secret, make_secret
+from ...disk.datadir import DataDirError
+from ...disk.files import Directory
+from ...disk.names import is_of_volume
+from ...disk.tools.restore import Restore, lock_empty
+from ...server.files import OsDirectory
+from .. import feedback
+from ..errors import CommandFailed
+from ..local.cell import (
+    CONFIG,
+    RESTORED,
+    SECRET,
+    cell_id_text,
+    config_text,
+    is_empty,
+    lock_directory,
+    remove_unused,
+    write,
+)
+from .directories import identity_of, opened
+
+DATA = re.compile(r"""^([ \t]*data[ \t]*=[ \t]*)("([^"\\\n]|\\.)*"|'[^'\n]*')""", re.M)  # a comment may follow
+
+
+def restore_one(job: Restore, size: int, cell: CellConfig, replica: ReplicaConfig, other_members: bool = False) -> None:
+    """Restore one replica in its directory, from a backup of `size` bytes. Raises CommandFailed, ConfigError."""
+    if cell.id != job.cell_id:
+        wanted = cell_id_text(job.cell_id)
+        if variable := variable_of("cell", "id"):
+            raise CommandFailed(f"{variable} is cell {cell.id:#x}, and the backup is of another: set it to {wanted}")
+        raise CommandFailed(f'{cell.path} has cell {cell.id:#x}, and the backup is of another one: set id = "{wanted}"')
+    with opened(replica.data, changes=True, make=True) as directory:
+        job.examine(directory, identity_of(cell, replica), load_core("cython").Replica)
+        _compare_members(job, cell, other_members)
+        job.decide(whole_cell=False)
+        if cell.secret is not None:
+            if replica.id == 1 and cell.bootstrap != "all":  # the machines must not each make their own
+                make_secret(cell.secret)
+            cell_secret(cell, new=False)
+        write_replica(job, size, cell, replica, directory)
+
+
+def _compare_members(job: Restore, cell: CellConfig, other_members: bool) -> None:
+    for difference in job.compare([replica.seat() for replica in cell.replicas], other_members=other_members):
+        feedback.warn(f"fastpaxos-live: {difference}")
+
+
+def restore_cell(
+    job: Restore, size: int, data: Path, replicas: int | None, port: int | None, other_members: bool = False
+) -> None:
+    """Restore all replicas of the cell in a directory. Raises CommandFailed, ConfigError."""
+    with ExitStack() as stack:
+        stack.callback(os.close, lock_directory(data))
+        locks = stack.enter_context(ExitStack())
+        path, before = data / CONFIG, ""
+        if path.exists():
+            cell = load_config(path)
+            check_options(cell, replicas, port)
+            if cell.id != job.cell_id:
+                raise CommandFailed(
+                    f"{data} has cell {cell.id:#x}, and the backup is of cell {job.cell_id:#x}: choose another --data")
+            examine_cell(job, cell, locks)
+            _compare_members(job, cell, other_members)
+            before = config_file_text(path)
+        job.decide(whole_cell=True)
+        remove_unused(data)
+        if before:
+            text = moved(cell, before)
+        else:
+            refuse_others(data)
+            text = config_text(replicas or 3, port or 7001, FsyncPolicy("always"), job.cell_id)
+        try:
+            write(data / RESTORED, text)
+            fill(job, size, parse_config(text, path))
+            write(path, text)
+            if before:
+                write(data / RESTORED, before)  # only now may the old directories be removed
+        except OSError as error:
+            raise CommandFailed(f"{error.filename or data}: {error.strerror}") from None
+        finally:
+            locks.close()
+            remove_unused(data, elsewhere=True)
+
+
+def refuse_others(data: Path) -> None:
+    """Raise CommandFailed if a directory without a cell has more than an interrupted restore leaves there."""
+    for name in os.listdir(data):
+        if not (name in (SECRET, RESTORED, f"{RESTORED}.part", f"{CONFIG}.part") or is_of_volume(name)):
+            raise CommandFailed(f"{data} is neither empty nor the directory of a cell: it has {name}")
+
+
+def moved(cell: CellConfig, text: str) -> str:
+    """Return the text of the configuration with a new directory for each replica. Raises CommandFailed."""
+    head, *tables = re.split(r"^(?=[ \t]*\[\[replica\]\])", text, flags=re.M)
+    places = [replica.data.resolve() for replica in cell.replicas]  # a missing one must not become that of another
+    for replica in cell.replicas:
+        places.append(next_place(replica.data, places))
+    places = places[len(cell.replicas) :]
+    home = cell.path.absolute().parent
+    for number, (replica, place) in enumerate(zip(cell.replicas[: len(tables)], places, strict=False)):
+        path = place if replica.data.is_symlink() else replica.data.with_name(place.name)
+        for start in (home, home.resolve()):
+            if path.is_relative_to(start):
+                path = path.relative_to(start)  # the cell's directory can be moved
+        value = json.dumps(str(path).replace("$", "$$"), ensure_ascii=False).replace("\\", "\\\\")
+        tables[number] = DATA.sub(rf"\g<1>{value}", tables[number], count=1)
+    text = "".join((head, *tables))
+    try:
+        found = [replica.data.resolve() for replica in parse_config(text, cell.path).replicas]
+    except ValueError:
+        found = []
+    if found != places:
+        raise CommandFailed(f"{cell.path}: write `data` of each replica on a separate line")
+    return text
+
+
+def next_place(path: Path, taken: Sequence[Path]) -> Path:
+    """Return a name that is free, next to a replica's directory: r1.2 for r1. Raises CommandFailed."""
+    real = path.resolve()
+    if real.is_mount():
+        raise CommandFailed(f"{path} is a mount point: restore each replica in its place, with --config and --name")
+    name = re.sub(r"\.\d+$", "", real.name)
+    places = (real.with_name(f"{name}.{number}") for number in count(2))
+    return next(place for place in places if place not in taken and not os.path.lexists(place))
+
+
+def check_options(cell: CellConfig, replicas: int | None, port: int | None) -> None:
+    """Raise ConfigError if the options contradict the configuration."""
+    for option, wanted, there in (
+        ("--replicas", replicas, len(cell.replicas)), ("--port", port, cell.replicas[0].client.port),
+    ):
+        if wanted is not None and wanted != there:
+            raise ConfigError(f"{cell.path} was made with {option} {there}, not {wanted}")
+
+
+def examine_cell(job: Restore, cell: CellConfig, locks: ExitStack) -> None:
+    """Lock the directories of all replicas, and show them to the restore. Raises CommandFailed."""
+    for replica in cell.replicas:
+        if not replica.data.exists() or is_empty(replica.data):
+            job.doubt = f"{replica.data} is empty or missing, so what {replica.name} had is unknown"
+        else:
+            directory = locks.enter_context(opened(replica.data, changes=True, make=True))
+            job.examine(directory, identity_of(cell, replica), load_core("cython").Replica)
+
+
+def fill(job: Restore, size: int, cell: CellConfig) -> None:
+    """Make the directory of each replica. Raises CommandFailed."""
+    if cell.secret is not None:
+        make_secret(cell.secret)
+    for replica in cell.replicas:
+        try:
+            with closing(OsDirectory(replica.data)) as directory:
+                lock_empty(directory)
+                write_replica(job, size, cell, replica, directory)
+        except DataDirError as error:
+            raise CommandFailed(str(error)) from None
+        except OSError as error:
+            raise CommandFailed(f"{replica.data}: {error.strerror}") from None
+
+
+def write_replica(job: Restore, size: int, cell: CellConfig, replica: ReplicaConfig, directory: Directory) -> None:
+    """Fill the locked directory of a replica, with a progress bar."""
+    with feedback.progress(size=True) as bar:
+        task = bar.add_task(replica.name, total=size)
+        job.write(
+            directory, identity_of(cell, replica), [each.id for each in cell.replicas], str(cell.fsync),
+            cell.limits.segment_bytes, lambda copied: bar.advance(task, copied))

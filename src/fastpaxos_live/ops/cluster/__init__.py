@@ -1,0 +1,1 @@
+"""Joins cells to a cluster, moves slots, and repairs it."""

@@ -1,0 +1,104 @@
+"""Makes cells a cluster, or parts of one. They get no slots here."""
+
+from collections.abc import Callable, Sequence
+from typing import Any
+
+import redis
+
+from ...host.cluster.calls import Create, Join, Look, View
+from ...host.cluster.plans import claims
+from ...host.cluster.slots import NOBODY, owners
+from ...server.commands.settings import _LOGGED
+from ...spec.cluster import CELLS_MAX
+from ...spec.limits import VALUE_BYTES_MAX
+from ...spec.operations import LEVELS, OP_CLUSTER
+from ...text import escape
+from ..errors import CommandFailed
+from ..migrate.read.extras import Extras
+from ..migrate.read.tally import Tally
+from ..migrate.write.extras import copy_libraries, copy_users
+from ..words import counted
+from .cells import Cluster, Remote
+
+LEARNING_S = 10.0  # for a new cell to reach the others
+
+
+def check_new(cluster: Cluster, given: Sequence[Remote], is_agreed: bool) -> None:
+    """Raise CommandFailed if one of these cells can't be added. Without a map, the first one will have all slots."""
+    if len(cluster.cells) > CELLS_MAX:
+        raise CommandFailed(f"a cluster has at most {CELLS_MAX} cells, and this would make {len(cluster.cells)}")
+    for cell in given:
+        if cell.view.level < LEVELS[OP_CLUSTER]:
+            raise CommandFailed(
+                f"{cell} has level {cell.view.level}, and a cluster needs {LEVELS[OP_CLUSTER]}: see "
+                "`fastpaxos-live upgrade status`")
+    lowest, *others = sorted(cluster.cells.values(), key=lambda cell: cell.view.level)
+    if others and lowest.view.level < others[-1].view.level:
+        raise CommandFailed(
+            f"{lowest} has level {lowest.view.level}, and {others[-1]} has {others[-1].view.level}. Slots move only "
+            "within a level: first run `fastpaxos-live upgrade finish` for each cell")
+    if cluster.map is not None and given[0].view.map is None:
+        joined = next(cell for cell in given if cell.view.map)
+        raise CommandFailed(
+            f"{joined} is in a cluster, and {given[0]} is not: name the former first to add cells to its cluster. To "
+            "be a new cell elsewhere, it must leave by `cluster remove`, and only then get empty directories")
+    for cell in given[cluster.map is None :]:
+        if cell.view.map is None and cell.view.keys:
+            raise CommandFailed(
+                f"{cell} has {counted(cell.view.keys, 'key')}, and a new cell must be empty: only the first cell of a "
+                "new cluster keeps its data")
+    if cluster.map is None and given[0].view.keys and not is_agreed:
+        raise CommandFailed(
+            f"{given[0]} has data. In a cluster its clients must be cluster clients, and the keys of each request must "
+            "be in one slot: add --yes if they are")
+
+
+def create(cluster: Cluster, first: Remote) -> None:
+    cluster.map = first.ensure(lambda view: None if view.map else Create(first.id)).map
+
+
+def join(cluster: Cluster, cell: Remote, is_suspended: bool = False) -> None:
+    """Give a cell without a map that of the cluster. Raises CommandFailed."""
+    assert cluster.map is not None
+    known = tuple(one.view.cell for one in cluster.cells.values() if claims(one.view))
+    request = Join(cell.id, cluster.map.cluster, cluster.map.key, known, is_suspended)
+    cell.ensure(lambda view: None if view.map else request)
+    cluster.check(cell)
+
+
+def await_map(cluster: Cluster, cell: Remote) -> None:
+    """Wait until a cell knows an owner for each slot. Raises CommandFailed."""
+
+    def due(view: View) -> Look | None:
+        return Look(cell.id) if view.map is None or NOBODY in owners(view.map.ranges) else None
+
+    try:
+        cell.ensure(due, LEARNING_S)
+    except CommandFailed:
+        for id, reason in cell.view.silent.items():
+            raise CommandFailed(f"{cell} can't reach {cluster.cells.get(id, 'another cell')}: {reason}") from None
+        raise
+
+
+def equip(cell: Remote, model: Remote, say: Callable[[str], None]) -> None:
+    """Give a cell the users, function libraries and logged settings of another one. Raises CommandFailed."""
+    extras, tally = Extras({}, {}), Tally(VALUE_BYTES_MAX)
+    try:
+        model.look()
+        extras.read_libraries(model.connection())
+        extras.read_users(model.connection())
+        libraries, users = copy_libraries(extras, tally, cell.ask), copy_users(extras, tally, cell.ask)
+        ours, theirs = (_settings(one) for one in (model, cell))
+        for name in (name for name, value in ours.items() if theirs.get(name) != value):
+            cell.ask("CONFIG", "SET", name, ours[name])
+    except redis.RedisError as error:
+        raise CommandFailed(f"{cell} did not get the users, functions and settings of {model}: {error}") from None
+    for loss in extras.losses:
+        raise CommandFailed(f"{cell} can't get the {loss.kind} {escape(loss.name or b'')} of {model}: {loss.cause}")
+    if libraries or users:
+        say(f"{cell} has got the cluster's users ({len(users)}) and function libraries ({len(libraries)})")
+
+
+def _settings(cell: Remote) -> dict[str, Any]:
+    found: Any = cell.connection().config_get(*_LOGGED - {"maxmemory"})  # that one fits its machine
+    return dict(found)

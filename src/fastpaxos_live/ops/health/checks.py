@@ -1,0 +1,117 @@
+"""Sorts the findings of a report into the checks of `doctor`."""
+
+from typing import Any
+
+from ...host.tolerance import _CERTIFICATE_DAYS, NOTE, PROBLEM, WARNING
+from ...spec.levels import LEVEL_FACTS
+from . import memory
+from . import verdict as health
+from .report import CERTIFICATE, COPYING, LONG_SCRIPT, NO_MASTER, TOLERATES, TWO_SECRETS
+from .survey import SHOWN_DOWN
+
+OK, FAILED, UNKNOWN = "ok", "failed", "unknown"
+
+CHECKS = {
+    "majority": ("a master has a majority", "no_majority no_master"),
+    "answers": ("each replica answers here, and is ready", "replica"),
+    "voters": ("each voter acknowledges, and keeps up",
+               "never_heard misspelled refused missing silent unheard unreported lagging rebuilding stopping starved"),
+    "links": ("the voters reach each other", "no_link lossy_link"),
+    "members": ("the voters are an odd number, and nobody else wants in", "even_size stranger learner"),
+    "hosts": ("no voters share a host or a disk", "shared_host local"),
+    "disks": ("the disks are durable, have space, and sync within a sixth of a lease",
+              "disk_full disk_stalled disk_overdue disk_damaged disk_healed slow_disk volatile"),
+    "memory": (f"the data takes at most {memory.PERCENT} % of the memory limit, or keys can be evicted",
+               "memory memory_short"),
+    "clocks": ("the clocks agree in time and rate", "clock_offset clock_drift cell_time"),
+    "versions": ("all run one version, and no upgrade is unfinished", "version"),
+    "secret": ("no change of the secret is unfinished", "secret"),
+    "certificates": (f"no replica's certificate expires within {_CERTIFICATE_DAYS} days", "certificate"),
+    "import": ("no copy from Redis is unfinished", "import"),
+    "state": ("the replicas have the same data", "diverged"),
+}  # fmt: skip
+"""By name: what the check asks for, and the kinds of causes that belong to it."""
+CHECK_OF = {kind: name for name, (_, kinds) in CHECKS.items() for kind in kinds.split()}
+# These can't pass if a voter is silent.
+NEED_ALL = ("links", "hosts", "disks", "clocks", "versions", "secret", "certificates", "state")
+NEED_FACTS = ("hosts", "clocks")  # can't pass unless a master has the facts of all
+
+OF_CLUSTER = {
+    "cells": ("each cell of the cluster answers, and has its full tolerance",
+              "cell_silent cell_no_master cell_degraded cell_unreachable"),
+    "memories": ("the memory of no other cell is nearly full", "cell_memory"),
+    "slots": ("each slot has a cell that is in service", "no_map suspended wiped foreign unowned"),
+    "functions": ("the cells have the same functions", "functions"),
+    "users": ("the cells have the same users", "users"),
+    "settings": ("each cell has `cluster = true`, and prefers only a member", "unguarded prefer"),
+    "masters": ("the masters are spread over the machines", "crowded"),
+}  # fmt: skip
+
+Finding = dict[str, Any]
+
+
+def diagnosis(report: health.Report) -> dict[str, Any]:
+    """Return the JSON of `doctor`, from that of `status`."""
+    found: dict[str, list[Finding]] = {name: [] for name in CHECKS}
+    for finding in findings(report):
+        found[CHECK_OF.get(finding["kind"], "voters")].append(finding)  # a later version may know more kinds
+    has_facts = (report["level"] or 1) >= LEVEL_FACTS and report["host_failures_tolerated"] is not None
+    has_all = all(row["role"] != "down" for row in report["replicas"] if row["standing"] != "learner")
+    has_memory = any(row["role"] == "master" and row["used_memory"] is not None for row in report["replicas"])
+
+    def result(name: str) -> str:
+        if any(finding["severity"] != NOTE for finding in found[name]):
+            return FAILED
+        if found[name]:
+            return NOTE
+        lacks = name in NEED_ALL and not has_all or name in NEED_FACTS and not (has_facts and report["master"])
+        return UNKNOWN if lacks or name == "memory" and not has_memory or not report["replicas"] else OK
+
+    checks = [
+        {"name": name, "asks": asks, "result": result(name), "findings": found[name]}
+        for name, (asks, _) in CHECKS.items()
+    ]  # fmt: skip
+    same = (
+        "cell", "master", "master_not_answering", "failures_tolerated", "failures_configured",
+        "host_failures_tolerated", "cluster")
+    checks += _cluster_checks(report["cluster"]) if "cluster" in report else []
+    return {key: report[key] for key in same if key in report} | {
+        "ok": all(check["result"] != FAILED for check in checks), "checks": checks}
+
+
+def _cluster_checks(cluster: dict[str, Any]) -> list[dict[str, Any]]:
+    checks = []
+    has_all = cluster["id"] and all(cell["master"] for cell in cluster["cells"])
+    for name, (asks, kinds) in OF_CLUSTER.items():
+        found = [cause for cause in cluster["causes"] if cause["kind"] in kinds.split()]
+        is_known = name in cluster["compared"] if name in ("functions", "users") else has_all
+        has_failed = any(cause["severity"] != NOTE for cause in found)
+        result = FAILED if has_failed else NOTE if found else OK if is_known else UNKNOWN
+        checks.append({"name": name, "asks": asks, "result": result, "findings": found})
+    return checks
+
+
+def findings(report: health.Report) -> list[Finding]:
+    """Return the causes that the replicas know, and what shows only from outside."""
+    def finding(kind: str, severity: str, said: str, what_to_do: str = "") -> Finding:
+        return {"kind": kind, "severity": severity, "replicas": [], "text": said, "remedy": what_to_do}
+
+    found = list(report["causes"])
+    told = {cause["text"] for cause in found}
+    for problem in report["problems"]:
+        if problem.startswith(NO_MASTER) or problem.endswith("has lost its lease") or LONG_SCRIPT in problem:
+            found.insert(0, finding("no_master", PROBLEM, problem.partition(":")[0]))
+        elif problem.endswith("are not connected") and problem not in told:
+            found.append(finding("no_link", PROBLEM, problem, "open the network between their peer addresses"))
+        elif problem not in told and not (problem.startswith(TOLERATES) and ":" in problem):
+            found.append(finding("replica", PROBLEM, problem))
+    for hint in report["hints"]:
+        if hint.startswith(SHOWN_DOWN):  # it only explains the table of `status`
+            continue
+        kind = "secret" if hint.startswith(TWO_SECRETS) else "version" if "upgrade" in hint else "no_majority"
+        kind = "certificate" if hint.startswith(CERTIFICATE) else kind
+        kind = "memory" if hint.startswith(memory.NEARLY_FULL) else kind
+        found.append(finding("import" if hint == COPYING else kind, WARNING, hint))
+    if {row["level_supported"] for row in report["replicas"]} - {None} == {1}:
+        found.append(finding("version", WARNING, "the replicas are too old to report causes", "upgrade them"))
+    return found

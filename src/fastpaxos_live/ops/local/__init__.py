@@ -1,0 +1,1 @@
+"""Cells on this machine: their directories and their processes."""

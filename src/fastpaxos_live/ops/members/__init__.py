@@ -1,0 +1,1 @@
+"""The members of a cell, and their changes."""

@@ -1,0 +1,1 @@
+"""Moves keys into and out of a cell."""

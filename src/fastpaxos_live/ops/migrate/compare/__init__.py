@@ -1,0 +1,1 @@
+"""Compares the keys of two sources."""

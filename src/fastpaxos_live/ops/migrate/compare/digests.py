@@ -1,0 +1,90 @@
+"""Digests of values, which are equal if commands show the same, whatever the encodings are."""
+
+import marshal
+import sqlite3
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import closing
+
+from xxhash import xxh3_128, xxh3_128_digest
+
+from ....codec.rdb_items import LIST, STREAM, ZSET, Consumer, Group, Item, Message, Pending
+from ..compound import Compound
+
+HYPERLOGLOGS = (b"HYLL\0\0\0\0", b"HYLL\1\0\0\0")  # how one begins; eight bytes follow that PFCOUNT changes
+PLAIN = 2  # the last version of `marshal` whose bytes do not depend on which objects are shared
+
+
+def digest_of_string(value: bytes) -> bytes:
+    """Return the digest of a string."""
+    if value.startswith(HYPERLOGLOGS) and len(value) >= 16:
+        value = value[:8] + bytes(8) + value[16:]
+    return xxh3_128_digest(value)
+
+
+def digest_of_collection(found: Compound, on_timed: Callable[[bytes, bytes, int], object], as_replica: bool) -> bytes:
+    """Return the digest of a collection, in bounded memory. Raises sqlite3.Error, CommandFailed.
+
+    A field that expires is not part of it: `on_timed` gets its name, the digest of its value, and its deadline.
+    `as_replica` also leaves out what Redis does not always tell its replicas.
+    """
+    digest = xxh3_128()
+
+    def unordered() -> Iterator[tuple[bytes, bytes]]:
+        for item in _replicated(found.items) if as_replica and found.type == STREAM else found.items:
+            name, content = _named(found.type, item)
+            if name is None:
+                digest.update(marshal.dumps(content, PLAIN))
+            else:
+                yield name, marshal.dumps(content, PLAIN)
+
+    # A source may name a member again, and then the last one counts.
+    for _, data in sorted(dict(unordered()).items()) if found.items.is_short else _sorted_on_disk(unordered()):
+        if found.items._timed and len(item := marshal.loads(data)) > 2:
+            on_timed(item[0], xxh3_128_digest(item[1]), item[2])
+        else:
+            digest.update(data)
+    return digest.digest()
+
+
+def _replicated(items: Iterable[Item]) -> Iterator[Item]:
+    # A read that finds nothing creates its consumer, and one of pending entries counts them as delivered again.
+    for item in items:
+        if isinstance(item, Pending):
+            yield item._replace(deliveries=0)
+        elif isinstance(item, Group):
+            yield item._replace(entries_read=0)  # Redis 7.0 keeps that to itself, too
+        elif not isinstance(item, Consumer):
+            yield item
+
+
+def _named(type: str, item: Item) -> tuple[bytes | None, Item]:
+    # Returns what identifies an item if its position does not, and what is compared of it.
+    if type == ZSET:
+        return item[0], (item[0], item[1] + 0.0)  # some encodings of Redis drop the sign of a zero
+    if type != STREAM:
+        return None if type == LIST else item[0], tuple(item)
+    # Times are not compared: a server shows them only as ages, and waiting for messages changes them.
+    match item:
+        case Group(name):
+            return b"g" + name, tuple(item)
+        case Consumer(group, name):
+            return b"c%d %b%b" % (len(group), group, name), (group, name)
+        case Pending(group, consumer, id, _, deliveries):
+            return b"p%d %b" % (id, group), (group, consumer, id, deliveries)
+        case Message(id, fields):
+            return None, (id, list(fields))
+    return None, tuple(item)
+
+
+def _sorted_on_disk(pairs: Iterable[tuple[bytes, bytes]]) -> Iterator[tuple[bytes, bytes]]:
+    with closing(temporary_database()) as database:
+        database.execute("CREATE TABLE items (name BLOB PRIMARY KEY, content BLOB) WITHOUT ROWID")
+        database.executemany("REPLACE INTO items VALUES (?, ?)", pairs)
+        yield from database.execute("SELECT * FROM items ORDER BY name")
+
+
+def temporary_database() -> sqlite3.Connection:
+    """Return an empty database. What exceeds 32 MiB goes to a file in TMPDIR, which has no name."""
+    database = sqlite3.connect("")
+    database.executescript("PRAGMA journal_mode = OFF; PRAGMA cache_size = -32768")
+    return database

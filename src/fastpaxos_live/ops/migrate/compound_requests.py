@@ -1,0 +1,75 @@
+"""The ordinary requests that build a collection of any size, here and in Redis; a stream needs Redis 7.0."""
+
+from collections.abc import Iterator
+from itertools import chain
+
+from ...codec.rdb_items import HASH, LIST, SET, STREAM, ZSET, Consumer, Group, Item, Message, Pending, State, id_text
+from .compound import Items, distinct
+
+ADDS = {HASH: b"HSET", LIST: b"RPUSH", SET: b"SADD", ZSET: b"ZADD"}
+
+Request = list[bytes]
+
+
+def requests_of(key: bytes, type: str, items: Items) -> Iterator[Request]:
+    """Yield the requests that give a missing key this value. The consumers of a stream count as seen just now."""
+    if type == STREAM:
+        yield from _of_stream(key, items)
+        return
+    for piece in items.pieces():
+        if items._timed:
+            yield from _of_fields(key, [*distinct(type, piece)])
+            continue
+        pairs = ((repr(score).encode(), member) for member, score in piece) if type == ZSET else piece
+        yield [ADDS[type], key, *chain.from_iterable(pairs)]
+
+
+def _of_fields(key: bytes, fields: list[Item]) -> Iterator[Request]:
+    yield [ADDS[HASH], key, *chain.from_iterable(item[:2] for item in fields)]
+    by_deadline: dict[int, list[bytes]] = {}
+    for field, _, deadline in (item for item in fields if len(item) > 2):
+        by_deadline.setdefault(deadline, []).append(field)
+    for deadline, names in by_deadline.items():
+        yield [b"HPEXPIREAT", key, b"%d" % deadline, b"FIELDS", b"%d" % len(names), *names]
+
+
+def _id(id: int) -> bytes:
+    return id_text(id).encode()
+
+
+def _of_stream(key: bytes, items: Items) -> Iterator[Request]:
+    state, *rest = (item for item in items if not isinstance(item, Message))
+    assert isinstance(state, State)
+    # XCLAIM takes only messages that the stream has, and an empty stream must have had one. So stand-ins come and go.
+    wanted = sorted({item.id for item in rest if isinstance(item, Pending)} - {0}, reverse=True)
+    first, among = 0, []  # the first real message, and the stand-ins after it
+    for item in items:
+        if not isinstance(item, Message):
+            break
+        while wanted and wanted[-1] <= item.id:
+            if (id := wanted.pop()) != item.id:
+                among += [id] * bool(first)
+                yield [b"XADD", key, _id(id), b"", b""]
+        first = first or item.id
+        yield [b"XADD", key, _id(item.id), *item.fields]
+    for id in reversed(wanted) if wanted or first else [1]:
+        among += [id] * bool(first)
+        yield [b"XADD", key, _id(id), b"", b""]
+    yield from (_of_group(key, item) for item in rest)
+    yield [b"XTRIM", key, b"MINID", _id(first)] if first else [b"XTRIM", key, b"MAXLEN", b"0"]
+    yield from ([b"XDEL", key, _id(id)] for id in among)
+    counts = [b"ENTRIESADDED", b"%d" % state.entries_added, b"MAXDELETEDID", _id(min(state[:2]))]
+    yield [b"XSETID", key, _id(state.last_id), *counts]
+    for item in rest:
+        if isinstance(item, Group):
+            yield [b"XGROUP", b"SETID", key, item.name, _id(item.last_id), b"ENTRIESREAD", b"%d" % item.entries_read]
+
+
+def _of_group(key: bytes, item: Item) -> Request:
+    if isinstance(item, Group):
+        return [b"XGROUP", b"CREATE", key, item.name, b"0"]
+    if isinstance(item, Consumer):
+        return [b"XGROUP", b"CREATECONSUMER", key, item.group, item.name]
+    assert isinstance(item, Pending)
+    options = [b"TIME", b"%d" % item.delivered_ms, b"RETRYCOUNT", b"%d" % item.deliveries, b"FORCE", b"JUSTID"]
+    return [b"XCLAIM", key, item.group, item.consumer, b"0", _id(item.id), *options]

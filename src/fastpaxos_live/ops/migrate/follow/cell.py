@@ -1,0 +1,209 @@
+"""The cell's side of a copy: its position, which each write tests and moves."""
+
+import json
+import re
+import secrets
+from itertools import islice
+from typing import Any, NamedTuple
+
+import redis
+
+from ....client import code_of
+from ....spec.limits import DATABASES_MAX
+from ...errors import CommandFailed
+from ...remote.retries import TRANSIENT
+from ..write.target import Target, longest_value
+from .source import Mark
+from .steps import FLUSHES, SCRIPT_WORDS_MAX, Step, described, encoded, stop_at
+
+OWNER_CHARACTERS = 16
+TAKEN = "another `import` has taken over or ended this copy"
+
+# The arguments are both positions, the database, and for each command the number of its words and then these.
+APPLY = b"""
+local found = redis.call('FPL.FOLLOW', ARGV[1], ARGV[2])
+if found ~= ARGV[1] then return redis.error_reply('ERR nothing was done: elsewhere') end
+redis.call('SELECT', ARGV[3])
+local words, call, unpack, type = ARGV, redis.pcall, unpack, type
+local at, number, count = 4, 0, #ARGV
+while at <= count do
+    local last = at + words[at]
+    local reply = call(unpack(words, at + 1, last))
+    if type(reply) == 'table' and reply.err then
+        return redis.error_reply('ERR nothing was done: command ' .. number .. ': ' .. reply.err)
+    end
+    at, number = last + 1, number + 1
+end
+return 0"""
+# Without this line a script that has written, as this one has the position, may exceed the memory limit by any amount.
+APPLY_IF_ROOM = b"#!lua" + APPLY
+# The one argument replaces the beginning of a position. If it is empty, the position is removed.
+CLAIM = """
+local found = redis.call('FPL.FOLLOW', '', '')
+local claimed = found ~= '' and ARGV[1] ~= '' and ARGV[1] .. found:sub(#ARGV[1] + 1) or ''
+redis.call('FPL.FOLLOW', found, claimed)
+return found"""
+COUNT = f"""
+local keys = 0
+for database = 0, {DATABASES_MAX - 1} do
+    redis.call('SELECT', database)
+    keys = keys + redis.call('DBSIZE')
+end
+return keys"""
+COUNTS = [b"$%d\r\n%d\r\n" % (len(str(count)), count) for count in range(SCRIPT_WORDS_MAX + 1)]
+
+
+class Position(NamedTuple):
+    """What the cell has of the source."""
+
+    layout: str  # see `Source`
+    marks: list[Mark]  # for each master; none while the cell has no state that the source has had
+
+
+class Refused(CommandFailed):
+    """The cell has done nothing of a step for a reason that no single command is known to have, such as its time."""
+
+
+class Destination:
+    """The cell. Each method continues through a failover, and raises CommandFailed."""
+
+    def __init__(self, target: Target) -> None:
+        self.target = target
+        if not target.takes_timed:
+            raise CommandFailed("--follow needs level 3: see `fastpaxos-live upgrade status`")
+        target.follow_master()
+        self.longest = longest_value(target.client)
+        self._owner, self._moves = secrets.token_hex(OWNER_CHARACTERS // 2).encode(), 0
+        self._text = b""  # of the position, as this process has left it
+
+    def ask(self, *request: Any) -> Any:
+        """Return the reply to a request that may be repeated."""
+        try:
+            return self.target.ask(*request)
+        except redis.RedisError as error:
+            raise CommandFailed(f"the cell: {error}") from None
+
+    def position(self) -> Position | None:
+        """Return the position, if there is one."""
+        return _parsed(self.ask("FPL.FOLLOW", "", ""))
+
+    def claim(self) -> Position | None:
+        """Return the position, which from now on no request of an earlier process can move."""
+        found = self.ask("EVAL", CLAIM, 0, self._owner)
+        self._text = found and self._owner + found[OWNER_CHARACTERS:]
+        return _parsed(found)
+
+    def check_owner(self) -> None:
+        """Fail if the position is no longer the one that this process has left."""
+        if self.ask("FPL.FOLLOW", "", "") != self._text:
+            raise CommandFailed(TAKEN)
+
+    def is_taken(self) -> bool:
+        """Return whether another process has taken over or ended the copy, by one attempt. Raises RedisError."""
+        self.target.follow_master()
+        return not self.target.once("FPL.FOLLOW", "", "").startswith(self._owner)
+
+    def abandon(self) -> bool:
+        """Remove any position, and return whether there was one."""
+        return bool(self.ask("EVAL", CLAIM, 0, ""))
+
+    def count_keys(self) -> int:
+        """Return the number of keys in all databases."""
+        return int(self.ask("EVAL", COUNT, 0))
+
+    def time_ms(self) -> int:
+        """Return the log time, which stands still while there is a position."""
+        seconds, microseconds = self.ask("EVAL", "return redis.call('TIME')", 0)
+        return int(seconds) * 1000 + int(microseconds) // 1000
+
+    def apply(self, step: Step, position: Position | None) -> None:
+        """Execute the commands and move to a position, exactly once, or do neither. Raises Refused, too."""
+        if not step.is_wide:
+            self._move(step, position)
+            return
+        # A transaction is not undone when a command fails. So the position is void until the reply has been seen.
+        assert position is not None
+        self._move(step, position._replace(marks=[]))
+        self._move(Step(), position)
+
+    def _move(self, step: Step, position: Position | None) -> None:
+        self._moves += 1  # no two positions are equal, so one shows which request has set it
+        text = b"" if position is None else self._owner + json.dumps([self._moves, *position]).encode()
+        if step.size > self.longest:
+            self._check_sizes(step)
+        requests = _requests(step, self._text, text)
+        try:
+            replies = self.target.at_master(lambda: self._exchange(requests))
+        except redis.RedisError as error:
+            raise CommandFailed(f"the cell: {error}") from None
+        cause = next((str(reply) for reply in replies if isinstance(reply, redis.RedisError)), "")
+        if cause == "nothing was done: elsewhere":  # as after an earlier attempt that has worked
+            if self.ask("FPL.FOLLOW", "", "") != text:
+                raise CommandFailed(TAKEN)
+            cause = "its reply was lost, so the copy must begin anew" * step.is_wide
+        if cause:
+            raise _failure(step, cause)
+        self._text = text
+
+    def _check_sizes(self, step: Step) -> None:
+        for words in step.words():  # the cell would close the connection
+            if (size := max(map(len, words))) > self.longest:
+                raise CommandFailed(f"{described(words)} has {size} bytes, and `value_bytes_max` is {self.longest}")
+
+    def _exchange(self, requests: list[bytes]) -> list[Any]:
+        # Returns the replies, with those in the reply of EXEC.
+        replies: list[Any] = []
+        with self.target.client.client() as client:
+            connection: Any = client.connection
+            connection.send_packed_command(requests)
+            for _ in requests:
+                self.target.await_reply(connection)
+                try:
+                    reply = connection.read_response()
+                except redis.ResponseError as error:
+                    reply = error
+                replies += reply if isinstance(reply, list) else [reply]
+        for reply in replies:
+            if isinstance(reply, redis.RedisError) and code_of(reply) in TRANSIENT:
+                raise redis.ConnectionError(str(reply))
+        return replies
+
+
+def _parsed(text: bytes) -> Position | None:
+    if not text:
+        return None
+    try:
+        _, layout, marks = json.loads(text[OWNER_CHARACTERS:])
+        return Position(layout, [Mark(str(id), int(offset), int(database)) for id, offset, database in marks])
+    except (ValueError, TypeError):
+        raise CommandFailed("another program has set the cell's position; `import --abandon` removes it") from None
+
+
+def _requests(step: Step, expected: bytes, new: bytes) -> list[bytes]:
+    database = b"%d" % (step.database if step.commands else 0)
+    head = Step()
+    # A wide command has a check of its own, and would run although its script was refused.
+    needs_room = step.commands and not step.is_wide and not step.notes & FLUSHES
+    head.add([b"EVAL", APPLY_IF_ROOM if needs_room else APPLY, b"0", expected, new, database])
+    [(words, bulks)] = head.commands
+    if step.is_wide:
+        script, command = b"*%d\r\n%b" % (words, bulks), b"*%d\r\n%b" % step.commands[0]
+        return [encoded([b"SELECT", database]), encoded([b"MULTI"]), script, command, encoded([b"EXEC"])]
+    parts = [bulks]
+    for count, bulks in step.commands:
+        parts += COUNTS[count], bulks
+        words += count + 1
+    return [b"*%d\r\n%b" % (words, b"".join(parts))]
+
+
+def _failure(step: Step, error: str) -> CommandFailed:
+    if "used memory > 'maxmemory'" in error:
+        return CommandFailed("the cell is full: raise its memory limit")
+    found = re.search("nothing was done: command ([0-9]+): (.*)", error)
+    if found is None and len(step.commands) != 1:
+        return Refused(f"the cell: {error}")
+    words = next(islice(step.words(), int(found[1]) if found else 0, None))
+    cause = found[2] if found else error
+    if re.search("unknown (redis )?command", cause, re.IGNORECASE):
+        cause = "the cell lacks this command"
+    return stop_at(words, cause)

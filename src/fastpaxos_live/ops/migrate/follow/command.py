@@ -1,0 +1,99 @@
+"""What `import` does with --follow and --abandon."""
+
+import signal
+import sys
+from contextlib import ExitStack, closing, suppress
+from typing import NamedTuple
+
+import redis
+
+from ....text import InputError, Url
+from ... import feedback
+from ...errors import CommandFailed
+from ..read.server import reason_of
+from ..write.spread import targets_around
+from ..write.target import Target
+from .cell import TAKEN, Destination
+from .cells import ABANDON, Destinations
+from .copy import Copy
+from .cutover import cut_over
+from .extras import bring_users
+from .progress import Progress
+from .source import Source
+
+SWITCH_S = 0.0005  # between threads: TLS gives a link only 16 KiB at each turn
+HELD = f"The cell has an unfinished copy, and expires no key. Run the command again, or {ABANDON}."
+
+
+class Options(NamedTuple):
+    """Those of the command line."""
+
+    replaces: bool
+    cuts_over: bool
+    compares: bool
+    pause_s: float
+    with_libraries: bool
+    with_users: bool
+
+
+def follow(url: Url, target: Target, options: Options) -> None:
+    """Follow a source until the cutover, or for ever. Raises InputError, CommandFailed."""
+    if url.database is not None:
+        raise InputError("--follow copies all databases: name none in the URL")
+    with ExitStack() as stack:
+        cells = stack.enter_context(closing(Destinations(target)))
+        stack.callback(sys.setswitchinterval, sys.getswitchinterval())
+        sys.setswitchinterval(SWITCH_S)
+        for number in (signal.SIGTERM, signal.SIGHUP) if options.cuts_over else ():  # it has changes to undo
+            if signal.getsignal(number) != signal.SIG_IGN:  # as under nohup
+                stack.callback(signal.signal, number, signal.signal(number, signal.default_int_handler))
+        source, progress = stack.enter_context(closing(Source(url))), stack.enter_context(closing(Progress()))
+        copy = stack.enter_context(closing(Copy(source, cells, progress, with_libraries=options.with_libraries)))
+        try:
+            _run(copy, options)
+        except redis.RedisError as error:
+            raise _with_state(copy, CommandFailed(reason_of(url, error))) from None
+        except KeyboardInterrupt:
+            raise _with_state(copy, CommandFailed("interrupted")) from None
+        except CommandFailed as error:
+            raise _with_state(copy, error) from None
+
+
+def _run(copy: Copy, options: Options) -> None:
+    try:
+        copy.source.survey()
+    except (redis.RedisError, ValueError, TypeError) as error:  # TypeError: an option in the URL that no client has
+        raise CommandFailed(f"{copy.source.url}: {reason_of(copy.source.url, error)}") from None
+    if options.with_users:  # a loss should not first show at the cutover
+        bring_users(copy.source, copy.cells, is_dry=True)
+    if policy := max(cell.target.policy for cell in copy.cells.all):
+        if not options.compares:
+            raise CommandFailed(f"the cell evicts by {policy}, and with --no-compare a lost key would go unnoticed")
+        feedback.warn(
+            f"the cell evicts by {policy}: a key that it evicts is missing, or wrong after its next write, and only "
+            "the comparison shows that")
+    copy.start(options.replaces)
+    if options.cuts_over:
+        cut_over(copy, options.pause_s, compares=options.compares, with_users=options.with_users)
+        return
+    copy.catch_up()
+    feedback.say("the cell has caught up, and follows until --cutover")
+    while True:
+        copy.advance()
+
+
+def _with_state(copy: Copy, error: CommandFailed) -> CommandFailed:
+    cells, is_held = copy.cells, str(error) != TAKEN
+    if copy.has_only_held:  # the cell is as it was, so its keys must not pass for a copy
+        with suppress(CommandFailed):
+            cells.end()
+    with suppress(redis.RedisError):  # one attempt: the cell may be the cause
+        is_held = is_held and any(cell.target.client.execute_command("FPL.FOLLOW", "", "") for cell in cells.all)
+    return CommandFailed(str(error), "\n".join(filter(None, [error.more, HELD * is_held])))
+
+
+def abandon(target: Target) -> None:
+    """Remove the position of a copy, in a cluster from each cell. Raises CommandFailed."""
+    had_one = sum(Destination(cell).abandon() for cell in targets_around(target))
+    feedback.say(
+        "the copy has ended: its keys stay, and expire again" if had_one else "the cell has no unfinished copy")

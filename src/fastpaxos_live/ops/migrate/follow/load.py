@@ -1,0 +1,70 @@
+"""Turns the dump of a master into steps."""
+
+from collections.abc import Iterable, Iterator
+from io import BufferedReader, RawIOBase
+from typing import Any
+
+from ....disk.snapshots import Entry
+from ..compound import Compound
+from ..compound_requests import ADDS, requests_of
+from ..entries import request_of
+from ..read.rdb import Rdb
+from ..read.tally import Other, Tally
+from ..write.target import Packed, packed
+from .link import PART_BYTES, Spool
+from .steps import SCRIPT_WORDS_MAX, Step, Words
+
+STEP_COMMANDS = 1000
+STEP_BYTES = 256 << 10
+MEMBER_WORDS = 4000  # of one command; even, since some members are pairs
+
+
+class _File(RawIOBase):
+    """A spool that is complete, for a buffer of PART_BYTES."""
+
+    def __init__(self, spool: Spool) -> None:
+        self._spool, self._rest = spool, b""
+
+    def readable(self) -> bool:
+        return True
+
+    def readinto(self, buffer: Any) -> int:
+        data = self._rest or self._spool.read()
+        size = min(len(data), len(buffer))
+        buffer[:size], self._rest = data[:size], data[size:]
+        return size
+
+
+def keys_in(dump: Spool, label: str, tally: Tally) -> Iterator[Entry | Compound]:
+    """Yield the keys that the cell takes, and count the others. Raises InputError, CommandFailed."""
+    for found in Rdb(BufferedReader(_File(dump), PART_BYTES), label).keys():
+        if tally.admits(found) and not isinstance(found, Other):
+            yield found
+
+
+def steps_of(keys: Iterable[Entry | Compound], longest: int) -> Iterator[Step]:
+    """Yield the steps that write keys to a cell that lacks them."""
+    step = Step()
+    for found in keys:
+        for words in _commands(packed(found, longest)):
+            is_full = len(step.commands) == STEP_COMMANDS or step.size + sum(map(len, words)) > STEP_BYTES
+            if is_full or step.database != found.database or step.is_wide or len(words) > SCRIPT_WORDS_MAX:
+                yield step
+                step = Step(found.database)
+            step.add(words)
+    yield step
+
+
+def _commands(found: Entry | Packed | Compound) -> Iterator[Words]:
+    if isinstance(found, Entry):
+        yield request_of(found)
+    elif isinstance(found, Packed):
+        yield [b"RESTORE", found.key, b"%d" % found.deadline, found.value, b"REPLACE", b"ABSTTL"]
+    else:
+        for words in requests_of(found.key, found.type, found.items):
+            if words[0] in ADDS.values():
+                yield from ([*words[:2], *words[at : at + MEMBER_WORDS]] for at in range(2, len(words), MEMBER_WORDS))
+            else:
+                yield words
+        if found.deadline:
+            yield [b"PEXPIREAT", found.key, b"%d" % found.deadline]

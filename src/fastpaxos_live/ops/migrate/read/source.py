@@ -1,0 +1,38 @@
+"""Tells a file from a server, and opens either."""
+
+import os
+from collections.abc import Iterator
+
+from ....disk.snapshots import Entry
+from ....text import STANDARD, InputError, Url, is_url, parse_addresses, parse_url, read_text
+from ..compound import Compound
+from . import files, server
+from .tally import Tally
+
+PASSWORD_BYTES_MAX = 1 << 16  # of its file
+
+
+def entries_of(source: str, tally: Tally, password_file: str | None, one_node: bool) -> Iterator[Entry | Compound]:
+    """Yield the keys of a source. Raises InputError, CommandFailed."""
+    if not is_url(source) and not is_address(source):
+        yield from files.entries(source, tally)
+    else:
+        yield from server.entries(url_of(source, password_file), tally, one_node)
+
+
+def url_of(source: str, password_file: str | None) -> Url:
+    url = parse_url(source if is_url(source) else f"redis://{source.strip()}")
+    if password_file is not None:
+        password = read_text(password_file, PASSWORD_BYTES_MAX).rstrip("\r\n")
+        if not password or "\n" in password:
+            raise InputError(f"{password_file}: expected the password alone, in one line")
+        url = url._replace(password=password)
+    return url
+
+
+def is_address(source: str) -> bool:
+    """Return whether a source is host:port, and no file."""
+    try:
+        return source != STANDARD and not os.path.lexists(source) and bool(parse_addresses(source))
+    except InputError:
+        return False

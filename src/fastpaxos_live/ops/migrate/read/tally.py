@@ -1,0 +1,123 @@
+"""The keys of a source that do not reach the cell, and the rules that all sources share."""
+
+import time
+from collections import Counter
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, field
+from typing import NamedTuple
+
+from ....codec.rdb_items import TYPES
+from ....disk.snapshots import Entry
+from ....spec.limits import DATABASES_MAX
+from ....text import escape, quoted
+from ..compound import Compound, end_of
+from ..libraries import LEFT_OUT
+from .extras import Extras
+
+DEADLINE_MIN = 10**12  # ms since 1970: September 2001. In seconds it is 30,000 years ahead, as a duration 31 years
+PASSED = "deadline has passed"
+TOO_LONG = "longer than the cell allows"
+FIELDS_EXPIRE = "with fields that expire"
+ONLY_STRINGS = "the cell takes only strings until `fastpaxos-live upgrade finish` has raised its level"
+MODULE = "module"  # the type of a module's value in a file
+NAMED_MAX = 20  # keys, for each reason
+_SHOWN_BYTES = 200  # of a key
+
+
+class Other(NamedTuple):
+    """A key of Redis whose value no cell can take."""
+
+    key: bytes
+    type: str
+    deadline: int
+    database: int
+    why: str = ""  # if the type is one that a cell has; for a module's value, the name of its type if that is known
+
+
+Found = Entry | Compound | Other
+
+
+@dataclass
+class Tally:
+    """Decides which keys the cell gets, counts the others by reason, and names the first of them."""
+
+    longest: int  # bytes of a key or a value
+    left: Counter[str] = field(default_factory=Counter)
+    notes: list[str] = field(default_factory=list)  # for the operator, about the source
+    takes_collections: bool = False
+    show: Callable[[str], None] = lambda text: None  # tells the operator how far the work is
+    _extras: Extras = field(default_factory=Extras, kw_only=True)
+    _databases: float = field(default=DATABASES_MAX, kw_only=True)  # from this number on, values are of no use
+    _takes_timed: bool = field(default=True, kw_only=True)  # fields that expire
+    _is_verbatim: bool = field(default=False, kw_only=True)  # no clock changes a deadline, or makes it pass
+    # By reason: the database, the key, and the name of a module's type.
+    _named: dict[str, list[tuple[int, bytes, str]]] = field(default_factory=dict, init=False)
+    _unselected: int = field(default=0, init=False)  # of `left`: in other databases than that of the URL
+
+    def admits(self, found: Found) -> bool:
+        """Return whether the key is to be written now; count it otherwise."""
+        module = found.why if isinstance(found, Other) and found.type == MODULE else ""
+        end = end_of(found) if isinstance(found, Compound) else found.deadline
+        if 0 < end <= now_ms() and not self._is_verbatim:
+            reason = PASSED  # writing it would delete a key of that name
+        elif found.database >= self._databases:
+            reason = f"in db{found.database}"
+        elif not isinstance(found, Entry) and not self.takes_collections:
+            reason = f"of type {found.type}"
+            if found.type in TYPES and ONLY_STRINGS not in self.notes:
+                self.notes.append(ONLY_STRINGS)
+        elif isinstance(found, Other):
+            reason = f"of type {found.type} {'' if module else found.why}".rstrip()
+        elif isinstance(found, Compound) and found.items._timed and not self._takes_timed:
+            reason = f"of type hash {FIELDS_EXPIRE}, before `fastpaxos-live upgrade finish`"
+        elif longest_of(found) > self.longest:
+            reason = TOO_LONG
+        else:
+            return True
+        self._leave(reason, found.database, found.key, module)
+        return False
+
+    def _leave(self, reason: str, database: int, key: bytes, module: str = "") -> None:
+        self.left[reason] += 1
+        if reason != PASSED and self.left[reason] <= NAMED_MAX:
+            self._named.setdefault(reason, []).append((database, key, module))
+
+    def _take_libraries(self, libraries: Mapping[bytes, bytes]) -> None:
+        if self._extras.libraries is not None:
+            self._extras.libraries.update(libraries)
+        elif libraries:
+            self.note_libraries()
+
+    def note_libraries(self) -> None:
+        """Note that the source has function libraries; once, though each node of a cluster has them."""
+        if LEFT_OUT not in self.notes:
+            self.notes.append(LEFT_OUT)
+
+
+def longest_of(found: Entry | Compound) -> int:
+    """Return the least `value_bytes_max` with which a cell takes a key."""
+    return max(len(found.key), len(found.value) if isinstance(found, Entry) else found.items.longest)
+
+
+def now_ms() -> int:
+    """Return the current time in ms since 1970."""
+    return time.time_ns() // 1_000_000
+
+
+def check_deadline(deadline: int, name: str) -> int:
+    """Return a deadline in ms since 1970. Raises ValueError for one that can't be meant so."""
+    if deadline < DEADLINE_MIN:
+        raise ValueError(
+            f"{name} {deadline} lies before 2001: it is in seconds, or a duration, but must be milliseconds since 1970")
+    return deadline
+
+
+def shown(key: bytes) -> str:
+    """Return a key for a message."""
+    return quoted(key[:_SHOWN_BYTES].decode(errors="replace"))
+
+
+def key_text(database: int, key: bytes) -> str:
+    """Return a key for a list, in the quotes that redis-cli reads."""
+    text = escape(key[:_SHOWN_BYTES].replace(b"\\", b"\\\\").replace(b'"', b'\\"'))
+    return f'db{database} "{text}"{"..." * (len(key) > _SHOWN_BYTES)}'

@@ -1,0 +1,69 @@
+"""What `import` prints: what it has written, and what it has left out."""
+
+from collections.abc import Iterator
+from typing import Any, NamedTuple
+
+from ...text import escape
+from .entries import key_fields
+from .read.extras import LIBRARY, USER, Loss
+from .read.tally import PASSED, Tally, key_text
+
+PLURALS = {LIBRARY: "libraries", USER: "users"}
+
+
+class Report(NamedTuple):
+    """The result of an import."""
+
+    keys: int
+    libraries: list[bytes]
+    users: list[bytes]
+    tally: Tally
+    is_dry: bool
+
+    def fields(self) -> dict[str, Any]:
+        """Return it as an object for JSON."""
+        return {
+            **({"written": 0, "would_write": self.keys} if self.is_dry else {"written": self.keys}),
+            "left_out": self.tally.left,
+            "left_out_keys": [
+                {**key_fields(key), "database": database, "cause": cause, **({"module": module} if module else {})}
+                for cause, named in sorted(self.tally._named.items()) for database, key, module in named],
+            "libraries": [*map(escape, self.libraries)],
+            "users": [*map(escape, self.users)],
+            "left_out_other": [
+                {"kind": kind, "name": None if name is None else escape(name), "cause": cause}
+                for kind, name, cause in self.tally._extras.losses],
+        }  # fmt: skip
+
+    def lines(self) -> Iterator[str]:
+        """Yield it as text."""
+        verb = "would be written" if self.is_dry else "were written"
+        yield f"{self.keys} keys {verb}"
+        for kind, names in (LIBRARY, self.libraries), (USER, self.users):
+            if names:
+                yield f"{len(names)} {PLURALS[kind]} {verb}: {escape(b', '.join(names))}"
+        for cause, count in sorted(self.tally.left.items()):
+            yield f"left out, {escape(cause)}: {count}"
+            named = self.tally._named.get(cause, [])
+            for database, key, module in named:
+                yield f"  {key_text(database, key)}{f' ({escape(module)})' if module else ''}"
+            if 0 < len(named) < count:
+                yield f"  and {count - len(named)} more"
+        for loss in self.tally._extras.losses:
+            yield f"left out, {_subject(loss)}: {escape(loss.cause)}"
+
+    def failure(self, needs_all_databases: bool) -> str:
+        """Return the error for a partial copy, or "" if it is complete."""
+        tally, losses = self.tally, self.tally._extras.losses
+        keys = tally.left.total() - tally.left[PASSED] - (0 if needs_all_databases else tally._unselected)
+        parts, options = [f"{keys} keys"] if keys else [], ["--allow-partial"]
+        for kind, option in (LIBRARY, "--no-functions"), (USER, "--no-users"):
+            if names := [loss.name for loss in losses if loss.kind == kind]:
+                parts.append(f"{'the' if None in names else len(names)} {PLURALS[kind]}")
+                options.append(option)
+        verb = "would be" if self.is_dry else "were"
+        return f"{' and '.join(parts)} {verb} left out; see {', '.join(options)}" if parts else ""
+
+
+def _subject(loss: Loss) -> str:
+    return f"all {PLURALS[loss.kind]}" if loss.name is None else f"the {loss.kind} {escape(loss.name)}"

@@ -1,0 +1,1 @@
+"""Writes keys, libraries and users to a cell."""

@@ -1,0 +1,145 @@
+"""The cell to which `import` writes, through failovers."""
+
+import time
+from contextlib import closing
+from functools import partial
+from typing import Any, NamedTuple
+
+import redis
+
+from ....client import code_of
+from ....codec.rdb_write import pack_collection
+from ....disk.snapshots import Entry
+from ....spec.operations import LEVELS
+from ....spec.types.dump import OP_RESTORE_FIELDS, OP_RESTORE_WORDS
+from ....text import Address
+from ...errors import CommandFailed
+from ...remote.cell import RemoteCell
+from ...remote.identity import stranger
+from ...remote.query import Asker, Info, find_master, members_of
+from ...remote.retries import TRANSIENT
+from ..compound import Compound, distinct
+
+TIMEOUT_S = 30.0
+LOOK_S = 0.5  # of silence, after which another replica may be the master
+
+
+class Packed(NamedTuple):
+    """A key with a collection that one RESTORE can carry."""
+
+    key: bytes
+    value: bytes  # the payload
+    deadline: int
+    database: int
+
+
+Single = Entry | Packed
+
+
+class Target(RemoteCell):
+    """The cell that gets the keys."""
+
+    def __init__(self, address: Address) -> None:
+        """Begin with the replica at that address. Raises CommandFailed."""
+        super().__init__([address], TIMEOUT_S)
+        with closing(Asker()) as asker:
+            info = asker.ask(address)
+        if info is None:
+            raise CommandFailed(asker.no_answer(address))
+        self.info = self.named = info
+        self.note_members([address, *_master_first(info)])
+        self.takes_collections = int(info.get("level", 1)) >= LEVELS[OP_RESTORE_WORDS]
+        self.takes_timed = int(info.get("level", 1)) >= LEVELS[OP_RESTORE_FIELDS]
+
+    @property
+    def client(self) -> redis.Redis:
+        """The client of the replica that was named, or has last answered as master."""
+        return self.connection()
+
+    def follow_master(self) -> None:
+        """Turn to the master, if one answers."""
+        self.close()
+        with closing(Asker()) as asker:
+            for address in self.candidates():
+                if (info := asker.ask(address)) and not self.stranger(address, info):
+                    self.note_members([address, *_master_first(info)])
+                    if find_master([info]) and info["lease_held"]:
+                        return
+
+    def after_failure(self, failure: Exception) -> None:
+        super().after_failure(failure)
+        self.follow_master()
+
+    def ask(self, *request: Any) -> Any:
+        """Return the reply to a request that may be repeated. Raises RedisError."""
+        return self.at_master(partial(self.once, *request))
+
+    def once(self, *request: Any) -> Any:
+        """Send a request, and return its reply. Raises RedisError: ConnectionError if it is worth repeating."""
+        try:
+            with self.client.client() as client:
+                connection: Any = client.connection
+                connection.send_command(*request)
+                self.await_reply(connection)
+                return client.parse_response(connection, request[0])
+        except redis.ResponseError as error:
+            if code_of(error) in TRANSIENT:
+                raise redis.ConnectionError(str(error)) from None
+            raise
+
+    def await_reply(self, connection: Any) -> None:
+        """Wait until a reply begins. A master that hangs closes no connection, so this raises ConnectionError then."""
+        until = time.monotonic() + TIMEOUT_S
+        try:
+            while not connection.can_read(LOOK_S):
+                if (self._has_other_master() or time.monotonic() > until) and not connection.can_read(0):
+                    raise redis.ConnectionError(f"{self.addresses[0]} does not answer")
+        except BaseException:
+            connection.disconnect()  # or the next request would get this reply
+            raise
+
+    def _has_other_master(self) -> bool:
+        with closing(Asker(LOOK_S)) as asker:
+            infos = asker.ask_all([member for member in members_of(self.info) if member.client != self.addresses[0]])
+        return find_master([info for info in infos if info and not stranger(info, self.info)]) is not None
+
+    @property
+    def policy(self) -> str:
+        """The policy by which the cell evicted at the beginning, or "" for none."""
+        return str(self.info.get("maxmemory_policy", "")).replace("noeviction", "")
+
+    def evictions(self) -> dict[str, int]:
+        """Return how many keys each process of the cell has seen evicted; any one may be gone at the next call."""
+        if not self.policy:
+            return {}
+        with closing(Asker()) as asker:
+            infos = [asker.ask(self.addresses[0]), *asker.ask_all(members_of(self.info))]
+        return {
+            info["run_id"]: int(info["evicted_keys"]) for info in infos
+            if info and "evicted_keys" in info and not stranger(info, self.info)}
+
+    def evicted_since(self, before: dict[str, int]) -> int:
+        """Return how many keys the cell has evicted since `evictions` returned that."""
+        return max([0, *(count - before[id] for id, count in self.evictions().items() if id in before)])
+
+
+def _master_first(info: Info) -> list[Address]:
+    return [member.client for member in sorted(members_of(info), key=lambda member: member.name != info.get("master"))]
+
+
+def packed(entry: Entry | Compound, longest: int) -> Single | Compound:
+    """Return a key in the form in which it is written: a short collection as a payload of at most that length."""
+    if isinstance(entry, Compound) and entry.items.is_short:
+        payload = pack_collection(entry.type, distinct(entry.type, entry.items), for_7_2=True)
+        if len(payload) <= longest:
+            return Packed(entry.key, payload, entry.deadline, entry.database)
+    return entry
+
+
+def longest_value(target: redis.Redis) -> int:
+    """Return how long the values of a cell may be. Raises CommandFailed."""
+    try:
+        setting: Any = target.config_get("proto-max-bulk-len")
+        return int(setting["proto-max-bulk-len"])
+    except (redis.RedisError, KeyError) as error:
+        raise CommandFailed(f"can't read the cell's limit for values: {error}") from None

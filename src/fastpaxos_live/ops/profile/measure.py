@@ -1,0 +1,96 @@
+"""Measures where the replicas' loops spend their time."""
+
+import io
+import shutil
+import subprocess
+import tempfile
+import time
+from collections.abc import Iterator
+from contextlib import ExitStack, closing, contextmanager
+from pathlib import Path
+from typing import Any
+
+from ... import _busy
+from ...server.admin.profile import difference
+from ...text import Address, escape, parse_address
+from ..errors import CommandFailed
+from ..health.report import report
+from ..health.summary import role_of
+from ..remote.query import Asker, members_of
+from .counters import Delayed, read
+from .sampling import check_process, record
+
+WARM_UP_S = 0.5  # of load before the first reading
+REQUESTS_MIN = 100  # with fewer requests there is no load yet
+_LOAD_S = 5.0  # for those to come
+
+
+@contextmanager
+def loaded_cell(clients: int, depth: int, command: str, below: Path | None = None) -> Iterator[list[Address]]:
+    from ...testing import HOST, Cell, wait_until  # needed only with --start
+
+    if not shutil.which("redis-benchmark"):
+        raise CommandFailed("--start needs redis-benchmark (apt-get install redis-tools)")
+    with ExitStack() as stack:
+        cell = Cell(stack.enter_context(tempfile.TemporaryDirectory(dir=below)), lease=_busy.LEASE, with_parent=True)
+        logs = cell._log_output = io.StringIO()
+        try:
+            master = stack.enter_context(cell).wait_ready()
+            before = wait_until(lambda: int(cell.info(master)["total_commands_processed"]), "INFO")
+        except AssertionError as error:
+            raise Delayed(f"the temporary cell did not start: {error}", _last_lines(logs.getvalue())) from None
+        # -l: until it is killed
+        load = ["redis-benchmark", "-l", "-q", "-r", "100000", "-c", str(clients), "-P", str(depth)]
+        process = subprocess.Popen(
+            [*load, "-t", command, "-h", HOST, "-p", str(cell.ports[master])],
+            stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL,
+        )
+        stack.callback(process.wait)
+        stack.callback(process.kill)
+
+        def requests() -> int:
+            time.sleep(WARM_UP_S)  # not more often: INFO counts as a request, too
+            return int(cell.info(master)["total_commands_processed"])
+
+        try:
+            wait_until(lambda: requests() >= before + REQUESTS_MIN, "requests", _LOAD_S)
+        except AssertionError:
+            raise CommandFailed(f"redis-benchmark sends no requests; is {command} one of its tests?") from None
+        yield [Address(HOST, port) for port in cell.ports.values()]
+
+
+def _last_lines(logs: str) -> str:
+    # Of each replica in the output of `Cell.show_logs`.
+    return "\n".join(escape(part.strip().splitlines()[-1]) for part in logs.split("--- ") if part.strip())
+
+
+def measure(addresses: str | list[Address], seconds: float, flame: Path | None) -> dict[str, Any]:
+    """Compare two readings of all replicas that answer, the master first. Raises CommandFailed."""
+    with closing(Asker()) as asker:
+        info = asker.ask_any(addresses if isinstance(addresses, str) else ",".join(map(str, addresses)))
+        members = members_of(info)
+        cell = str(info["cell"])
+        before = report(cell, members, asker.ask_all(members))
+        rows = [row for row in before["replicas"] if row["role"] != "down"]
+        if not rows:
+            raise Delayed(f"no replica answers at the cell's own addresses: {before['problems'][0]}")
+        rows.sort(key=lambda row: row["role"] != "master")
+        if flame is not None:
+            if before["master"] is None or rows[0]["pid"] is None:
+                raise Delayed(f"--flame needs the master's process: {', '.join(before['problems'])}")
+            check_process(rows[0]["pid"], parse_address(rows[0]["admin"]))
+        first = [read(row["admin"]) for row in rows]
+        if flame is None:
+            time.sleep(seconds)
+        else:
+            record(rows[0]["pid"], seconds, flame, rows[0]["admin"])
+        second = [read(row["admin"]) for row in rows]
+        after = report(cell, members, asker.ask_all(members))
+    if before["master"] != after["master"]:
+        raise Delayed(f"the master changed during the measurement: {before['master']}, then {after['master']}")
+    for old, new in zip(first, second, strict=True):
+        if new["rounds"] < old["rounds"] or new["time_ns"] <= old["time_ns"]:
+            raise CommandFailed(f"{new['replica']} restarted during the measurement")
+    replicas = [difference(*pair) for pair in zip(first, second, strict=True)]
+    roles = {row["name"]: role_of(row) for row in before["replicas"]}
+    return {"cell": cell, "master": before["master"], "replicas": replicas, "roles": roles}

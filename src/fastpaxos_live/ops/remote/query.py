@@ -1,0 +1,340 @@
+"""Queries to the replicas of a cell, by INFO or admin HTTP."""
+
+import json
+import re
+from collections.abc import Sequence
+from concurrent.futures import Future, ThreadPoolExecutor
+from contextlib import closing, suppress
+from http.client import HTTPException
+from typing import Any, NamedTuple
+
+import redis
+
+from ...client.login import Login, refusal_of, status_text
+from ...config.layout import PEER_OFFSET
+from ...spec.limits import REPLICAS_MAX
+from ...text import Address, parse_address
+from ..errors import CommandFailed
+from .identity import is_older, stranger
+
+TIMEOUT_S = 2.0
+
+# INFO fields that are text even if they are digits
+NAMES = {"cell", "cell_id", "replica", "master", "active_replicas", "heard", "lagging", "connected_replicas"}
+NUMBER = re.compile("-?[0-9]+")
+RECORD = re.compile("(member|cause)[0-9]+")  # INFO fields that consist of key=value
+ADMIN_URL = re.compile(r"\s*https?://([^/]*)(?:/status|/)?\s*", re.IGNORECASE)
+FIRST_VERSION = "0.1.0"  # its /status does not state one
+LEVELS = ("level", "level_needed", "level_supported")
+CLIENTS_FULL = "max number of clients reached"
+_OF_PEER_PORTS = ("connection closed", "Connection reset by peer", "not a fastpaxos-live replica")  # as `trouble_text`
+
+Info = dict[str, Any]
+
+ADDRESS_HELP = "A replica's client address, or a comma-separated list; the first that answers is used."
+
+
+class Member(NamedTuple):
+    """A replica as listed in INFO."""
+
+    name: str
+    client: Address
+    peer: str
+    admin: str
+    standing: str = "voter"  # or "returning" after a recovery, or "learner"
+
+    @property
+    def is_voter(self) -> bool:
+        """Whether the cell is meant to count on it."""
+        return self.standing != "learner"
+
+
+class Asker:
+    """A client that keeps its connections to the replicas from one query to the next."""
+
+    def __init__(self, timeout_s: float = TIMEOUT_S, login: Login | None = None) -> None:
+        """Ask as that user; by default as that of the environment. Raises InputError."""
+        self._timeout_s = timeout_s
+        self._login = login or Login.of_environment()
+        self._connections: dict[Address, redis.Redis] = {}
+        self._pool = ThreadPoolExecutor(REPLICAS_MAX + 1, thread_name_prefix="ask")  # and one for `begin`
+        self._errors: dict[Address, str] = {}  # why the last query there failed
+        self._refusals: dict[Address, str] = {}  # the same, if that was the user
+
+    def ask(self, address: Address) -> Info | None:
+        """Return INFO of the replica at that address; None if it does not answer."""
+        connection = self.connection(address)
+        self._refusals.pop(address, None)
+        try:
+            info = connection.info()
+        except Exception as error:  # redis-py fails in many ways on the replies of other services
+            connection.close()
+            self._errors[address] = trouble_text(error)
+            if refusal := refusal_of(error):
+                self._refusals[address] = refusal
+            return None
+        if "replica_role" not in info:
+            self._errors[address] = "not a fastpaxos-live replica"
+            return None
+        return info
+
+    def ask_any(self, addresses: str) -> Info:
+        """Return INFO of the first replica that answers at these client addresses, or at this URL of admin HTTP.
+
+        Raises CommandFailed, InputError.
+        """
+        self._login.check(addresses)
+        if url := ADMIN_URL.fullmatch(addresses):
+            info = self._ask_admin(parse_address(url[1]))
+            if "members" not in info:
+                raise CommandFailed(f"the replica at {url[1]} is too old to list its members: use a client address")
+            return info
+        places = self._login.addresses(addresses)
+        if found := next(filter(None, map(self.ask, places)), None):
+            return found
+        if len(places) == 1 and self._errors[places[0]] in (*_OF_PEER_PORTS, "timed out"):
+            return self._ask_other_port(places[0])
+        is_full = any(self._errors[place] == CLIENTS_FULL for place in places)
+        hint = "; try its admin address, as http://HOST:PORT" if is_full else ""
+        raise CommandFailed(self.no_answer(*places) + hint)
+
+    def _ask_other_port(self, place: Address) -> Info:
+        # It may be an admin port, which waits for the end of a request that it can't read. Raises CommandFailed.
+        with suppress(CommandFailed):
+            if "members" in (info := self._ask_admin(place)):
+                return info
+        hint = f"; if that is its port for peers, clients usually have {place.port - PEER_OFFSET}"
+        may_be_for_peers = place.port > PEER_OFFSET and self._errors[place] in _OF_PEER_PORTS
+        raise CommandFailed(self.no_answer(place) + hint * may_be_for_peers)
+
+    def no_answer(self, *addresses: Address) -> str:
+        """Return the message for addresses at which `ask` has failed, with the causes."""
+        causes = dict.fromkeys(self._errors[address] for address in addresses)
+        return f"no replica answers at {','.join(map(str, addresses))}: {', '.join(causes)}"
+
+    def refusals(self) -> list[str]:
+        """Return a line for each replica that has refused the user at the last query."""
+        return [f"{address} refuses the {'connection' if 'TLS' in why else 'user'}: {why}"
+                for address, why in sorted(self._refusals.items())]
+
+    def ask_member(self, member: Member) -> Info | None:
+        """Do the same as `ask`. If the replica is at its client limit, return the fields that its admin HTTP has."""
+        info = self.ask(member.client)
+        if info is None and self._errors[member.client] == CLIENTS_FULL:
+            try:
+                return {**self._ask_admin(parse_address(member.admin)), "clients_full": 1}
+            except CommandFailed:
+                return None
+        return info
+
+    def _ask_admin(self, admin: Address) -> Info:
+        status = fetch(admin, "/status", self._timeout_s, self._login)
+        try:
+            return info_of(status)
+        except (KeyError, TypeError):
+            raise CommandFailed(f"no status at http://{admin}/status: not a fastpaxos-live replica") from None
+
+    def connection(self, address: Address) -> redis.Redis:
+        """Return the client for that address; it never repeats a request."""
+        connection = self._connections.get(address)
+        if connection is None:
+            connection = self._connections[address] = self._login.connect(
+                address, socket_timeout=self._timeout_s, socket_connect_timeout=self._timeout_s)
+            connection.set_response_callback("INFO", parse_info)
+        return connection
+
+    def ask_all(self, members: Sequence[Member]) -> list[Info | None]:
+        """Query several replicas in parallel, as `ask_member` does."""
+        return list(self._pool.map(self.ask_member, members))
+
+    def ask_master(self, info: Info) -> Info | None:
+        """Return INFO of the master of the cell that a replica with this INFO is in; None if no master answers.
+
+        If that replica was reached through a tunnel, another cell may have the members' addresses here.
+        """
+        answers = self.ask_all(members_of(info))
+        return find_master([each for each in answers if each and not stranger(each, info)])
+
+    def begin(self, members: Sequence[Member]) -> Future[list[Info | None]]:
+        """Begin to query several replicas, as `ask_all` does."""
+        return self._pool.submit(self.ask_all, members)
+
+    def close(self) -> None:
+        """Close the connections."""
+        self._pool.shutdown()
+        for connection in self._connections.values():
+            connection.close()
+
+
+class Survey:
+    """Asks all members of the cell at an address, again and again. Only the first time needs an answer from there."""
+
+    def __init__(self, asker: Asker, address: str) -> None:
+        self._asker = asker
+        self._address = address
+        self._first: Info | None = None
+        self._named: Info = {}  # the last answer from `address`
+        self._older: set[Member] = set()  # whose answers did not count at the last query
+
+    def ask(self) -> tuple[str, list[Member], list[Info | None]]:
+        """Return the cell's name, its members, and INFO of each. Raises as `Asker.ask_any` does.
+
+        If the address is that of a tunnel, another cell may have the members' addresses here: that is an error.
+        The members are those that the master lists, or else the replica that has applied most.
+        """
+        if self._first is None:
+            self._first = self._named = self._asker.ask_any(self._address)
+        members = members_of(first := self._first)
+        infos = self._ask_all(members)
+        ids = {info["cell_id"] for info in infos if info and info["cell"] == first["cell"]}
+        if ids and not {first["cell_id"], None} & ids:
+            self._first = None
+            raise CommandFailed(
+                f"another cell named {first['cell']} has the addresses of the members that {self._address} lists")
+        own = [info for info in infos if info and "members" in info and info["cell_id"] == first["cell_id"]]
+        newest = find_master(own) or max(own, key=lambda info: info["instance_applied"], default=first)
+        if members_of(newest) != members:
+            first = self._first = newest
+            members = members_of(first)
+            infos = self._ask_all(members)
+        return str(first["cell"]), members, infos
+
+    def _ask_all(self, members: Sequence[Member]) -> list[Info | None]:
+        infos, self._older = self._asker.ask_all(members), set()
+        if any(is_older(info, self._named) for info in infos):
+            self._ask_named()  # it may have given way since
+            given = self._asker._login.addresses(self._address)
+            self._older = {
+                member for member, info in zip(members, infos, strict=True)
+                if is_older(info, self._named) and member.client not in given}
+        return [None if member in self._older else info for member, info in zip(members, infos, strict=True)]
+
+    def _ask_named(self) -> Info | None:
+        """Ask at the given address again, and return the answer."""
+        with suppress(CommandFailed):
+            self._named = self._asker.ask_any(self._address)
+            return self._named
+        return None
+
+    def _refusal(self, member: Member) -> str:
+        """Return why TLS or the login has failed at the last query of a member, or ""."""
+        return self._asker._refusals.get(member.client, "")
+
+
+def trouble_text(error: BaseException) -> str:
+    """Return in a few words why a query failed."""
+    if CLIENTS_FULL in str(error):
+        return CLIENTS_FULL
+    if refusal := refusal_of(error):
+        return refusal
+    if isinstance(error, TimeoutError | redis.TimeoutError):
+        return "timed out"
+    for each in (error, error.__context__):
+        if isinstance(each, OSError) and each.strerror:
+            return each.strerror
+    return "connection closed" if isinstance(error, redis.ConnectionError) else "not a fastpaxos-live replica"
+
+
+def fetch(admin: Address, path: str, timeout_s: float = TIMEOUT_S, login: Login | None = None) -> dict[str, Any]:
+    """Return the JSON at a path of admin HTTP. Raises CommandFailed, InputError."""
+    login = login or Login.of_environment()
+    try:
+        with closing(login.admin(admin, timeout_s)) as connection:
+            response = connection.get(path)
+            if response.status != 200:
+                cause = status_text(response)
+            elif isinstance(found := json.load(response), dict) and "replica" in found:
+                return found
+            else:
+                cause = "not a fastpaxos-live replica"
+    except (OSError, HTTPException, ValueError) as error:
+        cause = trouble_text(error)
+    raise CommandFailed(f"no {path[1:]} at {'https' if login.trust else 'http'}://{admin}{path}: {cause}")
+
+
+def info_of(status: dict[str, Any]) -> Info:
+    """Return the fields of INFO that `report` and `ask_master` need, from /status. Earlier versions lack some."""
+    same = (
+        "cell", "replica", "serving", "voting", "epoch", "sequence_number", "instance_committed", "instance_applied",
+        "failures_tolerated",
+    )  # fmt: skip
+    info = {name: status[name] for name in same} | {
+        "replica_role": status["role"],
+        "heard": ",".join(status["heard"]),
+        "lease_held": status["lease_us_left"] > 0,
+        "lease_ms_left": status["lease_us_left"] // 1000,
+        "operations_applied": status["operations"],
+        "reads_answered": status["reads"],
+        "incarnation": status.get("incarnation", 1),
+        "cell_id": status.get("cell_id"),
+        "process_id": status.get("process_id"),
+        "uptime_in_seconds": status.get("uptime_in_seconds"),
+        "master": status.get("master") or "",
+        "fastpaxos_version": status.get("version", FIRST_VERSION),
+    }
+    optional = ("disk_full", "disk_stalled_ms", "not_ready_reason", "host_failures_tolerated", "quorum", *LEVELS)
+    info |= {name: status[name] for name in optional if name in status}
+    for number, cause in enumerate(status.get("causes", ()), 1):
+        info[f"cause{number}"] = cause | {"replicas": " ".join(cause["replicas"])}
+    if "linked" in status:
+        info["connected_replicas"] = ",".join(status["linked"])
+    if members := status.get("members"):
+        info["members"] = len(members)
+        info |= {f"member{number}": member for number, member in enumerate(members, 1)}
+    return info
+
+
+def parse_info(text: bytes, **_: Any) -> Info:
+    """Return the fields of INFO. redis-py's own parser would turn names such as 007 or 1.10 into numbers."""
+    info: Info = {}
+    for line in text.decode(errors="replace").splitlines():
+        name, colon, value = line.partition(":")
+        if not colon or name.startswith("#"):
+            continue
+        if RECORD.fullmatch(name):
+            info[name] = dict(part.partition("=")[::2] for part in value.split(","))
+        else:
+            info[name] = int(value) if name not in NAMES and NUMBER.fullmatch(value) else value
+    return info
+
+
+def members_of(info: Info) -> list[Member]:
+    """Return the cell's members as listed in one replica's INFO."""
+    members = []
+    for number in range(1, int(info["members"]) + 1):
+        fields = info[f"member{number}"]
+        client = parse_address(str(fields["client"]))
+        standing = str(fields.get("standing", "voter"))
+        members.append(Member(str(fields["name"]), client, str(fields["peer"]), str(fields["admin"]), standing))
+    return members
+
+
+def causes_of(info: Info) -> list[dict[str, Any]]:
+    """Return the causes in one replica's INFO, as `/status` has them."""
+    records = [fields for name, fields in info.items() if name.startswith("cause") and isinstance(fields, dict)]
+    return [
+        {key: str(fields.get(key, "")) for key in ("kind", "severity", "text", "remedy")}
+        | {"replicas": str(fields.get("replicas", "")).split()}
+        for fields in records
+    ]
+
+
+def find_master(infos: Sequence[Info]) -> Info | None:
+    """Return the serving master; of two the newer one, since the other has not noticed yet that it is deposed."""
+    masters = [info for info in infos if info["replica_role"] == "master" and info["serving"]]
+    return max(masters, key=lambda info: info["sequence_number"], default=None)
+
+
+def answering(text: str) -> Address:
+    """Return the first address in the text at which a replica answers; a single address is not probed.
+
+    Raises InputError, CommandFailed.
+    """
+    addresses = Login.of_environment().addresses(text)
+    if len(addresses) == 1:
+        return addresses[0]
+    with closing(Asker()) as asker:
+        for address in addresses:
+            if asker.ask(address) is not None:
+                return address
+    raise CommandFailed(asker.no_answer(*addresses))
