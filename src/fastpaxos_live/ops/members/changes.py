@@ -75,7 +75,7 @@ def lateness(cell: Remote, row: Row) -> str:
 
 def transfer(cell: Remote, name: str | None, dry_run: bool) -> View:
     """Pass the mastership to that voter, or to any other. Raises CommandFailed."""
-    first = cell.at_master(cell.master, PATIENCE_S)
+    first = cell.at_master(cell.master)
     members = {row["name"]: row for row in first["members"]}
     if name is not None and name not in members:
         raise CommandFailed(f"no member is called {quoted(name)}{did_you_mean(name, list(members))}")
@@ -102,7 +102,7 @@ def transfer(cell: Remote, name: str | None, dry_run: bool) -> View:
             is_sent = True
         raise NotYet(f"{view['master']} is still the master")
 
-    return cell.at_master(attempt, PATIENCE_S)
+    return cell.at_master(attempt)
 
 
 def rows_of(view: View) -> dict[str, tuple[str, ...]]:

@@ -48,7 +48,7 @@ from .. import feedback
 from ..errors import CommandFailed
 
 if TYPE_CHECKING:
-    from .requests import PATIENCE_S, Remote
+    from .requests import Remote
 
 PORTS_TRIED = 100  # from PORT on, if none is given
 _IN_ALL_CERTIFICATES = ("localhost", "127.0.0.1", "::1")
@@ -253,7 +253,7 @@ def _ask(remote: "Remote") -> Told:
         reply: dict[str, Any] = json.loads(remote.send("FPL.MEMBER", "CELL"))
         return reply
 
-    reply = remote.at_master(attempt, PATIENCE_S)
+    reply = remote.at_master(attempt)
     return Told(*(reply[key] for key in Told._fields))
 
 

@@ -27,6 +27,8 @@ class Denied(CommandFailed):
 class Remote(RemoteCell):
     """A cell whose members are listed or changed."""
 
+    patience_s = PATIENCE_S
+
     def __init__(self, addresses: str, login: Login | None = None) -> None:
         """Ask as that user; by default as that of the environment. Raises InputError."""
         super().__init__((login or Login.of_environment()).addresses(addresses), ANSWER_S, login)

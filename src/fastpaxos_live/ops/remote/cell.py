@@ -22,6 +22,8 @@ class RemoteCell:
     A subclass asks the candidates with a command that its tool's user is allowed, and calls `note_members`.
     """
 
+    patience_s = PATIENCE_S
+
     def __init__(self, given: Iterable[Address], timeout_s: float, login: Login | None = None) -> None:
         """Ask as that user; by default as that of the environment. Raises InputError."""
         self.given = [*given]
@@ -61,9 +63,9 @@ class RemoteCell:
             self.named = answer
         return stranger(answer, self.named)
 
-    def at_master(self, attempt: Callable[[], T], patience_s: float = PATIENCE_S) -> T:
+    def at_master(self, attempt: Callable[[], T], patience_s: float | None = None) -> T:
         """Return the result of an attempt, which is repeated as `retried` says."""
-        return retried(attempt, self.after_failure, patience_s)
+        return retried(attempt, self.after_failure, self.patience_s if patience_s is None else patience_s)
 
     def after_failure(self, failure: Exception) -> None:
         """Prepare the next attempt."""
