@@ -1,7 +1,8 @@
 """A cell in a cluster: what its cores read of the map, and the steps that change it (docs/internals/cluster.md).
 
 The *map* is one value of the replicated state. It has a byte for each slot, then a line with the address of each other
-cell's master, and then a text that no core reads. A second value is a ClusterRecord.
+cell's master, and then a text that no core reads. A second value is a ClusterRecord. A third has the *arrivals*, the
+latest last: each is the log time (u64) up to which another cell had some slots, and a bit for each of these.
 
 The master's host makes the steps, one after the other. A step is an OP_CLUSTER whose item has a StepRecord as its key.
 """
@@ -35,6 +36,9 @@ STEP_SWEEP = 3  # items with the keys to delete, as an operation has them
 
 DIGESTED_BYTES = 4096  # of each value that a write leaves: more than the head of a large collection
 SWEPT_KEYS = 2048  # that one look at the table lists
+ARRIVAL_BYTES = 8 + SLOTS_OF_CLUSTER // 8
+ARRIVALS_MAX = 8
+READY_HOLD_MS = 10_000  # for so long a ready cell keeps expired keys, which may become its own to report
 
 
 class ClusterRecord:
@@ -43,7 +47,7 @@ class ClusterRecord:
     steps: u64
     """so far, with or without an effect"""
     horizon_ms: u64
-    """while it loads, only keys and fields that had expired by then are removed"""
+    """until it takes slots, only keys and fields that had expired by then are removed; later, when it gave some away"""
     epoch: u64
     """the highest one of the cells whose versions it has continued"""
     phase: u32

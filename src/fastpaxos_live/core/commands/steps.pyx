@@ -28,12 +28,55 @@ cdef void db_run_cluster(DbCall *call) noexcept nogil:
         shared.stamp += step.least_stamp + 1 - u64_min(step.least_stamp + 1, db_stamp(shared))
         if step.shown_ms:
             shared.least_ms = u64_max(shared.least_ms, step.shown_ms + SHOWN_AHEAD_MS)
+        if call.flags == STEP_MAP and call.all.level >= LEVEL_ARRIVALS:
+            db_note_arrival(call.all, step.shown_ms)
         if not db_take_step(call, text_of(item.value, item.value_size), step.level):
             step.next_phase = PHASE_SWEEPING
+        record.horizon_ms = db_next_horizon(call.all, step.next_phase)
         record.phase, record.is_suspended = step.next_phase, step.is_suspended
-        record.horizon_ms *= record.phase == PHASE_LOADING
         record.epoch = u64_max(record.epoch, step.epoch)
     db_count_step(call.all)
+
+
+cdef uint64_t db_next_horizon(const Databases *all, uint32_t phase) noexcept nogil:
+    cdef const ClusterRecord *record = &all.shared.cluster.record
+    if all.level < LEVEL_ARRIVALS:
+        return record.horizon_ms if phase == PHASE_LOADING else 0
+    if phase == PHASE_READY:
+        return u64_max(record.horizon_ms, 1)   # 0 is that of a lower level, and holds nothing
+    if record.phase == PHASE_IDLE and phase == PHASE_SWEEPING:
+        return all.shared.time_ms
+    return record.horizon_ms if phase == record.phase or (record.phase == PHASE_SWEEPING and phase == PHASE_IDLE) else 0
+
+
+cdef void db_note_arrival(Databases *all, uint64_t given_ms) noexcept nogil:
+    # Add the awaited slots, if they were given at that time. An arrival is kept only while keys from before it are.
+    cdef Cluster *cluster = &all.shared.cluster
+    cdef uint64_t first_ms = db_next_deadline(all)
+    cdef uint8_t arrival[ARRIVAL_BYTES]
+    cdef size_t at = cluster.arrivals.start, slot
+    cdef Buf kept
+    memset(&kept, 0, sizeof(kept))
+    while at + ARRIVAL_BYTES <= cluster.arrivals.end:
+        if 0 < first_ms <= xx_u64(cluster.arrivals.data + at):
+            buf_add(&kept, cluster.arrivals.data + at, ARRIVAL_BYTES)
+        at += ARRIVAL_BYTES
+    if 0 < first_ms <= given_ms and cluster.owners != NULL:
+        memset(arrival, 0, ARRIVAL_BYTES)
+        memcpy(arrival, &given_ms, 8)
+        for slot in range(SLOTS_OF_CLUSTER):
+            if cluster.owners[slot] & OWNER_AWAITED:
+                arrival[8 + (slot >> 3)] |= <uint8_t>(1 << (slot & 7))
+        buf_add(&kept, arrival, ARRIVAL_BYTES)
+    while buf_size(&kept) > <size_t>ARRIVALS_MAX * ARRIVAL_BYTES:
+        buf_take(&kept, ARRIVAL_BYTES)
+    if buf_size(&kept):
+        db_put(
+            all.of[USERS_AT], ARRIVALS_KEY, strlen(ARRIVALS_KEY), kept.data + kept.start, buf_size(&kept), 0, FORM_SET)
+    elif buf_size(&cluster.arrivals):
+        db_delete(all.of[USERS_AT], ARRIVALS_KEY, strlen(ARRIVALS_KEY))
+    buf_free(&cluster.arrivals)
+    cluster.arrivals = kept
 
 
 cdef bint db_take_step(DbCall *call, Text value, uint32_t level) noexcept nogil:

@@ -3,6 +3,7 @@
 # Keys beside the table of users.
 cdef const char *MAP_KEY = b"map"
 cdef const char *RECORD_KEY = b"cluster"
+cdef const char *ARRIVALS_KEY = b"arrivals"
 
 cdef enum:
     WRITES_BLOCK_BYTES = 64 << 10
@@ -22,11 +23,13 @@ cdef struct Export:
     uint64_t queued_bytes
     uint64_t bytes_max               # a longer queue breaks the export
 
-# The two entries of the state as they were last read, and the export.
+# The entries of the state as they were last read, and the export.
 cdef struct Cluster:
     const uint8_t *owners  # the beginning of the map; NULL: the cell is in no cluster
     Buf map                # see spec/cluster.py
     ClusterRecord record   # see spec/cluster.py
+    Buf arrivals           # likewise
+    uint64_t expired_ms    # the deadline whose passing is being reported; 0: other events are
     bint has_news          # for the replica
     uint64_t replayed      # the stamp that another cell gave to the present write; 0: it is this cell's own
     Export *export         # NULL: none
@@ -47,8 +50,31 @@ cdef inline bint cluster_is_foreign(const Cluster *cluster, const char *key, siz
     return cluster.owners[key_slot(key, size)] != OWNER_SELF
 
 
+cdef inline bint cluster_is_silent(const Cluster *cluster, const char *key, size_t size) noexcept nogil:
+    # Whether an event is another cell's. An expiry is that of the cell that had the key at its deadline.
+    cdef size_t at = cluster.arrivals.start
+    cdef uint32_t slot
+    while cluster.expired_ms and at + ARRIVAL_BYTES <= cluster.arrivals.end:
+        if cluster.expired_ms <= xx_u64(cluster.arrivals.data + at):
+            slot = key_slot(key, size)
+            if <uint8_t>cluster.arrivals.data[at + 8 + (slot >> 3)] >> (slot & 7) & 1:
+                return True
+        at += ARRIVAL_BYTES
+    if cluster.record.phase == PHASE_SWEEPING and 0 < cluster.expired_ms <= cluster.record.horizon_ms:
+        return False
+    return cluster_is_foreign(cluster, key, size)
+
+
+cdef inline bint cluster_holds_expired(const Cluster *cluster) noexcept nogil:
+    # Whether a move delays the removal of expired keys.
+    cdef uint32_t phase = cluster.record.phase
+    return phase == PHASE_LOADING or (phase == PHASE_READY and cluster.record.horizon_ms > 0)
+
+
 cdef inline uint64_t cluster_removable_ms(const Cluster *cluster, uint64_t time_ms) noexcept nogil:
     # Return up to which time expired keys may be removed: a write that is yet to be loaded may renew later ones.
+    if cluster.record.phase == PHASE_READY and cluster.record.horizon_ms:
+        return u64_min(time_ms, u64_max(cluster.record.horizon_ms, time_ms - u64_min(time_ms, READY_HOLD_MS)))
     return u64_min(time_ms, cluster.record.horizon_ms) if cluster.record.phase == PHASE_LOADING else time_ms
 
 

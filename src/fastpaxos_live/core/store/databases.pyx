@@ -41,6 +41,7 @@ cdef void db_free(Databases *all) noexcept nogil:
     db_end_loading(&all.shared)
     cluster_drop_export(&all.shared.cluster)
     buf_free(&all.shared.cluster.map)
+    buf_free(&all.shared.cluster.arrivals)
     handles_free(&all.handles)
     uses_end(&all.uses)
     forest_free(&all.shared.forest)
@@ -105,6 +106,10 @@ cdef void db_read_cluster(Databases *all) noexcept nogil:
     entry = db_entry(all.of[USERS_AT], MAP_KEY, strlen(MAP_KEY))
     if entry != NULL:
         cluster_set_map(&all.shared.cluster, db_value(entry), entry.value_size)
+    entry = db_entry(all.of[USERS_AT], ARRIVALS_KEY, strlen(ARRIVALS_KEY))
+    if entry != NULL and entry.value_size:
+        buf_free(&all.shared.cluster.arrivals)
+        buf_add(&all.shared.cluster.arrivals, db_value(entry), entry.value_size)
 
 
 cdef void db_resume_history(Databases *all) noexcept nogil:

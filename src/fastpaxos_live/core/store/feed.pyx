@@ -154,7 +154,7 @@ cdef void feed_add(
     cdef size_t size = change_size(key_size)
     cdef FeedChunk *chunk = feed_chunk(feed, feed_count(feed) - 1) if feed_count(feed) else NULL
     cdef Change *change
-    if database >= DATABASES_MAX or (not WITHOUT_KEY[event] and cluster_is_foreign(feed.cluster, key, key_size)):
+    if database >= DATABASES_MAX or (not WITHOUT_KEY[event] and cluster_is_silent(feed.cluster, key, key_size)):
         return
     if feed.tell != NULL:
         feed.tell(feed.waiters, event, database, key, key_size)

@@ -132,12 +132,14 @@ cdef void db_remove_fields(Store *s, Text key, uint64_t due, Removal *left) noex
         return
     end = <int64_t>coll_total_bytes(&c) - left.bytes
     while left.keys and <int64_t>coll_total_bytes(&c) > end and 0 < fields_first_deadline(&c) <= s.shared.time_ms:
+        s.shared.cluster.expired_ms = fields_first_deadline(&c)
         fields_delete_first(&c)
         left.keys -= 1
         s.shared.fields_gone += 1
     left.bytes = <int64_t>coll_total_bytes(&c) - end - <int64_t>key.size
     s.shared.stamp += 1   # this is a write, for WATCH and for snapshots
     db_report_event(s, key, EVENT_HEXPIRED)
+    s.shared.cluster.expired_ms = 0
     db_close_hash(s, slot, key, hash, &c, fields_key_deadline(&c), copied)
 
 
@@ -181,7 +183,7 @@ cdef void db_expire_fields(Databases *all) noexcept nogil:
         while 0 < s.next_field <= all.shared.time_ms and left.keys and left.bytes > 0 and all.shared.fault == NULL:
             db_remove_fields_of(s, db_first_by_field(s), s.next_field, &left)
     all.shared.time_ms = time_ms
-    numbers = all.used if db_unlikely(all.shared.cluster.record.phase == PHASE_LOADING) else 0
+    numbers = all.used if db_unlikely(cluster_holds_expired(&all.shared.cluster)) else 0
     while numbers:
         db_remove_own_fields(db_next(all, &numbers), &left)
     all.handled += HANDLED_CHANGE * (most - left.keys)

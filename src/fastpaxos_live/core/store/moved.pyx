@@ -82,11 +82,13 @@ cdef bint db_take_large(Store *s, Slot *slot, Text key, uint64_t hash, Text valu
 
 
 cdef void db_discard(Store *s, Text key) noexcept nogil:
-    # Remove a key if it is there, hidden or not, and report nothing.
+    # Remove a key if it is there, hidden or not, and report only its expiry.
     cdef uint64_t hash = db_hash(s, key.at, key.size)
     cdef Slot *slot = db_slot_of(s, key.at, key.size, hash)
     if slot_entry(slot[0]) != NULL:
         db_verify_short(s, slot_entry(slot[0]), hash)
+        if s.shared.feed.is_on:
+            db_report_replaced(s, slot_entry(slot[0]))
         db_remove(s, slot, hash)
         s.shared.changes += 1
 

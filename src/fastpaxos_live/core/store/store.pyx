@@ -237,11 +237,13 @@ cdef bint db_report_replaced(Store *s, const Entry *entry) noexcept nogil:
     # Run this before a write takes the place of an entry, or of NULL. Return whether the key is new.
     if entry == NULL or not db_hidden(s, entry):
         return entry == NULL
+    s.shared.cluster.expired_ms = db_deadline_of(entry)
     if db_key_deadline(s, entry) == db_deadline_of(entry):
         feed_add(&s.shared.feed, EVENT_EXPIRED, s.number, db_key(entry), db_key_size(entry), 0)
     else:   # it goes with its last field
         db_report_event(s, text_of(db_key(entry), db_key_size(entry)), EVENT_HEXPIRED)
         feed_add(&s.shared.feed, EVENT_DEL, s.number, db_key(entry), db_key_size(entry), 0)
+    s.shared.cluster.expired_ms = 0
     return True
 
 

@@ -4,6 +4,7 @@ from ...spec import cluster as spec
 from ...spec.formats import SNAPSHOT_GIVEN_UP, SNAPSHOT_MORE
 from ..runtime import sleep
 from .calls import FOLLOWING, Answer, Begin, Give, Next, Part, Refusal
+from .gifts import last_gift_ms
 from .reign import Reign, Step, step_to
 from .slots import are_runs, owners
 from .state import given
@@ -176,4 +177,4 @@ class Source:
             paused_ms = round(1000 * (reign.context.now() - held_at), 1)
             reign.context.log.info("slots were given to another cell", cell=request.target.name, paused_ms=paused_ms)
         self.end(request.move)
-        return Answer(gift.revision if gift else 0, reign.replica._cluster_state().time_ms)
+        return Answer(gift.revision if gift else 0, last_gift_ms(reign.replica))

@@ -17,10 +17,10 @@ from ...spec import cluster as spec
 from ...spec.collections import FIELD_DEADLINE_MAX, TYPE_HASH, TYPE_NONE, TYPE_STREAM
 from ...spec.events import EVENT_SLOTS
 from ...spec.formats import ITEM_BYTES, packing
-from ...spec.levels import LEVEL_CLOCK_OFFSET
+from ...spec.levels import LEVEL_ARRIVALS, LEVEL_CLOCK_OFFSET
 from ...spec.limits import FAR_MS, SHOWN_AHEAD_MS, USERS_AT
 from ...spec.operations import OP_DEL, REPLAYED
-from ..store.cluster import MAP_KEY, Cluster, Record
+from ..store.cluster import ARRIVALS_KEY, MAP_KEY, Cluster, Record
 from ..store.databases import Databases
 from ..store.entry import type_of
 from ..store.store import Store
@@ -62,11 +62,40 @@ def run_cluster(call: Call) -> bytes:
         shared.stamp = max(shared.stamp, step.least_stamp + 1)
         if step.shown_ms:
             shared.least_ms = max(shared.least_ms, step.shown_ms + SHOWN_AHEAD_MS)
+        if call.flags == spec.STEP_MAP and call.all.level >= LEVEL_ARRIVALS:
+            _note_arrival(call.all, step.shown_ms)
         phase = step.next_phase if _take(call, value, step.level) else spec.PHASE_SWEEPING
-        horizon_ms = shared.cluster.record.horizon_ms if phase == spec.PHASE_LOADING else 0
+        horizon_ms = _next_horizon(call.all, phase)
         record = Record(record.steps, horizon_ms, max(record.epoch, step.epoch), phase, step.is_suspended)
     call.all._store_record(record._replace(steps=record.steps + 1))
     return OK
+
+
+def _next_horizon(all: Databases, phase: int) -> int:
+    record = all.shared.cluster.record
+    if all.level < LEVEL_ARRIVALS:
+        return record.horizon_ms if phase == spec.PHASE_LOADING else 0
+    if phase == spec.PHASE_READY:
+        return max(record.horizon_ms, 1)  # 0 is that of a lower level, and holds nothing
+    if record.phase == spec.PHASE_IDLE and phase == spec.PHASE_SWEEPING:
+        return all.shared.time_ms
+    stays = phase == record.phase or record.phase == spec.PHASE_SWEEPING and phase == spec.PHASE_IDLE
+    return record.horizon_ms if stays else 0
+
+
+def _note_arrival(all: Databases, given_ms: int) -> None:
+    # Adds the awaited slots, if they were given at that time. An arrival is kept only while keys from before it are.
+    cluster = all.shared.cluster
+    arrivals = cluster.each_arrival()
+    if given_ms and cluster.map:
+        bits = sum(1 << slot for slot in range(spec.SLOTS_OF_CLUSTER) if cluster.map[slot] & spec.OWNER_AWAITED)
+        arrivals.append((given_ms, (bits << 64 | given_ms).to_bytes(spec.ARRIVAL_BYTES, "little")))
+    kept = [arrival for time_ms, arrival in arrivals if 0 < all.next_deadline <= time_ms][-spec.ARRIVALS_MAX :]
+    if kept:
+        all.of(USERS_AT).put(ARRIVALS_KEY, b"".join(kept), 0)
+    elif cluster.arrivals:
+        all.of(USERS_AT).delete(ARRIVALS_KEY)
+    cluster.arrivals = b"".join(kept)
 
 
 def _take(call: Call, value: bytes, level: int) -> bool:

@@ -11,7 +11,7 @@ from xxhash import xxh64_intdigest
 
 from ...codec.chunks import state_decode, state_encode
 from ...codec.times import OFFSET_KEY, offset_decode
-from ...spec.cluster import PHASE_LOADING, PHASE_SWEEPING, SLOTS_OF_CLUSTER, ClusterRecord
+from ...spec.cluster import PHASE_SWEEPING, SLOTS_OF_CLUSTER, ClusterRecord
 from ...spec.events import EVENT_FLUSHALL, EVENT_FLUSHDB, EVENT_SWAPDB
 from ...spec.formats import SECTION_END, SECTION_ENTRIES, SECTION_STATE, SNAPSHOT_GIVEN_UP, STATE_BYTES, packing
 from ...spec.limits import (
@@ -29,7 +29,7 @@ from ...spec.limits import (
     USERS_AT,
 )
 from ...spec.operations import HANDLED_CHANGE
-from .cluster import MAP_KEY, RECORD_KEY, Export, Record
+from .cluster import ARRIVALS_KEY, MAP_KEY, RECORD_KEY, Export, Record
 from .feed import HISTORY_KEY
 from .snapshot import Snapshot, Step
 from .store import Store
@@ -170,6 +170,7 @@ class Databases:
         record, map = store.string(RECORD_KEY) or b"", store.string(MAP_KEY) or b""
         cluster.record = Record(*_CLUSTER.unpack(record)) if len(record) == _CLUSTER.size else Record()
         cluster.map = map if len(map) >= SLOTS_OF_CLUSTER else b""
+        cluster.arrivals = store.string(ARRIVALS_KEY) or b""
 
     def having(self, key: bytes) -> set[int]:
         """Return the databases that have this key."""
@@ -221,7 +222,7 @@ class Databases:
         for _, store in self._used() if any(store._by_field for store in self._stores.values()) else ():
             fields, room = store._remove_expired_fields(fields, room)
         self.shared.time_ms = time_ms
-        for _, store in self._used() if self.shared.cluster.record.phase == PHASE_LOADING else ():
+        for _, store in self._used() if self.shared.cluster.holds_expired() else ():
             fields, room = store._remove_own_fields(fields, room)
         self.handled += HANDLED_CHANGE * (most - fields)
 

@@ -55,7 +55,7 @@ class Feed:
         self.memory = 0  # bytes of the chunks
         self._chunks: list[_Chunk] = []
         self._dropped = 0  # chunks before these
-        self._is_foreign: Callable[[bytes], bool] = lambda key: False
+        self.is_silent: Callable[[bytes], bool] = lambda key: False
         self._listener = Reader()
         self._has_lost = False  # changes were dropped before the listener took them
 
@@ -119,7 +119,7 @@ class Feed:
 
     def add(self, event: int, database: int, key: bytes = b"", version: int = 0) -> None:
         """Report an event. Sessions, users and the keys of other cells have none."""
-        if database >= DATABASES_MAX or event not in events.WITHOUT_KEY and self._is_foreign(key):
+        if database >= DATABASES_MAX or event not in events.WITHOUT_KEY and self.is_silent(key):
             return
         if self.tell is not None:
             self.tell(event, database, key)

@@ -309,12 +309,16 @@ class Store(Tables):
     def _report_replaced(self, key: bytes) -> bool:
         # Returns whether the key is new.
         is_new, entry = self.peek(key) is None, self._entries.get(key)
-        if is_new and entry is not None and _key_deadline(entry) == entry.deadline:
+        if not is_new or entry is None:
+            return is_new
+        self._shared.cluster.expired_ms = entry.deadline
+        if _key_deadline(entry) == entry.deadline:
             self._shared.feed.add(EVENT_EXPIRED, self.number, key)
-        elif is_new and entry is not None:  # it goes with its last field
+        else:  # it goes with its last field
             self.report(key, EVENT_HEXPIRED)
             self._shared.feed.add(EVENT_DEL, self.number, key)
-        return is_new
+        self._shared.cluster.expired_ms = 0
+        return True
 
     def _report_put(self, key: bytes) -> None:
         self._shared.feed.written(self.number, key, max(self._shared.stamp, 1), is_new=self._report_replaced(key))
@@ -544,12 +548,14 @@ class Store(Tables):
         if (c := self.collection(key, writes=True)) is not None:
             end = c.total_bytes - room
             while fields and c.total_bytes > end and 0 < timed_fields.first_deadline(c) <= shared.time_ms:
+                shared.cluster.expired_ms = timed_fields.first_deadline(c)
                 timed_fields.delete(c, timed_fields.at_rank(c, 0)[1])
                 fields -= 1
                 shared._expired_fields += 1
             room = c.total_bytes - end - len(key)
             shared.stamp += shared.stamp > 0  # this is a write, for WATCH and for snapshots
             self.put_collection(key, c, self.deadline(key), EVENT_HEXPIRED)
+            shared.cluster.expired_ms = 0
             shared.check_used()
         return fields, room
 
@@ -607,9 +613,11 @@ class Store(Tables):
         return is_valid and key in self._entries
 
     def _discard(self, key: bytes) -> None:
-        """Remove a key if it is there, hidden or not, and report nothing."""
+        """Remove a key if it is there, hidden or not, and report only its expiry."""
         if (left := self._entries.get(key)) is not None:
             self._verify_short(key, left)
+            if self._shared.feed.is_on:
+                self._report_replaced(key)
             self._drop(key, left)
             self._shared.changes += 1
 

@@ -46,7 +46,7 @@ class Shared:
         self.created = Created()
         self.cluster = Cluster()
         self.feed = Feed()
-        self.feed._is_foreign = self.cluster.is_foreign
+        self.feed.is_silent = self.cluster.is_silent
         self.memory = STORES_MAX * _EMPTY_BYTES  # bytes that all stores need
         self.garbage = 0  # slots of cleared tables
         self.added = 0  # new keys so far

@@ -1,0 +1,16 @@
+"""When a source gave its slots away. The keys that had expired by then are its to report, the others the target's."""
+
+from ..._api import ReplicaDriver
+from ...disk.tools.slots import RECORD_KEY
+from ...spec.cluster import PHASE_IDLE, PHASE_SWEEPING, ClusterRecord
+from ...spec.formats import packing
+from ...spec.limits import USERS_AT
+
+
+def last_gift_ms(replica: ReplicaDriver) -> int:
+    """Return the log time at which the cell last gave slots away; if it does not know that, a later one."""
+    state, record = replica._cluster_state(), replica.get(RECORD_KEY, USERS_AT)
+    if not record or state.phase not in (PHASE_IDLE, PHASE_SWEEPING):
+        return state.time_ms
+    _, horizon_ms, *_ = packing(ClusterRecord).unpack(record)
+    return int(horizon_ms) or state.time_ms
