@@ -1,12 +1,13 @@
 """Cells that go on after a restore, after a recovery, or with more replicas."""
 
+import json
 import shutil
 
 import pytest
 from tests.cell.test_rebuild import wait_whole
 from tests.cell.test_tools import asked
 
-from fastpaxos_live.host.exits import AGAIN
+from fastpaxos_live.host.exits import AGAIN, STAY_DOWN
 from fastpaxos_live.testing import HOST, Cell, wait_until
 
 
@@ -61,6 +62,55 @@ def test_a_disk_that_was_not_restored_follows_the_majority(tmp_path, capsys):
         cell.start(3)
         wait_until(lambda: is_whole(cell), "three votes")
         assert cell.client(3).get("k") == b"old"
+
+
+@pytest.mark.long
+def test_the_odd_one_of_two_backups_in_one_generation_gives_way(tmp_path, capsys):
+    with Cell(tmp_path) as cell:
+        for name, writes in ("old", 1), ("new", 50):
+            for _ in range(writes):
+                cell.client(1).set("k", name)
+            asked(capsys, "backup", f"{HOST}:{cell.ports[1]}", tmp_path / name)
+        cell.kill()
+        options = ["--config", cell.config, "--discard-newer", "--json"]
+        for i, name in (3, "old"), (2, "old"), (1, "new"):
+            said = asked(capsys, "restore", tmp_path / name, "--name", f"r{i}", *options)
+            options += ["--generation", json.loads(said)["generation"]]
+        cell.start(2, 3)
+        cell.client(cell.master()).set("later", "kept")
+        cell.start(1)
+        assert cell.wait_end(1) == AGAIN and "restored from another backup" in cell.log(1).read_text()
+        cell.start(1)
+        wait_until(lambda: is_whole(cell), "three votes")
+        cell.kill(cell.master())
+        assert cell.client(cell.master()).mget("k", "later") == [b"old", b"kept"]
+    assert json.loads(asked(capsys, "recover", cell.data(1), "--json"))["log"] == "current"
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(("late", "confirms"), [(1, False), (3, True)])
+def test_a_cell_that_has_taken_writes_since_a_recovery_waits_for_its_operator(tmp_path, capsys, late, confirms):
+    with Cell(tmp_path) as cell:
+        wait_whole(cell)
+        cell.client(1).set("k", "old")
+        cell.wait_equal()
+        cell.kill()
+        asked(capsys, "recover", cell.data(late), "--yes")
+        cell.start(*(i for i in cell.ids if i != late))
+        cell.client(cell.master()).set("k", "new")
+        cell.start(late)
+        assert cell.wait_end(late) == STAY_DOWN and "repeat `recover --yes`" in cell.log(late).read_text()
+        assert cell.client(2).get("k") == b"new" and not list(tmp_path.glob("r?/lost.*"))
+        if confirms:
+            cell.kill()
+            asked(capsys, "recover", cell.data(late), "--yes")
+            cell.start()
+            wait_until(lambda: is_whole(cell) and all(cell.info(i)["generation"] for i in cell.ids), "the recovery")
+        else:
+            shutil.rmtree(cell.data(late))
+            cell.start(late)
+        wait_until(lambda: is_whole(cell), "three votes")
+        assert cell.client(cell.master()).get("k") == (b"old" if confirms else b"new")
 
 
 @pytest.mark.long

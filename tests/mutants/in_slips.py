@@ -29,4 +29,18 @@ MUTANTS = (
     _planted(
         "let a former machine take the seat of its name", "host/roster",
         "            self._successor = seat\n", "            self._take(theirs)\n"),
+    _planted(
+        "take two backups of one generation for one log", "peers/lineage",
+        "return fits and not self.has_other_backup(other)", "return fits"),
+    _planted(
+        "forget the backup when the log is compacted", "disk/datadir",
+        "if meta.level < LEVEL_ORIGINS:", "if True:"),
+    _planted(
+        "give up later writes for a recovery", "peers/handshake", " and not is_rival and is_found", " and is_found"),
+    _planted(
+        "forget the last write in a restart", "host/origin",
+        "return self._replayed_ms if is_unchanged else wall_ms", "return 0 if is_unchanged else wall_ms"),
+    _planted(
+        "let an abandoned recovery serve beside the cell", "peers/handshake",
+        "        self._on_outnumbered(OUTNUMBERED[kind])\n", ""),
 )

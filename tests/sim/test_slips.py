@@ -4,13 +4,14 @@ from copy import copy
 
 import pytest
 
+from fastpaxos_live.host.exits import Outnumbered
 from fastpaxos_live.host.member_changes import Request
 from fastpaxos_live.sim.faults.slips import READER, STEP_US, Operator
 from fastpaxos_live.sim.runs.case import Case, run_case
 
 ACTS = {
     "resize", "reuse_name", "add_restored_learners", "restore_minority", "wipe_minority", "drill", "move_all",
-    "boot_retired", "recover_cell", "restore_cell"}
+    "boot_retired", "recover_cell", "restore_cell", "mix_backups", "abandon_recovery"}
 
 
 def slips(seed, **more):
@@ -184,6 +185,55 @@ def test_a_drill_with_an_abandoned_cell_does_not_end_the_one_that_was_begun_anew
         live.start()
         operator._pause(20)
         operator._check()
+
+    act_out(monkeypatch, script)
+
+
+@pytest.mark.long(but=1)
+@pytest.mark.parametrize("acts", [
+    "mix_backups abandon_recovery", "abandon_recovery", "resize recover_cell abandon_recovery mix_backups",
+    "restore_cell resize abandon_recovery abandon_recovery"])
+def test_mixed_backups_and_abandoned_recoveries_cost_no_write(monkeypatch, acts):
+    act_out(monkeypatch, lambda operator: begin(operator, 3, acts))
+
+
+@pytest.mark.long
+def test_a_recovery_replaces_a_majority_that_has_only_elected_a_master_since(monkeypatch):
+    def script(operator):
+        recovered = begin(operator, 3, "")
+        operator._write = lambda: None
+        operator._pause(30)
+        stop_all(operator)
+        operator._recover(recovered)
+        operator._touched = {*operator._cell.values()} - {recovered}
+        operator._start(server for server in operator._cell.values() if server is not recovered)
+        operator._await(lambda: not operator._master())
+        recovered.start()
+        operator._lineage = recovered.lineage()
+        operator._check()
+
+    act_out(monkeypatch, script)
+
+
+@pytest.mark.long
+def test_the_earlier_of_two_recoveries_keeps_its_later_writes_and_does_not_serve(monkeypatch):
+    def script(operator):
+        begin(operator, 3, "")
+        stop_all(operator)
+        first, second, third = operator._cell.values()
+        for server in first, second:
+            operator._pause(1)
+            operator._recover(server)
+        operator._lineage, operator._touched, first.on_end = (0, 0), {third}, lambda *_: None
+        first.start()
+        operator._pause(10)
+        first.stop()
+        operator._start([second, third])
+        operator._pause(20)
+        first.start()
+        operator._pause(10)
+        assert isinstance(first.verdict, Outnumbered) and second.is_serving
+        assert not any(name.startswith("lost.") for name in first.disk.files)
 
     act_out(monkeypatch, script)
 

@@ -19,7 +19,7 @@ from xxhash import xxh64_hexdigest
 
 from ..codec.frames import value_level
 from ..spec.formats import FIRST_GENERATION, HEADER_BYTES
-from ..spec.levels import LEVEL_LOG_END, LEVEL_MAX
+from ..spec.levels import LEVEL_LOG_END, LEVEL_MAX, LEVEL_ORIGINS
 from ..spec.limits import GROUP_ALIGN, MEMBER_TEXT_BYTES_MAX, REPLICAS_MAX, SEGMENT_BYTES
 from .compaction import U64, Beginning
 from .files import ARRIVING, EXHAUSTED, TRANSIENT, UNFINISHED, Directory, File, LostState, _OneLine
@@ -106,6 +106,7 @@ class Meta(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     lease_us: Annotated[int, msgspec.Meta(ge=0, le=(1 << 63) - 1)] = 0
     begins: Beginning = Beginning()  # of the log
     end: U64 = 0  # the log was durable up to this position at the last clean stop; from LEVEL_LOG_END on
+    origin: U64 = 0  # of the generation (peers/lineage.py), or 0; the file has it from LEVEL_ORIGINS on
 
     @property
     def level(self) -> int:
@@ -168,7 +169,12 @@ class DataDir:
 
         Call this before the replica takes anything from others.
         """
-        self._save(generation=generation)
+        self._save(generation=generation, origin=0)
+
+    def note_origin(self, origin: int) -> None:
+        """Let the next change of `meta.json` record this origin. An empty disk makes one when it reaches the level."""
+        with self._saving:
+            self.meta = msgspec.structs.replace(self.meta, origin=origin)
 
     def mend(self, is_damaged: Callable[[Directory], bool]) -> bool:
         """Write `meta.json` again if it is damaged; return whether it was. Raises OSError."""
@@ -606,6 +612,8 @@ def _text(meta: Meta) -> bytes:
     fields = msgspec.to_builtins(meta)
     if meta.level < LEVEL_LOG_END:  # a program of that level takes an unknown field for damage
         del fields["end"]
+    if meta.level < LEVEL_ORIGINS:
+        del fields["origin"]
     return _sealed(fields)
 
 def write_meta(directory: Directory, meta: Meta) -> None:
@@ -672,7 +680,7 @@ def read_meta(directory: Directory, name: str = META, *, level_max: int = LEVEL_
         meta = msgspec.convert(fields, Meta)
     except msgspec.ValidationError as error:
         raise LostState(f"lost state: {where} is damaged: {error}") from None
-    begins = meta.begins.position, meta.begins.instance, meta.begins.history
+    begins = meta.begins.position, meta.begins.instance, meta.begins.history, meta.origin
     if max(meta.cell_id, meta.disk_id, meta.generation, meta.end, *begins, *map(max, meta.lives)) >> 64:  # see U64
         raise LostState(f"lost state: {where} is damaged: a number has more than 64 bits")
     return meta

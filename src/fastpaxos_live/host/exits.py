@@ -50,6 +50,12 @@ class _Replaced(Removed):
     """The member of this replica's name has another disk and another address."""
 
 
+class Outnumbered(Fatal):
+    """A log was recovered, another one has taken writes since, and the cell goes on without this one."""
+
+    exit_code = STAY_DOWN
+
+
 class Moved(Fatal):
     """The cell has new addresses for this replica, and the next start listens there."""
 

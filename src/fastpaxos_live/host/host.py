@@ -25,7 +25,7 @@ from ..peers.seats import Membership, Seat
 from ..spec.formats import AUDIENCE, CLIENT_CONTROL, FACTS, SNAPSHOT_TURN
 from ..spec.levels import LEVEL_MAX
 from .context import Context
-from .exits import Fatal, LevelUnsupported, MustRebuild
+from .exits import Fatal, LevelUnsupported, MustRebuild, Outnumbered
 from .faults import MemoryFaults
 from .following import Following, _replaced, check_member
 from .headroom import Headroom
@@ -166,7 +166,7 @@ class Host:
         meta = self.data_dir.meta
         greeter = Greeter(
             terms, meta.replica_id, meta.incarnation, self.notes, lambda text: self.fail(LevelUnsupported(text)),
-            self.roster)
+            self.roster, lambda text: self.fail(Outnumbered(text)))
         self.health.awaited = greeter.awaited
         if awaited := greeter.awaited():
             self.runtime.log.info("the data directory is new: waiting for all peers, or one with data", peers=awaited)

@@ -7,6 +7,7 @@ from ..disk.datadir import DataDir
 from ..peers.notes import Note, Notes, Past
 from .context import Context
 from .exits import reason_of
+from .origin import LastWrite, origin_of
 
 REBUILDS = "this replica rebuilds from its peers, and does not vote until it has caught up"
 
@@ -19,8 +20,10 @@ def load_notes(context: Context, *, was_used: bool = False) -> Notes:
         context.log.warning("the notes about the peers' disks are damaged, and were discarded")
     notes = tuple((peer, Note(*note)) for peer, note in (known or {}).items())
     past = Past(data_dir.meta.generation, data_dir.runs(replica.highest()), context.runtime.random_id(), notes)
-    founding = context.roster.founding
-    return Notes(data_dir.meta.disk_id, past, replica, data_dir.adopt, was_used=was_used, founding=founding)
+    data_dir.note_origin(origin := origin_of(data_dir.meta, replica.highest() > 0))
+    return Notes(
+        data_dir.meta.disk_id, past._replace(origin=origin), replica, data_dir.adopt, was_used=was_used,
+        founding=context.roster.founding, written_ms=LastWrite(replica).wall_ms, keep_origin=data_dir.note_origin)
 
 
 async def keep_notes(context: Context, notes: Notes) -> None:
@@ -28,7 +31,7 @@ async def keep_notes(context: Context, notes: Notes) -> None:
     kept, is_last, has_failed = None, False, False
     while not is_last:
         is_last = await context.stopping.wait(context.limits.notes_s)
-        past = notes.past()
+        past = notes.past()._replace(written_ms=0)
         if past == kept:
             continue
         try:

@@ -155,6 +155,7 @@ class Roster:
         self.refusals = Refusals(now)
         self._founding = 0  # by the own log
         self._witnesses: dict[str, _Witness] = {}  # by name, since a configuration may have other ids than the log
+        self._rivals: dict[str, _Witness] = {}  # likewise
         self._has_given_way = False
         self._log = log
         self._now = now
@@ -250,6 +251,23 @@ class Roster:
         if kind is Dispute.FOUNDED_EARLIER and is_alone:
             return True  # a cell of one asks nobody when it begins
         return self._is_shown(hello.past.lineage, theirs, by_disk=True)
+
+    def is_outnumbered(self, rival: Hello, kind: Dispute) -> bool:
+        """Note a rival (`peers/lineage.py`); return whether the cell goes on with its lineage.
+
+        The recovered side needs a majority of the voters for that, and the other side half of them.
+        """
+        now, seats = self._now(), self.seats.values()
+        self._rivals = {name: each for name, each in self._rivals.items() if now < each.at + _WITNESS_S}
+        if rival.incarnation and rival.begun:
+            self._rivals[rival.name] = _Witness(rival.past.lineage, rival.disk_id, now)
+        names = {name for name, each in self._rivals.items() if each.lineage.is_like(rival.past.lineage)}
+        if kind is Dispute.RECOVERED:
+            return _has_majority(seats, lambda seat: seat.name in names)
+        # Once a member is back in the recovered log, a caller of its name is a former machine.
+        votes = self._log.incarnation() and self._log.highest()
+        back = {seat.id for seat in self._in_force if votes and seat.standing == VOTER}
+        return not _has_majority(seats, lambda seat: seat.name not in names or seat.id in back)
 
     def _is_shown(self, lineage: Lineage, seats: Iterable[Seat], *, by_disk: bool = False) -> bool:
         def shows(seat: Seat) -> bool:

@@ -44,7 +44,7 @@ from ..spec.formats import (
     VERSION,
 )
 from ..spec.levels import LEVEL_MEMBERS, RELEASES
-from .lineage import LOST, REFUSED, Dispute, is_recovered
+from .lineage import LOST, OUTNUMBERED, REFUSED, RIVALS, Dispute, has_written_since, is_recovered
 from .notes import Forgotten, Notes, Past, past_lines, past_of
 from .refusals import Refusals
 from .seats import LINES_BYTES_MAX, Membership, Seat, listing, membership_lines, membership_of
@@ -97,6 +97,7 @@ class Seating(Protocol):
     def poll(self) -> None: ...
     def hear(self, peer: int, theirs: Membership, is_applied: bool) -> None: ...
     def is_member_at(self, id: int, name: str, address: str) -> bool: ...
+    def is_outnumbered(self, rival: "Hello", kind: Dispute) -> bool: ...
     def _is_durably_applied(self) -> bool: ...
     def _is_outvoted(self, hello: "Hello", kind: Dispute | None) -> bool: ...
     def _give_way(self, theirs: Membership | None) -> None: ...
@@ -342,16 +343,26 @@ def _hello_of(data: bytes, text: str) -> Hello:
     )
 
 
+def _is_rival(notes: Notes, hello: Hello, kind: Dispute) -> bool:
+    # Whether one of the two was recovered, and the other one has taken writes since.
+    own, theirs = notes.past(), hello.past
+    if kind is Dispute.RECOVERED:
+        return has_written_since(own.written_ms, theirs.lineage, hello.begun)
+    return kind is Dispute.ABANDONED and has_written_since(theirs.written_ms, own.lineage, notes.begun())
+
+
 class Greeter:
     """Makes a replica's handshakes, decides which peers to accept, and remembers each channel's newest connection."""
 
     def __init__(
         self, terms: Terms, own: int, incarnation: int, notes: Notes | None = None,
         on_outdated: Callable[[str], None] = lambda text: None, roster: Seating | None = None,
+        on_outnumbered: Callable[[str], None] = lambda text: None,
     ) -> None:
         """Start without connections; `own` is the id of this replica. Without notes, disks are not compared.
 
         `on_outdated` is called with one line if a peer shows that the cell has left this program's levels for good.
+        `on_outnumbered` is called likewise if the cell goes on with rivals of this replica (`lineage.py`).
         Without a roster, the members are always those of the terms.
         """
         self.refusals = Refusals() if roster is None else roster.refusals
@@ -359,6 +370,7 @@ class Greeter:
         self._roster = roster
         self._name = roster.name if roster is not None else terms.names[own - 1]
         self._on_outdated = on_outdated
+        self._on_outnumbered = on_outnumbered
         self._terms = terms
         self._own = own
         self._incarnation = incarnation
@@ -494,17 +506,32 @@ class Greeter:
             return
         has_same_members = self._lists_same_members(hello)
         advice = "" if has_same_members else f"; the file must list {hello.settings.get('members')}"
+        is_rival = _is_rival(notes, hello, kind)
         # One member is enough for a recovery, so it must not be that of a second cell with an old file.
-        if is_outvoted or kind is Dispute.RECOVERED and is_found and has_same_members:
+        if is_outvoted or kind is Dispute.RECOVERED and not is_rival and is_found and has_same_members:
             if roster is not None:
                 roster._give_way(hello.members)
             raise Forgotten(LOST[kind] + advice)
         self._check_settings(hello)
         if kind is Dispute.RECOVERED and hello.replica in self._seats():
             self._doubted.add(hello.replica)
+        if is_rival:
+            # Both count only the calls that the earlier lineage makes, since none of them reaches a drill.
+            if is_found if kind is Dispute.RECOVERED else dialled is None and hello.called == self._own:
+                self._count_rival(notes, hello, kind)
+            raise Refused(f"{hello.name}: {RIVALS[kind]}")
         if not hello.begun and past.generation == FIRST_GENERATION and not past.founding:
             raise Refused(f"{hello.name} has a new disk, which must first adopt the generation of the cell")
         raise Refused(f"{hello.name}: {REFUSED[kind]}")
+
+    def _count_rival(self, notes: Notes, hello: Hello, kind: Dispute) -> None:
+        # Ends a replica that would go on as a second cell. Raises Forgotten if it has only begun to copy that.
+        if self._roster is None or not self._roster.is_outnumbered(hello, kind):
+            return
+        if kind is Dispute.ABANDONED and not (notes.begun() and notes.log.incarnation()):
+            self._roster._give_way(hello.members)
+            raise Forgotten("lost state: this disk was copying a recovered log, and the cell went on without that")
+        self._on_outnumbered(OUTNUMBERED[kind])
 
     def _check_identity(self, hello: Hello, seats: Mapping[int, Seat]) -> None:
         own = None if self._roster is not None and self._roster.is_dismissed else seats.get(self._own)

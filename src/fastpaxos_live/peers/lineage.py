@@ -10,11 +10,16 @@ which the later lineage began decides what a replica must see before it gives up
 | restore                | to a majority                      | to a majority           |
 | founding               | never                              | to a majority           |
 
+A generation also has an *origin*. That of a restore names its backup: of two backups in one generation, each gives way
+to a majority. That of a recovery is its time: a log with later writes is its *rival*, and never gives way to it.
+
 docs/internals/roster.md has the reasons, and what differs between two foundings.
 """
 
 from enum import Enum, auto
 from typing import NamedTuple
+
+from xxhash import xxh64_intdigest
 
 from ..codec.frames import _members_founding, members_decode, value_level
 from ..spec.formats import FIRST_FOUNDING, FIRST_GENERATION
@@ -24,15 +29,22 @@ RANDOM_BITS = 16  # of a generation, after its time. In that of a restore they a
 
 
 class Lineage(NamedTuple):
-    """A founding or generation of 0 is not known yet, and fits any other."""
+    """A founding, generation or origin of 0 is not known yet, and fits any other."""
 
     generation: int
     founding: int
     level: int  # that the disk needs
+    origin: int = 0  # of the generation: the log hash of its backup, or the wall time (ms) of its recovery
 
     def is_like(self, other: "Lineage") -> bool:
         """Return whether two replicas may have parts of the same log."""
-        return _fit(self.generation, other.generation) and _fit(self.founding, other.founding)
+        fits = _fit(self.generation, other.generation) and _fit(self.founding, other.founding)
+        return fits and not self.has_other_backup(other)
+
+    def has_other_backup(self, other: "Lineage") -> bool:
+        """Return whether two backups were restored to the same generation."""
+        is_same_restore = self.generation == other.generation and is_restored(self.generation)
+        return is_same_restore and not _fit(self.origin, other.origin)
 
 
 class Dispute(Enum):
@@ -44,6 +56,7 @@ class Dispute(Enum):
     NOT_RESTORED = auto()  # the own one is
     FOUNDED_LATER = auto()
     FOUNDED_EARLIER = auto()
+    OTHER_BACKUP = auto()
 
 
 def _fit(one: int, other: int) -> bool:
@@ -60,6 +73,20 @@ def is_recovered(generation: int) -> bool:
     return generation > FIRST_GENERATION and not is_restored(generation)
 
 
+def restored_disk_id(generation: int, replica: int, backup: int) -> int:
+    """Return the id that each machine computes for that replica's disk, from the backup with this log hash."""
+    return xxh64_intdigest(b"%d %d" % (generation, replica), backup) or 1
+
+
+def has_written_since(written_ms: int, recovered: Lineage, has_log: bool) -> bool:
+    """Return whether a write at that wall time came after the recovery of a replica's lineage.
+
+    Without an origin, the time of the generation counts, which is never earlier. A replica without a log may have lost
+    the origin in a restart, so it proves nothing.
+    """
+    return written_ms > (recovered.origin or (recovered.generation >> RANDOM_BITS if has_log else 0))
+
+
 def new_founding(wall_ms: int, random_bits: int) -> int:
     """Return the founding of a cell that begins at that time."""
     return max(1, wall_ms) << RANDOM_BITS | random_bits % (1 << RANDOM_BITS)
@@ -73,6 +100,8 @@ def founding_of(members: bytes) -> int:
 
 def dispute(own: Lineage, theirs: Lineage) -> Dispute:
     """Return how two lineages that are not alike stand to each other."""
+    if own.has_other_backup(theirs):
+        return Dispute.OTHER_BACKUP
     has_two_foundings = not _fit(own.founding, theirs.founding)
 
     def start(lineage: Lineage) -> tuple[int, int]:
@@ -103,8 +132,27 @@ REFUSED = {
     Dispute.NOT_RESTORED: f"this replica's {_ODD_ONE}",
     Dispute.FOUNDED_LATER: f"its {_TWICE}",
     Dispute.FOUNDED_EARLIER: f"this replica's {_TWICE}",
+    Dispute.OTHER_BACKUP: (
+        "it was restored from another backup than this replica: the backup that a majority has will be used; if there "
+        "is none, restore one file on all machines"),
 }
 """Why a replica that keeps its log refuses the peer."""
+
+_CHOICE = (
+    "To keep these writes, move the recovered directory away. To give them up, stop all replicas, and repeat "
+    "`recover --yes` there")
+
+RIVALS = {
+    Dispute.RECOVERED: f"it was recovered, but this replica has taken writes since. {_CHOICE}",
+    Dispute.ABANDONED: f"it has taken writes since this replica's log was recovered. {_CHOICE}",
+}
+"""Why a replica refuses a rival."""
+
+OUTNUMBERED = {
+    Dispute.RECOVERED: f"the cell goes on from a recovered log, but this replica has taken writes since. {_CHOICE}",
+    Dispute.ABANDONED: f"this replica's log was recovered, but the cell has taken writes since. {_CHOICE}",
+}
+"""Why a replica ends among rivals, and keeps its files."""
 
 LOST = {
     Dispute.RECOVERED: "lost state: the cell went on without this disk (see `recover`)",
@@ -112,5 +160,6 @@ LOST = {
     Dispute.NOT_RESTORED: (
         "lost state: this disk was restored from a backup, and a majority of the cell was not with it"),
     Dispute.FOUNDED_EARLIER: "lost state: --new has founded this cell a second time, and the first one has its data",
+    Dispute.OTHER_BACKUP: "lost state: a majority of the cell was restored from another backup than this disk",
 }
 """Why a replica gives up its log; in any other dispute it never does."""

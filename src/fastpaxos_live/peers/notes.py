@@ -21,6 +21,7 @@ from .lineage import RANDOM_BITS as RANDOM_BITS
 from .lineage import is_restored as is_restored
 
 _U64_END = 1 << 64
+_OPTIONAL = "founding", "origin", "written_ms"  # fields of a Past that have no line if they are 0
 
 Lives = tuple[tuple[int, int], ...]
 """Number of a process run, and the last instance on the disk when it began; the newest run comes last."""
@@ -44,10 +45,12 @@ class Past(NamedTuple):
     notes: tuple[tuple[int, Note], ...] = ()  # by replica
     level: int = 1  # that a program needs for this disk
     founding: int = 0  # of the cell to which the disk belongs, 0: it does not know yet
+    origin: int = 0  # of the generation, 0: unknown
+    written_ms: int = 0  # no write in its log has a later wall time
 
     @property
     def lineage(self) -> Lineage:
-        return Lineage(self.generation, self.founding, self.level)
+        return Lineage(self.generation, self.founding, self.level, self.origin)
 
 
 class Knows(Protocol):
@@ -75,7 +78,7 @@ def past_lines(past: Past) -> dict[str, str]:
         "process": str(past.process),
         "lives": ",".join(f"{run}:{instance}" for run, instance in past.lives),
         "notes": ",".join(":".join(map(str, (replica, *note))) for replica, note in past.notes),
-    } | ({"founding": str(past.founding)} if past.founding else {})
+    } | {name: str(value) for name in _OPTIONAL if (value := getattr(past, name))}
 
 
 def past_of(lines: dict[str, str]) -> Past:
@@ -90,7 +93,8 @@ def past_of(lines: dict[str, str]) -> Past:
     generation, process = int(lines.pop("generation", "0")), int(lines.pop("process", "0"))
     lives = tuple((run, instance) for run, instance in rows("lives", 2))
     notes = tuple((replica, Note(*note)) for replica, *note in rows("notes", 5))
-    return Past(generation, lives, process, notes, founding=max((row[0] for row in rows("founding", 1)), default=0))
+    optional = {name: max((row[0] for row in rows(name, 1)), default=0) for name in _OPTIONAL}
+    return Past(generation, lives, process, notes, **optional)
 
 
 def what_is_lost(note: Note | None, disk_id: int, lives: Lives, process: int, highest: int | None = None) -> str:
@@ -116,14 +120,19 @@ class Notes:
 
     def __init__(
         self, disk_id: int, past: Past, log: Knows, adopt: Callable[[int], None], *, was_used: bool = False,
-        founding: Callable[[], int] = lambda: 0,
+        founding: Callable[[], int] = lambda: 0, written_ms: Callable[[], int] = lambda: 0,
+        keep_origin: Callable[[int], None] = lambda origin: None,
     ) -> None:
         """Begin the last process run of `past`, with the notes of earlier ones. `adopt` makes a generation durable.
 
-        `was_used`: an earlier run wrote to the log, if only a promise. `founding` returns that of the cell, or 0.
+        `was_used`: an earlier run wrote to the log, if only a promise. `founding` returns that of the cell, or 0, and
+        `written_ms` that field of `Past`. `keep_origin` records that of the generation.
         """
         self.disk_id = disk_id
         self._generation = past.generation
+        self._origin = past.origin
+        self._keep_origin = keep_origin
+        self._written_ms = written_ms
         self._lives = past.lives
         self._process = past.process
         self._known = dict(past.notes)
@@ -145,11 +154,12 @@ class Notes:
     def past(self) -> Past:
         """Return what this replica says when it connects."""
         known = tuple(sorted(self.known().items()))
-        generation, founding, level = self._lineage()
-        return Past(generation, self._lives, self._process, known, level, founding)
+        generation, founding, level, origin = self._lineage()
+        return Past(generation, self._lives, self._process, known, level, founding, origin, self._written_ms())
 
     def _lineage(self) -> Lineage:
-        return Lineage(self._generation, self._founding() or self._first_founding, self.log.levels().needed)
+        founding = self._founding() or self._first_founding
+        return Lineage(self._generation, founding, self.log.levels().needed, self._origin)
 
     def begun(self) -> bool:
         """Return whether this replica has accepted anything.
@@ -192,10 +202,17 @@ class Notes:
         """Adopt a peer's generation if this disk may."""
         if self.may_adopt(past):
             self._enter(past.generation)
+            self._take_origin(past)
+
+    def _take_origin(self, past: Past) -> None:
+        # A log whose origin is unknown may be of another backup than the peer's.
+        if past.origin and past.generation == self._generation and not self._origin and not self.begun():
+            self._keep_origin(past.origin)
+            self._origin = past.origin
 
     def _enter(self, generation: int) -> None:
         self._adopt(generation)
-        self._generation = generation
+        self._generation, self._origin = generation, 0
         self._known.clear()
 
     def check_own(self, own: int, past: Past) -> None:
@@ -226,6 +243,7 @@ class Notes:
             return
         if past.generation > self._generation:
             self._enter(past.generation)
+        self._take_origin(past)
         self._first_founding = self._first_founding or past.founding
         run = past.lives[-1][0]
         note = self.known().get(replica)

@@ -41,8 +41,11 @@ def recover_cell(
 ) -> None:
     """Begin the next generation of the cell with the chosen log of a locked directory. Raises OSError, LostState."""
     logs = chosen, *others  # the other replicas may have the generation and the epoch of any of them
+    # If this clock is behind the cell's, the writes of these very logs would seem to have come after the recovery.
+    now_s = max(now_s, *((log.time_ms + log.offset_ms + 1) / 1000 for log in logs))
     generation = next_generation(max(log.meta.generation for log in logs), now_s, random_bits)
-    salvage(directory, chosen._replace(epoch=max(log.epoch for log in logs)), generation, boot_id)
+    meta = msgspec.structs.replace(chosen.meta, generation=generation, origin=int(now_s * 1000))
+    salvage(directory, chosen._replace(meta=meta, epoch=max(log.epoch for log in logs)), generation, boot_id)
 
 
 def salvage(directory: Directory, log: FoundLog, generation: int, boot_id: str, moved: Sequence[Seat] = ()) -> None:
@@ -51,8 +54,9 @@ def salvage(directory: Directory, log: FoundLog, generation: int, boot_id: str, 
     Wherever this is interrupted, the files of this log remain, and it can be repeated. Members that were changed
     through the log stay, with the addresses of those seats in `moved` that have their names.
     """
+    origin = log.meta.origin if generation == log.meta.generation else 0
     # The generation changes before the log does, so that a truncated log never votes in the old one.
-    meta = msgspec.structs.replace(log.meta, generation=generation, lives=(), end=0)
+    meta = msgspec.structs.replace(log.meta, generation=generation, origin=origin, lives=(), end=0)
     _put_in_use(directory, log, meta)
     _repair(directory, log)
     storage = Storage(directory, meta.segment_header(), fresh=True, begins=meta.begins.position)
@@ -171,4 +175,4 @@ def excuse_crash(directory: Directory, generation: int, boot_id: str = "") -> No
     `boot_id` the crash stays on record, and excuses a torn group.
     """
     write_meta(directory, msgspec.structs.replace(
-        read_meta(directory), generation=generation, clean=not boot_id, boot_id=boot_id, lives=()))
+        read_meta(directory), generation=generation, origin=0, clean=not boot_id, boot_id=boot_id, lives=()))

@@ -12,10 +12,8 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import closing, suppress
 from functools import partial
 
-from xxhash import xxh64_intdigest
-
 from ...codec.frames import _members_founding, members_decode, value_level
-from ...peers.notes import RANDOM_BITS, is_restored
+from ...peers.lineage import RANDOM_BITS, is_restored, restored_disk_id
 from ...peers.seats import Seat, membership_of, seat_of
 from ...spec.formats import REMOVED
 from ...spec.limits import SEGMENT_BYTES
@@ -146,7 +144,7 @@ class Restore:
         """Restore one of the `replicas` in its locked directory; `copied` counts bytes. Raises as `fill` does."""
         assert self.generation, "`decide` comes first"
         handle = self.handle
-        disks = {each: xxh64_intdigest(b"%d %d" % (self.generation, each), handle.history) or 1 for each in replicas}
+        disks = {each: restored_disk_id(self.generation, each, handle.history) for each in replicas}
         # The backup may have been restored elsewhere, or before. The time gives each restored cell its own epochs.
         own_epoch = max(handle.epoch, self._now_s * EPOCHS, *(log.epoch for log in self._logs)) + EPOCHS
         fill(
@@ -213,7 +211,7 @@ def fill(
     meta = Meta(
         format=format_of(level), **identity._asdict(), disk_id=disks[identity.replica_id], incarnation=1,
         segment_bytes=segment_bytes, fsync=fsync, boots=1, boot_id="", clean=True, generation=generation,
-        begins=Beginning(0, handle.instance, handle.history, handle.members.hex()))
+        begins=Beginning(0, handle.instance, handle.history, handle.members.hex()), origin=handle.history)
     incarnation = 1 + max(member.incarnation for member in members_decode(handle.members))
     number = (handle.opened >> 24) + 1 << 24 | meta.replica_id << 16 | incarnation
     founding = _members_founding(handle.members)

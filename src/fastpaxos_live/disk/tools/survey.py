@@ -8,6 +8,7 @@ import msgspec
 
 from ..._api import Config, Replica
 from ...codec.frames import group_encode
+from ...peers.lineage import Lineage
 from ...spec.limits import GROUP_ALIGN, SEGMENT_BYTES, USERS_AT
 from ..compaction import Beginning
 from ..datadir import FORMAT, DataDirError, Identity, Meta, UnknownOwner, check_owner, format_of, log_headers, read_meta
@@ -88,7 +89,9 @@ def survey_all(
 def _has_replaced(other: FoundLog, log: FoundLog) -> bool:
     # A restore or a recovery that the cell has refused would otherwise outrank the log that the cell went on with.
     is_later = other.time_ms > log.time_ms or not (other.prefix or other.damage)
-    return bool(log.prefix and other.meta.incarnation) and other.meta.generation != log.meta.generation and is_later
+    old, new = (Lineage(each.meta.generation, 0, 0, each.meta.origin) for each in (log, other))
+    is_other = new.generation != old.generation or new.has_other_backup(old)
+    return bool(log.prefix and other.meta.incarnation) and is_other and is_later
 
 
 def _read_log(directory: Directory, files: LogFiles, make: MakeReplica) -> FoundLog:

@@ -215,7 +215,9 @@ def recover(ctx: FaultContext) -> str | None:
     if not found:
         return None
     node, logs, provable, history = max(found, key=lambda each: each[1][0].rank)
-    disk, best, now_s = disks[node.id], logs[0], (WALL_MS + ctx.world.now // 1000) / 1000
+    # An operator takes longer than the clocks are apart. Or else a survivor would ask for the command to be repeated.
+    written_ms = [log.time_ms + log.offset_ms + 1 for _, each, *_ in found for log in each]
+    disk, best, now_s = disks[node.id], logs[0], max(WALL_MS + ctx.world.now // 1000, *written_ms) / 1000
     last_write = _last_write(ctx.world, max(each[2] for each in found))
     if best.instances < last_write:
         raise Violation(

@@ -7,7 +7,7 @@ Each act begins with a healthy cell under load. The operator then does nothing b
   know better then.
 * The cell becomes healthy again, with one master and every acknowledged write.
 
-Only `_recover_cell` and `_restore_cell` say that the cell is to go on from another log.
+Only `_recover_cell`, `_restore_cell` and `_mix_backups` say that the cell is to go on from another log.
 """
 
 from collections.abc import Callable, Iterable, Sequence
@@ -21,7 +21,7 @@ from ...disk.tools.recover import recover_cell
 from ...disk.tools.restore import Refused, Restore
 from ...disk.tools.survey import survey_all
 from ...host import member_changes
-from ...host.exits import AGAIN, Fatal, Installed, Removed
+from ...host.exits import AGAIN, Fatal, Installed, Outnumbered, Removed
 from ...host.member_changes import Request
 from ...host.runtime import Task
 from ...peers.lineage import RANDOM_BITS, REFUSED, Dispute
@@ -71,7 +71,8 @@ class Operator:
         self._begin(random.choice((1, 1, 3)))
         choices = (
             self._resize, self._reuse_name, self._add_restored_learners, self._restore_minority, self._wipe_minority,
-            self._drill, self._move_all, self._boot_retired, self._recover_cell, self._restore_cell)
+            self._drill, self._move_all, self._boot_retired, self._recover_cell, self._restore_cell,
+            self._mix_backups, self._abandon_recovery)
         for number in range(acts):
             act = self._resize if len(self._voters()) == 1 else random.choice(choices)
             name = act.__name__.lstrip("_")
@@ -116,9 +117,9 @@ class Operator:
             return
         if server not in self._touched:
             raise Violation(f"{server.name} has a sound disk, and ends: {verdict}")
-        if verdict.exit_code != AGAIN:  # its message says to join with an empty directory
+        if verdict.exit_code != AGAIN:  # its message asks for an empty directory, and mostly for --join
             self._empty(server)
-            server.has_joined = True
+            server.has_joined |= not isinstance(verdict, Outnumbered)
 
     def _master(self) -> Server | None:
         serving = [server for server in self._cell.values() if server.is_serving]
@@ -129,7 +130,9 @@ class Operator:
             if server.replica is not None and server in self._touched and self._knows_nobody(server):
                 self._empty(server)
                 server.has_joined = True
-        self._start(server for server in self._cell.values() if server.replica is None and server.has_joined)
+        self._start(
+            server for server in self._cell.values()
+            if server.replica is None and (server.has_joined or isinstance(server.verdict, Outnumbered)))
 
     def _knows_nobody(self, server: Server) -> bool:
         # Whether it has said for a long time that a recovered member must be put into its configuration.
@@ -449,15 +452,54 @@ class Operator:
         self._pause(0, 5)
         self._start(self._cell.values())
 
+    def _abandon_recovery(self) -> None:
+        recovered, *_ = late = self._minority()
+        others = [server for server in self._cell.values() if server not in late]
+        for server in self._random.choice((late, late + others)):
+            server.stop()
+        self._recover(recovered)
+        self._touched.update(late)
+        self._go_on_with(others)
+        self._start(late)
+        self._await(lambda: not isinstance(recovered.verdict, Outnumbered) and f"{recovered.name} goes on")
+
+    def _go_on_with(self, servers: Sequence[Server]) -> None:
+        # They take writes, and may then compact their logs and restart, so that only their files can know of that.
+        self._start(servers)
+        self._await(lambda: self._master() is None and "no master")
+        self._lineage, wanted = servers[0].lineage(), len(self._keys) + 4
+        self._await(lambda: len(self._keys) < wanted and "no write is acknowledged")
+        for _ in range(self._random.choice((0, 3))):
+            for server in servers:
+                server.saving.ask()
+            self._pause(2)
+        for server in servers if self._random.random() < 0.5 else ():
+            server.stop()
+            server.start()
+
     def _restore_cell(self) -> None:
-        backup, file, generation = self._random.choice(self._backups), self._file(self._voters()), self._generation()
+        self._restore_all(self._random.choice(self._backups), {})
+        self._start(self._cell.values())
+
+    def _restore_all(self, backup: _Backup, odd: dict[Server, _Backup]) -> None:
+        file, generation = self._file(self._voters()), self._generation()
         for server in self._cell.values():
             server.stop()
-            self._restore(server, file, backup, generation, is_sure=True)
-        self._touched.clear()
+            self._restore(server, file, odd.get(server, backup), generation, is_sure=True)
+        self._touched = {*odd}
         self._keys, self._lineage = [*backup.keys], (0, 0)
         del self._retired[1:]  # a majority of the old voters would be the cell that the restore was not meant for
-        self._start(self._cell.values())
+
+    def _mix_backups(self) -> None:
+        self._pause(1, 20)
+        self._keep_copies()
+        backup, *others = self._random.sample(self._backups, len(self._backups))
+        odd = {server: self._random.choice(others) for server in self._minority()}
+        self._restore_all(backup, odd)
+        if self._random.random() < 0.5:
+            self._start(odd)
+        self._go_on_with([server for server in self._cell.values() if server not in odd])
+        self._start(odd)
 
 
 def _peer(seat: Seat) -> str:
