@@ -109,5 +109,4 @@ def restore(
         start = f"serve{source_option} --name {name}{' --new' if cell.bootstrap == 'all' else ''}` starts it"
     print(escape(f"{data}: {keys} keys, as at {said['time']}; `fastpaxos-live {start}"))
     if one is not None and len(cell.replicas) > 1:
-        print(f"This is generation {said['generation']}. Restore the others to the same one first (--generation), "
-              "from the same backup.")
+        print(f"This is generation {said['generation']}. First restore the others with this file and --generation.")
