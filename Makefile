@@ -27,7 +27,7 @@ build:
 quick:
 	@$(MAKE) --no-print-directory FPL_QUICK=1 $(if $(ARGS),test,build)
 
-# Only what a replica needs: no packages for tests and benchmarks, and four of the six extensions.
+# Only what a replica needs: no packages for tests and benchmarks, and five of the seven extensions.
 run:
 	@$(MAKE) $(TOGETHER) $(VENV)/serving
 	$(BIN)/fastpaxos-live up $(ARGS)

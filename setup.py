@@ -28,13 +28,14 @@ from setuptools.command.build_ext import build_ext
 from setuptools.command.build_py import build_py
 from setuptools.errors import CompileError
 
-# The slowest first: they are compiled in parallel, in this order. A replica needs `core`, `edge` and `lua`.
+# The slowest first: they are compiled in parallel, in this order. A replica needs all but `check` and `mutants`.
 EXTENSIONS = {
     "core": "fastpaxos_live._core",
     "check": "fastpaxos_live.check._explore",
     "mutants": "fastpaxos_live.mutants._explore",
     "edge": "fastpaxos_live.server.edge._edge",
     "lua": "fastpaxos_live.scripts.lua._lua",
+    "dumps": "fastpaxos_live.disk.tools.dumps._dumps",
     "pushes": "fastpaxos_live.host.pushes._compiled",
 }
 
@@ -249,7 +250,7 @@ def wanted() -> list[str]:
     """Return the keys of the extensions to build."""
     names = os.environ.get("FPL_EXTENSIONS", "").replace(",", " ").split()
     names = ["core" if name == "probe" else name for name in names]  # which contains it
-    names += ["pushes"] * ("core" in names)  # a replica with that core needs it
+    names += ["pushes", "dumps"] * ("core" in names)  # a replica with that core needs them
     if unknown := set(names) - {*EXTENSIONS, "none"}:
         sys.exit(f"FPL_EXTENSIONS: there is no extension {min(unknown)}; there are: {', '.join(EXTENSIONS)}")
     return [name for name in EXTENSIONS if not names or name in names]

@@ -55,6 +55,7 @@ class Reader(ABC):
     """
 
     room = math.inf  # bytes to which compressed strings may still expand; beyond it they raise TooLarge
+    _expand = staticmethod(expand_lzf)
 
     @abstractmethod
     def take(self, size: int) -> bytes:
@@ -87,7 +88,7 @@ class Reader(ABC):
         self.room -= size
         if self.room < 0:
             raise TooLarge
-        value = expand_lzf(data, size) if size else b""
+        value = self._expand(data, size) if size else b""
         if value is None:
             raise Malformed("a compressed string is malformed")
         return value
@@ -95,18 +96,27 @@ class Reader(ABC):
     def items(self, kind: int) -> Iterator[Item]:
         """Yield the items of a collection with an encoding that `type_of` knows."""
         if kind in STREAMS:
-            yield from self._stream(STREAMS[kind])
+            yield from self._stream(kind)
         elif kind in _PACKED:
             type, elements_of = _PACKED[kind]
             yield from _packed_items(type, elements_of(self.string()))
         else:
-            for _ in range(self.number()):
-                if kind in (RDB_QUICKLIST, RDB_QUICKLIST_2):
-                    yield from self._node(kind)
-                elif kind in (RDB_LIST, RDB_SET):
-                    yield (self.string(),)
-                else:
-                    yield self.string(), self.string() if kind == RDB_HASH else self._score(kind)
+            yield from self._parts(kind, self.number())
+
+    def _parts(self, kind: int, count: int) -> Iterator[Item]:
+        """Yield the items in that many members or nodes."""
+        for _ in range(count):
+            if kind in STREAMS:
+                base = self.string()
+                if len(base) != ID_BYTES:
+                    raise Malformed("a node of a stream has no id")
+                yield from _messages(int.from_bytes(base, "big"), of_listpack(self.string()))
+            elif kind in (RDB_QUICKLIST, RDB_QUICKLIST_2):
+                yield from self._node(kind)
+            elif kind in (RDB_LIST, RDB_SET):
+                yield (self.string(),)
+            else:
+                yield self.string(), self.string() if kind == RDB_HASH else self._score(kind)
 
     def _timed_fields(self, kind: int, is_valkey: bool) -> Iterator[Item]:
         """Yield the items of a hash with an encoding that `has_expiring_fields`."""
@@ -151,15 +161,11 @@ class Reader(ABC):
     def _raw_id(self) -> int:
         return int.from_bytes(self.take(ID_BYTES), "big")
 
-    def _stream(self, version: int) -> Iterator[Item]:
-        length = first = 0
-        for _ in range(self.number()):
-            base = self.string()
-            if len(base) != ID_BYTES:
-                raise Malformed("a node of a stream has no id")
-            for message in _messages(int.from_bytes(base, "big"), of_listpack(self.string())):
-                length, first = length + 1, first if length else message.id
-                yield message
+    def _stream(self, kind: int) -> Iterator[Item]:
+        version, length, first = STREAMS[kind], 0, 0
+        for message in self._parts(kind, self.number()):
+            length, first = length + 1, first if length else message[0]
+            yield message
         if self.number() != length:
             raise Malformed("a stream does not have the length that it states")
         state = State(self._id(), 0, length)

@@ -1,14 +1,14 @@
 """Converts a snapshot to a dump.rdb in the format of Redis 7.0, which all later releases of Redis and Valkey load.
 
-Only a snapshot with fields that expire needs a later format. Redis 7.4 and Valkey 9 each have their own.
+Only fields that expire, and texts of DISPUTED_BYTES in a stream, need a later format. Redis and Valkey each have their
+own.
 """
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 
 from ..codec.rdb import RDB_STRING, RDB_VALKEY, RDB_VERSION, packed_length, packed_string
 from ..codec.rdb_items import ID_HALF, Group, Item, Message, State
-from ..codec.rdb_packed import listpack
-from ..codec.rdb_read import _RDB_TIMED_HASH, DOUBLE, ID_BYTES, RDB_STREAM_2
+from ..codec.rdb_read import _RDB_TIMED_HASH, ID_BYTES, RDB_STREAM_2
 from ..codec.rdb_write import (
     _KINDS,
     _RDB_VERSION_TIMED,
@@ -22,19 +22,21 @@ from ..codec.rdb_write import (
 from ..disk.files import Readable
 from ..disk.snapshots import BadSnapshot
 from ..disk.tools.crc64 import extend
-from ..disk.tools.slots import share_of
-from ..disk.tools.walk import Record, Stored, time_of, walk
+from ..disk.tools.dumps._dumps import Batch, members_to_dump, records_in, to_dump, to_listpack
+from ..disk.tools.dumps.snapshot import Pieces, Single, batches_in
+from ..disk.tools.walk import time_of
 from ..reference.commands.dump_items import NAMES, _fields, items_in
 from ..reference.commands.streams_records import id_of
 from ..reference.store.fields import deadlines_in
 from ..scripts.catalog import _unpack, holds_libraries
-from ..spec.collections import TREE_EXTRA, TREE_MAIN, TYPE_HASH, TYPE_STREAM, TYPE_ZSET
+from ..spec.collections import TREE_EXTRA, TREE_MAIN, TYPE_HASH, TYPE_STREAM
 from ..spec.limits import DATABASES_MAX
 from ..text import quoted
 
 PART_BYTES = 1 << 20
 LIBRARY, DEADLINE_MS, SELECT, END = b"\xf5", b"\xfc", b"\xfe", b"\xff"
 _MAGIC_TIMED, _MAGIC_VALKEY = b"REDIS%04d" % _RDB_VERSION_TIMED, b"VALKEY%03d" % RDB_VALKEY
+_MAGIC_TIGHT = b"REDIS0014"  # Redis 8.8. The releases that would misread its listpacks refuse this version
 _VALKEY_TIMED_HASH = 22
 # Releases disagree on the bytes that follow a text of these lengths in a listpack, and misread those of the others.
 DISPUTED_BYTES = frozenset((1 << bits) - 6 for bits in (14, 21, 28))
@@ -43,7 +45,7 @@ Pair = tuple[bytes, bytes]
 
 
 class Unportable(Exception):
-    """No dump with this key is right for all servers; the text is one line."""
+    """No dump can have this content; the text is one line."""
 
 
 def rdb_of(snapshot: Readable, *, with_keys: bool = True, for_valkey: bool = False) -> Iterator[bytes]:
@@ -51,11 +53,18 @@ def rdb_of(snapshot: Readable, *, with_keys: bool = True, for_valkey: bool = Fal
     return _rdb_of_all([snapshot], with_keys=with_keys, for_valkey=for_valkey)
 
 
-def _rdb_of_all(snapshots: Sequence[Readable], *, with_keys: bool = True, for_valkey: bool = False) -> Iterator[bytes]:
-    """Do the same for the cells of a cluster."""
+def _rdb_of_all(
+    snapshots: Sequence[Readable], *, with_keys: bool = True, for_valkey: bool = False, for_older: bool = False,
+    warn: Callable[[str], None] = lambda text: None,
+) -> Iterator[bytes]:
+    """Do the same for the cells of a cluster; `warn` learns which servers can't load the file.
+
+    `for_older`: disputed texts are in the form of the releases before Redis 8.8 and Valkey 9.1.
+    """
     crc, part = 0, bytearray()
     try:
-        for data in _content(snapshots, with_keys, for_valkey):
+        part += _magic(snapshots if with_keys else (), for_valkey, for_older, warn)
+        for data in _content(snapshots, with_keys, for_valkey, for_older):
             part += data
             if len(part) >= PART_BYTES:
                 crc = extend(crc, part)
@@ -66,13 +75,34 @@ def _rdb_of_all(snapshots: Sequence[Readable], *, with_keys: bool = True, for_va
     yield bytes(part) + extend(crc, part).to_bytes(8, "little")
 
 
-def _own(snapshots: Sequence[Readable], *, only_large: bool = False) -> Iterator[tuple[Stored, int]]:
-    # Yields the entries without the keys of other cells, each with the log time of its snapshot.
+def _magic(snapshots: Sequence[Readable], for_valkey: bool, for_older: bool, warn: Callable[[str], None]) -> bytes:
+    # Returns the beginning of the file, with the lowest version that has a form for all keys.
+    is_timed, disputed = False, ""
     for snapshot in snapshots:
-        share, time_ms = share_of(snapshot), time_of(snapshot)
-        for stored in walk(snapshot, only_large=only_large):
-            if share.has(stored.database, stored.entry.key):
-                yield stored, time_ms
+        for found in batches_in(snapshot, only_large=True):  # neither kind of key is ever packed
+            if isinstance(found, Single) and found.pieces and found.database < DATABASES_MAX:
+                is_timed = is_timed or _has_deadlines(found)
+                if not disputed and found.entry.value[0] == TYPE_STREAM and (size := _disputed_size(found.pieces)):
+                    name = quoted(found.entry.key.decode(errors="replace"))
+                    disputed = f"the stream {name} in db{found.database} has a text of exactly {size} bytes"
+    if disputed and not for_older:
+        needs = "Valkey 9.1, and 9.0 misreads it" if for_valkey else "Redis 8.8 (for Valkey use --format rdb-valkey)"
+        warn(f"{disputed}, so this dump needs {needs}; for earlier releases add --older-server")
+        return _MAGIC_VALKEY if for_valkey else _MAGIC_TIGHT
+    if disputed:
+        warn(f"{disputed}, so Redis from 8.8 on and Valkey from 9.1 on misread this dump")
+    if is_timed and not for_valkey:
+        warn("some hashes have fields that expire, so this dump needs Redis 7.4; for Valkey use --format rdb-valkey")
+    return (_MAGIC_VALKEY if for_valkey else _MAGIC_TIMED) if is_timed else b"REDIS%04d" % RDB_VERSION
+
+
+def _disputed_size(stream: Pieces) -> int:
+    for piece in stream.values():
+        if any(b"$%d\r\n" % size in piece for size in DISPUTED_BYTES):  # an entry's texts are stored as a reply
+            sizes = {len(text) for _, fields in records_in(piece, TREE_MAIN) for text in _fields(fields)}
+            if sizes & DISPUTED_BYTES:
+                return min(sizes & DISPUTED_BYTES)
+    return 0
 
 
 def _new_libraries(known: dict[bytes, bytes], found: dict[bytes, bytes]) -> Iterator[bytes]:
@@ -85,55 +115,50 @@ def _new_libraries(known: dict[bytes, bytes], found: dict[bytes, bytes]) -> Iter
                 "load one in all cells, or use `export --format resp`")
 
 
-def _content(snapshots: Sequence[Readable], with_keys: bool, for_valkey: bool) -> Iterator[bytes]:
-    large = (stored for stored, _ in _own(snapshots, only_large=True))
-    is_timed = with_keys and any(map(_has_deadlines, large))  # such a hash is never packed
-    yield (_MAGIC_VALKEY if for_valkey else _MAGIC_TIMED) if is_timed else b"REDIS%04d" % RDB_VERSION
+def _content(snapshots: Sequence[Readable], with_keys: bool, for_valkey: bool, for_older: bool) -> Iterator[bytes]:
     selected = None
     libraries: dict[bytes, bytes] = {}
-    for stored, time_ms in _own(snapshots):
-        database, entry, records = stored
-        if holds_libraries(database, entry.key):
-            yield from _new_libraries(libraries, _unpack(entry.value))
-        if database >= DATABASES_MAX or not with_keys:
-            continue
-        if database != selected:
-            selected = database
-            yield SELECT + packed_length(database)
-        if is_timed and records is not None and _has_deadlines(stored):
-            yield from _timed_hash(entry.key, records, time_ms, for_valkey)
-            continue
-        if entry.deadline:
-            yield DEADLINE_MS + entry.deadline.to_bytes(8, "little")
-        if records is None:
-            yield bytes([RDB_STRING]) + packed_string(entry.key) + packed_string(entry.value)
-        elif entry.value[0] == TYPE_STREAM:
-            yield from _stream(database, entry.key, records)
-        else:
-            yield from _collection(entry.value[0], entry.key, records)
+    for snapshot in snapshots:
+        time_ms = time_of(snapshot)
+        for found in batches_in(snapshot):
+            if isinstance(found, Single) and holds_libraries(found.database, found.entry.key):
+                yield from _new_libraries(libraries, _unpack(found.entry.value))
+            if found.database >= DATABASES_MAX or not with_keys:
+                continue
+            if found.database != selected:
+                selected = found.database
+                yield SELECT + packed_length(selected)
+            yield from [to_dump(found)] if isinstance(found, Batch) else _key(found, time_ms, for_valkey, for_older)
     yield END
 
 
-def _tree(records: Iterable[Record], wanted: int) -> Iterator[Pair]:
-    return ((key, value) for tree, key, value in records if tree == wanted)
+def _key(found: Single, time_ms: int, for_valkey: bool, for_older: bool) -> Iterator[bytes]:
+    _, entry, pieces = found
+    if pieces and _has_deadlines(found):
+        yield from _timed_hash(entry.key, pieces, time_ms, for_valkey)
+        return
+    if entry.deadline:
+        yield DEADLINE_MS + _time(entry.deadline)
+    if pieces is None:
+        yield bytes([RDB_STRING]) + packed_string(entry.key) + packed_string(entry.value)
+    elif (kind := entry.value[0]) == TYPE_STREAM:
+        yield from _stream(entry.key, pieces, for_older)
+    else:
+        yield bytes([_KINDS[NAMES[kind]]]) + packed_string(entry.key)
+        yield packed_length(sum(map(len, pieces.lists(TREE_MAIN))))
+        yield from (members_to_dump(records, kind) for records in pieces.lists(TREE_MAIN))
 
 
-def _collection(kind: int, key: bytes, records: Iterable[Record]) -> Iterator[bytes]:
-    yield bytes([_KINDS[NAMES[kind]]]) + packed_string(key) + packed_length(sum(1 for _ in _tree(records, TREE_MAIN)))
-    for item in items_in(kind, _tree(records, TREE_MAIN), []):  # type: ignore[arg-type]  # it reads them once
-        yield packed_string(item[0]) + DOUBLE.pack(item[1]) if kind == TYPE_ZSET else b"".join(map(packed_string, item))
+def _has_deadlines(found: Single) -> bool:
+    return found.pieces is not None and found.entry.value[0] == TYPE_HASH and any(found.pieces.lists(TREE_EXTRA))
 
 
-def _has_deadlines(stored: Stored) -> bool:
-    return stored.records is not None and stored.entry.value[0] == TYPE_HASH and any(_tree(stored.records, TREE_EXTRA))
-
-
-def _timed_hash(key: bytes, records: Iterable[Record], time_ms: int, for_valkey: bool) -> Iterator[bytes]:
-    deadlines, of_key = deadlines_in([*_tree(records, TREE_EXTRA)])
+def _timed_hash(key: bytes, pieces: Pieces, time_ms: int, for_valkey: bool) -> Iterator[bytes]:
+    deadlines, of_key = deadlines_in([*pieces.records(TREE_EXTRA)])
     first = min((deadline for deadline in deadlines.values() if deadline > time_ms), default=0)
 
     def fields() -> Iterator[Pair]:
-        return (pair for pair in _tree(records, TREE_MAIN) if not 0 < deadlines.get(pair[0], 0) <= time_ms)
+        return (pair for pair in pieces.records(TREE_MAIN) if not 0 < deadlines.get(pair[0], 0) <= time_ms)
 
     if of_key:
         yield DEADLINE_MS + _time(of_key)
@@ -147,9 +172,9 @@ def _timed_hash(key: bytes, records: Iterable[Record], time_ms: int, for_valkey:
         yield packed_string(field) + packed_string(value) + _time(deadline or -1) * (kind == _VALKEY_TIMED_HASH)
 
 
-def _nodes(records: Iterable[Record]) -> Iterator[list[Pair]]:
+def _nodes(pieces: Pieces) -> Iterator[list[Pair]]:
     node, size = [], 0
-    for pair in _tree(records, TREE_MAIN):
+    for pair in pieces.records(TREE_MAIN):
         node.append(pair)
         size += len(pair[1])
         if len(node) == RDB_NODE_MESSAGES or size >= RDB_NODE_BYTES:
@@ -159,21 +184,17 @@ def _nodes(records: Iterable[Record]) -> Iterator[list[Pair]]:
         yield node
 
 
-def _stream(database: int, key: bytes, records: Iterable[Record]) -> Iterator[bytes]:
-    yield bytes([RDB_STREAM_2]) + packed_string(key) + packed_length(sum(1 for _ in _nodes(records)))
+def _stream(key: bytes, pieces: Pieces, for_older: bool) -> Iterator[bytes]:
+    yield bytes([RDB_STREAM_2]) + packed_string(key) + packed_length(sum(1 for _ in _nodes(pieces)))
     length = first = 0
     last: list[Pair] = []
-    for node in _nodes(records):
+    for node in _nodes(pieces):
         messages = [Message(id_of(id), _fields(fields)) for id, fields in node]
-        if disputed := DISPUTED_BYTES.intersection(len(text) for message in messages for text in message.fields):
-            raise Unportable(
-                f"the stream {quoted(key.decode(errors='replace'))} in db{database} has a text of exactly "
-                f"{min(disputed)} bytes, which releases of Redis store differently: use `export --format resp`")
-        data = listpack(_elements(messages))
+        data = to_listpack(_elements(messages), not for_older)
         yield packed_string(messages[0].id.to_bytes(ID_BYTES, "big")) + packed_length(len(data)) + data
         length, first, last = length + len(node), first or messages[0].id, node[-1:]
     # The stored state is relative to the last entry, and to the number of entries.
-    state, *rest = [*items_in(TYPE_STREAM, last, [*_tree(records, TREE_EXTRA)])][len(last) :]
+    state, *rest = [*items_in(TYPE_STREAM, last, [*pieces.records(TREE_EXTRA)])][len(last) :]
     assert isinstance(state, State)
     yield packed_length(length) + _id(state.last_id) + _id(first) + _id(state.max_deleted_id)
     yield packed_length(min(state.entries_added - len(last) + length, ID_HALF >> 1))

@@ -1,0 +1,139 @@
+"""Reads a cell's own keys from a snapshot: short ones in batches, and no large collection into memory."""
+
+from collections.abc import Iterator
+from struct import Struct
+from typing import NamedTuple
+
+from ....codec.chunks import StoredEntry, entries_of, piece_encode
+from ....codec.times import shifted_chunk
+from ....spec.collections import TREE_MAIN
+from ....spec.formats import CHUNK_BYTES, ENTRY_BYTES, ENTRY_BYTES_1, ENTRY_FORM_AT, FORM_COLLECTION, SECTION_ENTRIES
+from ....spec.limits import DATABASES_MAX, REQUEST_SLACK
+from ...files import Readable
+from ...snapshots import OF_DATABASES, _Chunk, _chunk, _chunks, _handle, cell_of, offset_in
+from ..slots import share_of
+from ..walk import time_of
+from ._dumps import Batch, from_chunk, records_in
+
+SHORT_BYTES = REQUEST_SLACK // 4  # of a collection that goes into a batch
+SIZES = Struct("<II")  # of its key and its value: how an entry begins
+
+Pair = tuple[bytes, bytes]
+
+
+class Scope(NamedTuple):
+    """Which entries of a chunk go into a batch."""
+
+    map: bytes  # see `Share`
+    time_ms: int  # the wall time of the snapshot
+    offset_ms: int  # from log time to wall time
+    room: int
+    only_large: bool
+
+
+class Pieces:
+    """The records of a collection, which can be read again and again. Most of a large one stay in the file."""
+
+    def __init__(self, file: Readable, cell_id: int, offset_ms: int) -> None:
+        self._file, self._cell_id, self._offset_ms = file, cell_id, offset_ms
+        self.size = 0
+        self.held: list[bytes] = []  # the entries of the first pieces
+        self._places: list[tuple[int, int, slice]] = []  # of the others: the offset and number of a chunk, and its part
+
+    def add(self, chunk: _Chunk, number: int, part: slice) -> None:
+        """Add the piece in that part of a chunk."""
+        self.size += part.stop - part.start
+        if self.size <= SHORT_BYTES:
+            self.held.append(chunk.payload[part])
+        else:
+            self._places.append((chunk.end - len(chunk.payload) - CHUNK_BYTES, number, part))
+
+    def values(self) -> Iterator[bytes]:
+        """Yield the value of each piece, with log times. Raises BadSnapshot, OSError."""
+        return (entry[ENTRY_BYTES:] for entry in self._entries())
+
+    def lists(self, tree: int) -> Iterator[list[Pair]]:
+        """Yield the records of a tree in each piece, with wall times. Raises BadSnapshot, ValueError, OSError."""
+        for entry in self._entries():
+            yield records_in(shifted_chunk(entry, 0, 0 if tree == TREE_MAIN else self._offset_ms)[ENTRY_BYTES:], tree)
+
+    def records(self, tree: int) -> Iterator[Pair]:
+        """Yield the records of `lists` one by one."""
+        for records in self.lists(tree):
+            yield from records
+
+    def _entries(self) -> Iterator[bytes]:
+        yield from self.held
+        for offset, number, part in self._places:
+            yield _chunk(self._file, offset, number, self._cell_id).payload[part]
+
+
+class Single(NamedTuple):
+    """A key that is in no batch, or an entry of a database that no client can select."""
+
+    database: int
+    entry: StoredEntry
+    pieces: Pieces | None  # of a collection
+
+
+def batches_in(file: Readable, *, room: int = SHORT_BYTES, only_large: bool = False) -> Iterator[Batch | Single]:
+    """Yield all that has not expired at the snapshot's time, with wall times. Raises BadSnapshot, ValueError, OSError.
+
+    With `only_large` it may skip strings and packed collections.
+    """
+    cell_id, share = cell_of(file), share_of(file)
+    scope = Scope(share.map, time_of(file), offset_in(file), room, only_large)
+    pieces = Pieces(file, cell_id, scope.offset_ms)
+    for number, chunk in enumerate(_chunks(file, cell_id, _handle(file, cell_id), OF_DATABASES), 1):
+        if chunk.section != SECTION_ENTRIES:
+            continue
+        at, left, has_keys = 0, chunk.records, chunk.database < DATABASES_MAX
+        while at < len(chunk.payload):
+            if has_keys and not pieces.size:
+                batch, at, passed = from_chunk(chunk.payload, at, chunk.version, chunk.database, scope)
+                left -= passed
+                if batch.count:
+                    yield batch
+                if at == len(chunk.payload):
+                    break
+            part, is_piece = _entry_at(chunk, at)
+            at = part.stop
+            if is_piece:
+                pieces.add(chunk, number, part)
+                continue
+            found = _key_of(chunk, part, pieces, scope)
+            if isinstance(found, Batch):
+                yield found
+            elif share.has(chunk.database, found.entry.key) and not 0 < found.entry.deadline <= scope.time_ms:
+                yield found
+            left, pieces = left - 1, Pieces(file, cell_id, scope.offset_ms)
+        if left or at != len(chunk.payload):
+            raise ValueError("the entries do not fill their chunk")
+
+
+def _entry_at(chunk: _Chunk, at: int) -> tuple[slice, bool]:
+    # Returns the part of the chunk that has an entry, and whether that is a piece.
+    data, head_size = chunk.payload, ENTRY_BYTES_1 if chunk.version == 1 else ENTRY_BYTES
+    key_size, value_size = SIZES.unpack(data[at : at + SIZES.size].ljust(SIZES.size))
+    form = int.from_bytes(data[at + ENTRY_BYTES_1 : at + head_size], "little") >> ENTRY_FORM_AT
+    is_piece = form == FORM_COLLECTION and not key_size and value_size > 0 and data.startswith(b"\0", at + head_size)
+    return slice(at, at + head_size + key_size + value_size), is_piece
+
+
+def _key_of(chunk: _Chunk, part: slice, pieces: Pieces, scope: Scope) -> Batch | Single:
+    data = chunk.payload[part]
+    [entry] = entries_of(shifted_chunk(data, 1, scope.offset_ms), 1, chunk.version)
+    if entry.form != FORM_COLLECTION:
+        return Single(chunk.database, entry, None)
+    if 0 < pieces.size <= SHORT_BYTES and chunk.database < DATABASES_MAX:  # it may have begun in an earlier chunk
+        batch, _, _ = from_chunk(b"".join([*pieces.held, data]), 0, chunk.version, chunk.database, scope)
+        if batch.count:
+            return batch
+    from ....reference.store.collection import Collection, is_large, is_sound  # late: most snapshots don't need it
+    from ....reference.store.pieces import raw_records
+
+    if not is_sound(entry.value) or is_large(entry.value) != bool(pieces.size):
+        raise ValueError("a collection is malformed")
+    if not pieces.size:
+        pieces.held = [piece_encode(entry.value[0], raw_records(Collection.from_value(entry.value)), SHORT_BYTES)]
+    return Single(chunk.database, entry, pieces)
