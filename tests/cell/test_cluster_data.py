@@ -21,7 +21,6 @@ from tests.kit.clusters import cells, client, cluster, key_in, slots_of, tool, w
 from tests.kit.following import CAUGHT_UP, Follower, fill, writing
 from tests.kit.servers import server_of
 
-from fastpaxos_live.cli import import_
 from fastpaxos_live.cli.application import run
 from fastpaxos_live.client import Client
 from fastpaxos_live.disk.snapshots import Entry
@@ -167,7 +166,7 @@ def test_a_full_disk_is_not_blamed_on_the_cell(pair, said, tmp_path, monkeypatch
 
 
 def test_a_cell_that_waits_for_its_cluster_does_not_pass_for_an_empty_one(tmp_path, said, monkeypatch):
-    monkeypatch.setattr(import_, "entries_of", lambda *_: iter(()))
+    monkeypatch.setattr("fastpaxos_live.ops.migrate.write.importer.batches_of", lambda *_: iter(()))
     with waiting_cells(tmp_path, 1) as (cell,):
         for words in ["backup", cell, tmp_path / "x", "--one-cell"], ["export", cell, "--one-cell"]:
             assert "is in none" in said(*words, code=1)
@@ -434,7 +433,7 @@ def test_an_import_outlasts_a_master_and_a_whole_cell(tmp_path, said, monkeypatc
                 made[0].kill()
             yield Entry(b"%d" % number, b"v", database=3)
 
-    monkeypatch.setattr(import_, "entries_of", entries)
+    monkeypatch.setattr("fastpaxos_live.ops.migrate.write.importer.batches_of", entries)
     with cluster(tmp_path, 2, 3) as made:
         made[1].wait_counting()
         assert "2500 keys" in said("import", "-", made[0])

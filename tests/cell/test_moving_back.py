@@ -19,6 +19,7 @@ from tests.kit.payloads import content, filling
 from tests.kit.programs import children_of
 from tests.kit.servers import RELEASES, cli_of, server_of
 
+from fastpaxos_live.cli.application import run
 from fastpaxos_live.ops.files import ReadFile
 from fastpaxos_live.ops.migrate.read.rdb import Rdb
 from fastpaxos_live.server.rdb_file import rdb_of
@@ -81,11 +82,23 @@ def test_each_server_loads_a_dump(port, capsysbinary, tmp_path, release, count):
 
 
 @pytest.mark.long
-def test_a_stream_that_some_server_would_misread(running, port, capsysbinary, tmp_path):
-    asker(port)("XADD", "odd", "*", "field", DISPUTED)
-    assert b"the stream 'odd'" in asked(capsysbinary, "export", f"{HOST}:{port}", "--format", "rdb", code=1)
-    done = fetch(port, tmp_path / "dump.rdb")
-    assert done.returncode == 1 and "the stream 'odd'" in done.stdout + done.stderr
+@pytest.mark.parametrize(("release", "options", "warning"), [
+    ("Redis 8", ["rdb"], b"needs Redis 8.8"), ("Valkey 9", ["rdb-valkey"], b"needs Valkey 9.1"),
+    ("Redis 7", ["rdb", "--older-server"], b"misread this dump")])
+def test_a_stream_that_releases_store_differently(port, capsysbinary, tmp_path, release, options, warning):
+    program, ask = server_of(release), asker(port)
+    for size in len(DISPUTED), len(DISPUTED) + 1, 2_097_146:
+        ask("XADD", "odd", "*", DISPUTED, b"z" * size)
+    assert run(["export", f"{HOST}:{port}", "--format", *options]) == 0
+    dump, said = capsysbinary.readouterr()
+    assert b"the stream 'odd'" in said and warning in said
+    (tmp_path / "dump.rdb").write_bytes(dump)
+    with redis_server(tmp_path, "--sanitize-dump-payload", "yes", program=program) as there:
+        wait_until(lambda: not connect(there).info()["loading"], "the server has loaded the dump")
+        assert state(there) == state(port)
+        assert asker(there)("XREVRANGE", "odd", "+", "-") == ask("XREVRANGE", "odd", "+", "-")
+    assert fetch(port, tmp_path / "fetched").returncode == 0
+    assert (tmp_path / "fetched").read_bytes().startswith(b"REDIS0014"), "which earlier releases refuse"
 
 
 @pytest.mark.long

@@ -108,7 +108,7 @@ def test_all_types_and_libraries(imported, here, tmp_path, release):
             here("FUNCTION", "FLUSH")
             here("FUNCTION", "LOAD", LIBRARY.format("kept", 0))
             said = f"{len(wanted)} keys were written\n2 libraries were written: kept, restored\n"
-            assert imported(place) == (0, said, "")
+            assert imported(place, "--replace") == (0, said, "")
             assert {key: content(here, key) for key in here("KEYS", "*")} == wanted
             assert [here("FCALL", name, 0) for name in ("kept", "restored")] == [2, 1]
 
@@ -129,7 +129,8 @@ def test_a_library_that_the_cell_refuses(imported, here, tmp_path):
     requests = [f"FUNCTION LOAD {json.dumps(LIBRARY.format(name, 1))}" for name in ("taken", "fine")]
     (tmp_path / "keys").write_text("\n".join(requests))
     assert imported(tmp_path / "keys", "--no-functions")[:2] == (0, "0 keys were written\n")
-    assert imported(tmp_path / "keys", "--dry-run")[0] == 0 and len(here("FUNCTION", "LIST")) == 1
+    code, out, _ = imported(tmp_path / "keys", "--dry-run")
+    assert code == 1 and "taken already exists" in out and len(here("FUNCTION", "LIST")) == 1
     code, out, err = imported(tmp_path / "keys")
     assert code == 1 and "1 libraries were left out" in err
     assert "left out, the library taken: Function taken already exists" in out
@@ -147,7 +148,7 @@ def test_users(imported, here, running, tmp_path, release):
         here("ACL", "SETUSER", "app", "on", ">former", "~*")
         assert imported(url, "--no-users") == (0, "0 keys were written\n", "")
         assert imported(url, "--dry-run")[0] == 1 and here("ACL", "GETUSER", "app")[7] == b"~*"
-        code, out, err = imported(url, "--json")
+        code, out, err = imported(url, "--json", "--replace")
         assert (code, json.loads(out)["users"]) == (1, ["app"])
         assert [loss["name"] for loss in json.loads(out)["left_out_other"]] == ["open"]
         assert "the user default keeps" in err and "--no-users" in err
@@ -163,7 +164,7 @@ def test_users(imported, here, running, tmp_path, release):
             assert "left out, the user narrow: " in imported(url)[1] and b"narrow" not in here("ACL", "USERS")
         ask("FUNCTION", "LOAD", LIBRARY.format("hidden", 1))
         ask("ACL", "SETUSER", "default", "-acl", "-function")
-        code, out, _ = imported(url)
+        code, out, _ = imported(url, "--strict")
         assert code == 1 and "all users: the source refuses" in out and "all libraries: the source refuses" in out
 
 

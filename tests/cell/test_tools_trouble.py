@@ -230,7 +230,6 @@ def test_an_import_goes_on_with_the_next_master(
     tmp_path: Path, capsys: Capture, monkeypatch: pytest.MonkeyPatch, redirect: str
 ) -> None:
     """The replica that the operator has named dies, or only names the master."""
-    importing = import_module("fastpaxos_live.cli.import_")
     cell = Cell(tmp_path)
     cell.config.write_text(cell.config.read_text().replace("[cell]", f'[cell]\nredirect = "{redirect}"'))
 
@@ -240,7 +239,7 @@ def test_an_import_goes_on_with_the_next_master(
                 cell.kill(cell.master())
             yield Entry(b"%d" % number, b"v", database=3)
 
-    monkeypatch.setattr(importing, "entries_of", entries)
+    monkeypatch.setattr("fastpaxos_live.ops.migrate.write.importer.batches_of", entries)
     with cell:
         cell.wait_counting()
         named = cell.master() if redirect == "auto" else cell.master() % 3 + 1

@@ -19,9 +19,11 @@ from ..ops.migrate.compare.sides import Result, compared, keys_at, place_of
 from ..ops.migrate.entries import key_fields
 from ..ops.migrate.read.extras import Extras
 from ..ops.migrate.read.tally import NAMED_MAX, Tally, key_text
+from ..ops.migrate.selection import Selection
 from ..spec.limits import BULK_BYTES_MAX
 from ..text import STANDARD, InputError, Url, escape
 from .choices import seconds_option
+from .selecting import Databases, Exclude, Match
 
 TITLES = {
     kinds.ONLY_IN_A: "only in A", kinds.ONLY_IN_B: "only in B", kinds.TYPE: "another type",
@@ -51,6 +53,9 @@ def compare(
             "--as-replica", help="Ignore what Redis does not send to a replica or to `import --follow`: in a stream, "
             "consumers without pending entries, and the counts of deliveries and of entries read.")
     ] = False,
+    match: Match = None,
+    exclude: Exclude = None,
+    db: Databases = None,
 ) -> None:
     """Name the keys and function libraries that differ between two servers or files.
 
@@ -61,12 +66,17 @@ def compare(
         raise typer.BadParameter("only one side can be standard input")
     places = [place_of(text, password_file) for text in (first, second)]
     databases = {place.database for place in places if isinstance(place, Url)} - {None}
+    selection = Selection.of(match, exclude, db)
+    if databases and selection.databases:
+        raise InputError("name the databases either in the URLs or with --db")
     if len(databases) > 1:
-        raise InputError("the URLs name different databases: keys are compared within the same one")
+        raise InputError("the URLs name different databases: leave them out there, and use --db N:M")
     database = next(iter(databases), None)
     tallies = [
-        Tally(BULK_BYTES_MAX, takes_collections=True, _extras=Extras(None if no_functions else {}), _databases=math.inf)
-        for _ in SIDES]
+        Tally(
+            BULK_BYTES_MAX, takes_collections=True, selection=each, _extras=Extras(None if no_functions else {}),
+            _databases=math.inf)
+        for each in (selection, selection.at_target())]
     sources = [keys_at(place, tally, database, one_node) for place, tally in zip(places, tallies, strict=True)]
     try:
         result = compared(sources, tallies, round(1000 * tolerance), limit, as_replica)

@@ -4,7 +4,6 @@ import os
 import sys
 from contextlib import ExitStack
 from enum import StrEnum
-from itertools import chain
 from pathlib import Path
 from typing import Annotated
 
@@ -12,6 +11,7 @@ import typer
 
 from ..disk.snapshots import cell_of, check_snapshot
 from ..disk.tools.slots import share_of
+from ..ops import feedback
 from ..ops.backup.cell_files import files_in, is_of_cluster
 from ..ops.backup.fetch import check_single, fetched, fetched_cells
 from ..ops.cluster.layout import info_at, is_in_cluster, only_one
@@ -20,7 +20,7 @@ from ..ops.files import ReadFile, file_name, read
 from ..ops.migrate.entries import Format, lines_of
 from ..ops.migrate.export import keys_of
 from ..ops.remote.query import answering
-from ..server.rdb_file import _MAGIC_TIMED, Unportable, _rdb_of_all
+from ..server.rdb_file import Unportable, _rdb_of_all
 from ..text import STANDARD, InputError, escape
 
 
@@ -34,7 +34,6 @@ class _Output(StrEnum):
 
 
 _DUMPS = _Output.RDB, _Output.RDB_VALKEY
-_ONLY_REDIS = "some hashes have fields that expire, so this dump needs Redis 7.4; for Valkey use --format rdb-valkey"
 
 
 def export(
@@ -52,16 +51,23 @@ def export(
     ] = _Output.JSON,
     as_json: Annotated[bool, typer.Option("--json", help="The same as --format json.")] = False,
     one_cell: Annotated[bool, typer.Option("--one-cell", help="Read only this cell of a cluster.")] = False,
+    older_server: Annotated[
+        bool, typer.Option(
+            "--older-server", help="Write the dump for a release before Redis 8.8 or Valkey 9.1. This matters only for "
+            "a few streams, and `export` says when.")
+    ] = False,
 ) -> None:
     """Print all keys with their values and expiry times, as they were at one instant; in a cluster, for each slot."""
     if as_json and format != _Output.JSON:
         raise typer.BadParameter(f"choose one of --json and --format {format}")
+    if older_server and format not in _DUMPS:
+        raise typer.BadParameter("--older-server belongs to --format rdb and rdb-valkey")
     if format in _DUMPS and sys.stdout.isatty():
         raise CommandFailed("a dump is binary: send standard output to a file or a pipe")
     if source != STANDARD and os.path.isdir(source) and is_of_cluster(Path(source)):
-        return _write_all(files_in(Path(source)), format)
+        return _write_all(files_in(Path(source)), format, older_server)
     if source == STANDARD or os.path.exists(source):
-        write(file_name(source), format)
+        write(file_name(source), format, older_server)
         return
     try:
         address = answering(source)
@@ -69,35 +75,33 @@ def export(
         raise CommandFailed(f"there is no file {source}, and {error}") from None
     if is_in_cluster(info := info_at(address)) and not one_cell:
         with fetched_cells(address, info) as paths:
-            return _write_all(paths, format)
+            return _write_all(paths, format, older_server)
     with fetched(address) as (path, _):
         check_single(path, one_cell)
-        _write_all([path], format)
+        _write_all([path], format, older_server)
 
 
-def write(path: Path, format: Format | _Output) -> None:
+def write(path: Path, format: Format | _Output, for_older: bool = False) -> None:
     """Print the keys of a snapshot. Raises CommandFailed."""
     with read(path) as file:
         if (share := share_of(file)).map:
             print(only_one("the backup", share.slot_count), file=sys.stderr)
-        _print([file], format)
+        _print([file], format, for_older)
 
 
-def _write_all(paths: list[Path], format: _Output) -> None:
+def _write_all(paths: list[Path], format: _Output, for_older: bool) -> None:
     for path in paths if len(paths) > 1 else ():  # so that an error names the right one
         with read(path) as file:
             check_snapshot(file, cell_of(file))
     with ExitStack() as stack:
-        _print([stack.enter_context(read(path)) for path in paths], format)
+        _print([stack.enter_context(read(path)) for path in paths], format, for_older)
 
 
-def _print(files: list[ReadFile], format: Format | _Output) -> None:
+def _print(files: list[ReadFile], format: Format | _Output, for_older: bool) -> None:
     if format in _DUMPS:
         try:
-            parts = _rdb_of_all(files, for_valkey=format == _Output.RDB_VALKEY)
-            if (first := next(parts)).startswith(_MAGIC_TIMED):
-                print(_ONLY_REDIS, file=sys.stderr)
-            sys.stdout.buffer.writelines(chain([first], parts))
+            parts = _rdb_of_all(files, for_valkey=format == _Output.RDB_VALKEY, for_older=for_older, warn=feedback.warn)
+            sys.stdout.buffer.writelines(parts)
         except Unportable as error:
             raise CommandFailed(str(error)) from None
         return

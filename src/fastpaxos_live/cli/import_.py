@@ -9,16 +9,16 @@ import typer
 
 from ..ops.errors import CommandFailed
 from ..ops.migrate.follow import command
-from ..ops.migrate.read.extras import Extras
-from ..ops.migrate.read.source import entries_of, is_address, url_of
-from ..ops.migrate.read.tally import Tally
-from ..ops.migrate.write.importer import cells_of, finish, target_of
-from ..ops.migrate.write.keys import copy
-from ..ops.migrate.write.target import Target, longest_value
+from ..ops.migrate.read.source import is_address, url_of
+from ..ops.migrate.report import Report
+from ..ops.migrate.selection import Selection
+from ..ops.migrate.write import importer
+from ..ops.migrate.write.target import Target
 from ..ops.remote.query import ADDRESS_HELP, answering
-from ..spec.limits import VALUE_BYTES_MAX
+from ..spec.limits import DATABASES_MAX
 from ..text import STANDARD, InputError, is_url
 from .choices import seconds_option
+from .selecting import Databases, Exclude, Match
 
 _SOURCE = typer.Argument(
     metavar="FILE|redis://HOST:PORT",
@@ -27,7 +27,13 @@ _SOURCE = typer.Argument(
 _FOLLOW = typer.Option(
     "--follow", help="Keep the cell an exact copy of a running Redis, as its replica, until --cutover. It resumes a "
     "copy that was interrupted.")
-_REPLACE = typer.Option("--replace", help="With --follow: begin anew if the cell's unfinished copy is of other data.")
+_REPLACE = typer.Option(
+    "--replace", help="Overwrite libraries and users that the cell has in another form. With --follow: begin anew if "
+    "the cell's unfinished copy is of other data.")
+_DRY_RUN = typer.Option("--dry-run", help="Say what the import would meet, but write nothing; the address is optional.")
+_STRICT = typer.Option(
+    "--strict", help="Also fail for keys in other databases than that of the URL, and for libraries and users that "
+    "differ, or that it lacks the rights to copy.")
 _CUTOVER = typer.Option(
     "--cutover", help="Follow, compare both sides, make the source refuse writes, and end the copy.")
 _ABANDON = typer.Option("--abandon", help="End an unfinished copy, so that keys expire again. Name only the cell.")
@@ -40,12 +46,8 @@ def import_(
     source: Annotated[str, _SOURCE],
     address: Annotated[str | None, typer.Argument(metavar="HOST:PORT", help=ADDRESS_HELP)] = None,
     as_json: Annotated[bool, typer.Option("--json", help="Print JSON.")] = False,
-    dry_run: Annotated[
-        bool, typer.Option("--dry-run", help="Read and count all keys, but write none; the address is optional.")
-    ] = False,
-    strict: Annotated[
-        bool, typer.Option("--strict", help="Also fail for keys in other databases than that of the URL.")
-    ] = False,
+    dry_run: Annotated[bool, _DRY_RUN] = False,
+    strict: Annotated[bool, _STRICT] = False,
     password_file: Annotated[
         str | None,
         typer.Option(metavar="FILE", help="The redis-server's password. Default: the URL's, or REDISCLI_AUTH."),
@@ -64,17 +66,24 @@ def import_(
     no_compare: Annotated[bool, typer.Option("--no-compare", help="Cut over without comparing both sides.")] = False,
     pause: Annotated[float, seconds_option("The longest pause of the source's writes at a cutover.", 0.001, 3600)] = 30,
     abandon: Annotated[bool, _ABANDON] = False,
+    match: Match = None,
+    exclude: Exclude = None,
+    db: Databases = None,
 ) -> None:
     """Write keys from a file or a redis-server to a running cell; in a cluster, each to the cell of its slot.
 
-    Keys, function libraries and users of the same name are overwritten; all others stay. What can't be copied is named,
-    and makes the command fail after it has written the rest. A file with an error writes nothing.
+    Keys of the same name are overwritten; function libraries and users only with --replace. What can't be copied is
+    named, and makes the command fail after it has written the rest. A file with an error writes nothing.
 
     From Redis it copies strings, hashes, lists, sets, sorted sets and streams with their expiry times, from all
     databases or the one in the URL (redis://HOST:PORT/3). Keys that change during the import may have either value,
     unless it follows the source.
     """
+    selection = Selection.of(match, exclude, db)
+    _check_databases(selection, source)
     if follow or cutover or abandon:
+        if not selection.is_all:
+            raise typer.BadParameter("--match, --exclude and --db don't go with --follow, --cutover or --abandon")
         if as_json or dry_run or strict or one_node or allow_partial or abandon and (follow or cutover or replace):
             raise typer.BadParameter(_ONLY_WHOLE)
         if abandon:
@@ -83,26 +92,37 @@ def import_(
             raise typer.BadParameter("name a running server and the cell: `import --follow redis://HOST:PORT CELL`")
         options = command.Options(replace, cutover, not no_compare, pause, not no_functions, not no_users)
         return command.follow(url_of(source, password_file), Target(answering(address)), options)
-    if replace or no_compare:
-        raise typer.BadParameter("--replace and --no-compare belong to --follow and --cutover")
+    if no_compare:
+        raise typer.BadParameter("--no-compare belongs to --follow and --cutover")
     if address is None and not dry_run:
         raise typer.BadParameter("name the cell's address after the source, or use --dry-run")
     if strict and allow_partial:
         raise typer.BadParameter("choose one of --strict and --allow-partial")
     if address is not None and (address == STANDARD or os.path.exists(address)) and not _has_port(address):
         raise InputError(f"{address} is no address: the source comes first, as in `import FILE HOST:PORT`")
-    target = None if address is None else target_of(address, dry_run)
-    cells, extras = cells_of(target), Extras(None if no_functions else {}, None if no_users else {})
-    tally = Tally(min((longest_value(cell.client) for cell in cells), default=VALUE_BYTES_MAX), _extras=extras)
-    tally.takes_collections = all(cell.takes_collections for cell in cells)
-    tally._takes_timed = all(cell.takes_timed for cell in cells)
-    evictions = {} if dry_run else {cell: cell.evictions() for cell in cells}
-    count = copy(entries_of(source, tally, password_file, one_node), tally, None if dry_run else target)
-    report = finish(count, tally, target, dry_run)
+    target = None if address is None else importer.target_of(address, dry_run)
+    how = importer.Options(selection, not no_functions, not no_users, replace, password_file, one_node, allow_partial)
+    report = importer.run(source, target, how) if target and not dry_run else importer.rehearse(source, target, how)
+    _conclude(report, as_json, strict, allow_partial)
+
+
+def _check_databases(selection: Selection, source: str) -> None:
+    if (highest := max(selection.databases.values(), default=0)) >= DATABASES_MAX:
+        raise InputError(f"a cell has no db{highest}: --db N:M puts db N into db M, from 0 to {DATABASES_MAX - 1}")
+    named = url_of(source, None).database if selection.databases and is_url(source) else None
+    if named is not None and selection.databases.keys() != {named}:
+        raise InputError(f"the URL names only db{named}, but --db names others")
+
+
+def _conclude(report: Report, as_json: bool, strict: bool, allow_partial: bool) -> None:
     print(json.dumps(report.fields(), indent=2) if as_json else "\n".join(report.lines()))
+    if report.forecast and report.forecast.obstacles:
+        raise CommandFailed(f"the import would fail: {'; '.join(report.forecast.obstacles)}")
     failure = report.failure(strict)
-    if evicted := sum(cell.evicted_since(before) for cell, before in evictions.items() if before):
-        print(f"the cell has evicted {evicted} keys meanwhile, to stay within its memory limit", file=sys.stderr)
+    if warning := "" if strict else report.warning():
+        print(warning, file=sys.stderr)
+    if report.evicted:
+        print(f"the cell has evicted {report.evicted} keys meanwhile, to stay within its memory limit", file=sys.stderr)
         failure = failure or "the cell may lack keys that were written; see --allow-partial"
     if failure and not allow_partial:
         raise CommandFailed(failure)

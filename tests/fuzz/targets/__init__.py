@@ -3,6 +3,7 @@
 from tests.fuzz.target import Target
 from tests.fuzz.targets.access import Logins, Rules
 from tests.fuzz.targets.disk import Directories, Groups
+from tests.fuzz.targets.dumps import Chunks, Dumps, Replies
 from tests.fuzz.targets.frames import Frames, Peer, Values
 from tests.fuzz.targets.handshake import Handshakes
 from tests.fuzz.targets.payloads import Payloads, Words
@@ -13,6 +14,6 @@ TARGETS: dict[str, Target] = {
     target.name: target
     for target in (
         Resp(), Frames(), Values(), Peer(), Groups(), Directories(), Handshakes(), Configurations(), Specifications(),
-        Rules(), Logins(), Payloads(), Words(),
+        Rules(), Logins(), Payloads(), Words(), Dumps(), Chunks(), Replies(),
     )
 }  # fmt: skip

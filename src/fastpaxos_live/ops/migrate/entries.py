@@ -12,6 +12,7 @@ from typing import Any
 
 from ...codec.rdb_items import HASH, TYPES, Item
 from ...disk.snapshots import Entry
+from ...disk.tools.dumps._dumps import Batch, to_json, to_resp
 from ...spec.collections import FIELD_DEADLINE_MAX
 from ...spec.limits import DATABASES_MAX
 from ...text import did_you_mean, quoted
@@ -201,23 +202,27 @@ def request_of(entry: Entry) -> list[bytes]:
     return [b"SET", entry.key, entry.value, *([b"PXAT", b"%d" % entry.deadline] if entry.deadline else [])]
 
 
-def lines_of(entries: Iterable[Entry | Compound], format: Format) -> Iterator[bytes]:
+def lines_of(entries: Iterable[Batch | Entry | Compound], format: Format) -> Iterator[bytes]:
     """Yield the text of keys in that format."""
     database = -1  # the connection may have chosen any
-    for entry in map(found_of, entries):
+    for entry in entries:
+        if format == Format.RESP and entry.database != database:
+            database = entry.database
+            yield encoded([b"SELECT", b"%d" % database])
+        if isinstance(entry, Batch):
+            yield to_json(entry) if format == Format.JSON else to_resp(entry)
+            continue
+        entry = found_of(entry)
         if format == Format.JSON:
             yield from (json_line(fields).encode() + b"\n" for fields in _records(entry))
             continue
-        if entry.database != database:
-            database = entry.database
-            yield _encoded([b"SELECT", b"%d" % database])
         if isinstance(entry, Compound):
-            yield _encoded([b"DEL", entry.key])
-            yield from map(_encoded, requests_of(entry.key, entry.type, entry.items))
+            yield encoded([b"DEL", entry.key])
+            yield from map(encoded, requests_of(entry.key, entry.type, entry.items))
         else:
-            yield _encoded([b"SET", entry.key, entry.value])
+            yield encoded([b"SET", entry.key, entry.value])
         if entry.deadline:  # not within SET: a redis-server before 6.2 would refuse that
-            yield _encoded([b"PEXPIREAT", entry.key, b"%d" % entry.deadline])
+            yield encoded([b"PEXPIREAT", entry.key, b"%d" % entry.deadline])
 
 
 def _records(entry: Entry | Compound) -> Iterator[dict[str, Any]]:
@@ -230,5 +235,6 @@ def _records(entry: Entry | Compound) -> Iterator[dict[str, Any]]:
         yield _fields(entry, piece) | ({"more": True} if left else {})
 
 
-def _encoded(parts: list[bytes]) -> bytes:
+def encoded(parts: list[bytes]) -> bytes:
+    """Return a request."""
     return b"*%d\r\n" % len(parts) + b"".join(b"$%d\r\n%b\r\n" % (len(part), part) for part in parts)

@@ -3,7 +3,7 @@
 from collections.abc import Callable, Iterator
 
 from ...disk.snapshots import Entry, Readable, cell_of, entries_in
-from ...scripts.catalog import _unpack, holds_libraries
+from ...scripts.catalog import holds_libraries
 from ...spec.limits import SESSIONS_AT
 
 LEFT_OUT = "the source's function libraries are left out: `import` and `export --format rdb` copy them"
@@ -11,13 +11,8 @@ LEFT_OUT = "the source's function libraries are left out: `import` and `export -
 
 def keys_in(file: Readable, on_libraries: Callable[[], None]) -> Iterator[Entry]:
     """Yield the keys of a snapshot, and call `on_libraries` if it has some. Raises BadSnapshot, OSError."""
-    return _keys_in(file, lambda libraries: on_libraries())
-
-
-def _keys_in(file: Readable, on_libraries: Callable[[dict[bytes, bytes]], None]) -> Iterator[Entry]:
-    # `on_libraries` gets the code of each, by its name.
     for entry in entries_in(file, cell_of(file), sessions=True):
         if entry.database < SESSIONS_AT:
             yield entry
         elif holds_libraries(entry.database, entry.key):
-            on_libraries(_unpack(entry.value))
+            on_libraries()

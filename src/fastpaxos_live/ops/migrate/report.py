@@ -11,6 +11,27 @@ from .read.tally import PASSED, Tally, key_text
 PLURALS = {LIBRARY: "libraries", USER: "users"}
 
 
+class Forecast(NamedTuple):
+    """What a dry run has found besides the keys."""
+
+    memory: int  # about the bytes that they need
+    overwritten: int  # keys of the cell
+    settings: dict[str, str]  # of the source, which the cell lacks
+    obstacles: list[str]  # why the import would fail
+
+    def fields(self) -> dict[str, Any]:
+        return {
+            "memory_bytes": self.memory, "would_overwrite": self.overwritten, "left_out_settings": self.settings,
+            "obstacles": self.obstacles}
+
+    def lines(self) -> Iterator[str]:
+        if self.memory >= 1 << 20:
+            yield f"the keys need about {self.memory / 2**20:.1f} MiB of memory at each replica"
+        if self.overwritten:
+            yield f"{self.overwritten} keys of the cell would be overwritten"
+        yield from (f"left out, the setting {name}: {escape(value)}" for name, value in self.settings.items())
+
+
 class Report(NamedTuple):
     """The result of an import."""
 
@@ -19,6 +40,8 @@ class Report(NamedTuple):
     users: list[bytes]
     tally: Tally
     is_dry: bool
+    forecast: Forecast | None = None
+    evicted: int = 0  # keys, by the cells meanwhile
 
     def fields(self) -> dict[str, Any]:
         """Return it as an object for JSON."""
@@ -33,6 +56,8 @@ class Report(NamedTuple):
             "left_out_other": [
                 {"kind": kind, "name": None if name is None else escape(name), "cause": cause}
                 for kind, name, cause in self.tally._extras.losses],
+            **({} if self.tally.selection.is_all else {"not_selected": self.tally.excluded}),
+            **(self.forecast.fields() if self.forecast else {}),
         }  # fmt: skip
 
     def lines(self) -> Iterator[str]:
@@ -42,6 +67,8 @@ class Report(NamedTuple):
         for kind, names in (LIBRARY, self.libraries), (USER, self.users):
             if names:
                 yield f"{len(names)} {PLURALS[kind]} {verb}: {escape(b', '.join(names))}"
+        if self.tally.excluded:
+            yield f"not selected: {self.tally.excluded}"
         for cause, count in sorted(self.tally.left.items()):
             yield f"left out, {escape(cause)}: {count}"
             named = self.tally._named.get(cause, [])
@@ -51,10 +78,18 @@ class Report(NamedTuple):
                 yield f"  and {count - len(named)} more"
         for loss in self.tally._extras.losses:
             yield f"left out, {_subject(loss)}: {escape(loss.cause)}"
+        if self.forecast:
+            yield from self.forecast.lines()
+
+    def warning(self) -> str:
+        """Return a line about what only a strict import fails for, or ""."""
+        subjects = ", ".join(sorted({*map(_subject, self.tally._extras.tolerated)}))
+        return subjects and f"warning: not copied: {subjects}"
 
     def failure(self, needs_all_databases: bool) -> str:
-        """Return the error for a partial copy, or "" if it is complete."""
-        tally, losses = self.tally, self.tally._extras.losses
+        """Return the error for a partial copy, or "" if it is complete. The argument is --strict."""
+        tally, extras = self.tally, self.tally._extras
+        losses = [loss for loss in extras.losses if needs_all_databases or loss not in extras.tolerated]
         keys = tally.left.total() - tally.left[PASSED] - (0 if needs_all_databases else tally._unselected)
         parts, options = [f"{keys} keys"] if keys else [], ["--allow-partial"]
         for kind, option in (LIBRARY, "--no-functions"), (USER, "--no-users"):

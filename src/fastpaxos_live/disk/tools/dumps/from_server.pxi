@@ -30,6 +30,8 @@ cdef object next_reply(Text *rest, error, int depth):
     text_take(rest, line.size + 3)
     if kind == c'+':
         return bytes_of(line)
+    if kind == c'_':   # nothing, in RESP3
+        return None
     if kind == c'-':
         return error(bytes_of(line))
     if kind not in b":$*" or not integer_parse(line.at, line.size, &number) or depth > REPLY_DEPTH_MAX:

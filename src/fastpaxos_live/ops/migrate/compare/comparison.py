@@ -1,18 +1,23 @@
 """Finds the differences between the keys of two sources.
 
-No source is sorted, and either may be larger than memory. So each key goes to a table, with the digest of its value.
+No source is sorted, and either may be larger than memory. So a summary of each key, with the digest of its value, goes
+to a partition by the hash of its name. Compiled code joins each partition, and returns the keys that may differ.
 A field that expires is compared like a key, since it may do so between the reads of the two sides.
 """
 
+import marshal
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping
 from itertools import count
 from typing import NamedTuple
 
 from ....disk.snapshots import Entry
+from ....disk.tools.dumps._dumps import joined, noted_summary, to_summaries
+from ..batch import Batch, count_of
 from ..compound import Compound, end_of
 from ..read.tally import MODULE, Found
 from .digests import digest_of_collection, digest_of_string, temporary_database
+from .partitions import Partitions
 
 SIDES = "a", "b"
 ONLY_IN_A, ONLY_IN_B, TYPE, VALUE, DEADLINE, UNREADABLE = KINDS = (
@@ -40,14 +45,13 @@ class Difference(NamedTuple):
 
 
 class Comparison:
-    """The keys of both sides. Each method raises sqlite3.Error."""
+    """The keys of both sides. Each method raises sqlite3.Error and CommandFailed."""
 
     def __init__(self, as_replica: bool = False) -> None:
         """See `digest_of_collection`."""
         self._tables, self._as_replica = temporary_database(), as_replica
-        for side in SIDES:
-            columns = "db INT, key BLOB, type TEXT, deadline INT, digest BLOB, end INT, timed INT"
-            self._tables.execute(f"CREATE TABLE {side} ({columns}, PRIMARY KEY (db, key)) WITHOUT ROWID")
+        self._keys = Partitions()
+        self._living: dict[int, list[int]] = {}  # the keys of each side, by the time for which `differences` has run
         columns = "timed INT, name BLOB, digest BLOB, deadline INT, PRIMARY KEY (timed, name)"
         self._tables.execute(f"CREATE TABLE fields ({columns}) WITHOUT ROWID")
         self._numbers = count(1)
@@ -55,11 +59,20 @@ class Comparison:
     def close(self) -> None:
         """Remove the tables."""
         self._tables.close()
+        self._keys.close()
 
-    def add(self, side: str, keys: Iterable[Found]) -> int:
+    def add(self, side: str, keys: Iterable[Batch | Found]) -> int:
         """Add keys to a side, and return their number. A key that comes again replaces the earlier one."""
-        rows = ((found.database, found.key, *self._summary(found)) for found in keys)
-        return self._tables.executemany(f"REPLACE INTO {side} VALUES (?, ?, ?, ?, ?, ?, ?)", rows).rowcount
+        added, number = 0, SIDES.index(side)
+        self._living.clear()
+        for found in keys:
+            if isinstance(found, Batch):
+                self._keys.add(to_summaries(found, number))
+            else:
+                summary = self._summary(found)
+                self._keys.add(noted_summary(found.database, found.key, summary.end, marshal.dumps([*summary]), number))
+            added += count_of(found)
+        return added
 
     def _summary(self, found: Found) -> Summary:
         if isinstance(found, Entry):
@@ -75,26 +88,24 @@ class Comparison:
 
     def count(self, side: str, now_ms: int) -> int:
         """Return how many keys of a side have not expired."""
-        query = f"SELECT count(*) FROM {side} WHERE end NOT BETWEEN 1 AND ?"
-        return int(self._tables.execute(query, (now_ms,)).fetchone()[0])
+        if now_ms in self._living:
+            return self._living[now_ms][SIDES.index(side)]
+        return sum(joined(part, now_ms, 0)[0][SIDES.index(side)] for part in self._keys)
 
     def differences(self, now_ms: int, tolerance_ms: int) -> Iterator[Difference]:
-        """Yield them. `now_ms` is a time after both sides were read."""
-        for database, key, *columns in self._tables.execute("""
-            SELECT db, key, a.type, a.deadline, a.digest, a.end, a.timed, b.type, b.deadline, b.digest, b.end, b.timed
-            FROM a LEFT JOIN b USING (db, key)
-            WHERE a.type IS NOT b.type OR a.deadline != b.deadline OR a.digest IS NOT b.digest OR a.digest IS NULL
-                OR a.timed OR b.timed
-            UNION ALL
-            SELECT db, key, NULL, NULL, NULL, NULL, NULL, b.type, b.deadline, b.digest, b.end, b.timed
-            FROM b LEFT JOIN a USING (db, key) WHERE a.type IS NULL
-        """):
-            a, b = (None if part[0] is None else Summary(*part) for part in (columns[:5], columns[5:]))
-            kind = _kind_of(a, b, now_ms, tolerance_ms)
-            if kind is None and a and b and not all(0 < side.end <= now_ms for side in (a, b)):
-                kind = self._kind_of_fields(a.timed, b.timed, now_ms, tolerance_ms)
-            if kind:
-                yield Difference(kind, database, key, a, b)
+        """Yield them, in no order. `now_ms` is a time after both sides were read."""
+        living = [0, 0]
+        for part in self._keys:
+            counts, suspects = joined(part, now_ms, tolerance_ms)
+            living = [living[0] + counts[0], living[1] + counts[1]]
+            for database, key, *sides in suspects:
+                a, b = map(_summary_of, sides)
+                kind = _kind_of(a, b, now_ms, tolerance_ms)
+                if kind is None and a and b and a.timed + b.timed and not all(0 < one.end <= now_ms for one in (a, b)):
+                    kind = self._kind_of_fields(a.timed, b.timed, now_ms, tolerance_ms)
+                if kind:
+                    yield Difference(kind, database, key, a, b)
+        self._living[now_ms] = living
 
     def _kind_of_fields(self, of_a: int, of_b: int, now_ms: int, tolerance_ms: int) -> str | None:
         kinds = set()
@@ -108,6 +119,12 @@ class Comparison:
             a, b = (digest and Summary("", end, digest, end) for end, digest in (columns[:2], columns[2:]))
             kinds.add(_kind_of(a, b, now_ms, tolerance_ms))
         return VALUE if kinds - {None, DEADLINE} else DEADLINE if DEADLINE in kinds else None
+
+
+def _summary_of(side: tuple[str, int, bytes] | bytes | None) -> Summary | None:
+    if isinstance(side, bytes):
+        return Summary(*marshal.loads(side))
+    return None if side is None else Summary(*side, end=side[1])
 
 
 def _kind_of(a: Summary | None, b: Summary | None, now_ms: int, tolerance_ms: int) -> str | None:
@@ -128,14 +145,15 @@ def _kind_of(a: Summary | None, b: Summary | None, now_ms: int, tolerance_ms: in
 
 
 def first_of_each_kind(differences: Iterable[Difference], limit: int) -> tuple[Counter[str], list[Difference]]:
-    """Return the number of differences of each kind, and up to `limit` of each."""
+    """Return the number of differences of each kind, and up to `limit` of each, by database and key."""
     counts: Counter[str] = Counter()
-    first = []
+    first: dict[str, list[Difference]] = {kind: [] for kind in KINDS}
     for difference in differences:
         counts[difference.kind] += 1
-        if counts[difference.kind] <= limit:
-            first.append(difference)
-    return counts, sorted(first, key=lambda difference: (KINDS.index(difference.kind), *difference[1:3]))
+        (kept := first[difference.kind]).append(difference)
+        if len(kept) > 2 * limit:
+            kept[:] = sorted(kept)[:limit]
+    return counts, [difference for kept in first.values() for difference in sorted(kept)[:limit]]
 
 
 def differing_libraries(a: Mapping[bytes, bytes], b: Mapping[bytes, bytes]) -> dict[bytes, str]:

@@ -1,13 +1,17 @@
-"""Digests of values, which are equal if commands show the same, whatever the encodings are."""
+"""Digests of values, which are equal if commands show the same, whatever the encodings are.
+
+A batch gets the same ones from `disk/tools/dumps/summaries.pxi`.
+"""
 
 import marshal
 import sqlite3
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import closing
 
-from xxhash import xxh3_128, xxh3_128_digest
+from xxhash import xxh3_64_intdigest, xxh3_128_digest
 
 from ....codec.rdb_items import LIST, STREAM, ZSET, Consumer, Group, Item, Message, Pending
+from ....codec.rdb_read import DOUBLE
 from ..compound import Compound
 
 HYPERLOGLOGS = (b"HYLL\0\0\0\0", b"HYLL\1\0\0\0")  # how one begins; eight bytes follow that PFCOUNT changes
@@ -17,8 +21,18 @@ PLAIN = 2  # the last version of `marshal` whose bytes do not depend on which ob
 def digest_of_string(value: bytes) -> bytes:
     """Return the digest of a string."""
     if value.startswith(HYPERLOGLOGS) and len(value) >= 16:
-        value = value[:8] + bytes(8) + value[16:]
-    return xxh3_128_digest(value)
+        return _as_bytes(_chained([value[:8], value[16:]]))
+    return _as_bytes(xxh3_64_intdigest(value))
+
+
+def _chained(texts: Iterable[bytes], digest: int = 0) -> int:
+    for text in texts:
+        digest = xxh3_64_intdigest(text, digest)
+    return digest
+
+
+def _as_bytes(digest: int) -> bytes:
+    return (digest % (1 << 64)).to_bytes(8, "little")
 
 
 def digest_of_collection(found: Compound, on_timed: Callable[[bytes, bytes, int], object], as_replica: bool) -> bytes:
@@ -27,23 +41,27 @@ def digest_of_collection(found: Compound, on_timed: Callable[[bytes, bytes, int]
     A field that expires is not part of it: `on_timed` gets its name, the digest of its value, and its deadline.
     `as_replica` also leaves out what Redis does not always tell its replicas.
     """
-    digest = xxh3_128()
+    if found.type == LIST:
+        return _as_bytes(_chained(member for (member,) in found.items))
+    ordered = total = 0
 
     def unordered() -> Iterator[tuple[bytes, bytes]]:
+        nonlocal ordered
         for item in _replicated(found.items) if as_replica and found.type == STREAM else found.items:
             name, content = _named(found.type, item)
             if name is None:
-                digest.update(marshal.dumps(content, PLAIN))
+                ordered = xxh3_64_intdigest(marshal.dumps(content, PLAIN), ordered)
             else:
                 yield name, marshal.dumps(content, PLAIN)
 
     # A source may name a member again, and then the last one counts.
     for _, data in sorted(dict(unordered()).items()) if found.items.is_short else _sorted_on_disk(unordered()):
-        if found.items._timed and len(item := marshal.loads(data)) > 2:
+        item = [data] if found.type == STREAM else marshal.loads(data)
+        if len(item) > 2:
             on_timed(item[0], xxh3_128_digest(item[1]), item[2])
         else:
-            digest.update(data)
-    return digest.digest()
+            total += _chained(item)
+    return _as_bytes(ordered + total)
 
 
 def _replicated(items: Iterable[Item]) -> Iterator[Item]:
@@ -60,9 +78,9 @@ def _replicated(items: Iterable[Item]) -> Iterator[Item]:
 def _named(type: str, item: Item) -> tuple[bytes | None, Item]:
     # Returns what identifies an item if its position does not, and what is compared of it.
     if type == ZSET:
-        return item[0], (item[0], item[1] + 0.0)  # some encodings of Redis drop the sign of a zero
+        return item[0], (item[0], DOUBLE.pack(item[1] + 0.0))  # some encodings of Redis drop the sign of a zero
     if type != STREAM:
-        return None if type == LIST else item[0], tuple(item)
+        return item[0], tuple(item)
     # Times are not compared: a server shows them only as ages, and waiting for messages changes them.
     match item:
         case Group(name):

@@ -3,13 +3,13 @@
 from collections import Counter
 from collections.abc import Callable, Iterator
 from contextlib import closing
-from itertools import islice
 from typing import NamedTuple
 
 from ....spec.limits import BULK_BYTES_MAX
 from ....text import Url, escape, is_url
 from ... import feedback
 from ...errors import CommandFailed
+from ..batch import Batch
 from ..libraries import LEFT_OUT
 from ..read import files, server
 from ..read.source import is_address, url_of
@@ -32,14 +32,14 @@ def place_of(text: str, password_file: str | None) -> Url | str:
     return server.CellUrl.of(text) if is_address(text) else text
 
 
-def keys_at(place: Url | str, tally: Tally, database: int | None, one_node: bool) -> Iterator[Found]:
+def keys_at(place: Url | str, tally: Tally, database: int | None, one_node: bool) -> Iterator[Batch | Found]:
     if isinstance(place, Url):
         return server.all_keys(place._replace(database=database), tally, one_node)
-    return (found for found in files._keys(place, tally) if database in (None, found.database))
+    return tally.selected(found for found in files.all_keys(place, tally) if database in (None, found.database))
 
 
 def compared(
-    sources: list[Iterator[Found]], tallies: list[Tally], tolerance_ms: int, limit: int, as_replica: bool
+    sources: list[Iterator[Batch | Found]], tallies: list[Tally], tolerance_ms: int, limit: int, as_replica: bool
 ) -> Result:
     with closing(Comparison(as_replica)) as comparison, feedback.progress() as bar:
         task = bar.add_task("reading", total=None)
@@ -59,14 +59,17 @@ def compared(
         return Result([comparison.count(side, now) for side in SIDES], counts, named, libraries)
 
 
-def _read(comparison: Comparison, sources: list[Iterator[Found]], show: Callable[[str], None]) -> None:
+def _read(comparison: Comparison, sources: list[Iterator[Batch | Found]], show: Callable[[str], None]) -> None:
     # The sides take turns, so a mistake in the second one is noticed at once.
     unfinished, read = dict(zip(SIDES, sources, strict=True)), dict.fromkeys(SIDES, 0)
     while unfinished:
         for side, source in list(unfinished.items()):
-            count = comparison.add(side, islice(source, STEP_KEYS))
-            read[side] += count
-            if count < STEP_KEYS:
+            enough = read[side] + STEP_KEYS
+            for found in source:
+                read[side] += comparison.add(side, [found])
+                if read[side] >= enough:
+                    break
+            else:
                 del unfinished[side]
             show("reading: {a} keys of A, {b} of B".format(**read))
 

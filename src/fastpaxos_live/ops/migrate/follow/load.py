@@ -5,11 +5,13 @@ from io import BufferedReader, RawIOBase
 from typing import Any
 
 from ....disk.snapshots import Entry
+from ....disk.tools.dumps._dumps import to_commands
+from ..batch import Batch, singly
 from ..compound import Compound
 from ..compound_requests import ADDS, requests_of
 from ..entries import request_of
-from ..read.rdb import Rdb
-from ..read.tally import Other, Tally
+from ..read.dump import Dump
+from ..read.tally import Tally
 from ..write.target import Packed, packed
 from .link import PART_BYTES, Spool
 from .steps import SCRIPT_WORDS_MAX, Step, Words
@@ -36,18 +38,29 @@ class _File(RawIOBase):
 
 
 def keys_in(dump: Spool, label: str, tally: Tally) -> Iterator[Entry | Compound]:
-    """Yield the keys that the cell takes, and count the others. Raises InputError, CommandFailed."""
-    for found in Rdb(BufferedReader(_File(dump), PART_BYTES), label).keys():
-        if tally.admits(found) and not isinstance(found, Other):
-            yield found
+    """Yield the keys of `batches_in` one by one."""
+    return singly(batches_in(dump, label, tally))
 
 
-def steps_of(keys: Iterable[Entry | Compound], longest: int) -> Iterator[Step]:
+def batches_in(dump: Spool, label: str, tally: Tally) -> Iterator[Batch | Entry | Compound]:
+    """Yield the selected keys that the cell takes, and count the others. Raises InputError, CommandFailed."""
+    return tally.admitted(tally.selected(Dump(BufferedReader(_File(dump), PART_BYTES), label).batches()))
+
+
+def steps_of(keys: Iterable[Batch | Entry | Compound], longest: int) -> Iterator[Step]:
     """Yield the steps that write keys to a cell that lacks them."""
     step = Step()
     for found in keys:
+        if isinstance(found, Batch):  # it is no larger than about a step
+            is_full = len(step.commands) + found.count > STEP_COMMANDS or step.size + found.size > STEP_BYTES
+            if is_full or step.database != found.database or step.is_wide:
+                yield step
+                step = Step(found.database)
+            step.commands += to_commands(found)
+            step.size += found.size
+            continue
         for words in _commands(packed(found, longest)):
-            is_full = len(step.commands) == STEP_COMMANDS or step.size + sum(map(len, words)) > STEP_BYTES
+            is_full = len(step.commands) >= STEP_COMMANDS or step.size + sum(map(len, words)) > STEP_BYTES
             if is_full or step.database != found.database or step.is_wide or len(words) > SCRIPT_WORDS_MAX:
                 yield step
                 step = Step(found.database)

@@ -19,14 +19,15 @@ from ... import feedback
 from ...backup.cell_files import files_in, is_of_cluster
 from ...cluster.layout import only_one
 from ...files import ReadFile, is_ours, lack_of_room, read, spooled
+from ..batch import Batch, count_of, singly
 from ..compound import Compound, Items
-from ..entries import found_of
-from ..libraries import _keys_in
 from . import records
+from .dump import Dump
 from .extras import LIBRARY
 from .keyspace import Keyspace, is_command
 from .rdb import MAGIC, Rdb
 from .requests import of_lines, of_resp, parts_of
+from .snapshot import own_keys
 from .tally import Found, Tally
 
 SPOOL_BYTES = 32 << 20  # in memory; more go to a temporary file
@@ -37,20 +38,24 @@ _RESP = re.compile(rb"(\xef\xbb\xbf)?(\s|#.*\n)*\*[0-9]+\r?\n")
 
 
 def entries(name: str, tally: Tally) -> Iterator[Entry | Compound]:
+    """Yield the keys of `batches` one by one."""
+    return singly(batches(name, tally))
+
+
+def batches(name: str, tally: Tally) -> Iterator[Batch | Entry | Compound]:
     """Yield the keys, the first one only after the whole source is validated. Raises InputError, CommandFailed.
 
     A dump has its checksum at the end, and half of an import is hard to take back.
     """
     try:
         with tempfile.SpooledTemporaryFile(SPOOL_BYTES, prefix="fastpaxos-") as spool:
-            for count, found in enumerate(_keys(name, tally), 1):
-                if count % SHOWN_KEYS == 0:
-                    tally.show(f"reading: {count} keys")
-                if tally.admits(found):
-                    _save(found, spool)
+            for found in tally.admitted(tally.selected(_counted(all_keys(name, tally), tally))):
+                _save(found, spool)
             spool.seek(0)
             while (head := _load(spool)) is not None:
-                if isinstance(head[1], bytes):
+                if isinstance(head, Batch):
+                    yield head
+                elif isinstance(head[1], bytes):
                     yield Entry(*head)
                 else:
                     items = Items(chain.from_iterable(iter(lambda: _load(spool), [])))
@@ -59,8 +64,17 @@ def entries(name: str, tally: Tally) -> Iterator[Entry | Compound]:
         raise lack_of_room(error) from None
 
 
-def _save(found: Found, spool: IO[bytes]) -> None:
-    parts: Iterable[object] = [tuple(found)]
+def _counted(keys: Iterable[Batch | Found], tally: Tally) -> Iterator[Batch | Found]:
+    count = 0
+    for found in keys:
+        count += count_of(found)
+        if count % SHOWN_KEYS < count_of(found):
+            tally.show(f"reading: {count} keys")
+        yield found
+
+
+def _save(found: Batch | Found, spool: IO[bytes]) -> None:
+    parts: Iterable[object] = [found if isinstance(found, Batch) else tuple(found)]
     if isinstance(found, Compound):
         parts = chain([(*found[:2], *found[3:])], found.items.pieces(), [[]])
     for data in map(pickle.dumps, parts):
@@ -72,7 +86,8 @@ def _load(spool: IO[bytes]) -> Any:
     return pickle.loads(spool.read(size)) if size else None
 
 
-def _keys(name: str, tally: Tally) -> Iterator[Found]:
+def all_keys(name: str, tally: Tally) -> Iterator[Batch | Found]:
+    """Yield the keys as they are read, without regard to the selection. Raises InputError, CommandFailed."""
     if name == STANDARD and sys.stdin.isatty():
         feedback.warn("reading keys from the terminal; Ctrl-D ends them")
     try:
@@ -120,7 +135,7 @@ def _manifest(path: Path, tally: Tally) -> Path | None:
     return None
 
 
-def _of_stream(stream: Stream, tally: Tally) -> Iterator[Found]:
+def _of_stream(stream: Stream, tally: Tally) -> Iterator[Batch | Found]:
     if is_ours(stream):
         return _of_backup(stream, tally)
     if MAGIC.match(stream.head):
@@ -131,7 +146,7 @@ def _of_stream(stream: Stream, tally: Tally) -> Iterator[Found]:
     return _of_text(stream, tally)
 
 
-def _of_backup(stream: Stream, tally: Tally) -> Iterator[Found]:
+def _of_backup(stream: Stream, tally: Tally) -> Iterator[Batch | Found]:
     try:
         with closing(spooled(stream)) as file:
             if (share := share_of(file)).map:
@@ -141,29 +156,28 @@ def _of_backup(stream: Stream, tally: Tally) -> Iterator[Found]:
         raise InputError(f"{stream.label}: {error}") from None
 
 
-def _own_keys(file: ReadFile, tally: Tally) -> Iterator[Found]:
+def _own_keys(file: ReadFile, tally: Tally) -> Iterator[Batch | Found]:
     def take(libraries: dict[bytes, bytes]) -> None:
         if tally._extras.libraries is None:
             tally._take_libraries(libraries)
         else:  # another cell may have had other versions
             tally._extras._merge(LIBRARY, tally._extras.libraries, libraries)
 
-    share = share_of(file)
-    return (found_of(entry) for entry in _keys_in(file, take) if share.has(entry.database, entry.key))
+    return own_keys(file, take)
 
 
-def _of_dump(stream: Stream, tally: Tally) -> Iterator[Found]:
+def _of_dump(stream: Stream, tally: Tally) -> Iterator[Batch | Found]:
     # Before Redis 7 an append-only file was a dump and then requests. Only then must the keys be in memory.
-    rdb = Rdb(stream, stream.label)
     if not re.search(rb"aof-(preamble|base)\xc0\x01", stream.head):
-        yield from rdb.keys()
-        tally._take_libraries(rdb._libraries)
+        dump = Dump(stream, stream.label)
+        yield from dump.batches()
+        tally._take_libraries(dump._libraries)
         # Reading to the end also has a decompressor check its sum. A master's dump may end with an EOF marker.
-        if not re.fullmatch(rb"[0-9a-f]{40}|\s*", stream.read(100)):
+        if not re.fullmatch(rb"[0-9a-f]{40}|\s*", dump.read(100)):
             raise InputError(f"{stream.label}: trailing data after the end of the dump")
         return
     keyspace = Keyspace(is_logged=True)
-    keyspace.load(rdb)
+    keyspace.load(Rdb(stream, stream.label))
     keyspace.replay(of_resp(stream), stream.label)
     yield from _drained(keyspace, tally)
 

@@ -1,23 +1,36 @@
-"""A pipeline for commands on one key each. That of redis-py takes five times as long for their short replies."""
+"""Pipelines whose requests and replies are handled by compiled code."""
 
-from collections.abc import Sequence
-from typing import IO, Any
+from collections.abc import Iterable, Sequence
+from functools import cache
+from typing import Any
 
 import redis
 
-LINE_BYTES_MAX = 1 << 16
+from ....disk.tools.dumps._dumps import replies_in, requests_for
+
+LINE_BYTES_MAX = 1 << 16  # of a reply that is one line, as in `replies_in`
+RECEIVE_BYTES = 1 << 16
 
 
 def ask_each(server: redis.Redis, requests: Sequence[tuple[str, bytes]]) -> list[Any]:
     """Send commands, each with its key; return bytes, a number, None or a ResponseError for each. Raises RedisError."""
-    heads = {command: _head(command) for command in {command for command, _ in requests}}
-    data = b"".join([b"%b$%d\r\n%b\r\n" % (heads[command], len(key), key) for command, key in requests])
+    return ask_about(server, [command for command, _ in requests], [key for _, key in requests])
+
+
+def ask_about(server: redis.Redis, commands: Iterable[str], keys: Sequence[bytes]) -> list[Any]:
+    """Do the same as `ask_each`, for the commands and the keys apart."""
+    return exchange(server, requests_for(map(_head, commands), keys), len(keys))
+
+
+def exchange(server: redis.Redis, requests: bytes, count: int) -> list[Any]:
+    """Send that many requests, and return their replies. Raises RedisError."""
+    if not count:
+        return []
     with server.client() as client:
         connection: Any = client.connection
         try:
-            connection.send_packed_command([data])
-            with connection._sock.makefile("rb") as file:
-                return [_reply(file) for _ in requests]
+            connection.send_packed_command([requests])
+            return _replies(connection._sock, count)
         except BaseException as error:
             connection.disconnect()  # the next request must not get the rest of these replies
             if isinstance(error, OSError | ValueError):
@@ -25,24 +38,26 @@ def ask_each(server: redis.Redis, requests: Sequence[tuple[str, bytes]]) -> list
             raise
 
 
+@cache
 def _head(command: str) -> bytes:
     words = command.encode().split()
     return b"*%d\r\n" % (len(words) + 1) + b"".join(b"$%d\r\n%b\r\n" % (len(word), word) for word in words)
 
 
-def _reply(file: IO[bytes]) -> Any:
-    line = file.readline(LINE_BYTES_MAX)
-    kind = line[:1] if line[-2:] == b"\r\n" else b""
-    if kind == b":":
-        return int(line[1:])
-    if kind == b"+":
-        return line[1:-2]
-    if kind == b"-":
-        return redis.ResponseError(line[1:-2].decode(errors="replace").removeprefix("ERR "))
-    if kind == b"$":
-        if (size := int(line[1:])) < 0:
-            return None
-        value = file.read(size)
-        if file.read(2) == b"\r\n":
-            return value
-    raise ValueError("it is malformed" if file.read(1) else "the server has closed the connection")
+def _replies(socket: Any, count: int) -> list[Any]:
+    replies: list[Any] = []
+    data = bytearray()
+    while len(replies) < count:
+        if not (more := socket.recv(RECEIVE_BYTES)):
+            raise ValueError("the server has closed the connection")
+        data += more
+        whole, size = replies_in(data, _error)
+        replies += whole
+        del data[:size]
+    if data or len(replies) > count:
+        raise ValueError("there are more replies than requests")
+    return replies
+
+
+def _error(line: bytes) -> redis.ResponseError:
+    return redis.ResponseError(line.decode(errors="replace").removeprefix("ERR "))

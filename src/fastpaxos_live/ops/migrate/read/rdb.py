@@ -17,6 +17,7 @@ from ....disk.snapshots import Entry
 from ....disk.tools.crc64 import LANE_BYTES as LANE_BYTES
 from ....disk.tools.crc64 import extend
 from ....text import InputError
+from ..batch import Batch, singly
 from ..compound import Compound, Items
 from .extras import library_name
 from .tally import MODULE, Found, Other
@@ -82,9 +83,13 @@ class Rdb(Reader):
     def keys(self) -> Iterator[Found]:
         """Yield all keys. Raises InputError, for a wrong checksum only after the last key; and CommandFailed."""
         with self._naming_damage():
-            yield from self._keys()
+            yield from singly(self._keys())
 
-    def _keys(self) -> Iterator[Found]:
+    def _short_keys(self, database: int) -> Iterator[Batch]:
+        """Yield the next keys if there is a faster way to read them."""
+        return iter(())
+
+    def _keys(self) -> Iterator[Batch | Found]:
         magic = MAGIC.fullmatch(self.take(9))
         if magic is None:
             raise Malformed("it is not an RDB file")
@@ -110,6 +115,8 @@ class Rdb(Reader):
                     yield self._value(kind, version, self.string(), deadline, database)
                     deadline = 0
                 self._skip(types[kind][1])
+            if not deadline:
+                yield from self._short_keys(database)
         crc = extend(self._crc, self._unsummed)
         if version >= WITH_CHECKSUM and int.from_bytes(self.take(8), "little") not in (0, crc):  # 0: rdbchecksum no
             raise InputError(f"{self._label}: its checksum is wrong: the file is damaged")
@@ -207,7 +214,7 @@ class Rdb(Reader):
         """See `Reader`. Raises InputError."""
         if size > PART_BYTES:  # a damaged length must not allocate more than the file has
             return b"".join(self.take(min(PART_BYTES, size - at)) for at in range(0, size, PART_BYTES))
-        data = self._file.read(size)
+        data = self.read(size)
         self._unsummed += data
         if len(data) < size:
             raise InputError(f"{self._label} ends after {self._place()} bytes of a dump: it is cut short or damaged")
@@ -215,6 +222,10 @@ class Rdb(Reader):
             self._crc, self._summed = extend(self._crc, self._unsummed), self._place()
             self._unsummed = bytearray()
         return data
+
+    def read(self, size: int) -> bytes:
+        """Return the next bytes of the file, or fewer at its end. They do not count for the checksum."""
+        return self._file.read(size)
 
     def _place(self) -> int:
         return self._summed + len(self._unsummed)

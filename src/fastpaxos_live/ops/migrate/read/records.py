@@ -32,7 +32,7 @@ def entries(records: Iterable[Record], label: str, tally: Tally) -> Iterator[Ent
     for number, fields in records:
         try:
             entry = _joined(begun, entry_of(fields))
-            if (size := longest_of(entry)) > tally.longest:
+            if (size := longest_of(entry)) > tally.longest and tally.selection.has(entry.database, entry.key):
                 raise ValueError(f"key {shown(entry.key)}: {size} bytes, and `value_bytes_max` is {tally.longest}")
             begun = entry if has_more(fields) and isinstance(entry, Compound) else None
             if begun is not None:

@@ -6,10 +6,12 @@ restarted meanwhile, or that holds only some of the keys. So each step also chec
 
 import os
 import re
-from collections.abc import Iterator
+from bisect import bisect_right
+from collections.abc import Generator, Iterable, Iterator
 from contextlib import closing, suppress
 from dataclasses import dataclass, field
 from io import BytesIO
+from itertools import accumulate, compress, repeat
 from typing import Any, NamedTuple
 from urllib.parse import urlencode
 
@@ -26,6 +28,7 @@ from ....codec.rdb import version_of
 from ....codec.rdb_items import STREAM, TYPES, Item, sound_stream
 from ....codec.rdb_packed import Malformed
 from ....disk.snapshots import Entry
+from ....disk.tools.dumps._dumps import from_replies
 from ....spec.collections import FIELD_DEADLINE_MAX
 from ....spec.limits import DATABASES_MAX
 from ....text import Address, InputError, Url, parse_address
@@ -33,13 +36,17 @@ from ...cluster.cells import REPAIR
 from ...cluster.layout import check_has_map, is_in_cluster, layout_of, only_one, owners_in, remote_of, surveyed
 from ...errors import CommandFailed
 from ...remote.query import Info, parse_info
+from .. import compound
+from ..batch import Batch, singly
 from ..compound import Compound, Items
+from ..entries import encoded
 from . import paging
-from .pipeline import ask_each
-from .rdb import UNREAD, Rdb
+from .dump import Dump
+from .pipeline import ask_about, ask_each, exchange
+from .rdb import UNREAD
 from .tally import TOO_LONG, Found, Other, Tally, now_ms, shown
 
-STEP_KEYS = 500
+STEP_KEYS = 1000
 STEP_BYTES = 1 << 20
 DUMP_BYTES_MAX = 32 << 20  # of memory for a collection; DUMP of a larger one holds the server up for too long
 UNKNOWN_BYTES = STEP_BYTES // 16  # assumed for a collection if the server refuses MEMORY USAGE
@@ -52,6 +59,12 @@ GONE = -2  # the reply to PTTL or PEXPIRETIME: the key was removed meanwhile
 CLUSTER_SLOTS = 16384
 PASSWORD_VARIABLES = ("REDISCLI_AUTH", "VALKEYCLI_AUTH")
 AGAIN = "so keys may be missing: try again"
+_SIZES = {b"string": "STRLEN"} | {type.encode(): "MEMORY USAGE" for type in TYPES}  # the command for each type
+_VALUES = {b"string": "GET"} | {type.encode(): "DUMP" for type in TYPES}
+# The fields of INFO that `identity_of` needs. To parse all of them would take as long as the keys of a step.
+_OF_IDENTITY = re.compile(
+    rb"\n((?:replica_role|cell_id|cluster_\w+|redis_mode|server_mode|loading|async_loading|role|run_id"
+    rb"|master_link_status|master_replid):.*)")
 _SKEW_MS_MAX = 500  # between the server's clock and ours, up to which its deadlines are taken as they are
 
 
@@ -91,13 +104,11 @@ class _UrlLogin(Login):
 
 def entries(url: Url, tally: Tally, one_node: bool = False) -> Iterator[Entry | Compound]:
     """Yield the keys that fit the cell, and count the other keys. Raises CommandFailed."""
-    for found in all_keys(url, tally, one_node):
-        if tally.admits(found) and not isinstance(found, Other):
-            yield found
+    return singly(tally.admitted(all_keys(url, tally, one_node)))
 
 
-def all_keys(url: Url, tally: Tally, one_node: bool) -> Iterator[Found]:
-    # Yields all keys but strings above `tally.longest`, which it counts. Raises CommandFailed.
+def all_keys(url: Url, tally: Tally, one_node: bool) -> Iterator[Batch | Found]:
+    # Yields the selected keys but strings above `tally.longest`, which it counts. Raises CommandFailed.
     place = url
     try:
         url = reachable(url)
@@ -141,7 +152,7 @@ def _refuses_two_slots(server: redis.Redis) -> bool:
     return False
 
 
-def _of_cells(url: Url, info: Info, tally: Tally, one_node: bool) -> Iterator[Found]:
+def _of_cells(url: Url, info: Info, tally: Tally, one_node: bool) -> Iterator[Batch | Found]:
     if info["cluster_suspended"]:
         raise Incomplete(f"the cell was restored or recovered, and shows no keys until {REPAIR} has run")
     if one_node:
@@ -271,7 +282,7 @@ def identity_of(info: dict[str, Any]) -> object:
     return info.get("run_id"), info.get("master_replid")
 
 
-def _of_server(url: Url, tally: Tally, master: Master | None) -> Iterator[Found]:
+def _of_server(url: Url, tally: Tally, master: Master | None) -> Iterator[Batch | Found]:
     with closing(connect(url)) as server:
         info: Any = server.info()
         identity = identity_of(info)
@@ -282,7 +293,9 @@ def _of_server(url: Url, tally: Tally, master: Master | None) -> Iterator[Found]
         if master:
             check_node(server, master)
         for database, count in counts.items():
-            if url.database in (None, database):
+            if tally.selection.database_for(database) is None:
+                tally.excluded += count
+            elif url.database in (None, database):
                 yield from _of_database(url, database, identity, tally)
             elif count:
                 tally.left[f"in db{database}"] += count
@@ -304,6 +317,8 @@ def _read_extras(server: redis.Redis, info: dict[str, Any], tally: Tally) -> Non
     has_users = not re.match(r"[0-5]\.", str(info.get("redis_version")))
     if has_users and tally._extras.users is not None:
         tally._extras.read_users(server)
+    if tally._extras.settings is not None:
+        tally._extras.read_settings(server)
 
 
 def check_node(server: redis.Redis, master: Master) -> tuple[str, ...]:
@@ -317,22 +332,33 @@ def check_node(server: redis.Redis, master: Master) -> tuple[str, ...]:
     return (*own[8:],)
 
 
+def _ask(server: redis.Redis, *words: bytes) -> Any:
+    [reply] = exchange(server, encoded([*words]), 1)
+    if isinstance(reply, redis.RedisError):
+        raise reply
+    return reply
+
+
 def _check_identity(server: redis.Redis, identity: object) -> None:
-    info: Any = server.info()
-    if identity_of(info) != identity:
+    lines = _OF_IDENTITY.findall(_ask(server, b"INFO"))
+    parse: Any = server.response_callbacks["INFO"]
+    if identity_of(parse(b"\n".join(lines))) != identity:
         raise Incomplete(f"the server was restarted or replaced meanwhile, {AGAIN}")
 
 
-def _of_database(url: Url, database: int, identity: object, tally: Tally) -> Iterator[Found]:
+def _of_database(url: Url, database: int, identity: object, tally: Tally) -> Iterator[Batch | Found]:
+    selection = tally.selection
+    place = selection.databases.get(database, database)
     with closing(connect(url, database)) as server, closing(connect(url, database, DUMP_TIMEOUT_S)) as patient:
         patient.response_callbacks.clear()
-        reader = Reader(server, patient, database, tally)
-        cursor = None
-        while cursor != 0:
-            step: Any = server.scan(cursor or 0, count=STEP_KEYS)
-            cursor, keys = step
+        reader = Reader(server, patient, place, tally)
+        cursor = b""
+        while cursor != b"0":
+            cursor, found = _ask(server, b"SCAN", cursor or b"0", b"COUNT", b"%d" % STEP_KEYS)
+            keys = [*filter(selection.patterns.has, found)] if selection.has_patterns else found
+            tally.excluded += len(found) - len(keys)
             if keys:
-                yield from reader.read(keys) if database < tally._databases else _unread(keys, database)
+                yield from reader.batches(keys) if place < tally._databases else _unread(keys, place)
             _check_identity(server, identity)  # redis-py reconnects silently
 
 
@@ -350,35 +376,49 @@ class Reader:
         self._skew_ms = 0  # how far the server's clock is ahead of ours, if that is too far
 
     def read(self, keys: list[bytes]) -> Iterator[Found]:
+        """Yield the keys of `batches` one by one."""
+        return singly(self.batches(keys))
+
+    def batches(self, keys: list[bytes]) -> Iterator[Batch | Found]:
         """Yield these keys, except for those that are gone, and for long strings, which are counted."""
         self._expiry = self._expiry or self._choose_expiry(keys[0])
-        wanted = []
-        for key, reply in zip(keys, ask_each(self._server, [("TYPE", key) for key in keys]), strict=True):
-            if isinstance(reply, redis.RedisError):
+        types = ask_about(self._server, repeat("TYPE"), keys)
+        known = {*_SIZES} if self._tally.takes_collections else {b"string"}
+        if not known.issuperset(types):
+            wanted = [*map(known.__contains__, types)]
+            for key, reply in zip(keys, types, strict=True):
+                if isinstance(reply, redis.RedisError):
+                    raise _refusal(key, reply)
+                if reply not in known and reply != b"none":  # else it is gone
+                    yield Other(key, reply.decode(errors="replace"), 0, self._database)
+            keys, types = [*compress(keys, wanted)], [*compress(types, wanted)]
+        sizes = ask_about(self._server, map(_SIZES.__getitem__, types), keys)
+        if {*map(type, sizes)} != {int} or max(sizes) > min(self._tally.longest, DUMP_BYTES_MAX):
+            keys, types, sizes = yield from self._without_large(zip(keys, types, sizes, strict=True))
+        first, totals = 0, [0, *accumulate(sizes)]
+        while first < len(keys):
+            end = max(first + 1, bisect_right(totals, totals[first] + STEP_BYTES) - 1)
+            yield from self._together(keys[first:end], types[first:end])
+            first = end
+
+    def _without_large(
+        self, sized: Iterable[tuple[bytes, bytes, Any]]
+    ) -> Generator[Found, None, tuple[list[bytes], list[bytes], list[int]]]:
+        # Yields the collections that are read alone, and returns the keys, types and sizes of what is left to read.
+        keys, types, sizes = [], [], []
+        for key, type, reply in sized:
+            is_string, size = type == b"string", reply if isinstance(reply, int) else UNKNOWN_BYTES
+            if is_string and isinstance(reply, redis.RedisError) and code_of(reply) != "WRONGTYPE":
                 raise _refusal(key, reply)
-            type = reply.decode(errors="replace")
-            if type == STRING or type in TYPES and self._tally.takes_collections:
-                wanted.append((key, type))
-            elif type != "none":  # it is gone
-                yield Other(key, type, 0, self._database)
-        group: list[tuple[bytes, str]] = []
-        total = 0
-        sizes = ask_each(self._server, [("STRLEN" if type == STRING else "MEMORY USAGE", key) for key, type in wanted])
-        for (key, type), reply in zip(wanted, sizes, strict=True):
-            if type == STRING and isinstance(reply, redis.RedisError) and code_of(reply) != "WRONGTYPE":
-                raise _refusal(key, reply)
-            size = reply if isinstance(reply, int) else UNKNOWN_BYTES
-            if type == STRING and isinstance(reply, int) and size > self._tally.longest:
+            if is_string and isinstance(reply, int) and size > self._tally.longest:
                 self._tally._leave(TOO_LONG, self._database, key)
-            elif type != STRING and size > DUMP_BYTES_MAX:
+            elif not is_string and size > DUMP_BYTES_MAX:
                 yield from self._alone(key, may_dump=True)
             else:
-                if total + size > STEP_BYTES:
-                    yield from self._together(group)
-                    group, total = [], 0
-                group.append((key, type))
-                total += size
-        yield from self._together(group)
+                keys.append(key)
+                types.append(type)
+                sizes.append(size)
+        return keys, types, sizes
 
     def _choose_expiry(self, key: bytes) -> str:
         # PEXPIRETIME is exact. But Redis 6 lacks it, and by a clock that is wrong keys would expire early or late.
@@ -392,11 +432,17 @@ class Reader:
     def _deadline(self, now: int, expiry: int) -> int:
         return 0 if expiry < 0 else min(now + expiry if self._expiry == "PTTL" else max(1, expiry), DEADLINE_MAX)
 
-    def _together(self, keys: list[tuple[bytes, str]]) -> Iterator[Found]:
-        replies = ask_each(self._server, [
-            (command, key) for key, type in keys for command in ("GET" if type == STRING else "DUMP", self._expiry)])
+    def _together(self, keys: list[bytes], types: list[bytes]) -> Iterator[Batch | Found]:
+        commands, twice = [self._expiry] * (2 * len(keys)), 2 * keys
+        commands[::2], twice[::2], twice[1::2] = map(_VALUES.__getitem__, types), keys, keys
+        replies = ask_about(self._server, commands, twice)
         now = now_ms()  # after the replies: a key may live a little longer, but not shorter
-        for (key, type), value, expiry in zip(keys, replies[::2], replies[1::2], strict=True):
+        since = now if self._expiry == "PTTL" else 0
+        batch, others = from_replies(keys, types, replies, since, self._database, compound.PIECE_BYTES)
+        if batch.count:
+            yield batch
+        for at in others:
+            key, type, value, expiry = keys[at], types[at].decode(), replies[2 * at], replies[2 * at + 1]
             if isinstance(expiry, redis.RedisError):
                 raise _refusal(key, expiry)
             if value is None or expiry == GONE:
@@ -412,7 +458,7 @@ class Reader:
 
     def _of_payload(self, key: bytes, payload: bytes, deadline: int) -> Found | None:
         # Returns None for an encoding that is not read here.
-        reader = Rdb(BytesIO(payload), f"the DUMP of {shown(key)}")
+        reader = Dump(BytesIO(payload), f"the DUMP of {shown(key)}")
         found = self._by_our_clock(reader.payload(version_of(payload), key, deadline, self._database))
         return None if isinstance(found, Other) and (found.type == "unknown" or found.why == UNREAD) else found
 

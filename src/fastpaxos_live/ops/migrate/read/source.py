@@ -5,6 +5,7 @@ from collections.abc import Iterator
 
 from ....disk.snapshots import Entry
 from ....text import STANDARD, InputError, Url, is_url, parse_addresses, parse_url, read_text
+from ..batch import Batch, singly
 from ..compound import Compound
 from . import files, server
 from .tally import Tally
@@ -13,11 +14,18 @@ PASSWORD_BYTES_MAX = 1 << 16  # of its file
 
 
 def entries_of(source: str, tally: Tally, password_file: str | None, one_node: bool) -> Iterator[Entry | Compound]:
+    """Yield the keys of `batches_of` one by one."""
+    return singly(batches_of(source, tally, password_file, one_node))
+
+
+def batches_of(
+    source: str, tally: Tally, password_file: str | None, one_node: bool
+) -> Iterator[Batch | Entry | Compound]:
     """Yield the keys of a source. Raises InputError, CommandFailed."""
     if not is_url(source) and not is_address(source):
-        yield from files.entries(source, tally)
+        yield from files.batches(source, tally)
     else:
-        yield from server.entries(url_of(source, password_file), tally, one_node)
+        yield from tally.admitted(server.all_keys(url_of(source, password_file), tally, one_node))
 
 
 def url_of(source: str, password_file: str | None) -> Url:

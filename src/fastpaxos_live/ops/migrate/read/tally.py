@@ -2,7 +2,7 @@
 
 import time
 from collections import Counter
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
@@ -10,8 +10,10 @@ from ....codec.rdb_items import TYPES
 from ....disk.snapshots import Entry
 from ....spec.limits import DATABASES_MAX
 from ....text import escape, quoted
+from ..batch import Batch, count_of, keys_of
 from ..compound import Compound, end_of
 from ..libraries import LEFT_OUT
+from ..selection import ALL, Selection
 from .extras import Extras
 
 DEADLINE_MIN = 10**12  # ms since 1970: September 2001. In seconds it is 30,000 years ahead, as a duration 31 years
@@ -46,6 +48,8 @@ class Tally:
     notes: list[str] = field(default_factory=list)  # for the operator, about the source
     takes_collections: bool = False
     show: Callable[[str], None] = lambda text: None  # tells the operator how far the work is
+    selection: Selection = field(default=ALL, kw_only=True)
+    excluded: int = field(default=0, init=False)  # keys that the selection lacks; they are not in `left`
     _extras: Extras = field(default_factory=Extras, kw_only=True)
     _databases: float = field(default=DATABASES_MAX, kw_only=True)  # from this number on, values are of no use
     _takes_timed: bool = field(default=True, kw_only=True)  # fields that expire
@@ -53,6 +57,41 @@ class Tally:
     # By reason: the database, the key, and the name of a module's type.
     _named: dict[str, list[tuple[int, bytes, str]]] = field(default_factory=dict, init=False)
     _unselected: int = field(default=0, init=False)  # of `left`: in other databases than that of the URL
+
+    def selected(self, keys: Iterable[Batch | Found]) -> Iterator[Batch | Found]:
+        """Yield the keys of the selection, in their new databases; count the others."""
+        selection = self.selection
+        for found in keys:
+            if (database := selection.database_for(found.database)) is None:
+                self.excluded += count_of(found)
+            elif isinstance(found, Batch):
+                batch = found.matching(selection.patterns) if selection.has_patterns else found
+                self.excluded += found.count - batch.count
+                if batch.count:
+                    yield batch.moved_to(database)
+            elif selection.patterns.has(found.key):
+                yield found if database == found.database else found._replace(database=database)
+            else:
+                self.excluded += 1
+
+    def admitted(self, keys: Iterable[Batch | Found]) -> Iterator[Batch | Entry | Compound]:
+        """Yield the keys that `admits` takes."""
+        for found in keys:
+            if not isinstance(found, Batch):
+                if self.admits(found) and not isinstance(found, Other):
+                    yield found
+            elif self._fits(found):
+                batch = found if self._is_verbatim else found.living(now_ms())
+                if batch.count < found.count:
+                    self.left[PASSED] += found.count - batch.count
+                if batch.count:
+                    yield batch
+            else:
+                yield from filter(self.admits, keys_of(found))
+
+    def _fits(self, batch: Batch) -> bool:
+        has_types = self.takes_collections or not batch.has_collections
+        return has_types and batch.longest <= self.longest and batch.database < self._databases
 
     def admits(self, found: Found) -> bool:
         """Return whether the key is to be written now; count it otherwise."""

@@ -1,20 +1,65 @@
 """Writes the function libraries and the users of a source to a cell."""
 
 from collections.abc import Callable
+from contextlib import suppress
 from typing import Any
 
 import redis
+from redis.exceptions import NoPermissionError
 
 from ....client.login import Login
+from ....server.access.users import BadRule, Selector, User
 from ....text import escape
-from ..read.extras import LIBRARY, USER, Extras
+from ..read.extras import LIBRARY, USER, Extras, libraries_in, users_in
 from ..read.tally import TOO_LONG, Tally
 
 DEFAULT = b"default"
 WITHOUT_EFFECT = (b"alldbs", b"sanitize-payload", b"skip-sanitize-payload")  # in a cell
+KEPT = "the cell keeps its own, with other {}; --replace overwrites it"
 OPEN_DOOR = "it needs no password, so it would open the cell to everyone"
 
 Ask = Callable[..., Any]  # sends a request, again if need be, and returns the reply. Raises RedisError
+
+
+def spare_existing(extras: Extras, ask: Ask) -> None:
+    """Leave out the libraries and users that a cell has in another form, or may have. Raises RedisError."""
+    def spare(kind: str, wanted: dict[bytes, bytes], causes: dict[bytes, str]) -> None:
+        for name in sorted(filter(causes.get, causes)):
+            del wanted[name]
+            extras.lose(kind, name, causes[name], is_tolerated=True)
+
+    if libraries := extras.libraries:
+        try:
+            found = libraries_in(ask("FUNCTION", "LIST", "WITHCODE"))
+            causes = {name: KEPT.format("code") for name, code in libraries.items() if found.get(name, code) != code}
+        except NoPermissionError as error:
+            causes = dict.fromkeys(libraries, f"the cell refuses FUNCTION LIST: {error}")
+        spare(LIBRARY, libraries, causes)
+    if (users := extras.users) and (names := users.keys() - {DEFAULT, Login.of_environment().user.encode()}):
+        try:
+            found = users_in(ask("ACL", "LIST"))
+            causes = {name: _difference(users[name], found[name]) for name in names & found.keys()}
+        except NoPermissionError as error:
+            causes = dict.fromkeys(names, f"the cell refuses ACL LIST: {error}")
+        spare(USER, users, causes)
+
+
+def _difference(rules: bytes, of_cell: bytes) -> str:
+    one, other = _user_of(rules), _user_of(of_cell)
+    parts = ["passwords"] * ((one.nopass, {*one.hashes}) != (other.nopass, {*other.hashes}))
+    parts += ["rights"] * ((one.is_on, one.selectors) != (other.is_on, other.selectors))
+    return KEPT.format(" and ".join(parts)) if parts else ""
+
+
+def _user_of(text: bytes) -> User:
+    # Returns what a cell makes of these rules, which servers list in different ways.
+    own, *others = _selectors(text)
+    user = User(0, selectors=[Selector() for _ in (own, *others)])
+    for apply, rules in zip([user.apply, *(each.apply for each in user.selectors[1:])], [own, *others], strict=True):
+        for rule in rules:
+            with suppress(BadRule):
+                apply(rule)
+    return user
 
 
 def copy_libraries(extras: Extras, tally: Tally, ask: Ask | None) -> list[bytes]:
@@ -29,7 +74,7 @@ def copy_libraries(extras: Extras, tally: Tally, ask: Ask | None) -> list[bytes]
                 ask("FUNCTION", "LOAD", "REPLACE", code)
             copied.append(name)
         except redis.ResponseError as error:
-            extras.lose(LIBRARY, name, error)
+            extras.lose(LIBRARY, name, error, is_tolerated=isinstance(error, NoPermissionError))
     return copied
 
 
@@ -51,7 +96,7 @@ def copy_users(extras: Extras, tally: Tally, ask: Ask | None) -> list[bytes]:
                 tally.notes.append(f"the user {escape(name)} is without its rules for what the cell lacks: {rules}")
             copied.append(name)
         except redis.ResponseError as error:
-            extras.lose(USER, name, error)
+            extras.lose(USER, name, error, is_tolerated=isinstance(error, NoPermissionError))
     return copied
 
 
@@ -72,7 +117,7 @@ def _set_user(ask: Ask, name: bytes, selectors: list[list[bytes]]) -> list[bytes
     # Returns the rules that were dropped.
     def send(dropped: list[bytes]) -> None:
         own, *others = ([rule for rule in rules if rule not in dropped] for rules in selectors)
-        ask("ACL", "SETUSER", name, "reset", *own, *(b"(%b)" % b" ".join(rules) for rules in others))
+        ask("ACL", "SETUSER", name, b"reset", *own, *(b"(%b)" % b" ".join(rules) for rules in others))
 
     try:
         send([])

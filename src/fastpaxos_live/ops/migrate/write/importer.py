@@ -1,23 +1,47 @@
-"""The steps of an import before and after its keys."""
+"""An import from its beginning to its end, or its dry run."""
 
+from collections.abc import Iterator
+from typing import NamedTuple
 
 import redis
 
+from ....disk.snapshots import Entry
+from ....spec.limits import VALUE_BYTES_MAX
 from ... import feedback
 from ...errors import CommandFailed
 from ...remote.query import answering
+from ..batch import Batch
+from ..compound import Compound
+from ..read.extras import Extras
+from ..read.source import batches_of
 from ..read.tally import Tally
-from ..report import Report
-from .extras import copy_libraries, copy_users
+from ..report import Forecast, Report
+from ..selection import ALL, Selection
+from .extras import Ask, copy_libraries, copy_users, spare_existing
+from .keys import copy
 from .spread import Spread, asking_all, spread_of
-from .target import Target
+from .target import Target, longest_value
+
+UNFINISHED = "the cell has an unfinished copy, which this would spoil: see --cutover and --abandon"
+
+
+class Options(NamedTuple):
+    """What is imported, and how."""
+
+    selection: Selection = ALL
+    with_libraries: bool = True
+    with_users: bool = True
+    replace: bool = False  # libraries and users that the cell has in another form
+    password_file: str | None = None
+    one_node: bool = False
+    may_evict: bool = False  # then a dry run only warns of that
 
 
 def target_of(address: str, dry_run: bool) -> Target | Spread:
     named = Target(answering(address))
     target = spread_of(named) or named
     if any(cell.info.get("import_following") for cell in cells_of(target)) and not dry_run:
-        raise CommandFailed("the cell has an unfinished copy, which this would spoil: see --cutover and --abandon")
+        raise CommandFailed(UNFINISHED)
     return target
 
 
@@ -25,16 +49,62 @@ def cells_of(target: Target | Spread | None) -> list[Target]:
     return [] if target is None else target.targets if isinstance(target, Spread) else [target]
 
 
-def finish(count: int, tally: Tally, target: Target | Spread | None, dry_run: bool) -> Report:
-    # Copies libraries and users after that many keys. Raises CommandFailed.
-    extras = tally._extras
+def run(source: str, target: Target | Spread, options: Options) -> Report:
+    """Copy a file or a server. Raises InputError, CommandFailed."""
+    tally = _tally_for(cells_of(target), options)
+    evictions = {cell: cell.evictions() for cell in cells_of(target)}
+    count = copy(batches_of(source, tally, options.password_file, options.one_node), tally, target)
     try:
-        if isinstance(target, Spread) and (extras.libraries or extras.users):
+        if isinstance(target, Spread) and (tally._extras.libraries or tally._extras.users):
             target.survey()  # a cell may have been added
-        ask = None if target is None or dry_run else asking_all(cells_of(target))
-        report = Report(count, copy_libraries(extras, tally, ask), copy_users(extras, tally, ask), tally, dry_run)
+        libraries, users = _copy_extras(tally, cells_of(target), asking_all(cells_of(target)), options)
     except (redis.RedisError, CommandFailed) as error:
         raise CommandFailed(f"{error}; {count} keys had been written, but not all libraries and users") from None
+    evicted = sum(cell.evicted_since(before) for cell, before in evictions.items() if before)
+    return Report(count, libraries, users, tally, False, evicted=evicted)
+
+
+def rehearse(source: str, target: Target | Spread | None, options: Options) -> Report:
+    """Find out what `run` would do, and write nothing. Raises InputError, CommandFailed."""
+    from .rehearsal import Rehearsal  # late: it needs the interpreter of scripts
+
+    def keys() -> Iterator[Batch | Entry | Compound]:
+        for found in batches_of(source, tally, options.password_file, options.one_node):
+            rehearsal.add(found)
+            yield found
+
+    cells = cells_of(target)
+    tally = _tally_for(cells, options)
+    settings: dict[str, str] = {}
+    tally._extras.settings = settings
+    try:
+        rehearsal = Rehearsal(target, cells)
+        count = copy(keys(), tally, None)
+        if tally._extras.hides_settings:
+            tally.notes.append("the source refuses CONFIG GET, so the settings that stay behind are unknown")
+        libraries, users = _copy_extras(tally, cells, rehearsal.ask if cells else None, options)
+        obstacles = [UNFINISHED] if any(cell.info.get("import_following") for cell in cells) else []
+        obstacles += rehearsal.obstacles(options.may_evict)
+        forecast = Forecast(rehearsal.memory, rehearsal.overwritten, rehearsal.settings_behind(settings), obstacles)
+    except redis.RedisError as error:
+        raise CommandFailed(f"the cell: {error}") from None
+    return Report(count, libraries, users, tally, True, forecast)
+
+
+def _tally_for(cells: list[Target], options: Options) -> Tally:
+    return Tally(
+        min((longest_value(cell.client) for cell in cells), default=VALUE_BYTES_MAX),
+        takes_collections=all(cell.takes_collections for cell in cells), selection=options.selection,
+        _takes_timed=all(cell.takes_timed for cell in cells),
+        _extras=Extras({} if options.with_libraries else None, {} if options.with_users else None))
+
+
+def _copy_extras(
+    tally: Tally, cells: list[Target], ask: Ask | None, options: Options
+) -> tuple[list[bytes], list[bytes]]:
+    for cell in () if options.replace else cells:
+        spare_existing(tally._extras, cell.ask)
+    names = copy_libraries(tally._extras, tally, ask), copy_users(tally._extras, tally, ask)
     for note in tally.notes:
         feedback.warn(note)
-    return report
+    return names

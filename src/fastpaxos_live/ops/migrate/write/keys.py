@@ -1,48 +1,52 @@
 """Writes keys to a cell, or to the cells of their slots."""
 
 from collections import defaultdict
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from functools import partial
 from itertools import groupby
-from typing import Any
+from typing import Any, TypeVar
 
 import redis
 
 from ....client import code_of
 from ....disk.snapshots import Entry
+from ....disk.tools.dumps._dumps import to_writes
 from ....text import InputError
 from ... import feedback
 from ...errors import CommandFailed
 from ...remote.retries import TRANSIENT, NotYet
+from ..batch import Batch, count_of, singly
 from ..compound import Compound
-from ..entries import request_of
+from ..entries import encoded, request_of
+from ..read.pipeline import exchange
 from ..read.tally import Tally, shown
 from .pieces import write_in_pieces
 from .spread import Spread
 from .target import Packed, Single, Target, packed
 
+K = TypeVar("K", bound=Single | Compound)
+S = TypeVar("S", bound=Batch | Single)
+
 BATCH_KEYS = 500
 BATCH_BYTES = 1 << 20
 
 
-def copy(entries: Iterable[Entry | Compound], tally: Tally, target: Target | Spread | None) -> int:
+def copy(entries: Iterable[Batch | Entry | Compound], tally: Tally, target: Target | Spread | None) -> int:
     """Write the entries that the tally admits, if there is a target; return their number. Raises CommandFailed."""
     count, has_begun = 0, False
     with feedback.progress() as bar:
         task = bar.add_task("reading", total=None)
         tally.show = lambda text: bar.update(task, description=text)
-        admitted = filter(tally.admits, entries)  # a key may expire while the source is read
+        admitted = tally.admitted(entries)  # a key may expire while the source is read
         try:
-            for batch in batches(packed(entry, tally.longest) for entry in admitted):
+            for batch in batches(each if isinstance(each, Batch) else packed(each, tally.longest) for each in admitted):
                 if target is not None:
                     has_begun = True
                     if isinstance(batch, Compound):
                         write_large(target, batch, tally)
-                    elif isinstance(target, Spread):
-                        _write_by_slot(target, batch)
                     else:
                         write(target, batch)
-                count += 1 if isinstance(batch, Compound) else len(batch)
+                count += 1 if isinstance(batch, Compound) else sum(map(count_of, batch))
                 bar.update(task, completed=count, description=f"{count} keys")
         except (redis.RedisError, CommandFailed, InputError, KeyboardInterrupt) as error:
             done = f"{count} keys had been written" if has_begun else "no key was written"
@@ -50,44 +54,54 @@ def copy(entries: Iterable[Entry | Compound], tally: Tally, target: Target | Spr
     return count
 
 
-def batches(entries: Iterable[Single | Compound]) -> Iterator[list[Single] | Compound]:
+def batches(entries: Iterable[S | Compound]) -> Iterator[list[S] | Compound]:
     """Yield entries in lists with a limited size, and each large collection alone, in their order."""
-    batch: list[Single] = []
-    size = 0
+    batch: list[S] = []
+    count = size = 0
     for entry in entries:
         if isinstance(entry, Compound):
             if batch:
                 yield batch
             yield entry
-            batch, size = [], 0
+            batch, count, size = [], 0, 0
             continue
         batch.append(entry)
-        size += len(entry.key) + len(entry.value)
-        if len(batch) == BATCH_KEYS or size >= BATCH_BYTES:
+        count, size = count + count_of(entry), size + _size_of(entry)
+        if count >= BATCH_KEYS or size >= BATCH_BYTES:
             yield batch
-            batch, size = [], 0
+            batch, count, size = [], 0, 0
     if batch:
         yield batch
 
 
-def write(target: Target, batch: list[Single]) -> None:
-    """Write some keys, if need be again with the next master.
+def _size_of(entry: Batch | Single) -> int:
+    return entry.size if isinstance(entry, Batch) else len(entry.key) + len(entry.value)
+
+
+def write(target: Target | Spread, batch: Sequence[Batch | Single]) -> None:
+    """Write some keys, if need be again: with the next master, and at whichever cell has them by then.
 
     Raises RedisError, and CommandFailed with the first key that was refused.
     """
-    target.at_master(lambda: write_once(target.client, batch))
-
-
-def _write_by_slot(spread: Spread, batch: list[Single]) -> None:
-    # Raises as `write`. A key may be written again, at whichever cell has it by then.
     def attempt() -> None:
-        parts = defaultdict(list)
-        for entry in batch:
-            parts[spread.target_of(entry.key)].append(entry)
-        for target, part in parts.items():
-            write_once(target.client, part)
+        for cell, part in by_cell(target, batch).items():
+            write_once(cell.client, part)
 
-    spread.at_master(attempt)
+    target.at_master(attempt)
+
+
+def by_cell(target: Target | Spread, keys: Iterable[Batch | K]) -> dict[Target, list[Batch | K]]:
+    """Return the keys of each cell that gets some."""
+    if not isinstance(target, Spread):
+        return {target: [*keys]}
+    parts: dict[Target, list[Batch | K]] = defaultdict(list)
+    for found in keys:
+        if isinstance(found, Batch):
+            for number, part in found.divided(target.owners).items():
+                parts[target.targets[number]].append(part)
+        else:
+            parts[target.target_of(found.key)].append(found)
+    return parts
 
 
 def write_large(target: Target | Spread, found: Compound, tally: Tally) -> None:
@@ -110,20 +124,24 @@ def write_large(target: Target | Spread, found: Compound, tally: Tally) -> None:
         _follow_slot=follow_slot)
 
 
-def write_once(target: redis.Redis, batch: list[Single]) -> None:
+def write_once(target: redis.Redis, batch: Sequence[Batch | Single]) -> None:
     """Write some keys. Raises as `write`, and NotYet."""
     for database, group in groupby(batch, lambda entry: entry.database):
         entries = list(group)
         if database:  # an error of the SELECT in the pipeline would come too late
             target.execute_command("SELECT", database)
-        pipeline = target.pipeline(transaction=False)
-        pipeline.execute_command("SELECT", database)
-        for entry in entries:
-            if isinstance(entry, Packed):
-                pipeline.execute_command("RESTORE", entry.key, entry.deadline, entry.value, "REPLACE", "ABSTTL")
-            else:
-                pipeline.execute_command(*request_of(entry))
-        for entry, reply in zip(entries, pipeline.execute(raise_on_error=False)[1:], strict=True):
+        requests = b"".join([encoded([b"SELECT", b"%d" % database]), *map(writes_of, entries)])
+        replies = exchange(target, requests, 1 + sum(map(count_of, entries)))[1:]
+        if replies.count(b"OK") == len(replies):
+            continue
+        for entry, reply in zip(singly(entries), replies, strict=True):
             if isinstance(reply, redis.RedisError):
                 kind = NotYet if code_of(reply) in TRANSIENT else CommandFailed
                 raise kind(f"key {shown(entry.key)}: {reply}")
+
+
+def writes_of(entry: Batch | Single) -> bytes:
+    """Return the requests that replace these keys, one for each."""
+    if isinstance(entry, Packed):
+        return encoded([b"RESTORE", entry.key, b"%d" % entry.deadline, entry.value, b"REPLACE", b"ABSTTL"])
+    return to_writes(entry) if isinstance(entry, Batch) else encoded(request_of(entry))

@@ -10,9 +10,11 @@ import redis
 from ....client import code_of
 from ....codec.rdb_write import pack_collection
 from ....disk.snapshots import Entry
+from ....spec.limits import VALUE_BYTES_MAX
 from ....spec.operations import LEVELS
 from ....spec.types.dump import OP_RESTORE_FIELDS, OP_RESTORE_WORDS
 from ....text import Address
+from ... import feedback
 from ...errors import CommandFailed
 from ...remote.cell import RemoteCell
 from ...remote.identity import stranger
@@ -141,5 +143,8 @@ def longest_value(target: redis.Redis) -> int:
     try:
         setting: Any = target.config_get("proto-max-bulk-len")
         return int(setting["proto-max-bulk-len"])
+    except redis.exceptions.NoPermissionError:
+        feedback.warn(f"the cell refuses CONFIG GET, so its limit for values is taken to be {VALUE_BYTES_MAX} bytes")
+        return VALUE_BYTES_MAX
     except (redis.RedisError, KeyError) as error:
         raise CommandFailed(f"can't read the cell's limit for values: {error}") from None
