@@ -10,6 +10,7 @@ from tests.cell.test_moving_in import LIBRARY, asker, source
 
 from fastpaxos_live.cli.application import run
 from fastpaxos_live.ops.migrate.compare import partitions
+from fastpaxos_live.ops.migrate.read import server
 from fastpaxos_live.ops.migrate.selection import Selection
 from fastpaxos_live.ops.remote.query import parse_info
 from fastpaxos_live.testing import HOST
@@ -118,6 +119,20 @@ def test_keys_and_databases_are_left_out_or_mapped(running, here, imported, ther
     compare = ["compare", str(place), f"{HOST}:{running.ports[1]}", *options]
     assert run(compare) == 0 and mapped("DEL", "a:kept20") and run(compare) == 1
     assert imported(place, "--db", "20")[0] == imported(f"{url}/0", "--db", "1")[0] == 2
+
+
+def test_a_user_who_may_only_read_gets_a_large_collection(here, imported, there, monkeypatch):
+    url, ask = there
+    ask("RPUSH", "list", 1, 2)
+    ask("ACL", "SETUSER", "reader", "on", ">word", "~*", "+@read", "+info")
+    monkeypatch.setattr(server, "DUMP_BYTES_MAX", 0)
+    assert imported(url.replace("//", "//reader:word@"))[0] == 0 and here("LLEN", "list") == 2
+
+
+def test_a_log_has_exact_trims_with_a_limit(here, imported, tmp_path):
+    lines = [*(f"XADD log MAXLEN = 3 LIMIT 100 {id}-0 a 1" for id in range(1, 6)), "XTRIM log MINID = 4-0 LIMIT 100"]
+    (tmp_path / "appendonly.aof").write_text("\n".join(lines))
+    assert imported(tmp_path / "appendonly.aof")[0] == 0 and here("XLEN", "log") == 2
 
 
 def test_how_databases_are_named():

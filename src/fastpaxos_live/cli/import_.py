@@ -29,7 +29,7 @@ _FOLLOW = typer.Option(
     "copy that was interrupted.")
 _REPLACE = typer.Option(
     "--replace", help="Overwrite libraries and users that the cell has in another form. With --follow: begin anew if "
-    "the cell's unfinished copy is of other data.")
+    "the copy can't be resumed.")
 _DRY_RUN = typer.Option("--dry-run", help="Say what the import would meet, but write nothing; the address is optional.")
 _STRICT = typer.Option(
     "--strict", help="Also fail for keys in other databases than that of the URL, and for libraries and users that "

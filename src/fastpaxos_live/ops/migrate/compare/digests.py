@@ -56,7 +56,7 @@ def digest_of_collection(found: Compound, on_timed: Callable[[bytes, bytes, int]
 
     # A source may name a member again, and then the last one counts.
     for _, data in sorted(dict(unordered()).items()) if found.items.is_short else _sorted_on_disk(unordered()):
-        item = [data] if found.type == STREAM else marshal.loads(data)
+        item: Item = (data,) if found.type == STREAM else marshal.loads(data)
         if len(item) > 2:
             on_timed(item[0], xxh3_128_digest(item[1]), item[2])
         else:

@@ -12,7 +12,6 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator
 from functools import reduce
 from io import BytesIO
-from itertools import takewhile
 from typing import NamedTuple
 
 from ....codec.integer import parse_integer
@@ -25,6 +24,7 @@ from ....spec.limits import BULK_BYTES_MAX
 from ....spec.types import GROUPS
 from ....text import InputError
 from ..compound import Compound
+from ..follow.steps import REWRITTEN
 from .executor import Executor, Live
 from .extras import library_name
 from .rdb import MEMBERS_EXPIRE, Rdb, extend
@@ -49,8 +49,6 @@ LATER = {
     **dict.fromkeys(b"spexpireat saddex".split(), MEMBERS_EXPIRE),
     **dict.fromkeys(b"lmovem zmove vrem vsetattr ardel ardelrange arseek".split(), ""),
 }
-_XADD_OPTIONS = {  # with their numbers of values
-    b"nomkstream": 0, b"keepref": 0, b"delref": 0, b"acked": 0, b"maxlen": 1, b"minid": 1, b"limit": 1}
 EXECUTED = {command.name.encode() for commands in GROUPS.values() for command in commands}
 TIMES = {b"ex": (1000, False), b"px": (1, False), b"exat": (1000, True), b"pxat": (1, True)}  # ms a unit; since 1970?
 EXPIRES = {b"expire": b"ex", b"pexpire": b"px", b"expireat": b"exat", b"pexpireat": b"pxat"}
@@ -151,6 +149,8 @@ class Keyspace:
             raise ValueError(f"{shown(name.upper())}: {error}") from None
 
     def _on_collections(self, name: bytes, args: list[bytes]) -> None:
+        if self._is_logged and name in REWRITTEN:  # a server logs what it sends to its replicas
+            args = REWRITTEN[name]([name, *args])[1:]
         keys = self._executor.prepare([name, *args])
         known = {key: self._keys[key] for key in keys if key in self._keys}
         has_patterns = name == b"sort" and {b"by", b"get"} & {word.lower() for word in args[1:]}
@@ -313,18 +313,9 @@ class Keyspace:
             self._keys[key] = Held(self._keys[key].value)
 
     def run_hsetex(self, key: bytes, *args: bytes) -> None:
-        # A server logs only what it has set, so the conditions have held. A cell lacks those of Valkey on the key.
-        options = [*takewhile(lambda word: word.lower() != b"fields", args)]
-        kept = [word for word in options if not self._is_logged or word.lower() not in (b"nx", b"xx", b"fnx", b"fxx")]
-        self._on_collections(b"hsetex", [key, *kept, *args[len(options) :]])
+        self._on_collections(b"hsetex", [key, *args])
 
     def run_xadd(self, key: bytes, *args: bytes) -> None:
-        # Redis logs only an entry that it has added, so the option against duplicates has done its job.
-        words, at = [word.lower() for word in args], 0
-        while words[at] in _XADD_OPTIONS:
-            at += 1 + _XADD_OPTIONS[words[at]] + (words[at + 1] in (b"=", b"~"))
-        if self._is_logged and words[at] in (b"idmp", b"idmpauto"):
-            args = args[:at] + args[at + 2 + (words[at] == b"idmp") :]
         self._on_collections(b"xadd", [key, *args])
 
     def run_set(self, key: bytes, value: bytes, *options: bytes) -> None:

@@ -470,6 +470,8 @@ class Reader:
             except redis.WatchError:
                 pass
             except (redis.ResponseError, Malformed) as error:
+                if may_dump and (found := self._dumped(key)):  # a user with only +@read lacks WATCH and MULTI
+                    return iter([found])
                 raise _refusal(key, error) from None
             if may_dump and (found := self._dumped(key)):
                 return iter([found])

@@ -35,5 +35,7 @@ def own_keys(
 
 def _entry_of(found: Single) -> Entry:
     database, entry, pieces = found
-    members = pieces and Members(entry.value[0], [*pieces.records(TREE_MAIN)], [*pieces.records(TREE_EXTRA)])
-    return Entry(entry.key, b"" if members else entry.value, entry.deadline, database, collection=members)
+    if pieces is None:
+        return Entry(entry.key, entry.value, entry.deadline, database)
+    members = Members(entry.value[0], [*pieces.records(TREE_MAIN)], [*pieces.records(TREE_EXTRA)])
+    return Entry(entry.key, b"", entry.deadline, database, collection=members)
