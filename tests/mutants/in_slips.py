@@ -36,6 +36,8 @@ MUTANTS = (
         "forget the backup when the log is compacted", "disk/datadir",
         "if meta.level < LEVEL_ORIGINS:", "if True:"),
     _planted(
+        "count restored copies beside their originals", "host/roster", " or witness.at < witness.counts_from:", ":"),
+    _planted(
         "give up later writes for a recovery", "peers/handshake", " and not is_rival and is_found", " and is_found"),
     _planted(
         "forget the last write in a restart", "host/origin",

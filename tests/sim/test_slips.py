@@ -11,7 +11,7 @@ from fastpaxos_live.sim.runs.case import Case, run_case
 
 ACTS = {
     "resize", "reuse_name", "add_restored_learners", "restore_minority", "wipe_minority", "drill", "move_all",
-    "boot_retired", "recover_cell", "restore_cell", "mix_backups", "abandon_recovery"}
+    "boot_retired", "recover_cell", "restore_cell", "mix_backups", "abandon_recovery", "restore_copy"}
 
 
 def slips(seed, **more):
@@ -192,8 +192,8 @@ def test_a_drill_with_an_abandoned_cell_does_not_end_the_one_that_was_begun_anew
 @pytest.mark.long(but=1)
 @pytest.mark.parametrize("acts", [
     "mix_backups abandon_recovery", "abandon_recovery", "resize recover_cell abandon_recovery mix_backups",
-    "restore_cell resize abandon_recovery abandon_recovery"])
-def test_mixed_backups_and_abandoned_recoveries_cost_no_write(monkeypatch, acts):
+    "restore_cell resize abandon_recovery abandon_recovery", "restore_copy", "restore_cell restore_copy restore_copy"])
+def test_mixed_backups_copies_and_abandoned_recoveries_cost_no_write(monkeypatch, acts):
     act_out(monkeypatch, lambda operator: begin(operator, 3, acts))
 
 
@@ -234,6 +234,24 @@ def test_the_earlier_of_two_recoveries_keeps_its_later_writes_and_does_not_serve
         operator._pause(10)
         assert isinstance(first.verdict, Outnumbered) and second.is_serving
         assert not any(name.startswith("lost.") for name in first.disk.files)
+
+    act_out(monkeypatch, script)
+
+
+@pytest.mark.long
+def test_a_replica_follows_a_majority_that_was_restored_at_addresses_that_it_does_not_know(monkeypatch):
+    def script(operator):
+        begin(operator, 3, "")
+        operator._keep_copies()
+        stop_all(operator)
+        *moved, left = servers = [*operator._cell.values()]
+        for server in moved:
+            server.seat = operator._site.new_seat(server.name)
+        for server in moved:
+            operator._restore(server, operator._file(servers), operator._backups[-1], operator._newest)
+        operator._touched, operator._keys, operator._lineage = {left}, [], (0, 0)
+        operator._start(servers)
+        operator._check()
 
     act_out(monkeypatch, script)
 

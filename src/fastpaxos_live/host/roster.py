@@ -32,6 +32,8 @@ from ..spec.formats import REMOVED, RETURNING, VOTER
 _SEAT_LOST = "lost state: the cell has changed its members, and names another disk for this replica"
 _FORMER_MAX = 64  # addresses that a directory remembers
 _WITNESS_S = 15.0  # a refused peer calls again well within this time, so a majority is one of replicas that run
+_ABSENT_S = 2.0  # a member that runs has connected by then
+_OF_RESTORES = Dispute.RESTORED, Dispute.NOT_RESTORED, Dispute.OTHER_BACKUP
 
 
 class Follows(Protocol):
@@ -52,6 +54,7 @@ class _Witness(NamedTuple):
     lineage: Lineage
     disk_id: int
     at: float  # of its last handshake
+    counts_from: float = 0.0
 
 
 class Recalled(NamedTuple):
@@ -218,19 +221,20 @@ class Roster:
         """Return whether a process that answers at this address, and under this name, is that member."""
         return id in self.seats and self.seats[id].name == name and address not in self._former
 
-    def _is_outvoted(self, hello: Hello, kind: Dispute | None) -> bool:
+    def _is_outvoted(self, hello: Hello, kind: Dispute | None, is_found: bool) -> bool:
         """Note the lineage of a peer; return whether this replica must give up its own for it, by a majority.
 
         That is a majority of its own voters, unless the peer was recovered: a drill may have copies of all. But a cell
         that was founded or restored with too few members has not heard of the others. So an earlier lineage that has a
-        seat for this replica may also count its own.
+        seat for this replica may also count its own. `is_found`: the peer has answered at its member's address.
         """
         # An empty disk has the lineage of whichever peer it met first, and would count that peer twice.
         now = self._now()
-        self._witnesses = {
-            name: each for name, each in self._witnesses.items() if name != hello.name and now < each.at + _WITNESS_S}
+        self._witnesses = {name: each for name, each in self._witnesses.items() if now < each.at + _WITNESS_S}
+        before = self._witnesses.pop(hello.name, None)
+        counts_from = self._doubt_caller(hello, before) if kind in _OF_RESTORES and not is_found else 0.0
         if hello.incarnation and hello.begun and kind is not None:
-            self._witnesses[hello.name] = _Witness(hello.past.lineage, hello.disk_id, now)
+            self._witnesses[hello.name] = _Witness(hello.past.lineage, hello.disk_id, now, counts_from)
         if kind not in LOST or not hello.begun:
             return False
         # The time of a generation may be ahead of the clock. So the dispute can't tell whether a founding came later.
@@ -252,6 +256,15 @@ class Roster:
             return True  # a cell of one asks nobody when it begins
         return self._is_shown(hello.past.lineage, theirs, by_disk=True)
 
+    def _doubt_caller(self, hello: Hello, before: _Witness | None) -> float:
+        # Returns from when it counts. It may be a restored copy, so first the member of its name must stay away.
+        seat = next((seat for seat in self.seats.values() if seat.name == hello.name), None)
+        if seat is None:
+            return 0.0
+        if before is None or before.disk_id != hello.disk_id or self._log.peer_states()[seat.id].connected:
+            return self._now() + _ABSENT_S
+        return before.counts_from
+
     def is_outnumbered(self, rival: Hello, kind: Dispute) -> bool:
         """Note a rival (`peers/lineage.py`); return whether the cell goes on with its lineage.
 
@@ -271,7 +284,7 @@ class Roster:
 
     def _is_shown(self, lineage: Lineage, seats: Iterable[Seat], *, by_disk: bool = False) -> bool:
         def shows(seat: Seat) -> bool:
-            if (witness := self._witnesses.get(seat.name)) is None:
+            if (witness := self._witnesses.get(seat.name)) is None or witness.at < witness.counts_from:
                 return False
             return witness.lineage.is_like(lineage) and (not by_disk or seat.disk_id in (0, witness.disk_id))
 

@@ -72,7 +72,7 @@ class Operator:
         choices = (
             self._resize, self._reuse_name, self._add_restored_learners, self._restore_minority, self._wipe_minority,
             self._drill, self._move_all, self._boot_retired, self._recover_cell, self._restore_cell,
-            self._mix_backups, self._abandon_recovery)
+            self._mix_backups, self._abandon_recovery, self._restore_copy)
         for number in range(acts):
             act = self._resize if len(self._voters()) == 1 else random.choice(choices)
             name = act.__name__.lstrip("_")
@@ -420,6 +420,23 @@ class Operator:
         self._start([victim])
         self._pause(10)
         copy.stop()
+
+    def _restore_copy(self) -> None:
+        # A drill with a backup, whose file still has the addresses of some live members.
+        forgotten, backup = self._minority(), self._random.choice(self._backups)
+        copies = {server: self._newcomer(server.name) for server in self._voters() if server not in forgotten}
+        file = self._file(copies.get(server, server) for server in self._voters())
+        generation = self._random.choice((1, self._generation()))  # it may be earlier than that of the cell
+        for copy in copies.values():
+            self._restore(copy, file, backup, generation, is_sure=True)
+        self._start(copies.values())
+        self._pause(3, 25)
+        forgotten[0].stop()
+        self._pause(0, 3)
+        forgotten[0].start()
+        self._pause(5)
+        for copy in copies.values():
+            copy.stop()
 
     def _move_all(self) -> None:
         is_managed, servers = self._is_managed(), [*self._cell.values()]
