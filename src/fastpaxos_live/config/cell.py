@@ -258,7 +258,7 @@ def config_of(
         cells_per_machine=cell.cells_per_machine,
         align=cell.align,
         secret=None if cell.secret is None else parse_secret(cell.secret, base),
-        limits=convert(data.get("limits", {}), Limits, "[limits]", HOMES),
+        limits=parse_limits(data.get("limits", {})),
         lease=lease,
         bootstrap=cell.bootstrap,
         insecure=cell.insecure,
@@ -418,6 +418,16 @@ def check_reachable(replicas: tuple[ReplicaConfig, ...], insecure: bool) -> None
             for bound in replica.listen.get(key, (address,)):
                 if not insecure and not is_loopback(bound.host):
                     raise ConfigError(f"{key} of {replica.name!r}: {bound} {UNPROTECTED}")
+
+
+def parse_limits(table: Any) -> Limits:
+    """Return the table `[limits]`. Raises ConfigError.
+
+    Whoever sets `retention_s` has chosen how long deleted data stays, and gets no undo files unasked.
+    """
+    limits = convert(table, Limits, "[limits]", HOMES)
+    has_retention = "retention_s" in table or "past_s" in table
+    return replace(limits, undo_s=0) if has_retention and "undo_s" not in table else limits
 
 
 def parse_lease(table: Any) -> Lease:

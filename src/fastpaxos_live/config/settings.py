@@ -63,8 +63,9 @@ class Limits(Struct, frozen=True):
         0, 366 * 86_400, "A replica also takes a snapshot when the last one is this old and there was a write since; "
         "after a failure, again in 5 minutes. 0: never.")] = 0
     past_s: Annotated[int, _within(
-        0, 10 * 366 * 86_400, "How far back point-in-time recovery (`replay`) can go: up to four more snapshots are "
-        "kept, and the log since the oldest. 0: to the older of two snapshots.")] = field(name="retention_s", default=0)
+        0, 10 * 366 * 86_400, "Like `undo_s`, but the log stays in use, so each start reads it: up to four more "
+        "snapshots are kept, and the log since the oldest. 0: since the older of two snapshots.",
+    )] = field(name="retention_s", default=0)
     past_log_bytes: Annotated[int, _within(
         0, 1 << 50, "The most log that `retention_s` keeps. At this size, about the older half is removed.",
     )] = field(name="retention_log_bytes", default=1 << 30)
@@ -74,6 +75,12 @@ class Limits(Struct, frozen=True):
     busy_ms_max: Annotated[int, _within(
         0, 15_000, "How long a [large script or transaction](limits.md#time) may hold up the cell; at most a quarter "
         "of `write_timeout_ms` is used. 0: about 0.1 s. Give all replicas the same value.")] = 2000
+    undo_s: Annotated[int, _within(
+        0, 10 * 366 * 86_400, "How far back [`undo`](undo.md) and `replay` can go: replaced snapshots and log files "
+        "stay that long. 0: they are removed at once, which is the default if `retention_s` is set.")] = 3600
+    undo_bytes: Annotated[int, _within(
+        0, 1 << 50, "The most disk space for those files. 0: 2 GiB plus four times the largest snapshot. They never "
+        "take more than half of the spare space.")] = 0
 
     @property
     def _busy_ms(self) -> int:

@@ -1,6 +1,7 @@
 """The names of the files in a data directory; `segments.py` has those of the log."""
 
 import re
+from typing import NamedTuple
 
 from .files import ARRIVING, OBSOLETE, UNFINISHED, Directory
 from .segments import file_number
@@ -15,12 +16,30 @@ RESERVE = "reserve"  # reserves space for meta.json on a full disk; it holds the
 ASIDE = "lost."  # prefix of files that were set aside (`removal.py`)
 
 _SNAPSHOT = "snapshot."
+_UNDO = re.compile(r"undo\.([0-9a-f]{16})\.(0|[1-9a-f][0-9a-f]{0,15})\.((?:log|snapshot)\.[0-9a-f]+)")
 _SET = re.compile(r"(?:lost\.(?:[0-9]+\.)?)?")
 # File systems, file servers and orchestrators put these into a volume, and hidden files such as .snapshot or .nfs0001.
 _OF_VOLUME = frozenset({
     "lost+found", "aquota.user", "aquota.group", "aquota.project", "quota.user", "quota.group", "@eaDir", "#recycle",
     "#snapshot", "~snapshot", "$RECYCLE.BIN", "System Volume Information",
 })  # fmt: skip
+
+
+class UndoName(NamedTuple):
+    """The parts of the name of an undo file (`undo.py`)."""
+
+    disk_id: int  # of its log
+    position: int  # for a snapshot: the log has all later entries from there on
+    former: str  # the name that the file had while it was in use
+
+    def __str__(self) -> str:
+        return f"undo.{self.disk_id:016x}.{self.position:x}.{self.former}"
+
+
+def undo_name(name: str) -> UndoName | None:
+    """Return the parts of an undo file's name; None for any other name."""
+    found = _UNDO.fullmatch(name)
+    return UndoName(int(found[1], 16), int(found[2], 16), found[3]) if found and is_data(found[3]) else None
 
 
 def snapshot_name(instance: int) -> str:
@@ -64,14 +83,14 @@ def is_data(name: str) -> bool:
 def is_leftover(name: str) -> bool:
     """Return whether this is the name of a file that was being written or removed."""
     stem = name.removesuffix(OBSOLETE).removesuffix(UNFINISHED)
-    return stem != name and (stem in (NOTES, FAULTS, MEMBERS, JOINED) or is_data(stem))
+    return stem != name and (stem in (NOTES, FAULTS, MEMBERS, JOINED) or is_data(stem) or undo_name(stem) is not None)
 
 
 def is_own(name: str) -> bool:
     """Return whether a replica writes files with this name."""
     return (
         name in (NOTES, FAULTS, MEMBERS, JOINED, LOCK, RESERVE) or is_data(name) or is_leftover(name)
-        or is_aside(name) or arriving_instance(name) is not None)
+        or is_aside(name) or arriving_instance(name) is not None or undo_name(name) is not None)
 
 
 def is_aside(name: str) -> bool:

@@ -29,6 +29,7 @@ from .names import (
     snapshot_instance,
     snapshots,
     split_name,
+    undo_name,
 )
 from .segments import file_number
 
@@ -48,7 +49,8 @@ def log_sets(directory: Directory) -> dict[str, list[str]]:
 
 
 def set_aside(directory: Directory) -> None:
-    """Set aside the log, the snapshots and meta.json, durably."""
+    """Set aside the log, the snapshots and meta.json, durably. The undo files would not lead to the next log."""
+    remove_undo_files(directory)
     prefix = _open_prefix(directory)
     names = sorted(name for name in directory.names() if is_data(name) and name != META)
     for name in names:
@@ -121,6 +123,14 @@ def remove_unfinished(directory: Directory, name: str, remove: Remove | None = N
     """Unlink, or `remove`, a file whose name says that no start reads it. Raises OSError."""
     assert name == RESERVE or is_leftover(name) or arriving_instance(name) is not None, name
     (remove or directory.unlink)(name)
+
+
+def remove_undo_files(directory: Directory) -> bool:
+    """Unlink all undo files, which snapshots have replaced; return whether there were any. Raises OSError."""
+    names = sorted(filter(undo_name, directory.names()))
+    for name in names:
+        directory.unlink(name)
+    return bool(names)
 
 
 def remove_unused(directory: Directory, name: str) -> None:

@@ -41,7 +41,7 @@ from ..spec.limits import FRAME_BYTES_MAX, SESSIONS_AT, SNAPSHOT_CHUNK_BYTES, ST
 from .files import ARRIVING, EXHAUSTED, TRANSIENT, UNFINISHED, Directory, File, Readable
 from .names import arriving_instance, snapshot_name, snapshots
 from .names import snapshot_instance as snapshot_instance
-from .removal import remove_replaced, remove_unfinished, set_single_aside
+from .removal import remove_replaced, remove_undo_files, remove_unfinished, set_single_aside
 from .segments import file_number
 
 KEPT = 2  # snapshots of which none is removed
@@ -123,12 +123,13 @@ def drop_snapshots(
 
 @contextmanager
 def freeing_space(directory: Directory) -> Iterator[None]:
-    """Remove a partly received snapshot if the work fails on a full disk: it can be fetched again."""
+    """If the work fails on a full disk, remove the undo files, and a partly received snapshot: a peer has that."""
     try:
         yield
     except OSError as error:
         if error.errno in EXHAUSTED - TRANSIENT:
             with suppress(OSError):
+                remove_undo_files(directory)
                 for name in directory.names():
                     if arriving_instance(name) is not None:
                         remove_unfinished(directory, name)

@@ -9,7 +9,7 @@ from ..spec.limits import FETCH_BYTES, SNAPSHOT_PART_BYTES
 
 @dataclass(frozen=True, slots=True)
 class HostLimits:
-    """The defaults are those of production. The first three come from the configuration."""
+    """The defaults are those of production. The first three and the last two come from the configuration."""
 
     # --- when a snapshot is taken
     snapshot_log_bytes: int = 0  # after this much log, or as much work; 0: the size of the log does not count
@@ -103,3 +103,7 @@ class HostLimits:
     scrub_bytes_per_s: int = 1 << 20  # 0: there is none
     scrub_pause_s: float = 1.0  # between two passes; it doubles while nothing is written
     scrub_pause_s_max: float = 600.0
+
+    # --- the undo files (undo.py)
+    undo_s: float = 0  # how far back they lead; 0: there are none
+    undo_bytes: int = 0  # their budget; 0: the default of `disk/undo.py`

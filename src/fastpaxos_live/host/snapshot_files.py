@@ -1,7 +1,7 @@
 """Writes snapshots while the log goes on, and compacts the log (PML 5.5).
 
 Two snapshots are kept, and the log from the older one on; more for point-in-time recovery. The state may be that of the
-store or of a program.
+store or of a program. The files that a snapshot replaces stay for a while as undo files.
 """
 
 from collections.abc import Awaitable, Callable
@@ -21,7 +21,7 @@ from ..disk.compaction import (
     retention_start,
 )
 from ..disk.names import ASIDE, snapshot_name, snapshots
-from ..disk.removal import remove_replaced
+from ..disk.removal import remove_replaced, remove_undo_files
 from ..disk.scrub import Damaged
 from ..disk.snapshots import KEPT, BadSnapshot, Handle, SnapshotWriter, drop_snapshots
 from .context import Context
@@ -30,6 +30,7 @@ from .limits import HostLimits
 from .removals import free_all, free_gently, retire
 from .runtime import Cancelled, Job, Task, join, sleep
 from .throttle import URGENT, Throttle, _StepSize, block_s, log_pressure
+from .undo import UndoFiles, log_time_ms
 
 THREAD = "snapshot"  # only one: a discard waits for the write under way
 OUTDATED = 4  # files that take this many times the size of the data, and some more, mostly have data that is gone
@@ -53,6 +54,7 @@ class SnapshotFiles:
         self._limits = context.limits
         self._pinned = pinned
         self._retire = partial(retire, context)
+        self._undo = UndoFiles(context)
         self._spared: set[int] | None = None  # those pinned when old snapshots were last removed; None: not yet
         self._retained_since = TIME_MAX  # each moment since then can be recovered
         self._writer: SnapshotWriter | None = None  # of the snapshot under way
@@ -143,7 +145,7 @@ class SnapshotFiles:
             while await self.step(writer.read_back):  # the log still grows meanwhile
                 pass
             pinned = self._pinned()
-            await self.run(writer.finish, pinned | await self._retained(handle), self._retire)
+            await self.run(writer.finish, pinned | await self._retained(handle), self._undo.keep)
             self._spared = pinned
         except (Exception, Cancelled) as error:
             self._at_once |= isinstance(error, OSError)  # the log may need the space
@@ -215,13 +217,29 @@ class SnapshotFiles:
         if self._spared is not None and self._spared <= pinned:
             return
         self._spared = pinned  # also after an error, which would otherwise come each second: the next snapshot tidies
-        await self.run(drop_snapshots, self._data_dir.directory, KEPT, pinned | await self._retained(), self._retire)
+        kept = pinned | await self._retained()
+        await self.run(drop_snapshots, self._data_dir.directory, KEPT, kept, self._undo.keep)
         await self.compact()
 
+    @property
+    def has_undo_files(self) -> bool:
+        """Whether this process has undo files to prune, or may get some."""
+        return self._undo.may_exist or self._limits.undo_s > 0
+
+    async def prune(self, snapshot_bytes: int) -> None:
+        """Hold the undo files to their budget, with room for a snapshot of that size. An error changes nothing."""
+        now_ms = log_time_ms(self._replica, self._context.runtime.boot_us())
+        with suppress(OSError, RuntimeError):
+            if self._undo.may_exist and await self.run(self._undo.prune, now_ms, snapshot_bytes - self.written()):
+                self._free()
+
     async def free_space(self, is_needed: Callable[[], bool]) -> None:
-        """Remove obsolete files at once. If more space `is_needed` then, keep only the newest snapshot."""
+        """Remove obsolete files at once. While more space `is_needed`, the undo files go, and then older snapshots."""
         with suppress(OSError):
             if await self.run(free_all, self._data_dir.directory):
+                await sleep(self._limits.freed_s)
+            if self._undo.may_exist and is_needed() and await self.run(remove_undo_files, self._data_dir.directory):
+                self._context.log.warning("the disk is nearly full, so the undo files were removed")
                 await sleep(self._limits.freed_s)
         if is_needed():
             await self.compact(1)
@@ -241,7 +259,7 @@ class SnapshotFiles:
         log_bytes = self._replica.needs_from(max(sizes)) - self._data_dir.meta.begins.position
         newest = sizes.pop(max(sizes))
         if not limits.retention.time_ms and is_outdated(limits, log_bytes + sum(sizes.values()), newest):
-            await self.run(drop_snapshots, directory, 1, self._pinned(), self._retire)
+            await self.run(drop_snapshots, directory, 1, self._pinned(), self._undo.keep)
             await self.compact(1, is_checked=True)
 
     async def compact(self, keep: int = KEPT, *, is_checked: bool = False) -> None:
@@ -258,14 +276,19 @@ class SnapshotFiles:
             since = self._retained_since if keep == KEPT else TIME_MAX
             handle = await self.run(next_compaction, data_dir.directory, meta.cell_id, meta.begins, keep, since)
             if handle is not None and handle.instance <= replica.delivered():
-                await self._begin_after(handle, None if at_once else self._retire)
+                await self._begin_after(handle, None if at_once else self._undo.keep)
         except (OSError, RuntimeError, BadSnapshot) as error:
             self._context.log.warning("the log was not compacted", reason=reason_of(error))
         self._free()
 
     async def _begin_after(self, handle: Handle, remove: Callable[[str], None] | None) -> None:
         begins = beginning_after(self._replica, handle)
-        if await self.run(self._data_dir.compact, begins):
+
+        def record() -> bool:
+            self._undo.keep_origin()
+            return self._data_dir.compact(begins)
+
+        if await self.run(record):
             self._replica.forget_log(begins.instance, begins.position)
             await self.run(self._context.storage.drop_before, begins.position, remove)
 

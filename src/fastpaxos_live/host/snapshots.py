@@ -145,10 +145,19 @@ class Snapshots:
     def start(self) -> None:
         self._headroom.start()
         self._task = self._context.spawn(self._run)
+        self._pruning = self._context.spawn(self._prune) if self._files.has_undo_files else None
         self._woken.set()  # or a replica that never runs for a second would take none
 
     async def stop(self) -> None:
+        if self._pruning is not None:
+            self._pruning.cancel()
         await self._files.stop(self._task)
+
+    async def _prune(self) -> None:
+        # This has a task of its own, since the disk also fills up while a snapshot is written.
+        while True:
+            await self._files.prune(self._headroom.snapshot_bytes())
+            await sleep(self._limits.snapshot_check_s)
 
     def on_disk_full(self, is_full: bool) -> None:
         """On a full disk, soon keep only the newest snapshot, and take a newer one."""

@@ -169,7 +169,8 @@ async def serve(
     stop.check()
     runtime = AsyncioRuntime(str(me.data))
     host_limits = HostLimits(
-        limits.snapshot_log_bytes, limits.snapshot_s, Retention(limits.past_s * 1000, limits.past_log_bytes))
+        limits.snapshot_log_bytes, limits.snapshot_s, Retention(limits.past_s * 1000, limits.past_log_bytes),
+        undo_s=limits.undo_s, undo_bytes=limits.undo_bytes)
     host = Host(
         runtime, host_limits, OsDirectory(me.data), Identity(config.id, config.name, me.id, me.name), new=new,
         replicas=len(config.replicas), fsync=str(config.fsync), segment_bytes=limits.segment_bytes,
@@ -268,7 +269,7 @@ class Process:
         self.admin = Admin(
             replica, config, me.name, lambda: self.edge.profile(), host.data_dir.directory, self.readiness,
             listening.bindings["admin"], gate, certificates, partial(view_of, self.commands.context))
-        self.admin.saving = self.commands.context.saving
+        self.admin.saving, self.admin.host = self.commands.context.saving, host
         self.monitors = (
             RowLog(self.loop, replica), SlowDisk(self.loop, replica, config.lease.replica_ms),
             FullMemory(self.loop, replica, lambda: _evicts(self.commands.context.settings.values)),

@@ -21,6 +21,8 @@ from ..files import Directory, LostState
 from ..groups import CHUNK_BYTES, Progress, group_header, learned_group, reader_of, records
 from ..reconstruct import Damage, LogFiles, LogReader, Reconstruction, foreign_log, reconstruct, replay_config, restore
 from ..snapshots import BadSnapshot, Entry, Handle, SnapshotWriter, check_named, living_in, load_snapshot, read_handle
+from ..undo import Manifest, take_inventory
+from .past import Gap, Past, Replay
 from .slots import MAP_KEY, Share
 from .survey import logs_by_disk
 
@@ -125,7 +127,9 @@ def _replay(
         else:
             oldest = handle
     if meta.begins.instance and not known and oldest is not None:
-        raise TooEarly(oldest)
+        found = take_inventory(directory, meta)
+        manifest = Manifest(meta, found, (max(found.logs, default=0) + 1) * meta.segment_bytes)
+        return _replay_undo_files(Past(manifest, directory.open, make, make_member), until, oldest, progress)
 
     def check(reader: LogReader, instance: int) -> Callable[[], bool]:
         handle = check_named(directory, meta.cell_id, instance, files.snapshots[instance])
@@ -147,6 +151,20 @@ def _replay(
     undecided = sum(later > instance for later in restored.found)
     is_assumed = meta.format == UNNAMED and 0 < instance == best.replica.highest()
     return PointInTime(meta, replica, instance, time_ms, undecided, tuple(best.damages), is_assumed)
+
+
+def _replay_undo_files(past: Past, until: Moment, oldest: Handle, progress: Progress | None) -> PointInTime:
+    # `oldest` is the first state to which the files in use lead.
+    for base in reversed(past.manifest.files.bases):
+        if not until.has(base.instance, base.time_ms):
+            oldest = oldest._replace(instance=base.instance, time_ms=base.time_ms)
+            continue
+        with suppress(Gap):
+            state = Replay(past, base, progress or (lambda done, total: None))
+            if state.advance(until.has):
+                time_ms = state.time_ms if until.time_ms == TIME_MAX else until.time_ms
+                return PointInTime(past.manifest.meta, state.replica, state.instance, time_ms, 0)
+    raise TooEarly(oldest)
 
 
 class _Feeder:
@@ -245,15 +263,16 @@ class _Feeder:
                 position += len(learned)
 
 
-def entries(replica: Replica, time_ms: int, *, sessions: bool = False) -> Iterator[Entry]:
+def entries(replica: Replica, time_ms: int, *, sessions: bool = False, offset_ms: int | None = None) -> Iterator[Entry]:
     """Yield all keys that have not expired by then, in an order that depends on the cell's id only.
 
     With `sessions` all of the state comes, also the keys that a cell of a cluster stores for a move. This takes a
-    snapshot, as `write_snapshot` does; a replica that only replays its log can take one. Times are wall times.
+    snapshot, as `write_snapshot` does; a replica that only replays its log can take one. Times are wall times,
+    by the state's own clock offset unless another one is given.
     """
     share = Share() if sessions else Share(replica.get(MAP_KEY, USERS_AT) or b"")
     with _snapshot(replica) as (_, chunks):
-        by = replica.cell_clock().offset_ms
+        by = replica.cell_clock().offset_ms if offset_ms is None else offset_ms
         parts = (
             (database, count, shifted_chunk(chunk, count, by), ENTRIES_VERSION)
             for section, database, count, chunk in chunks if section == SECTION_ENTRIES)

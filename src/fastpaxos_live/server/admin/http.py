@@ -27,6 +27,7 @@ from ..._api import ReplicaDriver
 from ...config.cell import CellConfig
 from ...disk.files import Directory, File
 from ...disk.snapshots import snapshot_name, snapshots
+from ...host.host import Host
 from ...host.saving import Saving
 from ..access.gate import Gate
 from ..commands.info import ALIASES, STANDINGS, View, assessment_of, state_checksum
@@ -37,7 +38,7 @@ from ..readiness import Readiness
 from ..sockets import Binding, Listener, is_ip_address
 from ..tls.certificates import Certificates
 from ..tls.stream import Stream
-from . import metrics, page
+from . import metrics, page, undo
 from .cluster import cluster_status
 from .live import live_snapshot
 from .rights import CHALLENGE, PUBLIC, refusal
@@ -59,7 +60,7 @@ FROM_MEMORY = "/snapshot/new"
 LIVE = "/livez"
 METRICS = "/metrics"
 PAGE = "/page"
-PATHS = "/page, /page.json, /metrics, /targets, /status, /profile, /livez, /readyz, /healthz and /snapshot"
+PATHS = "/page, /page.json, /metrics, /targets, /status, /profile, /livez, /readyz, /healthz, /undo and /snapshot"
 # Browsers list this type when they open an address. Some libraries accept text/html by default, also in health checks.
 OF_BROWSERS = b"application/xhtml+xml"
 METHODS = ("GET", "HEAD", "OPTIONS")  # HAProxy checks with OPTIONS, so that has the status of GET
@@ -274,6 +275,7 @@ class Admin(HttpServer):
         self.gate = gate or Gate(replica, cell.password)
         self.replica = replica
         self.saving = Saving()  # the process sets its own
+        self.host: Host | None = None  # the process sets it, for /undo
         self.counters = counters
         self.directory = directory
         self.cell = cell
@@ -294,9 +296,13 @@ class Admin(HttpServer):
         self._began = time.monotonic()
 
     def _reply(self, request: Request) -> _Reply:
-        if is_from_memory := request.path == FROM_MEMORY:  # it needs the same rights
+        path = request.path
+        if is_from_memory := path == FROM_MEMORY:  # it needs the same rights
             request = request._replace(path=DOWNLOAD)
-        allowed = ("GET",) if request.path == DOWNLOAD else METHODS
+        elif path.startswith(f"{undo.PATH}/"):
+            request = request._replace(path=undo.PATH)
+        has_keys = request.path in (DOWNLOAD, undo.PATH)
+        allowed = ("GET",) if has_keys else METHODS
         if request.method not in allowed:
             answer = 405, f"expected {' or '.join(allowed)}\n"
         elif refused := refusal(self.gate, request.path, request.authorization):
@@ -305,11 +311,13 @@ class Admin(HttpServer):
             return self._metrics(self._view, with_body=request.method != "HEAD")
         elif request.path == PAGE and self._view is not None:
             return response((200, page.HTML), allowed, request.method != "HEAD", "text/html", page.HEADERS)
-        elif request.path != DOWNLOAD:
+        elif not has_keys:
             answer = self._answer(request.path)
         elif is_from_memory and not (self.saving.failed and self.saving.is_disk_error):  # it holds up the others
             answer = 404, f"the disk has refused no snapshot: use BGSAVE and {DOWNLOAD}\n"
         elif all(map(self._is_own, request.authorities)):
+            if request.path == undo.PATH:
+                return self.host and undo.body_of(self.host.context, path) or NONE
             if is_from_memory:
                 return live_snapshot(self.replica, self.saving, self.cell.id)
             return Download(self.directory, self.replica.status()["instance_applied"])

@@ -30,6 +30,9 @@ def _lacking(grant: Grant, path: str) -> str | None:
     if path == "/snapshot":
         may_copy = _may_copy(grant, [[b"DUMP", b"any"], [b"ACL", b"LIST"]])  # it has the hashes of all passwords
         return None if may_copy else "the rights %R~* +dump +acl|list"
+    if path == "/undo":
+        may_copy = _may_copy(grant, [[b"DUMP", b"any"], [b"ACL", b"LIST"], [b"PSUBSCRIBE", b"*"]])  # and some messages
+        return None if may_copy else "the rights %R~* &* +dump +acl|list +psubscribe"
     return None if denial_of(grant, [Demand(COMMANDS["info"])]) is None else "the right +info"
 
 

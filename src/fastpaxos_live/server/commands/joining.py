@@ -4,6 +4,7 @@ import json
 
 import msgspec
 
+from ...disk.undo import LEVEL_UNDO
 from ...peers.seats import membership_lines
 from .context import Args, Client, Context
 
@@ -20,9 +21,11 @@ def fpl_member_cell(context: Context, client: Client, args: Args) -> object:
         shared["requirepass_file"] = str(cell.password_file)
     if cell.tls_dir is not None:
         shared.update(tls_dir=str(cell.tls_dir), tls_optional=cell.tls_optional, tls_auth_clients=cell.tls_auth_clients)
+    limits = msgspec.to_builtins(cell.limits)
+    if context.replica.levels().current < LEVEL_UNDO:  # an earlier release may join, or take over the directory
+        del limits["undo_s"], limits["undo_bytes"]
     return json.dumps({
-        "settings": {
-            "cell": shared, "limits": msgspec.to_builtins(cell.limits), "lease": msgspec.to_builtins(cell.lease)},
+        "settings": {"cell": shared, "limits": limits, "lease": msgspec.to_builtins(cell.lease)},
         "has_secret": cell.secret is not None or cell.secret_value is not None,
         "has_password": cell.password is not None,
         "replicas": [replica.text() for replica in cell.replicas],
