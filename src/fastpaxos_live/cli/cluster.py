@@ -48,6 +48,7 @@ def cluster(
         f"How long to try without progress. A cell without a master usually gets {PATIENCE_S:.0f} s instead.", 0,
     )] = 600,
     as_json: Annotated[bool, typer.Option("--json", help="Print JSON.")] = False,
+    force: Annotated[bool, typer.Option("--force", help="Move slots that seem not to fit into memory.")] = False,
 ) -> None:
     """Join cells to a cluster, and move slots between them while they serve.
 
@@ -62,7 +63,7 @@ def cluster(
     lines: list[str] = []
     _check_usage(action, words, yes=yes, accept_loss=accept_loss, alone=alone, dry_run=dry_run)
     slots = _parse_slots(words) if action == _Action.MOVE else ()
-    options = Options(dry_run, wait, lines.append if as_json else lambda line: print(escape(line), flush=True))
+    options = Options(dry_run, wait, lines.append if as_json else lambda line: print(escape(line), flush=True), force)
     with ExitStack() as stack:
         named = [address, *(words if action in (_Action.ADD, _Action.REPAIR) else ())]
         given = [stack.enter_context(closing(Remote.at(text))) for text in named]
@@ -73,7 +74,7 @@ def cluster(
             options.say(f"{given[0]} is in no cluster")
             moves = []
         elif action == _Action.CALL:
-            return _call(cells, words, as_json)
+            return _call(cells, words, as_json, min(wait, PATIENCE_S))
         elif action == _Action.REPAIR:
             moves = repair_cells(cells, given[0], options, accept_loss, alone)
         elif action == _Action.ADD:
@@ -110,9 +111,9 @@ def _parse_slots(words: Sequence[str]) -> Slots:
     return runs(slots)
 
 
-def _call(cells: Cluster, words: Sequence[str], as_json: bool) -> None:
+def _call(cells: Cluster, words: Sequence[str], as_json: bool, patience_s: float) -> None:
     rows = []
-    for cell, reply, error in call_each(cells, words):
+    for cell, reply, error in call_each(cells, words, patience_s):
         rows.append({"cell": cell.name, "address": str(cell.addresses[0]), "reply": reply, "error": error})
         if not as_json:
             text = f"(error) {error}" if error else reply if isinstance(reply, str) else json.dumps(reply)

@@ -16,6 +16,7 @@ class Options(NamedTuple):
     is_dry: bool
     patience_s: float
     say: Callable[[str], None]
+    trusts_room: bool = False  # slots move even if they seem not to fit
 
 
 def move_slots(cells: Cluster, plan: Plan, options: Options) -> list[Transfer]:
@@ -23,9 +24,10 @@ def move_slots(cells: Cluster, plan: Plan, options: Options) -> list[Transfer]:
         options.say("no slot has to move")
     for move in moves if options.is_dry else ():
         options.say(f"would move {forecast(cells, move)}")
+    mover = Mover(cells, plan, options.patience_s, options.say)
+    mover.prepare(is_dry=options.is_dry, trusts_room=options.trusts_room)
     if options.is_dry or not moves:
         return moves
-    mover = Mover(cells, plan, options.patience_s, options.say)
     mover.run()
     return mover.done
 

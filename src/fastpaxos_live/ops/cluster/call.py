@@ -1,5 +1,6 @@
 """Sends one command to the master of each cell."""
 
+import time
 from collections.abc import Iterator, Sequence
 from typing import Any
 
@@ -7,18 +8,48 @@ import redis
 
 from ...client import code_of
 from ...host.cluster.plans import claims
+from .. import feedback
+from ..errors import CommandFailed
+from ..remote.retries import PATIENCE_S
 from .cells import Cluster, Remote
 
 
-def call_each(cells: Cluster, words: Sequence[str]) -> Iterator[tuple[Remote, Any, str | None]]:
-    """Yield each cell, with its reply or its error. Raises CommandFailed."""
-    cells.settle()
-    for cell in sorted(cells.cells.values(), key=lambda cell: claims(cell.view)):
+def call_each(
+    cells: Cluster, words: Sequence[str], patience_s: float = PATIENCE_S
+) -> Iterator[tuple[Remote, Any, str | None]]:
+    """Yield each cell, with its reply or its error. Those that answer at once do not wait for the others."""
+    called: set[int] = set()
+    for wait_s in 0, patience_s:
+        silent = _find_cells(cells, wait_s)
+        for cell in sorted(cells.cells.values(), key=lambda cell: claims(cell.view)):
+            if cell.id not in called:
+                called.add(cell.id)
+                yield cell, *_outcome(cell, words)
+        for cell, _ in silent.values() if wait_s < patience_s else ():
+            feedback.warn(f"waiting for {cell}")
+    for cell, reason in silent.values():
+        yield cell, None, f"not sent: {reason.removeprefix(f'{cell}: ')}"
+
+
+def _find_cells(cells: Cluster, patience_s: float) -> dict[int, tuple[Remote, str]]:
+    # Adds the cells that the maps name. Returns those that can't be used, each with the reason.
+    silent: dict[int, tuple[Remote, str]] = {}
+    until = time.monotonic() + patience_s
+    while missing := [cell for id, cell in cells.named().items() if id not in cells.cells and id not in silent]:
         try:
-            reply, error = _plain(_raw(cell, words)), None
-        except redis.RedisError as failure:
-            reply, error = None, _error_text(failure)
-        yield cell, reply, error
+            cells.add(missing[0], until - time.monotonic())
+        except CommandFailed as error:
+            remote = cells.cells.pop(missing[0].id, None) or Remote.of(missing[0])
+            remote.close()
+            silent[remote.id] = remote, str(error)
+    return silent
+
+
+def _outcome(cell: Remote, words: Sequence[str]) -> tuple[Any, str | None]:
+    try:
+        return _plain(_raw(cell, words)), None
+    except redis.RedisError as failure:
+        return None, _error_text(failure)
 
 
 def _error_text(error: redis.RedisError) -> str:

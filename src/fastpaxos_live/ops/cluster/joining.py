@@ -10,15 +10,11 @@ from ...host.cluster.plans import claims
 from ...host.cluster.slots import NOBODY, owners
 from ...server.commands.settings import _LOGGED
 from ...spec.cluster import CELLS_MAX
-from ...spec.limits import VALUE_BYTES_MAX
 from ...spec.operations import LEVELS, OP_CLUSTER
-from ...text import escape
 from ..errors import CommandFailed
-from ..migrate.read.extras import Extras
-from ..migrate.read.tally import Tally
-from ..migrate.write.extras import copy_libraries, copy_users
 from ..words import counted
 from .cells import Cluster, Remote
+from .shared import mirror
 
 LEARNING_S = 10.0  # for a new cell to reach the others
 
@@ -80,23 +76,15 @@ def await_map(cluster: Cluster, cell: Remote) -> None:
         raise
 
 
-def equip(cell: Remote, model: Remote, say: Callable[[str], None]) -> None:
-    """Give a cell the users, function libraries and logged settings of another one. Raises CommandFailed."""
-    extras, tally = Extras({}, {}), Tally(VALUE_BYTES_MAX)
+def equip(cell: Remote, model: Remote, say: Callable[[str], None], *, is_dry: bool = False) -> None:
+    """Give a cell without slots the users, libraries and logged settings of another one. Raises CommandFailed."""
     try:
-        model.look()
-        extras.read_libraries(model.connection())
-        extras.read_users(model.connection())
-        libraries, users = copy_libraries(extras, tally, cell.ask), copy_users(extras, tally, cell.ask)
+        mirror(cell, model, say, is_dry=is_dry)
         ours, theirs = (_settings(one) for one in (model, cell))
-        for name in (name for name, value in ours.items() if theirs.get(name) != value):
+        for name in (name for name, value in ours.items() if theirs.get(name) != value and not is_dry):
             cell.ask("CONFIG", "SET", name, ours[name])
     except redis.RedisError as error:
         raise CommandFailed(f"{cell} did not get the users, functions and settings of {model}: {error}") from None
-    for loss in extras.losses:
-        raise CommandFailed(f"{cell} can't get the {loss.kind} {escape(loss.name or b'')} of {model}: {loss.cause}")
-    if libraries or users:
-        say(f"{cell} has got the cluster's users ({len(users)}) and function libraries ({len(libraries)})")
 
 
 def _settings(cell: Remote) -> dict[str, Any]:

@@ -3,8 +3,10 @@
 import sys
 import time
 from collections.abc import Callable
+from contextlib import suppress
 from itertools import islice
 
+import redis
 from rich.filesize import decimal
 
 from ...host.cluster.calls import Pull, Refusal, View
@@ -15,11 +17,14 @@ from ...host.cluster.target import RUNS_MAX
 from ...spec.cluster import PHASE_IDLE, PHASE_LOADING, PHASE_READY, PHASE_SWEEPING, SLOTS_OF_CLUSTER
 from .. import feedback
 from ..errors import CommandFailed
-from ..words import counted, counted_slots
+from ..words import counted, counted_slots, size_text
 from .cells import PATIENCE_S, PAUSE_S, Cluster, Remote
+from .joining import equip
+from .shared import check_equal
 
 MOVE_BYTES = 256 << 20  # of the store in one move, by the average slot: a few seconds, which a failure would waste
 RETRY_S_MAX = 2.0
+NO_EVICTION = "noeviction"
 _STALLED_S = 1.0  # only then is a full disk blamed: its log may have room for the rest of the move
 
 Plan = Callable[[dict[int, Slots]], list[Transfer]]
@@ -58,6 +63,13 @@ def _check_disk(cell: Remote) -> None:
         raise Refusal(f"TRYAGAIN a disk of {cell} is full")
 
 
+def _policy_of(cell: Remote) -> str:
+    try:
+        return str(cell.ask("INFO", "memory").get("maxmemory_policy", NO_EVICTION))
+    except redis.RedisError as error:
+        raise CommandFailed(f"{cell}: {error}") from None
+
+
 class Mover:
     """Its methods raise CommandFailed."""
 
@@ -67,6 +79,43 @@ class Mover:
         self._reason = ""  # why the last attempt failed
         self.done: list[Transfer] = []
 
+    def prepare(self, *, is_dry: bool, trusts_room: bool) -> None:
+        """Check the whole plan before its first move, and equip the cells that get their first slots."""
+        cells, transfers = self._cluster.cells, planned(self._cluster, self._plan)
+        if not transfers:
+            return
+        model, targets = cells[transfers[0].source], [cells[id] for id in sorted({one.target for one in transfers})]
+        for id in sorted({id for one in transfers for id in (one.source, one.target)} - {model.id}):
+            if claims(cells[id].view):
+                check_equal(model, cells[id])
+        for target in () if trusts_room else targets:
+            self._check_room(target, target if claims(target.view) else model)
+        for target in targets:
+            if not claims(target.view):
+                equip(target, model, self._say, is_dry=is_dry)
+
+    def _need(self, target: Remote) -> int:
+        # Returns about how much memory its store takes at the end.
+        cells = self._cluster.cells
+        arriving = (one for one in planned(self._cluster, self._plan) if one.target == target.id)
+        return target.view.memory + sum(estimate(cells[one.source].view, one.slots)[1] for one in arriving)
+
+    def _check_room(self, target: Remote, with_policy: Remote) -> None:
+        # The cell itself gives up a move only at its limit, where its own clients get errors, too.
+        if not 0 < target.view.memory_max < self._need(target):
+            return
+        for cell in self._cluster.cells.values():  # during a move two cells count the same keys
+            with suppress(Refusal):
+                self._await_idle(cell)
+        if (need := self._need(target)) <= (limit := target.view.memory_max):
+            return
+        lack = f"{target} would need about {size_text(need)}, and has a memory limit of {size_text(limit)}"
+        if (policy := _policy_of(with_policy)) == NO_EVICTION:
+            raise CommandFailed(
+                f"the slots don't fit: {lack}",
+                "Raise its `maxmemory`, or add a cell. If these slots are smaller than the average, add --force.")
+        self._say(f"{lack}: it will evict keys to make room ({policy})")
+
     def run(self) -> None:
         """Move slots until the plan has no more."""
         until, pause_s = time.monotonic() + self._patience_s, PAUSE_S
@@ -75,6 +124,7 @@ class Mover:
             self._task = bar.add_task("moving slots", total=total)
             while transfers := planned(self._cluster, self._plan):
                 transfer = self._first_part(transfers[0])
+                check_equal(self._cluster.cells[transfer.source], self._cluster.cells[transfer.target])
                 if self._attempt(transfer, bar):
                     until, pause_s, self._most = time.monotonic() + self._patience_s, PAUSE_S, 2 * self._most
                 elif time.monotonic() > until:
