@@ -120,7 +120,8 @@ def test_each_way_to_ask_for_a_snapshot_says_why_it_failed(tmp_path: Path, capsy
 @pytest.mark.long
 @pytest.mark.parametrize("way", ["SAVE", pytest.param("further writes", marks=pytest.mark.long)])
 def test_the_space_of_deleted_data_is_freed(tmp_path: Path, way: str) -> None:
-    with Cell(tmp_path, 1, limits={"snapshot_log_bytes": 0} if way == "SAVE" else {}) as cell:
+    limits = {"snapshot_log_bytes": 0, "retention_s": 0} if way == "SAVE" else {"undo_s": 2}
+    with Cell(tmp_path, 1, limits=limits) as cell:
         client = cell.client(1)
         for key in range(50):
             client.setrange(f"key {key}", MIB, "x")

@@ -197,7 +197,7 @@ def test_the_past_stays_as_long_as_wanted(tmp_path: Path) -> None:
 
 @pytest.mark.long
 def test_large_files_that_snapshots_replace_are_removed_also_after_a_kill(tmp_path: Path) -> None:
-    with Cell(tmp_path, 1, limits={"segment_bytes": 2 * STEP_BYTES, "snapshot_log_bytes": 0}) as cell:
+    with Cell(tmp_path, 1, limits={"segment_bytes": 2 * STEP_BYTES, "snapshot_log_bytes": 0, "undo_s": 0}) as cell:
         first = os.open(cell.data(1) / file_name(0), os.O_PATH)  # shows the last size, and does not count as open
         for mark in (b"1", b"2"):
             fill(cell, mark)

@@ -228,7 +228,7 @@ def check_catch_up(cell: Cell, load: Load, i: int) -> None:
 
 
 def observe(directory: Path, names: list[str], sizes: list[int], rounds: int) -> None:
-    limits = {"segment_bytes": SEGMENT_BYTES, "snapshot_log_bytes": SNAPSHOT_LOG_BYTES}
+    limits = {"segment_bytes": SEGMENT_BYTES, "snapshot_log_bytes": SNAPSHOT_LOG_BYTES, "undo_s": 0}
     with Cell(directory, limits=limits, lease=LONG_LEASE) as cell:
         with loaded(cell, names, sizes) as load:
             check_snapshots(cell, load, rounds)

@@ -312,7 +312,7 @@ def test_renamed_settings_have_both_names(tmp_path: Path) -> None:
     new = "retention_s", "retention_log_bytes", "heartbeat_ms", "election_timeout_ms", "election_jitter_ms"
     for keys in (old, new):
         cell = load(tmp_path, text.format(*keys))
-        assert cell.limits == Limits(past_s=1, past_log_bytes=2)
+        assert cell.limits == Limits(past_s=1, past_log_bytes=2, undo_s=0)
         assert cell.lease == Lease(beat_ms=3, patience_ms=4, election_ms=5)
 
 

@@ -26,13 +26,14 @@ from ..text import InputError, escape, hide_passwords
 # in half the time without the dependencies of the simulator and of the other commands' clients.
 COMMANDS = (
     "up", "init", "cert", "secret", "serve", "status", "doctor", "snapshot", "backup", "restore", "export", "import",
-    "compare", "replay", "inspect", "verify", "recover", "member", "cluster", "upgrade", "profile", "bench", "sim",
-    "check",
+    "compare", "deletions", "undo", "replay", "inspect", "verify", "recover", "member", "cluster", "upgrade", "profile",
+    "bench", "sim", "check",
 )
 
 # Those that connect to a cell, and share the options of `access.py`.
 _TOOLS = (
     "status", "doctor", "snapshot", "backup", "export", "import", "compare", "member", "cluster", "upgrade", "profile",
+    "deletions", "undo",
 )
 
 INTERRUPTED = 130  # what typer returns for a KeyboardInterrupt in a command

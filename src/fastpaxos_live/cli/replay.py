@@ -3,13 +3,12 @@
 import json
 import sys
 import time
-from contextlib import suppress
-from datetime import datetime
 from pathlib import Path
 from typing import Annotated
 
 import typer
 
+from ..disk.compaction import TIME_MAX
 from ..disk.datadir import read_meta
 from ..disk.snapshots import Entry, entries_in
 from ..disk.tools.replay import Moment, PointInTime, differences, entries, write_snapshot
@@ -21,7 +20,8 @@ from ..ops.files import placed, read
 from ..ops.migrate.entries import Format, fields_of, found_of, json_line, lines_of
 from ..ops.words import time_text
 from ..spec.limits import DATABASES_MAX, INSTANCE_MAX, SCRIPTS_AT, SESSIONS_AT, USERS_AT
-from ..text import InputError, escape, parse_duration
+from ..text import escape
+from .moments import moment_of
 
 DOUBT = "the last write until then may be missing: the next start finds out whether it was chosen"
 ASSUMED = "if the cell has other replicas, the last write may not have been acknowledged: this log does not name them"
@@ -84,17 +84,8 @@ def replay(
 
 def parse_moment(text: str) -> Moment:
     """Return the moment that a user means. Raises typer.BadParameter."""
-    text = text.strip()
-    try:
-        if text.isdecimal():
-            return Moment(instance=int(text))
-        if text[-1:].isalpha():  # a number alone is not an age
-            with suppress(InputError):
-                return Moment(time_ms=int(1000 * time.time() - parse_duration(text.removesuffix(" ago"), "ms")))
-        return Moment(time_ms=int(1000 * min(time.time(), datetime.fromisoformat(text).timestamp())))
-    except (ValueError, OverflowError):
-        raise typer.BadParameter(
-            f"{text[:40]!r} is not an instance, a time such as '2026-03-01 14:05', or an age such as 5m") from None
+    moment = moment_of(text, now_ms := time.time_ns() // 1_000_000)
+    return moment if moment.time_ms == TIME_MAX else Moment(time_ms=min(now_ms, moment.time_ms))
 
 
 def summarize(point: PointInTime, save: Path | None, as_json: bool) -> None:

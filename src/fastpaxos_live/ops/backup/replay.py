@@ -22,4 +22,4 @@ def state_at(directory: Path, until: Moment) -> PointInTime:
         except TooEarly as error:
             raise CommandFailed(
                 f"the oldest state that {directory} leads to is that after instance {error.oldest.instance}, at "
-                f"{time_text(error.oldest.time_ms)}; `[limits] retention_s` sets the retention") from None
+                f"{time_text(error.oldest.time_ms)}; `[limits] undo_s` and `retention_s` set the retention") from None

@@ -240,6 +240,8 @@ class Join:
     def _described(self, told: Told, own: Seat) -> CellConfig:
         # The cell's settings, or those of the file, with the cell's replicas and this one.
         tables = read_tables(self.config) if self.config else json.loads(json.dumps(told.settings))
+        if not self.config and tables.get("limits", {}).get("retention_s") == 0:
+            del tables["limits"]["retention_s"]  # a cell tells its defaults, too; this one would turn off `undo_s`
         tables["replica"] = [
             {"name": name, "data": str(NO_FILE / name), **{role: getattr(seat, role) for role in ROLES}}
             for name, seat in (told.seats | {self.name: own}).items()]

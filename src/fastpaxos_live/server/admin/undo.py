@@ -11,14 +11,16 @@ from contextlib import closing, suppress
 
 import msgspec
 
+from ...disk.datadir import Meta
 from ...disk.files import Directory
 from ...disk.names import snapshot_instance, undo_name
 from ...disk.segments import file_number
-from ...disk.undo import BLOCK_BYTES, Manifest, take_inventory
+from ...disk.undo import BLOCK_BYTES, Inventory, Manifest, take_inventory
 from ...host.context import Context
 from ...host.undo import log_time_ms
 
 PATH = "/undo"
+ATTEMPTS = 5
 DURABLE_S, POLL_S = 2.0, 0.01  # for the applied entries to reach the disk
 
 _BLOCK = re.compile(r"/undo/([a-z0-9.]+)/([0-9]{1,9})")
@@ -42,11 +44,20 @@ async def _manifest(context: Context) -> AsyncGenerator[bytes, None]:
     while not replica.keeps(applied) and time.monotonic() < until:
         await asyncio.sleep(POLL_S)
     chosen, end, meta = applied if replica.keeps(applied) else 0, replica.durable_position(), data_dir.meta
-    files = await asyncio.to_thread(take_inventory, data_dir.directory, meta)
+    files = await asyncio.to_thread(_steady_inventory, data_dir.directory, meta)
     # A snapshot from a peer is ahead of the log, and of the users that have allowed this request.
     files = files._replace(bases=[base for base in files.bases if base.instance <= applied])
     now_ms = log_time_ms(replica, context.runtime.boot_us())
     yield msgspec.json.encode(Manifest(meta, files, end, chosen, now_ms, replica.cell_clock().offset_ms))
+
+
+def _steady_inventory(directory: Directory, meta: Meta) -> Inventory:
+    # A file that another thread renames meanwhile would be missed.
+    for _ in range(ATTEMPTS):
+        names, files = directory.names(), take_inventory(directory, meta)
+        if directory.names() == names:
+            break
+    return files
 
 
 async def _block(directory: Directory, disk_id: int, name: str, number: int) -> AsyncGenerator[bytes, None]:

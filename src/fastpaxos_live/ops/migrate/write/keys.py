@@ -104,8 +104,8 @@ def by_cell(target: Target | Spread, keys: Iterable[Batch | K]) -> dict[Target, 
     return parts
 
 
-def write_large(target: Target | Spread, found: Compound, tally: Tally) -> None:
-    """Write a large collection. Raises as `write`."""
+def write_large(target: Target | Spread, found: Compound, tally: Tally, *, replaces: bool = True) -> bool:
+    """Write a large collection, as `write_in_pieces` does. Raises as `write`."""
     cell = target.target_of(found.key) if isinstance(target, Spread) else target
 
     def once(*request: Any) -> Any:
@@ -119,9 +119,9 @@ def write_large(target: Target | Spread, found: Compound, tally: Tally) -> None:
         target.survey()
         cell = target.target_of(found.key)
 
-    write_in_pieces(
+    return write_in_pieces(
         lambda *request: cell.at_master(partial(once, *request)), once, found, tally.longest, tally.show,
-        _follow_slot=follow_slot)
+        _follow_slot=follow_slot, replaces=replaces)
 
 
 def write_once(target: redis.Redis, batch: Sequence[Batch | Single]) -> None:

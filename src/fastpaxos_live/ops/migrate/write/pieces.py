@@ -45,11 +45,12 @@ def _draft_of(key: bytes, suffix: bytes, longest: int) -> bytes:
 
 def write_in_pieces(
     ask: Ask, once: Ask, found: Compound, longest: int, show: Callable[[str], None], *,
-    _follow_slot: Callable[[], None] | None = None,
-) -> None:
+    _follow_slot: Callable[[], None] | None = None, replaces: bool = True,
+) -> bool:
     """Write a key; `once` sends a request without repetitions. Raises RedisError, CommandFailed.
 
-    After `_follow_slot` both functions must reach the cell that has the key's slot now.
+    After `_follow_slot` both functions must reach the cell that has the key's slot now. Unless it `replaces`, a key
+    that exists at the end stays, and the result is False.
     """
     suffix = SUFFIX + secrets.token_hex(8).encode()
     draft = _draft_of(found.key, suffix, longest)
@@ -70,16 +71,17 @@ def write_in_pieces(
             _follow_slot()
             session, number = ask("FPL.SESSION", "OPEN"), 0
 
-    def execute(requests: list[Request]) -> None:
-        multiop = MultiOp(present(draft) if size else absent(draft))
+    def execute(requests: list[Request], *tests: Any) -> bool:
+        multiop = MultiOp(present(draft) if size else absent(draft), *tests)
         for request in requests:
             multiop.then(*request)
-        [passed], replies = send(multiop)
+        [passed, *others], replies = send(multiop)
         if not passed:
             raise CommandFailed(f"key {shown(found.key)}: {PAUSED}")
         for reply in replies:
             if isinstance(reply, redis.RedisError):
                 raise reply
+        return all(others)
 
     # A field of its own keeps the temporary key while all others that it has so far expire.
     is_timed = found.items._timed > 0
@@ -90,7 +92,7 @@ def write_in_pieces(
             size += more
             show(f"writing {shown(found.key)}: {size >> 20} MiB")
         expiry = [b"PEXPIREAT", found.key, b"%d" % found.deadline] if found.deadline else [b"PERSIST", found.key]
-        execute([[b"RENAME", draft, found.key], expiry, *release])
+        return execute([[b"RENAME", draft, found.key], expiry, *release], *[absent(found.key)] * (not replaces))
     except redis.ResponseError as error:
         raise CommandFailed(f"key {shown(found.key)}: {PAUSED if code_of(error) == 'NOSESSION' else error}") from None
     finally:

@@ -1,0 +1,49 @@
+"""Moments of a cell's log as people type them."""
+
+import re
+from contextlib import suppress
+from datetime import datetime, time, timedelta
+
+import typer
+
+from ..disk.compaction import TIME_MAX
+from ..disk.tools.replay import Moment
+from ..ops.words import time_text
+from ..spec.limits import INSTANCE_MAX
+from ..text import InputError, parse_duration, quoted
+
+METAVAR = "INSTANCE|TIME"
+FORMS = "an instance, a time such as 14:05 or '2026-03-01 14:05', or an age such as 90s, 5m, 2h"
+
+
+def moment_of(text: str, now_ms: int) -> Moment:
+    """Return the moment that a user means. A time without a zone is local. Raises typer.BadParameter."""
+    text = text.strip()
+    try:
+        if text.isdecimal():
+            return Moment(instance=int(text))
+        if text[-1:].isalpha():  # a number alone is not an age
+            with suppress(InputError):
+                return Moment(time_ms=int(now_ms - parse_duration(text.removesuffix(" ago").removeprefix("-"), "ms")))
+        return Moment(time_ms=round(1000 * _time_of(re.sub(r" ?UTC\Z", "Z", text), now_ms).timestamp()))
+    except (ValueError, OverflowError):
+        raise typer.BadParameter(f"{quoted(text[:40])} is not {FORMS}") from None
+
+
+def _time_of(text: str, now_ms: int) -> datetime:
+    if not re.match(r"[0-9]{1,2}:", text):
+        return datetime.fromisoformat(text)
+    of_day = time.fromisoformat(text if text[2:3] == ":" else f"0{text}")
+    now = datetime.fromtimestamp(now_ms / 1000, of_day.tzinfo)
+    today = datetime.combine(now, of_day)
+    return today - timedelta(days=today - now > timedelta(hours=12))  # 23:55, typed after midnight
+
+
+def just_before(text: str, now_ms: int) -> Moment:
+    """Return the last moment before the one that a user means. Raises typer.BadParameter."""
+    moment = moment_of(text, now_ms)
+    if moment.time_ms == TIME_MAX:
+        return Moment(instance=max(0, min(moment.instance, INSTANCE_MAX) - 1))
+    if moment.time_ms > now_ms:
+        raise typer.BadParameter(f"{time_text(moment.time_ms)} is in the future: the cell has {time_text(now_ms)}")
+    return Moment(time_ms=max(0, moment.time_ms - 1))
