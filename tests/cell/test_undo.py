@@ -210,6 +210,7 @@ def test_only_a_user_who_may_read_everything_gets_the_files(tmp_path, ask, monke
     with Cell(tmp_path, 1, password="secret", tls=True) as cell:
         client = cell.client(1)
         client.mset(DATA)
+        client.rpush("list", *[bytes(1000)] * 3000)
         client.flushall()
         client.execute_command("ACL", "SETUSER", "app", "on", ">pw", "~key:*", "&*", "+@all")
         for name, value in {"USER": "app", "PASSWORD": "pw", "CA_FILE": cell.tls_dir / "ca.crt"}.items():
@@ -220,8 +221,9 @@ def test_only_a_user_who_may_read_everything_gets_the_files(tmp_path, ask, monke
         client.execute_command("ACL", "SETUSER", "app", "&*", "-@all", "+info", "+dump", "+acl|list", "+psubscribe")
         [found] = ask("deletions", cell)["deletions"]
         assert "permissions" in ask("undo", cell, "--before", found["instance"], code=1)
-        client.execute_command("ACL", "SETUSER", "app", "+@all")
-        assert ask("undo", cell, "--before", found["instance"])["restored"] == len(DATA)
+        rights = "+@write", "+select", "+config|get", "+fpl.version", "+fpl.session", "+fpl.multiop"
+        client.execute_command("ACL", "SETUSER", "app", *rights)
+        assert ask("undo", cell, "--before", found["instance"])["restored"] == len(DATA) + 1
 
 
 @pytest.mark.long

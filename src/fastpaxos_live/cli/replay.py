@@ -84,7 +84,7 @@ def replay(
 
 def parse_moment(text: str) -> Moment:
     """Return the moment that a user means. Raises typer.BadParameter."""
-    moment = moment_of(text, now_ms := time.time_ns() // 1_000_000)
+    moment = moment_of(text, now_ms := int(1000 * time.time()))
     return moment if moment.time_ms == TIME_MAX else Moment(time_ms=min(now_ms, moment.time_ms))
 
 
