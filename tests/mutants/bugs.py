@@ -14,6 +14,7 @@ from fastpaxos_live.mutants import (
     in_log,
     in_members,
     in_pushes,
+    in_repairs,
     in_replica,
     in_scripts,
     in_slips,
@@ -85,7 +86,7 @@ RAISES = {"one promise is a majority": "IndexError"}
 AROUND = tuple(
     one for part in (
         in_log, in_catchup, in_store, in_replica, in_host, in_disk, in_levels, in_follower_reads, in_health, in_members,
-        in_scripts, in_feed, in_pushes, in_collections, in_slips, in_failover, in_cluster)
+        in_scripts, in_feed, in_pushes, in_collections, in_slips, in_failover, in_cluster, in_repairs)
     for one in part.MUTANTS)
 
 # Names that bugs had in a release: `sim --mutant` takes them, too.

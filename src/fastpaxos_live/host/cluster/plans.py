@@ -3,10 +3,12 @@
 from collections.abc import Collection, Mapping, Sequence
 from typing import NamedTuple
 
+from ...disk.tools.survey import EPOCHS
 from ...spec import cluster as spec
+from ...spec.levels import LEVEL_CELL_STATUS
 from .calls import View
-from .slots import NOBODY, UNKNOWN, Range, Ranges, Slots, combined, each, owned, runs
-from .state import Cell
+from .slots import NOBODY, UNKNOWN, Range, Ranges, Slots, combined, each, last_revision, owned, runs
+from .state import Cell, is_outranked, is_replaced
 
 
 class Transfer(NamedTuple):
@@ -45,10 +47,28 @@ def gather(slots: Mapping[int, Slots], wanted: Slots, target: int) -> list[Trans
 
 
 def strangers(view: View, others: Collection[Cell]) -> tuple[Cell, ...]:
-    """Return the cells whose master is none of the members that this one has heard of. Those may all be gone."""
+    """Return the cells of whose master or last repair this one has not heard. The members it knows may all be gone."""
     return tuple(
         cell for cell in others if view.map and not view.is_suspended and (known := view.map.cell(cell.id))
-        and cell.epoch >= known.epoch and all(member.client != cell.members[0].client for member in known.members))
+        and (cell.members[0].client not in known.addresses or cell.repair != known.repair))
+
+
+def rivals(views: Collection[View]) -> list[tuple[View, View]]:
+    """Return each cell in service that has to give way, with one whose map says so."""
+    serving = [(view, view.map) for view in views if view.map and not view.is_suspended]
+    return [
+        (loser, winner) for loser, ours in serving for winner, theirs in serving
+        if is_outranked(ours, theirs.own, theirs.ranges)
+        or loser.level >= LEVEL_CELL_STATUS and is_replaced(theirs, loser.cell)]
+
+
+def least_versions(views: Collection[View], wall_ms: int) -> tuple[int, int]:
+    """Return a stamp above all that any cell has given out, also a lost one, and the epoch that goes with it.
+
+    As at a restore, each second counts for more writes than a cell can take in it.
+    """
+    epoch = max(wall_ms // 1000 * EPOCHS, *(view.epoch for view in views)) + EPOCHS
+    return max(view.stamp + epoch - view.epoch for view in views), epoch
 
 
 class Repairs(NamedTuple):
@@ -65,11 +85,13 @@ def may_repair(views: Collection[View]) -> bool:
         view.phase == spec.PHASE_READY or view.is_suspended and view.phase != spec.PHASE_IDLE for view in views)
 
 
-def repairs(views: Collection[View]) -> Repairs:
+def repairs(views: Collection[View], wall_ms: int = 0) -> Repairs:
     """Return them, given the views of one moment. A cell in service keeps its slots; else the last claim wins."""
     maps = {view.cell.id: view.map for view in views if view.map}
     suspended = sorted(view.cell.id for view in views if view.is_suspended)
-    revision = 1 + max(one.revision for map in maps.values() for one in map.ranges)
+    earlier = (one.repair for map in maps.values() for one in map.cells)
+    # By the time, it is also above the revisions of cells that none of these knows.
+    revision = 1 + max(wall_ms, *earlier, *(max(last_revision(map.ranges), map.repair) for map in maps.values()))
     best: Ranges = UNKNOWN
     for id, map in maps.items():
 

@@ -27,6 +27,7 @@ class Outbox:
         self._reign, self._limits = reign, reign.limits
         self._messages: deque[tuple[float, bytes, bytes]] = deque()  # the latest ones, each with its time
         self._bytes = self._serial = 0  # of these; how many there have been
+        self._confirmed: dict[int, int] = {}  # by cell: how many of them it is known to have got
         self._arrived = Event()
         self._known: tuple[Map | None, Cell | None] = None, None  # from which the next two were made
         self._version, self._news = 0, News(Cell(0), (), ())
@@ -61,6 +62,7 @@ class Outbox:
         reign, context = self._reign, self._reign.context
         # A master that has just begun to poll gets no old messages: its predecessor may have had them.
         serial = poll.serial if poll.epoch == reign.epoch else 0 if 0 < poll.epoch < reign.epoch else self._serial
+        has_gap = self._has_gap(poll, serial)
         until = context.now() + self._limits.cluster_poll_s
         while self._refresh() == poll.version and serial >= self._serial and context.now() < until:
             await self._arrived.wait(until - context.now())
@@ -72,7 +74,17 @@ class Outbox:
                 break
             messages.append((channel, message))
         news = None if self._version == poll.version else self._news
-        return Polled(self._version, news, reign.epoch, self._serial - max(left, 0) + len(messages), messages)
+        return Polled(self._version, news, reign.epoch, self._serial - max(left, 0) + len(messages), messages, has_gap)
+
+    def _has_gap(self, poll: Poll, serial: int) -> bool:
+        # A new master can't know where its predecessor has stopped, so this one remembers that.
+        if not poll.sender:
+            return False
+        before = self._confirmed.pop(poll.sender, serial)
+        self._confirmed[poll.sender] = serial if poll.epoch else before
+        if len(self._confirmed) > 2 * CELLS_MAX:
+            del self._confirmed[next(iter(self._confirmed))]
+        return not poll.epoch and before < serial
 
     def _refresh(self) -> int:
         # Returns the version of the news.
@@ -239,7 +251,7 @@ class Polls:
         reign, limits, version, own = self._reign, self._limits, 0, None
         while True:
             told, own = own if version else None, reign.describe()
-            poll = Poll(id, version, *self._positions.get(id, (0, 0)), None if own == told else own)
+            poll = Poll(id, version, *self._positions.get(id, (0, 0)), None if own == told else own, own.id)
             try:
                 _, polled = await reign.ask(poll, Polled, limits.cluster_poll_s + limits.cluster_call_s)
                 self._check(polled.news or self._news.get(id))
@@ -268,7 +280,7 @@ class Polls:
 
     def _relay(self, poll: Poll, polled: Polled) -> None:
         had = poll.serial if poll.epoch == polled.epoch else 0
-        if has_gap := poll.epoch > 0 and polled.serial - len(polled.messages) > had:
+        if has_gap := polled.has_gap or poll.epoch > 0 and polled.serial - len(polled.messages) > had:
             self._reign.replica.skip_messages()
         for channel, message in polled.messages:
             self._reign.replica._publish(channel, message)

@@ -1,8 +1,9 @@
 """The cells of a cluster as a tool reaches them: each through its master, whichever replica that is."""
 
 import time
-from collections.abc import Callable, Iterable
-from contextlib import closing
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing, contextmanager
 from typing import Any
 
 import redis
@@ -11,20 +12,30 @@ from ...client import code_of
 from ...client.login import Login, refusal_of
 from ...host.cluster import calls
 from ...host.cluster.calls import NOT_MASTER, Refusal, View
-from ...host.cluster.plans import claims
+from ...host.cluster.census import Failure, Place, check_copies, title
+from ...host.cluster.plans import claims, rivals
 from ...host.cluster.slots import count, each
 from ...host.cluster.state import Cell
-from ...spec.cluster import PHASE_READY, SLOTS_OF_CLUSTER
+from ...spec.cluster import CELLS_MAX, PHASE_READY, SLOTS_OF_CLUSTER
 from ...text import Address, parse_address, parse_addresses
 from .. import feedback
 from ..errors import CommandFailed
 from ..remote.cell import PAUSE_S, RemoteCell
-from ..remote.query import ADMIN_URL, Asker, Info, members_of, trouble_text
+from ..remote.identity import stranger
+from ..remote.query import ADMIN_URL, Asker, Info, members_of, parse_info, trouble_text
 from ..remote.retries import PATIENCE_S, NotYet
 
 TIMEOUT_S = 3.0  # of a request: after that, another replica may be the master
 REPAIR = "`fastpaxos-live cluster repair`"
-START_EMPTY = "start each of its replicas on an empty directory with `serve --new`"
+
+
+@contextmanager
+def as_command() -> Iterator[None]:
+    """Turn the Failure of a decision into CommandFailed."""
+    try:
+        yield
+    except Failure as failure:
+        raise CommandFailed(*failure.args) from None
 
 
 def _check_one_cell(asker: Asker, text: str, info: Info) -> None:
@@ -32,7 +43,8 @@ def _check_one_cell(asker: Asker, text: str, info: Info) -> None:
     members = {member.client for member in members_of(info)}
     known = members | asker._errors.keys()
     for address in () if ADMIN_URL.fullmatch(text) else parse_addresses(text, tls=True):
-        if address not in known and (other := asker.ask(address)) and other["cell_id"] not in (None, info["cell_id"]):
+        other = None if address in known else asker.ask(address)
+        if other and other["cell_id"] and (stranger(other, info) or stranger(info, other)):
             raise CommandFailed(
                 f"{address} belongs to another cell than {min(members)}: put commas only between the replicas of one")
 
@@ -46,6 +58,7 @@ class Remote(RemoteCell):
         super().__init__(addresses, TIMEOUT_S, login)
         self.id, self.name = id, name
         self._has_explained = False
+        self._identified: Address | None = None  # the last replica that was no stranger
 
     @classmethod
     def at(cls, text: str, login: Login | None = None) -> "Remote":
@@ -53,7 +66,13 @@ class Remote(RemoteCell):
         with closing(Asker(login=login)) as asker:
             info = asker.ask_any(text)
             _check_one_cell(asker, text, info)
-        cell = cls(int(info["cell_id"], 16), info["cell"], [member.client for member in members_of(info)], login)
+        return cls.around(info, login)
+
+    @classmethod
+    def around(cls, info: Info, login: Login | None = None) -> "Remote":
+        """Return the cell of the replica with this INFO, with a view."""
+        cell = cls(int(info["cell_id"], 16), str(info["cell"]), [member.client for member in members_of(info)], login)
+        cell.named = info
         cell.look()
         return cell
 
@@ -70,11 +89,14 @@ class Remote(RemoteCell):
         reasons = set()
         for address in self.candidates():
             try:
-                reply: Any = self.connection(address).execute_command("FPL.CLUSTER", "CALL", calls.encode(request))
+                if why := self._identify(address):
+                    reasons.add(f"{address}: {why}")
+                    continue
+                reply = self._send(address, request)
             except redis.RedisError as error:
                 reasons.add(self._passing(address, error))
             else:
-                self.view = calls.reply_of(reply, View)
+                self.view = reply
                 self.note_members(parse_address(member.client) for member in self.view.cell.members)
                 return self.view
         if calls.NO_LEASE in reasons:  # the master's own word says more than the silence of the others
@@ -82,6 +104,31 @@ class Remote(RemoteCell):
         troubles = "; ".join(sorted(filter(None, reasons)))
         reason = f"no master answers ({troubles})" if troubles else "it has no master"
         raise Refusal(f"TRYAGAIN {reason}: see `fastpaxos-live status {','.join(map(str, sorted(self.addresses)))}`")
+
+    def _identify(self, address: Address) -> str:
+        # Returns why that replica is a stranger. The request has the cell's id, which tells no copy from its original.
+        if not self.named.get("generation") or address == self._identified:
+            return ""
+        with self.connection(address).client() as client:
+            client.set_response_callback("INFO", parse_info)
+            info: Any = client.info()
+        why = stranger(info, self.named) if "cell_id" in info else "not a fastpaxos-live replica"
+        self._identified = None if why else address
+        return why
+
+    def _send(self, address: Address, request: calls.Request) -> View:
+        reply: Any = self.connection(address).execute_command("FPL.CLUSTER", "CALL", calls.encode(request))
+        return calls.reply_of(reply, View)
+
+    def probe(self) -> View | Refusal:
+        """Look once at the first address, and return what that replica itself says."""
+        try:
+            return self._send(self.addresses[0], calls.Look(self.id))
+        except Refusal as refusal:
+            return refusal
+        except redis.RedisError as error:
+            is_reply = isinstance(error, redis.ResponseError) and not refusal_of(error)
+            return Refusal(f"TRYAGAIN {str(error).removeprefix('TRYAGAIN ') if is_reply else trouble_text(error)}")
 
     def _passing(self, address: Address, error: redis.RedisError) -> str:
         # Returns why another replica has to be asked, if that is worth telling.
@@ -162,11 +209,11 @@ class Cluster:
     def named(self) -> dict[int, Cell]:
         """Return the cells that any map names, by their latest descriptions."""
         cells = (one for cell in self.cells.values() for one in (cell.view.map.cells if cell.view.map else ()))
-        return {one.id: one for one in sorted(cells, key=lambda one: one.epoch)}
+        return {one.id: one for one in sorted(cells, key=lambda one: (one.repair, one.epoch))}
 
     def add(self, cell: Cell, patience_s: float = PATIENCE_S) -> None:
         """Look at a cell that a map names."""
-        remote = Remote.of(cell, next(iter(self.cells.values())).login)
+        remote = Remote.of(cell, self._login())
         try:
             remote.look(patience_s)
         except CommandFailed:
@@ -174,6 +221,48 @@ class Cluster:
             raise
         self.cells[cell.id] = remote
         self.check(remote)
+        self.refuse_copies()
+
+    def refuse_copies(self) -> None:
+        """Fail if a cell is a copy of one that runs: its map leads to the cells beside its original."""
+        with as_command():
+            check_copies(self)
+
+    def _login(self) -> Login:
+        return next(iter(self.cells.values())).login
+
+    # --- as `host.cluster.census.Reach`
+    def views(self) -> dict[int, View]:
+        return {id: cell.view for id, cell in self.cells.items()}
+
+    def probe(self, places: Sequence[Place]) -> list[View | Refusal]:
+        def look(place: Place) -> View | Refusal:
+            with closing(Remote(place.cell, "", [parse_address(place.address)], self._login())) as replica:
+                return replica.probe()
+
+        with ThreadPoolExecutor(CELLS_MAX) as pool:
+            return [*pool.map(look, places)]
+
+    def adopt(self, view: View) -> None:
+        cell = self.cells[view.cell.id] = Remote.of(view.cell, self._login())
+        cell.view = view
+
+    def now(self) -> float:
+        return time.monotonic()
+
+    def pause(self) -> None:
+        time.sleep(PAUSE_S)
+
+    # --- for the tools that need all cells in service
+    def check_service(self) -> None:
+        """Fail if a cell is a copy of one that serves, or needs a repair."""
+        self.refuse_copies()
+        for id, cell in self.cells.items():
+            if cell.view.map and cell.view.map.rival:
+                raise CommandFailed(f"{cell} has given way to {title(cell.view.map.rival)}: run {REPAIR}")
+            if cell.view.is_suspended or cell.view.map is None and id in self.named():
+                state = "was restored or recovered" if cell.view.is_suspended else "has lost its data"
+                raise CommandFailed(f"{cell} {state}: run {REPAIR}")
 
     def settle(self) -> None:
         """Look at all cells until their own maps give each slot to exactly one."""
@@ -183,14 +272,13 @@ class Cluster:
                 cell.look()
             while missing := [cell for id, cell in self.named().items() if id not in self.cells]:
                 self.add(missing[0])
-            for id, cell in self.cells.items():
-                if cell.view.is_suspended or cell.view.map is None and id in self.named():
-                    state = "was restored or recovered" if cell.view.is_suspended else "has lost its data"
-                    raise CommandFailed(f"{cell} {state}: run {REPAIR}")
+            self.check_service()
             claimed = [claims(cell.view) for cell in self.cells.values()]
             if sum(map(count, claimed)) == len({slot for own in claimed for slot in each(own)}) == SLOTS_OF_CLUSTER:
                 return
             if time.monotonic() > until:
+                for loser, winner in rivals(self.views().values()):
+                    raise CommandFailed(f"{title(loser.cell)} and {title(winner.cell)} have rival claims: run {REPAIR}")
                 ready = [str(cell) for cell in self.cells.values() if cell.view.phase == PHASE_READY]
                 cause = f"{ready[0]} has yet to take some" if ready else "a cell that no map names may have the others"
                 raise CommandFailed(f"the cells don't have each slot once: {cause}")

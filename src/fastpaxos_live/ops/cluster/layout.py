@@ -10,7 +10,7 @@ from ...host.cluster.slots import Ranges
 from ...spec.cluster import SLOTS_OF_CLUSTER
 from ...text import Address
 from ..errors import CommandFailed
-from ..remote.query import Asker, Info, members_of
+from ..remote.query import Asker, Info
 from .cells import REPAIR, Cluster, Remote
 
 Layout = dict[int, Ranges]
@@ -41,9 +41,7 @@ def check_has_map(info: Info) -> None:
 
 def remote_of(info: Info, login: Login | None = None) -> Remote:
     """Return the cell of the replica with this INFO, with a view. Raises CommandFailed."""
-    cell = Remote(int(info["cell_id"], 16), str(info["cell"]), [member.client for member in members_of(info)], login)
-    cell.look()
-    return cell
+    return Remote.around(info, login)
 
 
 def surveyed(known: Iterable[Remote]) -> Cluster:

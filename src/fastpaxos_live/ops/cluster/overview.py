@@ -6,6 +6,7 @@ from typing import Any
 
 from ...client.login import Login
 from ...config.layout import machine_of
+from ...host.cluster.census import COPY_ALONE, START_EMPTY
 from ...host.cluster.slots import ALL_SLOTS, count, each, runs, slots_text
 from ...host.tolerance import NOTE, PROBLEM, WARNING
 from ...spec.cluster import SLOTS_OF_CLUSTER
@@ -13,7 +14,6 @@ from ..health import memory
 from ..health import verdict as health
 from ..remote.query import Info, Member
 from ..words import counted_slots
-from .cells import START_EMPTY
 from .survey import Reading, databases_of, record_of, slots_of, survey
 
 SERVING, SILENT, NO_MASTER, SUSPENDED = "serving", "silent", "no master", "suspended"
@@ -44,6 +44,7 @@ def overview(given: Sequence[Reading], login: Login, report: Judge, *, has_detai
     causes = [
         cause for reading, row in zip(readings, rows, strict=True)
         for cause in (*_of_state(reading, row, repair), *_of_settings(reading), *_of_links(reading, serving))]
+    causes += _of_rivals(readings, repair)
     causes += [*_of_slots(rows, serving, repair), *_of_details(serving), *_of_masters(serving)]
     is_down = any(row["slot_count"] and row["state"] != SERVING for row in rows) or not serving
     problems = [cause["text"] for cause in causes if cause["severity"] == PROBLEM]
@@ -134,12 +135,29 @@ def _of_state(reading: Reading, row: Row, repair: str) -> Iterator[Cause]:
         WAITING: ("no_map", "has `cluster = true` and is in no cluster, so it serves no keys",
                   "if it was in one, run `fastpaxos-live cluster repair` with all cells; if it is new, `cluster add`"),
     }.get(row["state"])
+    if reading.twin:
+        alone = f", or make it a single cell with {COPY_ALONE}" * (row["state"] == SUSPENDED)
+        found = "copy", f"at {reading.address} is a copy of the one that serves at {reading.twin}", f"stop it{alone}"
+    elif "cluster_rival" in reading.info:
+        rival = record_of(reading.info["cluster_rival"])
+        claimant = f"{rival['name']} ({rival['clients'].split()[0]})"
+        found = "rival", f"serves no keys, since a repair gave {claimant} a rival claim to its slots", f"run {repair}"
     if found:
         yield _cause(found[0], PROBLEM, [reading], f"cell {reading} {found[1]}", found[2])
     elif row["problems"] and not reading.is_given:
         yield _cause("cell_degraded", PROBLEM, [reading], f"cell {reading}: {row['problems'][0]}", doctor)
     if not found and not reading.is_given and (said := memory.nearly_full(reading.master)):
         yield _cause("cell_memory", WARNING, [reading], f"cell {reading}: {said}", memory.REMEDY)
+
+
+def _of_rivals(readings: Sequence[Reading], repair: str) -> Iterator[Cause]:
+    for one in readings:
+        for other in (other for other in readings if other.id in one.contested):
+            slots = one.contested[other.id]
+            yield _cause(
+                "rival", PROBLEM, [one, other],
+                f"cells {one} and {other} both serve {counted_slots(count(slots))} ({slots_text(slots, 4)})",
+                f"run {repair}")
 
 
 def _of_settings(reading: Reading) -> Iterator[Cause]:

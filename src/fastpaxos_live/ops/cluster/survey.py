@@ -4,15 +4,17 @@ from collections.abc import Callable, Iterable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, suppress
 from dataclasses import dataclass, field
+from itertools import combinations
 from typing import Any
 
 import redis
 
 from ...client.login import Login
 from ...host.cluster import calls
-from ...host.cluster.slots import Slots
+from ...host.cluster.slots import Slots, shared
 from ...spec.cluster import CELLS_MAX
 from ...text import Address, parse_address
+from ..remote.identity import stranger
 from ..remote.query import Asker, Info, Member, find_master, members_of
 
 TIMEOUT_S = 1.0  # for each replica of another cell
@@ -46,6 +48,8 @@ class Reading:
     has: dict[str, dict[bytes, bytes]] = field(default_factory=dict)  # "users" and "functions", if the master has told
     progress: calls.Progress | None = None
     shares_name: bool = False  # with another cell of the survey
+    twin: Address | None = None  # at which the other cells reach one in service with the same id
+    contested: dict[str, Slots] = field(default_factory=dict)  # by id: the slots that another cell serves, too
 
     def __str__(self) -> str:
         return f"{self.name} ({min(member.client for member in self.members)})" if self.shares_name else self.name
@@ -76,6 +80,18 @@ class Reading:
         pairs = zip(self.members, self.infos, strict=True)
         return next((member for member, info in pairs if info is best), self.members[0]).client
 
+    @property
+    def served(self) -> Slots:
+        """The slots for which its master answers."""
+        master = self.master or {}
+        is_in_service = master.get("lease_held") and master.get("cluster_suspended") == 0
+        return slots_of(master["cluster_slot_ranges"]) if is_in_service else ()
+
+    def named(self) -> list[dict[str, str]]:
+        """Return the cells that its map names, those that call it, and the one to which it has given way."""
+        more = (text for name, text in self.info.items() if name.startswith(("cluster_caller", "cluster_rival")))
+        return [*self.others(), *map(record_of, more)]
+
     def others(self) -> list[dict[str, str]]:
         """Return the cells that its map names."""
         numbers = range(1, self.info.get("cluster_cells", 0))
@@ -89,9 +105,12 @@ def survey(given: Sequence[Reading], login: Login, *, has_details: bool) -> list
     with ThreadPoolExecutor(CELLS_MAX) as pool:
         while missing := {
             cell["id"]: cell for reading in readings.values() if reading.cluster == cluster
-            for cell in reading.others() if cell["id"] not in readings and cell["clients"]
+            for cell in reading.named() if cell["id"] not in readings and cell["clients"]
         }:
             readings |= {reading.id: reading for reading in pool.map(lambda cell: _read(cell, login), missing.values())}
+        inside = [reading for reading in readings.values() if cluster and reading.cluster == cluster]
+        list(pool.map(lambda reading: _find_twin(reading, inside, login), readings.values()))
+        _find_contested(inside, login)
         if has_details:
             serving = [reading for reading in readings.values() if reading.master and reading.cluster == cluster]
             list(pool.map(lambda reading: _add_details(reading, login), serving))
@@ -107,9 +126,9 @@ def _read(cell: dict[str, str], login: Login) -> Reading:
         infos = asker.ask_all(members)
         reading = Reading(cell["id"], cell["name"], members, infos, is_given=False)
         if not reading.answers:
-            stranger = next(filter(None, infos), None)
+            other = next(filter(None, infos), None)
             reading.silence = (
-                f"another cell, {stranger['cell']} with the id {stranger['cell_id']}, has its address" if stranger
+                f"another cell, {other['cell']} with the id {other['cell_id']}, has its address" if other
                 else asker.no_answer(*(member.client for member in members)))
             return reading
         known = {member.client: info for member, info in zip(members, infos, strict=True)}
@@ -117,6 +136,27 @@ def _read(cell: dict[str, str], login: Login) -> Reading:
         new = [member for member in members if member.client not in known]
         known |= zip((member.client for member in new), asker.ask_all(new), strict=True)
     return Reading(cell["id"], name, members, [known[member.client] for member in members], is_given=False)
+
+
+def _find_twin(reading: Reading, inside: Sequence[Reading], login: Login) -> None:
+    own = {member.client for member, info in zip(reading.members, reading.infos, strict=True) if info}
+    named = {  # by the address of the master
+        parse_address(cell["clients"].split()[0]): cell for other in inside if other.served for cell in other.others()
+        if cell["id"] == reading.id and cell["clients"] and cell["silent"] == "0"}
+    for address in named.keys() - own if reading.answers else ():
+        twin = _read(named[address], login)
+        if twin.served and (own.isdisjoint(one.client for one in twin.members) or stranger(twin.info, reading.info)):
+            reading.twin = twin.address
+
+
+def _find_contested(inside: Sequence[Reading], login: Login) -> None:
+    for one, other in combinations(inside, 2):
+        slots = shared(one.served, other.served)
+        for reading in (one, other) if slots else ():  # a slot that has moved between two answers is in both
+            again = _read({"id": reading.id, "name": reading.name, "clients": str(reading.address)}, login)
+            slots = shared(slots, again.served)
+        if slots:
+            one.contested[other.id] = slots
 
 
 def _add_details(reading: Reading, login: Login) -> None:

@@ -114,6 +114,7 @@ class Plan:
     counters: float = 0.0  # share of the commands that read or change one counter, or its time to live
     watchers: int = field(default=0, repr=False)  # clients of `sim/load/watchers.py`; other draws depend on the repr
     feed_bytes: int = field(default=FEED_BYTES, repr=False)  # for the changes at each replica
+    repairs: int = field(default=0, repr=False)  # acts of `sim/cluster/slips.py`, on a cluster of its own after the run
     slips: int = field(default=0, repr=False)  # acts of `sim/faults/slips.py`, on a cell of its own after the run
     heavy_us: int = 0  # mean pause of the client of `sim/load/heavy.py`; 0: there is no such client
     pushes_us: int = field(default=0, repr=False)  # mean pause of the clients of `sim/load/pushes.py`; 0: none

@@ -878,6 +878,11 @@ def slips_plan(random: Random) -> Plan:
     return replace(runbook_plan(random), replicas=1, clients=1, faults={}, slips=10)
 
 
+def repairs_plan(random: Random) -> Plan:
+    """Draw a plan in which a clumsy operator grows, restores, copies and repairs a cluster."""
+    return replace(slips_plan(random), slips=0, repairs=8)
+
+
 def members_plan(random: Random) -> Plan:
     """Draw a plan in which the members change all the time, among any other faults, and under a light load."""
     draw = random.choices(
@@ -965,5 +970,5 @@ PLANS.update((draw.__name__.removesuffix("_plan"), draw) for draw in (
     members_plan, changes_plan, sub_leases_plan, masked_plan, lost_snapshot_plan, outdated_plan, scripts_plan,
     pushes_plan, feed_plan, collections_plan, queues_plan, slips_plan, late_nack_plan,
     long_steps_plan, troubled_long_steps_plan, script_reads_plan, eviction_plan, cluster_plan, moves_plan,
-    stepping_plan, troubled_moves_plan, uncopied_clocks_plan,
+    stepping_plan, troubled_moves_plan, uncopied_clocks_plan, repairs_plan,
 ))  # fmt: skip

@@ -47,6 +47,7 @@ from ..checks.tolerance import ToleranceCheck
 from ..checks.trace import FAULT, Trace
 from ..cluster.cells import Cells
 from ..cluster.run import Run
+from ..cluster.slips import ClumsyOperator
 from ..faults.permanent import PERIODS, PERMANENT, draw_broken, pairs_cut, start_flapping
 from ..faults.runbook import check_backup, restore
 from ..faults.schedule import Schedule
@@ -332,6 +333,8 @@ class Simulation:
             SecondPhase(self, restore(self, self.backups[-1])).check_all()
         if self.plan.slips:
             Operator(self).run(self.plan.slips)
+        if self.plan.repairs:
+            ClumsyOperator(self).run(self.plan.repairs)
 
     def _await(
         self, missing: Callable[[], str | None], patience: int, verdict: str, excused: Callable[[], int] = int

@@ -1,0 +1,95 @@
+"""What the polls between cells pass on, and what clients see of them."""
+
+from contextlib import ExitStack, contextmanager
+
+import pytest
+from tests.kit.clusters import cluster, slots_of, tool
+
+from fastpaxos_live.testing import WAIT_S, Connection, wait_until
+
+
+@pytest.fixture(scope="module")
+def two(tmp_path_factory):
+    with cluster(tmp_path_factory.mktemp("two"), 2) as made:
+        yield made
+
+
+@contextmanager
+def subscribers(cell):
+    """Have one at each replica. Its channel is quiet, so it is never closed for being slow."""
+    with ExitStack() as stack:
+        for port in cell.ports.values():
+            stack.enter_context(Connection(port)).ask(b"SUBSCRIBE", b"quiet")
+        yield
+
+
+def test_each_gain_of_slots_raises_the_epoch(two):
+    def epoch(cell):
+        with cell.client(1) as client:
+            return int(client.execute_command("CLUSTER INFO")["cluster_my_epoch"])
+
+    for target, source in two, two[::-1]:
+        before = epoch(target), epoch(source)
+        tool("move", target, min(slots_of(source)))
+        assert epoch(target) > before[0] and epoch(source) >= before[1]
+
+
+def test_polls_are_no_slow_commands(two):
+    with two[0].client(1) as client:
+        client.config_set("slowlog-log-slower-than", 0)
+        tool("move", two[0], min(slots_of(two[1])))
+        assert not [entry for entry in client.slowlog_get(128) if entry["command"].startswith(b"FPL.CLUSTER")]
+
+
+@pytest.mark.long
+def test_no_cell_offers_a_dead_follower(tmp_path):
+    with cluster(tmp_path, 2, replicas=3) as (one, other):
+        dead = min({*other.ids} - {other.master()})
+
+        def offers(i):
+            with one.client(i) as client:
+                runs = client.execute_command("CLUSTER", "SLOTS")
+            return any(node[1] == other.ports[dead] for run in runs for node in run[2:])
+
+        other.kill(dead)
+        wait_until(lambda: not any(map(offers, one.ids)), "its end is known")
+        other.start(dead)
+        wait_until(lambda: all(map(offers, one.ids)), "its return is known")
+
+
+@pytest.mark.long
+def test_a_burst_arrives(two):
+    one, other = two
+    with other.client(1).pubsub() as far, one.client(1).pipeline(transaction=False) as burst:
+        far.subscribe("news")
+        far.get_message(timeout=WAIT_S)
+        for n in range(10_000):
+            burst.publish("news", f"{n:<1000}")
+        burst.execute()
+        assert [int(far.get_message(timeout=WAIT_S)["data"]) for _ in range(10_000)] == [*range(10_000)]
+
+
+@pytest.mark.long
+def test_subscribers_that_miss_messages_of_another_cell_are_closed_at_all_replicas(tmp_path):
+    with cluster(tmp_path, 2, replicas=3, lease={"election_timeout_ms": 5000}) as (one, other), subscribers(other):
+        other.pause(master := other.master())
+        with one.client(one.master()) as client:
+            for _ in range(24):
+                client.publish("news", bytes(1 << 20))
+        other.resume(master)
+        wait_until(lambda: not any(other.info(i)["pubsub_clients"] for i in other.ids), "their end")
+        assert any("from another cell" in other.log(i).read_text() for i in other.ids)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("core", ["cython", "python"])
+def test_a_change_of_master_closes_subscribers_only_if_they_miss_a_message(tmp_path, core):
+    with cluster(tmp_path, 2, replicas=3, core=core) as (one, other), subscribers(other):
+        other.restart(restarted := other.master())
+        tool("move", other, min(slots_of(one)))
+        assert all(other.info(i)["pubsub_clients"] for i in {*other.ids} - {restarted})
+        other.pause(master := other.master())
+        with one.client(one.master()) as client:
+            client.publish("news", "lost")
+        other.kill(master)
+        wait_until(lambda: not any(other.info(i)["pubsub_clients"] for i in {*other.ids} - {master}), "their end")
