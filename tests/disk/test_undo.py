@@ -4,7 +4,9 @@ from random import Random
 
 import pytest
 
-from fastpaxos_live.disk.undo import Base, Budget, Inventory, wanted
+from fastpaxos_live.disk.datadir import Identity, open_data_dir
+from fastpaxos_live.disk.undo import LEVEL_UNDO, Base, Budget, Inventory, keep, keep_origin, undo_sizes, wanted
+from fastpaxos_live.sim.cell.disk import Disk
 
 MINUTE_MS, HOUR_MS, PLENTY = 60_000, 3_600_000, 1 << 50
 SEGMENT_BYTES = 10
@@ -45,6 +47,16 @@ def test_an_hour_stays_in_reach_of_any_store_and_then_goes(size):
     files.now_ms += HOUR_MS
     files.prune()
     assert not files.size
+
+
+@pytest.mark.parametrize(("level", "count"), [(LEVEL_UNDO - 1, 0), (LEVEL_UNDO, 2)])
+def test_a_directory_that_an_earlier_release_may_open_gets_none(level, count):
+    data_dir = open_data_dir(disk := Disk("r1"), Identity(7, "cell", 1, "r1"), new=True, fsync="always", disk_id=5)
+    data_dir.record_level(level)
+    disk.create("log.00000000").close()
+    keep_origin(disk, data_dir.meta)
+    keep(disk, data_dir.meta, "log.00000000")
+    assert len(undo_sizes(disk)) == count
 
 
 def test_backups_do_not_shorten_the_reach_of_a_tight_budget():
