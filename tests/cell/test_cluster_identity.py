@@ -138,6 +138,7 @@ def test_no_command_goes_from_a_copy_to_the_live_cluster(tmp_path, said, elsewhe
             ["cluster", "add", one, copy], ["cluster", "move", copy, "0"], ["cluster", "remove", copy],
             ["cluster", "call", copy, "FLUSHALL"], ["backup", copy, tmp_path / "x"], ["export", copy],
             ["import", tmp_path / "all", copy], ["import", "--abandon", copy],
+            ["deletions", copy], ["undo", copy, "--before", "1s"],
         ):
             assert f"is a copy of the cell that runs at {two.addresses()}" in said(*words, code=1), words
         assert "shows no keys" in said("compare", copy, tmp_path / "all", code=1)

@@ -17,7 +17,11 @@ from .cells import Cluster, Remote
 def call_each(
     cells: Cluster, words: Sequence[str], patience_s: float = PATIENCE_S
 ) -> Iterator[tuple[Remote, Any, str | None]]:
-    """Yield each cell, with its reply or its error. Those that answer at once do not wait for the others."""
+    """Yield each cell, with its reply or its error. Those that answer at once do not wait for the others.
+
+    Raises CommandFailed if the named cell is out of service: the map of a restored copy leads to the live cells.
+    """
+    cells.check_service()
     called: set[int] = set()
     for wait_s in 0, patience_s:
         silent = _find_cells(cells, wait_s)
@@ -32,16 +36,16 @@ def call_each(
 
 
 def _find_cells(cells: Cluster, patience_s: float) -> dict[int, tuple[Remote, str]]:
-    # Adds the cells that the maps name. Returns those that can't be used, each with the reason.
+    # Adds the cells that the maps name. Returns those that don't answer, each with the reason.
     silent: dict[int, tuple[Remote, str]] = {}
     until = time.monotonic() + patience_s
     while missing := [cell for id, cell in cells.named().items() if id not in cells.cells and id not in silent]:
         try:
             cells.add(missing[0], until - time.monotonic())
         except CommandFailed as error:
-            remote = cells.cells.pop(missing[0].id, None) or Remote.of(missing[0])
-            remote.close()
-            silent[remote.id] = remote, str(error)
+            if missing[0].id in cells.cells:  # it has answered, and shows that these cells don't belong together
+                raise
+            silent[missing[0].id] = Remote.of(missing[0]), str(error)
     return silent
 
 
