@@ -21,10 +21,11 @@ def call_each(
 
     Raises CommandFailed if the named cell is out of service: the map of a restored copy leads to the live cells.
     """
-    cells.check_service()
+    given = Cluster(cells.cells.values())
     called: set[int] = set()
     for wait_s in 0, patience_s:
         silent = _find_cells(cells, wait_s)
+        given.check_service()  # only now, since the other cells can name the original of a copy
         for cell in sorted(cells.cells.values(), key=lambda cell: claims(cell.view)):
             if cell.id not in called:
                 called.add(cell.id)
