@@ -11,10 +11,11 @@ from tests.cell.test_moving_in import LIBRARY, asker, source
 from fastpaxos_live.cli.application import run
 from fastpaxos_live.ops.migrate.compare import partitions
 from fastpaxos_live.ops.migrate.read import server
+from fastpaxos_live.ops.migrate.read.tally import Tally
 from fastpaxos_live.ops.migrate.selection import Selection
 from fastpaxos_live.ops.remote.query import parse_info
 from fastpaxos_live.testing import HOST
-from fastpaxos_live.text import InputError
+from fastpaxos_live.text import InputError, parse_url
 
 running, here, imported = test_moving_in.running, test_moving_in.here, test_moving_in.imported  # fixtures
 
@@ -127,6 +128,16 @@ def test_a_user_who_may_only_read_gets_a_large_collection(here, imported, there,
     ask("ACL", "SETUSER", "reader", "on", ">word", "~*", "+@read", "+info")
     monkeypatch.setattr(server, "DUMP_BYTES_MAX", 0)
     assert imported(url.replace("//", "//reader:word@"))[0] == 0 and here("LLEN", "list") == 2
+
+
+def test_a_source_may_close_an_idle_connection(there):
+    url, ask = there
+    ask("EVAL", FILL, 0, 2500)
+    count = 0
+    for batch in server.all_keys(parse_url(url), Tally(1000, takes_collections=True), False):
+        count += batch.count
+        ask("CLIENT", "KILL", "TYPE", "normal")
+    assert count == 2500
 
 
 def test_a_log_has_exact_trims_with_a_limit(here, imported, tmp_path):

@@ -9,6 +9,7 @@ from tests.kit.payloads import DUMPS
 from fastpaxos_live.cli.application import run
 from fastpaxos_live.ops.migrate import compound
 from fastpaxos_live.ops.migrate.compare import sides
+from fastpaxos_live.ops.migrate.compare.digests import digest_of_collection
 
 LATE = 4_000_000_000_000
 PAST = 1_500_000_000_000
@@ -85,6 +86,17 @@ def test_what_counts_as_a_difference(compared, monkeypatch, piece_bytes):
 def test_a_large_collection_equals_a_short_one(compared):
     members = [f"{number}" for number in range(100)]
     assert compared([of("set", members)], [of("set", members[::-1] * 100)])[0] == 0
+
+
+@pytest.mark.parametrize("type", ["hash", "list", "set", "zset"])
+def test_a_digest_does_not_depend_on_the_pieces(monkeypatch, type):
+    def digest():
+        items = [(b"%d" % at, *{"hash": [b"v"], "zset": [-0.0]}.get(type, [])) for at in range(100)]
+        return digest_of_collection(compound.Compound(b"k", type, compound.Items(items)), print, False)
+
+    whole = digest()
+    monkeypatch.setattr(compound, "PIECE_BYTES", 500)
+    assert digest() == whole
 
 
 def test_the_report(compared):

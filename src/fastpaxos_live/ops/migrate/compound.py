@@ -4,6 +4,7 @@ import pickle
 import tempfile
 import weakref
 from collections.abc import Iterable, Iterator
+from itertools import islice
 from typing import IO, NamedTuple
 
 from ...codec.rdb_items import LIST, STREAM, Item, Message
@@ -11,6 +12,7 @@ from ...spec.limits import REQUEST_SLACK
 from ..files import lack_of_room
 
 PIECE_BYTES = REQUEST_SLACK // 4  # in a line or a request, before its last item
+STEP_ITEMS = 32
 TEXT_BYTES = 16  # counted for each text or number besides its bytes
 
 
@@ -43,6 +45,28 @@ class Items:
 
     def extend(self, items: Iterable[Item]) -> None:
         """Add items."""
+        rest = iter(items)
+        while some := [*islice(rest, self._step())]:
+            if not self._add_plain(some):
+                self._add_each(some)
+
+    def _step(self) -> int:
+        # Returns how many items to take at once. Long ones must not pile up in memory.
+        return max(1, min(STEP_ITEMS, self.count, PIECE_BYTES // (self.longest + 1)))
+
+    def _add_plain(self, items: list[Item]) -> bool:
+        # Does what `_add_each` does, in a fifth of the time, if they fit into the last piece, and have no times.
+        if max(map(len, items)) > 2 or type(items[0]) is not tuple:
+            return False
+        sizes = [len(part) for item in items for part in item if type(part) is bytes]
+        size = self._last_bytes + sum(sizes) + TEXT_BYTES * (len(sizes) + len(items))
+        if size > PIECE_BYTES:
+            return False
+        self._last += items
+        self._last_bytes, self.longest, self.count = size, max(self.longest, *sizes), self.count + len(items)
+        return True
+
+    def _add_each(self, items: list[Item]) -> None:
         for item in items:
             if self._last_bytes > PIECE_BYTES:
                 self._spill()

@@ -8,11 +8,12 @@ from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
 from decimal import Decimal
 from enum import StrEnum
+from itertools import repeat
 from typing import Any
 
 from ...codec.rdb_items import HASH, TYPES, Item
 from ...disk.snapshots import Entry
-from ...disk.tools.dumps._dumps import Batch, to_json, to_resp
+from ...disk.tools.dumps._dumps import Batch, requests_for, to_json, to_resp
 from ...spec.collections import FIELD_DEADLINE_MAX
 from ...spec.limits import DATABASES_MAX
 from ...text import did_you_mean, quoted
@@ -237,4 +238,4 @@ def _records(entry: Entry | Compound) -> Iterator[dict[str, Any]]:
 
 def encoded(parts: list[bytes]) -> bytes:
     """Return a request."""
-    return b"*%d\r\n" % len(parts) + b"".join(b"$%d\r\n%b\r\n" % (len(part), part) for part in parts)
+    return b"*%d\r\n" % len(parts) + requests_for(repeat(b""), map(bytes, parts))

@@ -5,16 +5,18 @@ A batch gets the same ones from `disk/tools/dumps/summaries.pxi`.
 
 import marshal
 import sqlite3
+from array import array
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import closing
 
 from xxhash import xxh3_64_intdigest, xxh3_128_digest
 
-from ....codec.rdb_items import LIST, STREAM, ZSET, Consumer, Group, Item, Message, Pending
+from ....codec.rdb_items import HASH, LIST, STREAM, ZSET, Consumer, Group, Item, Message, Pending
 from ....codec.rdb_read import DOUBLE
 from ..compound import Compound
 
 HYPERLOGLOGS = (b"HYLL\0\0\0\0", b"HYLL\1\0\0\0")  # how one begins; eight bytes follow that PFCOUNT changes
+HASHED_MAX = 4 << 20  # members whose hashes may be in memory, with 8 bytes each
 PLAIN = 2  # the last version of `marshal` whose bytes do not depend on which objects are shared
 
 
@@ -43,6 +45,9 @@ def digest_of_collection(found: Compound, on_timed: Callable[[bytes, bytes, int]
     """
     if found.type == LIST:
         return _as_bytes(_chained(member for (member,) in found.items))
+    is_plain = found.type != STREAM and not found.items._timed
+    if is_plain and not found.items.is_short and found.items.count <= HASHED_MAX and (digest := _of_distinct(found)):
+        return digest
     ordered = total = 0
 
     def unordered() -> Iterator[tuple[bytes, bytes]]:
@@ -62,6 +67,23 @@ def digest_of_collection(found: Compound, on_timed: Callable[[bytes, bytes, int]
         else:
             total += _chained(item)
     return _as_bytes(ordered + total)
+
+
+def _of_distinct(found: Compound) -> bytes | None:
+    # Returns the digest without a table on disk, or None if a member may be there twice.
+    import numpy as np  # late: it takes as long as 50,000 keys
+
+    hashes, total = array("Q"), 0
+    for piece in found.items.pieces():
+        members = [xxh3_64_intdigest(item[0]) for item in piece]
+        hashes.extend(members)
+        if found.type in (HASH, ZSET):
+            values = [item[1] if found.type == HASH else DOUBLE.pack(item[1] + 0.0) for item in piece]
+            members = [*map(xxh3_64_intdigest, values, members)]
+        total += sum(members)
+    ordered = np.frombuffer(hashes, np.uint64)
+    ordered.sort()
+    return None if (ordered[1:] == ordered[:-1]).any() else _as_bytes(total)
 
 
 def _replicated(items: Iterable[Item]) -> Iterator[Item]:

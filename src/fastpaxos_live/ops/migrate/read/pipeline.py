@@ -1,6 +1,8 @@
 """Pipelines whose requests and replies are handled by compiled code."""
 
+import select
 from collections.abc import Iterable, Sequence
+from contextlib import nullcontext
 from functools import cache
 from typing import Any
 
@@ -23,12 +25,16 @@ def ask_about(server: redis.Redis, commands: Iterable[str], keys: Sequence[bytes
 
 
 def exchange(server: redis.Redis, requests: bytes, count: int) -> list[Any]:
-    """Send that many requests, and return their replies. Raises RedisError."""
+    """Send that many requests, and return their replies. Raises RedisError.
+
+    A client that has a single connection saves the work of its pool, which takes as long as some hundred keys.
+    """
     if not count:
         return []
-    with server.client() as client:
+    with nullcontext(server) if server.connection else server.client() as client:
         connection: Any = client.connection
         try:
+            _drop_if_closed(connection)
             connection.send_packed_command([requests])
             return _replies(connection._sock, count)
         except BaseException as error:
@@ -36,6 +42,15 @@ def exchange(server: redis.Redis, requests: bytes, count: int) -> list[Any]:
             if isinstance(error, OSError | ValueError):
                 raise redis.ConnectionError(f"can't read a reply: {error}") from None
             raise
+
+
+def _drop_if_closed(connection: Any) -> None:
+    # A server may close a connection that was idle. The next request then opens a new one, as with a pool.
+    if connection._sock is not None:
+        poll = select.poll()
+        poll.register(connection._sock, select.POLLIN)
+        if poll.poll(0):
+            connection.disconnect()
 
 
 @cache

@@ -349,7 +349,10 @@ def _check_identity(server: redis.Redis, identity: object) -> None:
 def _of_database(url: Url, database: int, identity: object, tally: Tally) -> Iterator[Batch | Found]:
     selection = tally.selection
     place = selection.databases.get(database, database)
-    with closing(connect(url, database)) as server, closing(connect(url, database, DUMP_TIMEOUT_S)) as patient:
+    with (
+        closing(connect(url, database)) as pool, pool.client() as server,
+        closing(connect(url, database, DUMP_TIMEOUT_S)) as patient,
+    ):
         patient.response_callbacks.clear()
         reader = Reader(server, patient, place, tally)
         cursor = b""

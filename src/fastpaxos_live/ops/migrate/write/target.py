@@ -21,8 +21,10 @@ from ...remote.identity import stranger
 from ...remote.query import Asker, Info, find_master, members_of
 from ...remote.retries import TRANSIENT
 from ..compound import Compound, distinct
+from ..entries import encoded
 
 TIMEOUT_S = 30.0
+MANY_WORDS = 1000  # from this number on, redis-py would take longer to encode a request than the cell to execute it
 LOOK_S = 0.5  # of silence, after which another replica may be the master
 
 
@@ -81,7 +83,12 @@ class Target(RemoteCell):
         try:
             with self.client.client() as client:
                 connection: Any = client.connection
-                connection.send_command(*request)
+                if len(request) < MANY_WORDS:
+                    connection.send_command(*request)
+                else:
+                    encode = connection.encoder.encode
+                    words = [word if type(word) is bytes else bytes(encode(word)) for word in request]
+                    connection.send_packed_command([encoded(words)])
                 self.await_reply(connection)
                 return client.parse_response(connection, request[0])
         except redis.ResponseError as error:
