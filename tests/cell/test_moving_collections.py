@@ -101,7 +101,7 @@ def test_reading_in_pages(source, port, capsys, monkeypatch, way):
     if "changing" in way:
         monkeypatch.setattr(paging, "items_of", changing)
         monkeypatch.setattr(server, "STEP_KEYS", 10_000)
-    asked(capsys, "import", f"redis://reader:p@{HOST}:{there}", f"{HOST}:{port}", "--strict")
+    asked(capsys, "import", f"redis://reader:p@{HOST}:{there}", f"{HOST}:{port}", "--strict", "--replace")
     assert state(port) == wanted
 
 
