@@ -67,7 +67,7 @@ class Outbox:
         while self._refresh() == poll.version and serial >= self._serial and context.now() < until:
             await self._arrived.wait(until - context.now())
         left = min(self._serial - serial, len(self._messages))
-        messages, room = [], _REPLY_BYTES
+        messages, room = list[tuple[bytes, bytes]](), _REPLY_BYTES
         for _, channel, message in reversed([*islice(reversed(self._messages), max(left, 0))]):
             room -= len(channel) + len(message)
             if messages and (room < 0 or len(messages) == _REPLY_MESSAGES):

@@ -58,7 +58,7 @@ class Machine(Server):
     def start(self, heard: Membership | None = None) -> None:
         if self.replica is None:
             super().start(heard)
-            self._hub = Pushes(self.host, self.replica, 1).hub
+            self._hub = Pushes(self.host, self.host.context.replica, 1).hub
             self.agent = Agent(self.host.context, self._send, LEASE_US / 1e6)
             self.agent.listen_to(self._hub)
 
@@ -96,7 +96,7 @@ class Machines:
 
     def __init__(self, world: World, watch: Callable[[], None]) -> None:
         self.site, self._watch, lease_s = Site(world), watch, LEASE_US / 1e6
-        limits = {"cluster_poll_s": 2 * lease_s, "cluster_call_s": 2 * lease_s, "cluster_retry_s": lease_s}
+        limits = {"cluster_poll_s": 2 * lease_s, "cluster_call_s": 2 * lease_s, "cluster_retry_s": 3 * lease_s}
         self.site.plan = replace(self.site.plan, limits={**self.site.plan.limits, **limits})
         self.by_address: dict[str, Machine] = {}
 

@@ -5,7 +5,7 @@ The repairs are those of production. The operator names few cells, and adds `--a
 * No slot is served twice, except for a moment by a cell that was down during a repair.
 * After each act, each slot has one owner, and all cells send clients to its address.
 * A key keeps its last value unless the operator has replaced its cell's data, or has agreed to its loss.
-* The version of a key never goes back.
+* The version of a key never goes back while a cell with slots survives.
 """
 
 from collections.abc import Callable, Collection, Sequence
@@ -79,7 +79,8 @@ class ClumsyOperator:
             self._drill, self._drill_all, self._boot_retired]
 
     def _draw(self, acts: int) -> list[Callable[[], None]]:
-        return self._random.choices(self._acts(), k=acts)
+        weights = {self._restore_before_growth: 3, self._restore_some: 2, self._lose_cell: 2}
+        return self._random.choices(self._acts(), [weights.get(act, 1) for act in self._acts()], k=acts)
 
     # --- checks
     def _watch(self) -> None:
@@ -169,6 +170,9 @@ class ClumsyOperator:
             if may_move and self._random.random() < 0.5:
                 self._retired.append(one)
                 self._cells[one.id] = Machine(self._machines, one.id)
+        if not any(one.served for one in self._cells.values()):
+            # Each earlier restore has added STAMPS_LOST, for which the time makes up only after many hours.
+            self._versions = dict.fromkeys(KEYS, 0)
         self._machines.advance(OUTAGE_US)
         return [self._cells[one.id] for one in lost]
 
