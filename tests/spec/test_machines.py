@@ -25,6 +25,7 @@ UNIT = parse(SPECS)
 KEYS = list(UNIT.machines)
 FIELDS = made.Message.__slots__
 REPLICAS = 3
+STALLED, UNTRIED, SLUGGISH = 1, 2, 3
 INSTANCES = 3  # in the log of the C side
 SETTINGS = [name.lower() for name in UNIT.settings]
 
@@ -40,6 +41,7 @@ WIDE: dict[str, tuple[int, ...]] = {
 }
 FEW = {"sent": (3,), "accepted": (6, 9), "promised": (6, 13), "lease": (3, 6)}  # for these fields
 FEW_OF = {"Lend": {"sent": (6,), "lease": (0, 3)}}  # a sub-lease is asked for after Enable; an announcement has none
+FEW_OF["Tick"] = {"sender": (1, 2, 3)}  # see `hangs`
 
 Event = dict[str, int]  # a message, with all fields
 Log = list[tuple[int, int]]  # number and time of instances 1, 2, ...
@@ -49,9 +51,11 @@ STANDARD = {
 }  # fmt: skip
 
 
-def hangs(event: Event) -> bool:
-    """Return whether the disk hangs, or is full, at this event: rarely, and never at a tick, or no boost begins."""
-    return event["type"] in (made.M_PROPOSE, made.M_PREVOTE_REPLY) and event["now"] % 5 == 4
+def hangs(event: Event) -> int:
+    """Return what is wrong with the disks at this event, as Stepper has it: rarely anything, or no boost begins."""
+    if event["type"] == made.M_TICK:  # its sender means nothing else
+        return {2: UNTRIED, 3: SLUGGISH}.get(event["sender"], 0)
+    return STALLED * (event["type"] in (made.M_PROPOSE, made.M_PREVOTE_REPLY) and event["now"] % 5 == 4)
 
 
 class Host:
@@ -72,10 +76,10 @@ class Host:
         return self.log.get(instance, (0, 0))[1]
 
     def stalled(self) -> bool:
-        return self.hangs
+        return self.hangs == STALLED
 
     def low_on_space(self) -> bool:
-        return self.hangs
+        return self.hangs == STALLED
 
     def needs_members(self) -> bool:
         return True
@@ -99,10 +103,10 @@ class Host:
         return source
 
     def untried(self) -> bool:
-        return False
+        return self.hangs == UNTRIED
 
     def sluggish(self) -> bool:
-        return False
+        return self.hangs == SLUGGISH
 
     def sync_time(self) -> int:
         return 0

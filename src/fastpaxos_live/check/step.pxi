@@ -4,7 +4,7 @@ cdef class Stepper:
     """The machines of one replica of three; `log` has (number, sent) of instances 1, 2, ..., for host answers."""
 
     cdef Node node
-    cdef public bint hangs    # this replica's disk hangs
+    cdef public uint8_t hangs    # 1: this replica's disk hangs; 2: the disks are untried; 3: they are sluggish
 
     def __init__(self, dict settings, list log):
         cdef Machines *s = &self.node.machines

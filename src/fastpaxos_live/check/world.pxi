@@ -27,7 +27,7 @@ cdef struct Waiting:
 
 cdef struct Node:
     Machines machines
-    uint8_t hangs          # the disk is stalled; only tests set it, as a late sync is like late messages
+    uint8_t hangs          # see Stepper; only tests set it, as a late sync is like late messages
     Cell log[INSTANCES_MAX]
     Cell disk[INSTANCES_MAX]
     uint8_t disk_promised
@@ -154,7 +154,7 @@ cdef uint64_t host_sent_at(Machines *s, uint64_t instance) noexcept nogil:
 
 
 cdef bint host_stalled(Machines *s) noexcept nogil:
-    return (<Node *>s.host).hangs
+    return (<Node *>s.host).hangs == 1
 
 
 cdef bint host_needs_members(Machines *s) noexcept nogil:
@@ -178,15 +178,15 @@ cdef bint host_may_join(Machines *s, uint32_t source) noexcept nogil:
 
 
 cdef bint host_low_on_space(Machines *s) noexcept nogil:
-    return (<Node *>s.host).hangs  # a full log only delays boosts, and here they begin at any time
+    return (<Node *>s.host).hangs == 1  # a full log only delays boosts, and here they begin at any time
 
 
 cdef bint host_untried(Machines *s) noexcept nogil:
-    return False
+    return (<Node *>s.host).hangs == 2
 
 
 cdef bint host_sluggish(Machines *s) noexcept nogil:
-    return False
+    return (<Node *>s.host).hangs == 3
 
 
 cdef uint64_t host_sync_time(Machines *s) noexcept nogil:
