@@ -93,6 +93,7 @@ ERR_INSIDE = b"-ERR this command is not allowed in FPL.MULTIOP\r\n"
 ERR_PARTS = b"-ERR FPL.MULTIOP takes at most %d tests and commands of %d bytes in all\r\n" % (
     PARTS_MAX, PARTS_BYTES_MAX)
 ERR_POSITION = b"-ERR the position is too long: at most 64 KiB\r\n"
+ERR_REPLICA = b"-READONLY You can't write against a cell that follows a Redis: see `import --cutover`\r\n"
 ERR_LEVEL = (
     b"-ERR nothing was done: this command needs a higher level of the cell. When all replicas run the new version, "
     b"raise it with `fastpaxos-live upgrade finish`\r\n"

@@ -82,6 +82,8 @@ LEVEL_ECHOES = 4
 """a follower sends its own replies through a stream, and with them its changes of the database"""
 LEVEL_PRIMARY_ORDER = 4
 """a batch of another epoch, or the no-op for a gap, ends the epoch"""
+LEVEL_REPLICA = 4
+"""a cell that is a replica of Redis takes the time of an XCLAIM as it is"""
 LEVEL_CLOCK_OFFSET = 4
 """the log time ignores the steps of wall clocks, and the state has an offset between the two"""
 LEVEL_ORIGINS = 4

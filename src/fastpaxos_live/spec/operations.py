@@ -140,6 +140,7 @@ DELETES = {OP_DEL, OP_SESSION_OPEN, OP_SESSION_CLOSE}
 BRINGS_NO_RELIEF = WRITES - FLUSHES - DELETES - CONTAINERS - {OP_SCRIPT, OP_CATALOG, OP_REPLY}
 SWAPS = {OP_SWAPDB}
 REPLAYED = WRITES - CONTAINERS - KEYLESS  # by a cell that gets their slot
+CHANGES_KEYS = REPLAYED | FLUSHES | SWAPS
 ON_OWN_KEYS = PARTS - KEYLESS - ON_OTHER_KEYS  # the slots of their items alone decide whether a cell executes them
 ON_MEMBERS = WORDS - opcodes_of("hyperloglog")  # whose values are strings
 VISITS = set(FUNCTIONS["visits"])

@@ -1,6 +1,21 @@
 # FPL.FOLLOW: the position of a copy from a running Redis (docs/internals/following.md).
 #
 # It is an entry of a database that no client can select. While it exists, the log time stands still.
+# If it begins with `replica:`, the cell also answers as a replica of Redis does: reads see the keys by the master's
+# clock, and only a script that has called FPL.FOLLOW may change keys.
+
+cdef const char *REPLICA_PREFIX = b"replica:"
+
+
+cdef inline bint db_is_replica(Databases *all) noexcept nogil:
+    return db_unlikely(all.shared.is_time_held) and db_position_is_of_replica(all)
+
+
+cdef bint db_position_is_of_replica(Databases *all) noexcept nogil:
+    cdef const Entry *entry = db_entry(all.of[USERS_AT], POSITION_KEY, strlen(POSITION_KEY))
+    cdef size_t size = strlen(REPLICA_PREFIX)
+    return entry != NULL and entry.value_size >= size and memcmp(db_value(entry), REPLICA_PREFIX, size) == 0
+
 
 cdef void db_run_follow(DbCall *call) noexcept nogil:
     # Replace the position if it is the expected one, and return what it was. An empty one is none.

@@ -262,6 +262,8 @@ cdef bint stream_claim_options(DbCall *call, uint32_t i, StreamClaim *claim) noe
             options_follow(&o, stream_strict_id(call, options_skip(&o, 1), &claim.id))
         else:
             return stream_refuse_word(call, REPLY_ERR_XCLAIM_OPTION, o.at)
+    if call.all.level >= LEVEL_REPLICA and db_is_replica(call.all) and 0 <= claim.delivered_ms <= <int64_t>TIME_MS_MAX:
+        return not o.is_refused   # the log time stands still
     if not 0 <= claim.delivered_ms <= call.time_ms:   # the client's clock may differ
         claim.delivered_ms = call.time_ms
     return not o.is_refused

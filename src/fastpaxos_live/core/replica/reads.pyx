@@ -82,7 +82,7 @@ cdef bint replica_keys(ReplicaState *replica, Client *c) noexcept nogil:
     # Take the next step of the client's KEYS. Return whether it has its reply.
     cdef size_t size = db_op_size(request_op(c))
     cdef const char *error
-    cdef uint64_t work = 0
+    cdef uint64_t work = 0, log_ms = replica.dbs.shared.time_ms
     cdef Listing listing
     debug_expect(replica_serving(replica) and not c.request.data.start, b"only the master executes KEYS")
     keys_resume(replica, c, &listing)
@@ -90,8 +90,11 @@ cdef bint replica_keys(ReplicaState *replica, Client *c) noexcept nogil:
         if log_full_for(&replica.log, batch_size(replica.open), LEFT_BY_READS):
             return replica_refuse(replica, c, ERR_DISK_FULL)
         return replica_wait_for_expiry(replica, c)
+    if db_is_replica(&replica.dbs):
+        replica.dbs.shared.time_ms = replica_stamp_ms(replica)
     error = db_list(
         db_of(&replica.dbs, request_op(c)), request_op(c), &listing.next, &listing.count, &c.request.data, &work)
+    replica.dbs.shared.time_ms = log_ms
     replica_charge(replica, work)
     if error == NULL and listing.next:
         if c.peer and replica.now - listing.keepalive_at > replica.settings.write_timeout_us // 4:

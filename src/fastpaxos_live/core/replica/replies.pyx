@@ -82,6 +82,19 @@ cdef bint replica_reply(ReplicaState *replica, Client *c, const char *reply, siz
     return what != 0
 
 
+cdef void replica_run_rare_read(
+    ReplicaState *replica, Client *c, const char *read, uint64_t time_ms, Buf *output
+) noexcept nogil:
+    cdef uint64_t log_ms = replica.dbs.shared.time_ms
+    if db_is_replica(&replica.dbs):
+        time_ms = replica.dbs.shared.time_ms = replica_stamp_ms(replica)
+    if c.marks:
+        pushes_run_marked(replica, c, read, time_ms, output)
+    else:
+        db_run(&replica.dbs, read, time_ms, c.resp, output)
+    replica.dbs.shared.time_ms = log_ms
+
+
 cdef inline void replica_answer_read(
     ReplicaState *replica, Client *c, uint16_t command, const char *read, size_t size, uint64_t time_ms, bint hold
 ) noexcept nogil:
@@ -94,8 +107,8 @@ cdef inline void replica_answer_read(
         return
     debug_expect(size >= db_op_size(read), b"a read must be complete")
     before = buf_size(output)
-    if db_unlikely(c.marks):
-        pushes_run_marked(replica, c, read, time_ms, output)
+    if db_unlikely(c.marks | replica.dbs.shared.is_time_held):
+        replica_run_rare_read(replica, c, read, time_ms, output)
     else:
         db_run(&replica.dbs, read, time_ms, c.resp, output)
     client_note_exec_reply(c, output.data + output.start + before, buf_size(output) - before)

@@ -109,6 +109,7 @@ cdef class Workspace:
     cdef uint64_t look_at                   # the cost at which the clock and the memory are checked next
     cdef double deadline                    # by the clock; 0 until it has looked at that
     cdef bint has_seen_time                 # it has run TIME, or asked how much is left to a key, or for an idle time
+    cdef uint64_t reader_ms                 # the time that it sees while it may only read (commands/follow.pyx), or 0
     cdef bytes answer                       # its reply
     cdef uint64_t spent                     # its cost
     cdef size_t first                       # where its writes begin in the batch
@@ -178,6 +179,7 @@ cdef class Workspace:
         self.first, self.count = buf_size(&self.replica.open.body), self.replica.open.count
         self.database, c.request.has_read = db_op_database(op), db_op_code(op) != OP_SCRIPT
         self.allow(c, before)
+        self.reader_ms = replica_stamp_ms(self.replica) if db_is_replica(&self.replica.dbs) else 0
         shared.time_ms = self.time_ms   # hides what will have expired
         try:
             if self.runner is None:
@@ -199,7 +201,7 @@ cdef class Workspace:
             db_blame(shared, FAULT_SUM, NULL, NULL, -1)
         if shared.fault != NULL:   # the writes may stem from corrupt memory. The reply never leaves
             self.drop_writes()
-        shared.time_ms = log_time
+        shared.time_ms, self.reader_ms = log_time, 0
         self.settle()
         return reply
 
@@ -317,6 +319,10 @@ cdef class Workspace:
 
     cdef bint execute_at(self, const char *op, int resp) except -1:
         self.has_seen_time |= db_part_asks_time(op)
+        if self.reader_ms and db_op_code(op) == OP_FOLLOW:
+            self.reader_ms = 0
+        elif self.reader_ms and CHANGES_KEYS[db_op_code(op)]:
+            return self.say(<bytes>REPLY_ERR_REPLICA)
         if ON_ALL_KEYS[db_op_code(op)]:
             return self.say(self.runner.list_keys(op[:db_op_size(op)], resp))
         if not self.is_exceeded and READS[db_op_code(op)] and self.scratch.is_untouched(op):
@@ -369,7 +375,11 @@ cdef class Workspace:
         all.afforded[0] = all.afforded[1] = 0
         all.cost, all.cost_max = 0, self.cost_max - self.spent + 1
         buf_clear(&self.reply)
-        if all == self.scratch.copies:
+        if self.reader_ms and READS[db_op_code(op)]:
+            all.shared.time_ms = self.replica.dbs.shared.time_ms = self.reader_ms
+            db_run(all, op, self.reader_ms, resp, &self.reply)
+            all.shared.time_ms = self.replica.dbs.shared.time_ms = self.time_ms
+        elif all == self.scratch.copies:
             self.scratch.run(op, resp, &self.reply)
         else:
             db_run(all, op, self.time_ms, resp, &self.reply)
@@ -425,7 +435,8 @@ cdef class Workspace:
             self.show()
         if kind == RESP_CALL:
             self.has_seen_time = True
-            reply_time(&self.reply, 1000 * time_shifted(self.time_ms, self.replica.dbs.shared.offset_ms))
+            reply_time(
+                &self.reply, 1000 * time_shifted(self.reader_ms or self.time_ms, self.replica.dbs.shared.offset_ms))
         elif kind == RESP_SELECT:
             self.selected = <uint8_t>self.op.data[0]
             reply_text(&self.reply, REPLY_OK)

@@ -7,11 +7,14 @@ from ...codec.reply import OK, array, integer
 from ...spec import events
 from ...spec.collections import TYPE_STREAM
 from ...spec.errors import ERR_SYNTAX
+from ...spec.levels import LEVEL_REPLICA
+from ...spec.limits import TIME_MS_MAX
 from ...spec.types import streams as spec
 from ..store.collection import Collection
 from . import streams_records as records
 from .call import Call
 from .collections import collection, commit
+from .follow import is_replica
 from .options import Options
 from .request import Encoded, Refused, Request, encode_call
 from .streams_args import (
@@ -230,6 +233,8 @@ def _claim_options(call: Call, at: int, claim: _Claim) -> None:
             claim.last = strict_id(options.text())
         else:
             raise naming(spec.ERR_XCLAIM_OPTION, options.text())
+    if call.all.level >= LEVEL_REPLICA and is_replica(call.all) and 0 <= claim.delivered_ms <= TIME_MS_MAX:
+        return  # the log time stands still
     if not 0 <= claim.delivered_ms <= call.time_ms:  # the client's clock may differ
         claim.delivered_ms = call.time_ms
 

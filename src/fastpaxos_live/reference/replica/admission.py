@@ -22,7 +22,7 @@ from collections.abc import Callable
 from ..._api import CROWDED, UNTAKEN
 from ...codec.ops import gives_value, op_code, op_count, op_has, op_keys, op_parts, op_places, op_size
 from ...codec.slots import slot
-from ...spec.errors import ERR_NO_LONG_STEP
+from ...spec.errors import ERR_NO_LONG_STEP, ERR_REPLICA
 from ...spec.eviction import EVICT_ROOM_SHARE
 from ...spec.formats import HEADER_BYTES, ITEM_BYTES
 from ...spec.levels import LEVEL_CHANGES, LEVEL_COPIES
@@ -42,6 +42,7 @@ from ...spec.limits import (
 )
 from ...spec.operations import (
     BRINGS_NO_RELIEF,
+    CHANGES_KEYS,
     CONTAINERS,
     COST_FREE_KEYS,
     COST_MAX,
@@ -60,6 +61,7 @@ from ...spec.operations import (
 from ...spec.pushes import MARK_LISTENS
 from ..commands.bounds import Growth, handled_bytes, made_bytes
 from ..commands.cost import cost, is_cheap
+from ..commands.follow import is_replica
 from ..commands.reply_bounds import change_bound, reply_bound, takes_long
 from ..commands.request import READ, WRITE
 from ..commands.sessions import is_settled
@@ -206,6 +208,8 @@ class Admission:
         if not machine.connection_write(client):
             return False
         batch, operation = self.batches.open, client.data
+        if is_replica(self.dbs) and not client.needs & _NEEDS_SCRIPT and op_has(operation, CHANGES_KEYS):
+            return self.refuse(client, ERR_REPLICA)
         if self.lacks_disk(client):
             return self.refuse(client, self._clustering.refusal(operation) or ERR_DISK_FULL)
         if self._lacks_memory(operation):

@@ -4,6 +4,7 @@ from ...codec.ops import asks_time, op_code, op_counts, op_database, op_decode, 
 from ...spec.limits import LEFT_BY_READS, SHOWN_AHEAD_MS
 from ...spec.operations import DUE_TAKES_LONG, MULTIOPS, OP_KEYS, PUBLISHES
 from ..commands.apply import reads_expired, shows_time_left
+from ..commands.follow import is_replica, seen_at
 from ..commands.reply_bounds import reply_bound
 from ..commands.scan import list_step
 from ..log.paxos import PaxosLog
@@ -38,6 +39,7 @@ class Reads:
         self.config, self.clock, self.log, self.dbs, self.clients = config, clock, log, dbs, clients
         self.scheduler, self.replies, self.batches = scheduler, replies, batches
         self.forwarding, self.admission = forwarding, admission
+        replies.stamp_ms = clock._stamp_ms
         self.early_beat_at = 0  # when a heartbeat was last sent early, for replies that wait
 
     def read(self, client: Client) -> bool:
@@ -102,7 +104,8 @@ class Reads:
                 return self.admission.refuse(client, ERR_DISK_FULL)
             return self.admission.wait_for_expiry(client)
         [(pattern, _)] = op_decode(client.data, 0).items
-        step = list_step(self.dbs.of(op_database(client.data, 0)), pattern, listing.next)
+        with seen_at(self.dbs, self.clock._stamp_ms() if is_replica(self.dbs) else shared.time_ms):
+            step = list_step(self.dbs.of(op_database(client.data, 0)), pattern, listing.next)
         self.scheduler.charge(step.work)
         listing.next = step.next
         listing.count += len(step.keys)

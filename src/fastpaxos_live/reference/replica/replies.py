@@ -9,6 +9,7 @@ from collections.abc import Callable
 from ...codec.ops import op_size
 from ...spec.limits import HOOKED_BYTES_MAX
 from ..commands.apply import run
+from ..commands.follow import is_replica
 from ..store.databases import Databases
 from . import connection as machine
 from .client import LITERAL_HOOK, Client, Clients, Scheduler
@@ -38,6 +39,7 @@ class Replies:
         self.local = Local()
         self.held: list[Client] = []  # their replies wait for the lease check
         self.take_reply: Callable[[Client, bytes, bool, int], bool]  # `Blocking` sets it
+        self.stamp_ms: Callable[[], int]  # `Reads` sets it
 
     # --- writing replies
     def reply(self, client: Client, reply: bytes) -> bool:
@@ -88,7 +90,12 @@ class Replies:
 
     def read(self, client: Client, command: str, data: bytes, time_ms: int, hold: bool) -> None:
         """Execute a read, and write its reply; `hold`: it needs a lease check."""
-        if self.execute(client, command, data, 0, data[op_size(data, 0) :], time_ms):
+        shared, log_ms = self.dbs.shared, self.dbs.shared.time_ms
+        if is_replica(self.dbs):
+            time_ms = shared.time_ms = self.stamp_ms()
+        is_answered = self.execute(client, command, data, 0, data[op_size(data, 0) :], time_ms)
+        shared.time_ms = log_ms
+        if is_answered:
             client.counts.reads += 1
             if hold:
                 self.hold(client)

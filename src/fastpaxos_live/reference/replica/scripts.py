@@ -11,6 +11,7 @@ from ...codec.ops import op_code, op_counts, op_decode, op_has, op_places, op_si
 from ...spec.errors import ERR_OVERSHOOT
 from ...spec.limits import BATCH_REPLIES_MAX, HOOKED_BYTES_MAX, READ_MARKED_BYTES_MAX
 from ...spec.operations import COST_MAX, ON_HISTORY, OP_SCRIPT, PARTS, SCRIPTS
+from ..commands.follow import is_replica
 from ..commands.request import NOTHING
 from ..log.paxos import PaxosLog
 from ..store.databases import Databases
@@ -149,6 +150,7 @@ class Scripts:
             client.data = renew(self.dbs, self.log, self.batches, client.data, True)
         data, before = client.data, self.workspace.memory()
         self._allow(client, self.workspace, before)
+        self.workspace.reader_ms = self.clock._stamp_ms() if is_replica(self.dbs) else 0
         reply = self.workspace.run(client, data[: op_size(data, 0)], self.admission.is_over_memory())
         if not reply:
             client.needs |= _NEEDS_LONG_STEP

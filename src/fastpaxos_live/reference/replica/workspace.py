@@ -31,6 +31,7 @@ from ...spec.limits import BATCH_REPLIES_MAX, GROWN_MEANWHILE, INSTANCE_MAX, SCR
 from ..commands.apply import run
 from ..commands.cost import _cost_ahead, _cost_behind
 from ..commands.dispatch import COMMANDS, encode
+from ..commands.follow import seen_at
 from ..commands.request import CALL, READ, REPLY, SELECT, WRITE, Encoded
 from ..commands.scratch import Scratch
 from ..store.databases import Databases
@@ -73,6 +74,7 @@ class Workspace:
         self.is_long = self.may_be_long = False
         self.excess, self._look_at = _NO_EXCESS, spec.COST_LOOK
         self._selected, self._is_read_only, self._may_grow = 0, False, False  # of the script
+        self.reader_ms = 0  # the time that the request sees while it may only read (commands/follow.py), or 0
         self._shown = 0  # bytes of the batch whose effect the copies have
         self._driver: _Driver | None = None
         self._bar_slots: Callable[[bytes], bytes] = lambda operation: b""  # see `Clustering.bar`
@@ -107,7 +109,7 @@ class Workspace:
             shared.blame(FAULT_SUM)
         if shared.fault:  # the writes may stem from corrupt memory. The reply never leaves
             self._drop_writes()
-        shared.time_ms = log_time
+        shared.time_ms, self.reader_ms = log_time, 0
         self._settle()
         return reply
 
@@ -206,6 +208,10 @@ class Workspace:
     def execute(self, operation: bytes, resp: int) -> bytes | None:
         opcode = op_code(operation, 0)
         self._has_seen_time |= part_asks_time(operation)
+        if opcode == spec.OP_FOLLOW:
+            self.reader_ms = 0
+        elif self.reader_ms and opcode in spec.CHANGES_KEYS:
+            return errors.ERR_REPLICA
         if opcode in spec.ON_ALL_KEYS:
             return self._runner.list_keys(operation, resp)
         if not self.is_exceeded and is_read(opcode) and self._scratch._is_untouched(operation):
@@ -254,8 +260,12 @@ class Workspace:
             return None
         # A command on many members says so before it begins. If the budget is too small for them, it is exceeded now.
         all.afforded, all._cost, all._cost_max = [0, 0], 0, self.cost_max - self._spent + 1
-        if all is self._dbs:
-            output = bytearray()
+        output = bytearray()
+        if self.reader_ms and is_read(opcode):
+            with seen_at(all, self.reader_ms), seen_at(self._dbs, self.reader_ms):
+                run(all, operation, 0, self.reader_ms, resp, output)
+            reply = bytes(output)
+        elif all is self._dbs:
             run(all, operation, 0, self.time_ms, resp, output)
             reply = bytes(output)
         else:
@@ -297,7 +307,7 @@ class Workspace:
         reply: bytes | None = data
         if kind == CALL:
             self._has_seen_time = True
-            reply = time_reply(1000 * shifted(self.time_ms, self._dbs.shared.offset_ms))
+            reply = time_reply(1000 * shifted(self.reader_ms or self.time_ms, self._dbs.shared.offset_ms))
         elif kind == SELECT:
             self._selected, reply = data[0], OK
         elif kind != REPLY:
