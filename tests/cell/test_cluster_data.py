@@ -26,7 +26,7 @@ from fastpaxos_live.client import Client
 from fastpaxos_live.disk.snapshots import Entry
 from fastpaxos_live.ops.backup import fetch
 from fastpaxos_live.ops.errors import CommandFailed
-from fastpaxos_live.ops.migrate.follow import copy, cutover
+from fastpaxos_live.ops.migrate.follow import copy, fence
 from fastpaxos_live.ops.migrate.follow.cell import Destination
 from fastpaxos_live.ops.migrate.follow.routing import divided
 from fastpaxos_live.ops.migrate.follow.steps import COMMANDS_MAX, cut, encoded
@@ -570,7 +570,7 @@ def test_a_move_stops_a_copy(pair, source, said, monkeypatch, when):
     there("MSET", "a", 1, "b", 2)
     with monkeypatch.context() as patch:
         patch.setattr(copy, "LAYOUT_S", 0.1 if when == "idle" else 1000)
-        before_call(patch, cutover, "_fence", 1, move) if when == "end" else after_the_load(patch, move)
+        before_call(patch, fence, "fence_server", 1, move) if when == "end" else after_the_load(patch, move)
         mode = "--cutover" if when == "end" else "--follow"
         assert "slots have moved between the cells" in said("import", mode, url, pair[0], code=1)
     assert "beginning anew: slots have moved" in said("import", "--cutover", url, pair[0])

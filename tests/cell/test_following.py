@@ -21,6 +21,7 @@ from tests.kit.servers import server_of
 
 from fastpaxos_live.cli.application import run
 from fastpaxos_live.ops.migrate.follow import cutover
+from fastpaxos_live.ops.migrate.follow import fence as fencing
 from fastpaxos_live.ops.migrate.follow.cell import Destination
 from fastpaxos_live.ops.migrate.follow.copy import Copy
 from fastpaxos_live.ops.migrate.read.extras import Extras
@@ -46,6 +47,10 @@ class Move:
 
     def follower(self, *options):
         return Follower(self._folder / "follower.log", self.url, self.cell, *options)
+
+    def spoil(self, *words):
+        """Write to the cell behind the tool's back."""
+        self.here("EVAL", "redis.call('FPL.FOLLOW', '', '') redis.call(unpack(ARGV))", 0, *words)
 
     def is_held(self):
         return b"import_following:1" in self.here("INFO")
@@ -105,14 +110,16 @@ def test_a_source_that_refuses_a_replica_leaves_the_cell_as_it_was(move):
     assert "psync" in move.cut_over(code=1) and not move.is_held()
 
 
-def test_an_error_stops_the_copy_before_its_step_and_shows(move, monkeypatch):
+def test_an_error_that_no_new_copy_of_its_key_mends_shows(move, monkeypatch):
+    move.there("ACL", "SETUSER", "default", "-dump")
+
     def write():
-        move.here("SET", "list", "a stray write")
+        move.spoil("SET", "list", "a stray write")
         move.there("EVAL", "redis.call('INCR', 'n') redis.call('RPUSH', 'list', 1)", 0)
 
     after_the_load(monkeypatch, write)
     said = move.cut_over(code=1)
-    assert "the copy stops at 'RPUSH' 'list': WRONGTYPE" in said and "--abandon" in said and not move.here("GET", "n")
+    assert "can't repeat 'RPUSH' 'list'" in said and "--abandon" in said and move.here("KEYS", "*") == [b"n"]
     assert move.is_held() and "no key expires" in move.run("status", move.cell)
     assert "keys stay" in move.run("import", "--abandon", move.cell) and not move.is_held()
 
@@ -165,8 +172,8 @@ def test_a_source_that_has_lost_writes_does_not_replace_the_copy(moving: Callabl
 
 @pytest.mark.long
 def test_a_signal_leaves_the_source_open(move: Move, monkeypatch: pytest.MonkeyPatch) -> None:
-    fence, unhandled = cutover._fence, []
-    monkeypatch.setattr(cutover, "_fence", lambda *args: (fence(*args), signal.raise_signal(signal.SIGTERM))[0])
+    fence, unhandled = fencing.fence_server, []
+    monkeypatch.setattr(fencing, "fence_server", lambda *args: (fence(*args), signal.raise_signal(signal.SIGTERM))[0])
     former = signal.signal(signal.SIGTERM, lambda *_: unhandled.append(True))
     try:
         assert "interrupted" in move.cut_over(code=1) and not unhandled
@@ -176,26 +183,26 @@ def test_a_signal_leaves_the_source_open(move: Move, monkeypatch: pytest.MonkeyP
 
 
 def test_a_source_that_stays_closed_is_named(move: Move, monkeypatch: pytest.MonkeyPatch) -> None:
-    fence = cutover._fence
+    fence = fencing.fence_server
 
     def fail_after(*args):
         fence(*args)
         move.there("ACL", "SETUSER", "default", "-config|set")
         raise TimeoutError
 
-    monkeypatch.setattr(cutover, "_fence", fail_after)
+    monkeypatch.setattr(fencing, "fence_server", fail_after)
     assert "run CONFIG SET min-replicas-to-write 0 min-replicas-max-lag 10 there" in move.cut_over(code=1)
 
 
 def test_a_cutover_that_another_has_overtaken_leaves_the_source_closed(move: Move, monkeypatch) -> None:
-    fence = cutover._fence
+    fence = fencing.fence_server
 
     def be_overtaken(*args):
         fence(*args)
         move.run("import", "--abandon", move.cell)
         raise KeyboardInterrupt
 
-    monkeypatch.setattr(cutover, "_fence", be_overtaken)
+    monkeypatch.setattr(fencing, "fence_server", be_overtaken)
     assert "goes on refusing writes" in move.cut_over(code=1)
     move.there("CLIENT", "UNPAUSE")
     with pytest.raises(redis.ResponseError, match="NOREPLICAS"):
@@ -203,16 +210,16 @@ def test_a_cutover_that_another_has_overtaken_leaves_the_source_closed(move: Mov
 
 
 def test_a_failed_cutover_keeps_the_fence_of_an_earlier_one(move: Move, monkeypatch) -> None:
-    fence = cutover._fence
+    fence = fencing.fence_server
     move.there("CONFIG", "SET", "min-replicas-to-write", 99)
-    monkeypatch.setattr(cutover, "_fence", lambda *args: (fence(*args), signal.default_int_handler(0, None)))
-    assert cutover.STILL_FENCED in move.cut_over(code=1)
+    monkeypatch.setattr(fencing, "fence_server", lambda *args: (fence(*args), signal.default_int_handler(0, None)))
+    assert fencing.STILL_FENCED in move.cut_over(code=1)
     with pytest.raises(redis.ResponseError, match="NOREPLICAS"):
         move.there("SET", "late", 1)
 
 
 def test_a_second_interruption_names_the_source_that_stays_closed(move: Move, monkeypatch) -> None:
-    fence = cutover._fence
+    fence = fencing.fence_server
 
     def interrupt(*_):
         raise KeyboardInterrupt
@@ -222,7 +229,7 @@ def test_a_second_interruption_names_the_source_that_stays_closed(move: Move, mo
         shard.client.config_set = interrupt
         interrupt()
 
-    monkeypatch.setattr(cutover, "_fence", fence_and_interrupt_twice)
+    monkeypatch.setattr(fencing, "fence_server", fence_and_interrupt_twice)
     assert "may still refuse writes (interrupted): run CONFIG SET min-replicas-to-write 0" in move.cut_over(code=1)
     move.there("CLIENT", "UNPAUSE")
 
@@ -250,7 +257,7 @@ def test_a_plain_import_does_not_spoil_a_copy(move: Move) -> None:
 @pytest.mark.long
 def test_a_master_that_hangs_does_not_use_up_the_pause(tmp_path, capsys, monkeypatch) -> None:
     with Cell(tmp_path / "cell") as cell, redis_server(tmp_path, *AT_ONCE) as source:
-        master, fence = cell.master(), cutover._fence
+        master, fence = cell.master(), fencing.fence_server
         move = Move(source, cell.ports[master], capsys, tmp_path)
         move.there("SET", "k", 1)
 
@@ -258,7 +265,7 @@ def test_a_master_that_hangs_does_not_use_up_the_pause(tmp_path, capsys, monkeyp
             cell.pause(master)
             return fence(*args)
 
-        monkeypatch.setattr(cutover, "_fence", hang)
+        monkeypatch.setattr(fencing, "fence_server", hang)
         try:
             paused = re.search(r"paused for ([0-9.]+) s", move.cut_over())
         finally:
@@ -314,9 +321,9 @@ def test_a_step_that_takes_too_long_is_divided(move, monkeypatch):
 @pytest.mark.long
 def test_a_wide_command_that_fails_is_not_skipped(move, monkeypatch):
     with monkeypatch.context() as patch:
-        after_the_load(patch, lambda: (move.here("SET", "wide", 1), move.there("SADD", "wide", *range(9000))))
-        assert "stops at 'SADD' 'wide': WRONGTYPE" in move.cut_over(code=1)
-    assert "1 keys were loaded" in move.cut_over() and move.here("SCARD", "wide") == 9000
+        after_the_load(patch, lambda: (move.spoil("SET", "wide", 1), move.there("SADD", "wide", *range(9000))))
+        assert "can't repeat 'SADD' 'wide'" in move.cut_over()
+    assert move.here("SCARD", "wide") == 9000
 
 
 @pytest.mark.long
@@ -337,7 +344,7 @@ def test_it_resumes_at_a_replica_that_was_promoted(moving):
 @pytest.mark.parametrize("stray", ["SET k other", "SET extra 1", "DEL k", "EXPIRE k 9000"])
 def test_a_difference_prevents_the_cutover(move, monkeypatch, stray):
     move.there("SET", "k", 1)
-    after_the_load(monkeypatch, lambda: move.here(*stray.split()))
+    after_the_load(monkeypatch, lambda: move.spoil(*stray.split()))
     assert f'db0 "{stray.split()[1]}"' in move.cut_over(code=1)
     assert move.there("SET", "open", 1) and "failed   no copy from Redis" in move.run("doctor", move.cell, code=1)
 

@@ -9,6 +9,7 @@ from tests.cell import test_scrub as scrub
 from tests.core.log import test_tokens as tokens
 from tests.core.replica import test_blocking as blocking
 from tests.core.replica import test_boost as boost
+from tests.core.replica import test_clock_offset as clock_offset
 from tests.core.replica import test_cluster as cluster
 from tests.core.replica import test_long_steps as long_steps
 from tests.core.replica import test_moves as moves
@@ -28,6 +29,10 @@ STEPS = "reference/commands/steps"
 
 # By name: the file, the right text, the wrong one, and the scenario.
 MISTAKES = {
+    "a master begins its clock by the offset from before the entries that it inherits": (
+        "reference/replica/state", "self.times.begin(walls, quorum)",
+        "self.times.wall = self._wall_ms - self.dbs.shared.offset_ms; self.times.begin([self.times.wall], 1)",
+        clock_offset.test_a_master_that_only_inherits_the_new_offset_keeps_a_lock),
     "a master boosts without trying the disks": (
         "reference/log/questions", "self.clock.now > self.committed_at + 2 * self.settings.beat_us", "False",
         boost.test_an_idle_master_does_not_boost_into_hanging_disks),

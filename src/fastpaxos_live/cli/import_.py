@@ -16,7 +16,7 @@ from ..ops.migrate.write import importer
 from ..ops.migrate.write.target import Target
 from ..ops.remote.query import ADDRESS_HELP, answering
 from ..spec.limits import DATABASES_MAX
-from ..text import STANDARD, InputError, is_url
+from ..text import STANDARD, InputError, escape, is_url
 from .choices import seconds_option
 from .selecting import Databases, Exclude, Match
 
@@ -37,9 +37,7 @@ _STRICT = typer.Option(
 _CUTOVER = typer.Option(
     "--cutover", help="Follow, compare both sides, make the source refuse writes, and end the copy.")
 _ABANDON = typer.Option("--abandon", help="End an unfinished copy, so that keys expire again. Name only the cell.")
-_ONLY_WHOLE = (
-    "--follow and --cutover copy everything, and don't go with --json, --dry-run, --strict, --one-node, "
-    "--allow-partial or --abandon")
+_ONLY_WHOLE = "--follow and --cutover don't go with --json, --strict, --one-node, --allow-partial or --abandon"
 
 
 def import_(
@@ -81,17 +79,13 @@ def import_(
     """
     selection = Selection.of(match, exclude, db)
     _check_databases(selection, source)
+    how = importer.Options(selection, not no_functions, not no_users, replace, password_file, one_node, allow_partial)
     if follow or cutover or abandon:
-        if not selection.is_all:
-            raise typer.BadParameter("--match, --exclude and --db don't go with --follow, --cutover or --abandon")
-        if as_json or dry_run or strict or one_node or allow_partial or abandon and (follow or cutover or replace):
+        if as_json or strict or one_node or allow_partial or abandon and (follow or cutover):
             raise typer.BadParameter(_ONLY_WHOLE)
-        if abandon:
-            return command.abandon(Target(answering(address or source)))
-        if address is None or not (is_url(source) or is_address(source)):
-            raise typer.BadParameter("name a running server and the cell: `import --follow redis://HOST:PORT CELL`")
-        options = command.Options(replace, cutover, not no_compare, pause, not no_functions, not no_users)
-        return command.follow(url_of(source, password_file), Target(answering(address)), options)
+        options = command.Options(
+            replace, cutover, not no_compare, pause, not no_functions, not no_users, selection, dry_run)
+        return _abandon(address or source, options) if abandon else _follow(source, address, options, how)
     if no_compare:
         raise typer.BadParameter("--no-compare belongs to --follow and --cutover")
     if address is None and not dry_run:
@@ -101,9 +95,32 @@ def import_(
     if address is not None and (address == STANDARD or os.path.exists(address)) and not _has_port(address):
         raise InputError(f"{address} is no address: the source comes first, as in `import FILE HOST:PORT`")
     target = None if address is None else importer.target_of(address, dry_run)
-    how = importer.Options(selection, not no_functions, not no_users, replace, password_file, one_node, allow_partial)
     report = importer.run(source, target, how) if target and not dry_run else importer.rehearse(source, target, how)
+    if dry_run and _is_server(source) and (obstacle := command.obstacle_at(url_of(source, password_file))):
+        print(escape(f"--follow would fail: {obstacle}"), file=sys.stderr)
     _conclude(report, as_json, strict, allow_partial)
+
+
+def _abandon(address: str, options: command.Options) -> None:
+    if options.replaces or options.is_dry or not options.selection.is_all:
+        raise typer.BadParameter("--abandon does not go with --replace, --dry-run, --match, --exclude or --db")
+    command.abandon(Target(answering(address)))
+
+
+def _follow(source: str, address: str | None, options: command.Options, how: importer.Options) -> None:
+    if address is None or not _is_server(source):
+        raise typer.BadParameter("name a running server and the cell: `import --follow redis://HOST:PORT CELL`")
+    cell = Target(answering(address))
+    command.follow(url_of(source, how.password_file), cell, options)
+    if options.is_dry and cell.info.get("import_following"):
+        print("the cell's copy would go on")
+    elif options.is_dry:
+        report = importer.rehearse(source, importer.target_of(address, True), how._replace(replace=True))
+        _conclude(report, as_json=False, strict=True, allow_partial=False)
+
+
+def _is_server(source: str) -> bool:
+    return is_url(source) or is_address(source)
 
 
 def _check_databases(selection: Selection, source: str) -> None:

@@ -3,6 +3,7 @@
 import pytest
 from tests.kit import CORES
 from tests.kit.moves import AWAITED, Owner
+from tests.kit.scenario import start
 
 from fastpaxos_live.codec.times import shifted_chunk
 from fastpaxos_live.spec.cluster import PHASE_LOADING
@@ -78,3 +79,20 @@ def test_an_offset_needs_its_level_and_bounds(core):
     assert cell.replica.cell_clock().offset_ms == 0
     with pytest.raises(ValueError, match="no clock offset"):
         cell.replica.propose_offset(FAR_MS)
+
+
+def test_a_master_that_only_inherits_the_new_offset_keeps_a_lock(core):
+    """Its clock begins before it applies that entry."""
+    cell = start(core, "3", "level=4", "r2.election_us=1000", "r3.election_us=5000000")
+    cell.request("a", 1, "SET lock 1 EX 600")
+    for name in "r1", "r2", "r3":
+        cell.do_clock(name, "+1d")
+    cell.do_lose("ACK")
+    cell.replicas[1].propose_offset(DAY_MS)
+    cell.do_run("20ms")
+    cell.do_stop("r1")
+    assert cell.replicas[2].cell_clock().offset_ms == 0
+    cell.do_deliver()
+    cell.do_wait("r2")
+    cell.request("b", 2, "EXISTS lock")
+    assert cell.replicas[2].cell_clock().offset_ms == DAY_MS and cell.lines[-1] == "b: 1"

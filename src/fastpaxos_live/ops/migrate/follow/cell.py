@@ -3,20 +3,22 @@
 import json
 import re
 import secrets
+from collections.abc import Iterator, Sequence
 from itertools import islice
 from typing import Any, NamedTuple
 
 import redis
 
 from ....client import code_of
-from ....spec.limits import DATABASES_MAX
+from ....spec.limits import DATABASES_MAX, POSITION_BYTES_MAX
 from ...errors import CommandFailed
 from ...remote.retries import TRANSIENT
 from ..write.target import Target, longest_value
 from .source import Mark
-from .steps import FLUSHES, SCRIPT_WORDS_MAX, Step, described, encoded, stop_at
+from .steps import FLUSHES, SCRIPT_WORDS_MAX, Step, Stopped, Words, encoded
 
 OWNER_CHARACTERS = 16
+REPLICA = b"replica:"  # a position that begins so makes the cell answer as a replica of Redis
 TAKEN = "another `import` has taken over or ended this copy"
 
 # The arguments are both positions, the database, and for each command the number of its words and then these.
@@ -43,6 +45,17 @@ local found = redis.call('FPL.FOLLOW', '', '')
 local claimed = found ~= '' and ARGV[1] ~= '' and ARGV[1] .. found:sub(#ARGV[1] + 1) or ''
 redis.call('FPL.FOLLOW', found, claimed)
 return found"""
+# The arguments are those of APPLY without the positions. After FPL.FOLLOW a script sees the keys that have expired.
+READ = """
+redis.call('FPL.FOLLOW', '', '')
+redis.call('SELECT', ARGV[1])
+local replies, at = {}, 2
+while at <= #ARGV do
+    local last = at + ARGV[at]
+    replies[#replies + 1] = redis.pcall(unpack(ARGV, at + 1, last))
+    at = last + 1
+end
+return replies"""
 COUNT = f"""
 local keys = 0
 for database = 0, {DATABASES_MAX - 1} do
@@ -53,11 +66,20 @@ return keys"""
 COUNTS = [b"$%d\r\n%d\r\n" % (len(str(count)), count) for count in range(SCRIPT_WORDS_MAX + 1)]
 
 
+class Notes(NamedTuple):
+    """What else the next process must know."""
+
+    selection: str = ""  # a digest of it, unless it has all keys
+    family: Sequence[str] = ()
+    stale: Sequence[tuple[int, str]] = ()  # keys, as Latin-1
+
+
 class Position(NamedTuple):
     """What the cell has of the source."""
 
     layout: str  # see `Source`
     marks: list[Mark]  # for each master; none while the cell has no state that the source has had
+    notes: Notes = Notes()
 
 
 class Refused(CommandFailed):
@@ -73,7 +95,7 @@ class Destination:
             raise CommandFailed("--follow needs level 3: see `fastpaxos-live upgrade status`")
         target.follow_master()
         self.longest = longest_value(target.client)
-        self._owner, self._moves = secrets.token_hex(OWNER_CHARACTERS // 2).encode(), 0
+        self._owner, self._moves = (REPLICA + secrets.token_urlsafe().encode())[:OWNER_CHARACTERS], 0
         self._text = b""  # of the position, as this process has left it
 
     def ask(self, *request: Any) -> Any:
@@ -113,8 +135,12 @@ class Destination:
 
     def time_ms(self) -> int:
         """Return the log time, which stands still while there is a position."""
-        seconds, microseconds = self.ask("EVAL", "return redis.call('TIME')", 0)
+        seconds, microseconds = self.ask("EVAL", "redis.call('FPL.FOLLOW', '', '') return redis.call('TIME')", 0)
         return int(seconds) * 1000 + int(microseconds) // 1000
+
+    def read(self, database: int, requests: Sequence[Words]) -> list[Any]:
+        """Return the replies to reads of all that the source has not deleted."""
+        return list(self.ask("EVAL", READ, 0, database, *(word for words in requests for word in (len(words), *words))))
 
     def apply(self, step: Step, position: Position | None) -> None:
         """Execute the commands and move to a position, exactly once, or do neither. Raises Refused, too."""
@@ -128,7 +154,7 @@ class Destination:
 
     def _move(self, step: Step, position: Position | None) -> None:
         self._moves += 1  # no two positions are equal, so one shows which request has set it
-        text = b"" if position is None else self._owner + json.dumps([self._moves, *position]).encode()
+        text = b"" if position is None else self._text_of(position)
         if step.size > self.longest:
             self._check_sizes(step)
         requests = _requests(step, self._text, text)
@@ -140,15 +166,24 @@ class Destination:
         if cause == "nothing was done: elsewhere":  # as after an earlier attempt that has worked
             if self.ask("FPL.FOLLOW", "", "") != text:
                 raise CommandFailed(TAKEN)
-            cause = "its reply was lost, so the copy must begin anew" * step.is_wide
+            cause = "its reply was lost" * step.is_wide
+        elif cause and step.is_wide and self.ask("FPL.FOLLOW", "", "") == text:
+            self._text = text
         if cause:
             raise _failure(step, cause)
         self._text = text
 
+    def _text_of(self, position: Position) -> bytes:
+        fields = position if any(position.notes) else position[:2]  # 0.3.0 reads only these
+        text = self._owner + json.dumps([self._moves, *fields]).encode()
+        if len(text) > POSITION_BYTES_MAX and position.notes.stale:  # without them, the next process must load again
+            return self._text_of(Position(position.layout, [], position.notes._replace(stale=())))
+        return text
+
     def _check_sizes(self, step: Step) -> None:
-        for words in step.words():  # the cell would close the connection
+        for database, words in _placed(step):  # the cell would close the connection
             if (size := max(map(len, words))) > self.longest:
-                raise CommandFailed(f"{described(words)} has {size} bytes, and `value_bytes_max` is {self.longest}")
+                raise Stopped(words, f"it has {size} bytes, and `value_bytes_max` is {self.longest}", database)
 
     def _exchange(self, requests: list[bytes]) -> list[Any]:
         # Returns the replies, with those in the reply of EXEC.
@@ -173,8 +208,9 @@ def _parsed(text: bytes) -> Position | None:
     if not text:
         return None
     try:
-        _, layout, marks = json.loads(text[OWNER_CHARACTERS:])
-        return Position(layout, [Mark(str(id), int(offset), int(database)) for id, offset, database in marks])
+        _, layout, marks, *notes = json.loads(text[OWNER_CHARACTERS:])
+        marks = [Mark(str(id), int(offset), int(database)) for id, offset, database in marks]
+        return Position(layout, marks, Notes(*notes[0]) if notes else Notes())
     except (ValueError, TypeError):
         raise CommandFailed("another program has set the cell's position; `import --abandon` removes it") from None
 
@@ -196,14 +232,23 @@ def _requests(step: Step, expected: bytes, new: bytes) -> list[bytes]:
     return [b"*%d\r\n%b" % (words, b"".join(parts))]
 
 
+def _placed(step: Step) -> Iterator[tuple[int, Words]]:
+    database = step.database
+    for words in step.words():
+        yield database, words
+        database = int(words[1]) if words[0].lower() == b"select" else database
+
+
 def _failure(step: Step, error: str) -> CommandFailed:
     if "used memory > 'maxmemory'" in error:
         return CommandFailed("the cell is full: raise its memory limit")
+    if "disk full" in error:
+        return CommandFailed(f"the cell: {error}")
     found = re.search("nothing was done: command ([0-9]+): (.*)", error)
     if found is None and len(step.commands) != 1:
         return Refused(f"the cell: {error}")
-    words = next(islice(step.words(), int(found[1]) if found else 0, None))
+    database, words = next(islice(_placed(step), int(found[1]) if found else 0, None))
     cause = found[2] if found else error
     if re.search("unknown (redis )?command", cause, re.IGNORECASE):
-        cause = "the cell lacks this command"
-    return stop_at(words, cause)
+        return Stopped(words, "the cell lacks this command")
+    return Stopped(words, cause, database)

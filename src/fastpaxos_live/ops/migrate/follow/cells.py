@@ -103,7 +103,8 @@ class Destinations:
                 remote.call(Look(remote.id))
             if layout_of(self._spread.remotes) != self._spread.layout:
                 raise CommandFailed(MOVED) from None
-            raise type(error)(f"{remote}: {error}", error.more) from None
+            error.args = (f"{remote}: {error}",)
+            raise
 
     def apply(self, step: Step, position: Position) -> None:
         """Give each cell its commands of a step that is from no stream, and that position."""

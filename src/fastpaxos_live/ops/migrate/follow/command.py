@@ -11,6 +11,7 @@ from ....text import InputError, Url
 from ... import feedback
 from ...errors import CommandFailed
 from ..read.server import reason_of
+from ..selection import ALL, Selection
 from ..write.spread import targets_around
 from ..write.target import Target
 from .cell import TAKEN, Destination
@@ -18,8 +19,11 @@ from .cells import ABANDON, Destinations
 from .copy import Copy
 from .cutover import cut_over
 from .extras import bring_users
+from .fence import check_fence
+from .link import check_link
 from .progress import Progress
 from .source import Source
+from .steps import Anew
 
 SWITCH_S = 0.0005  # between threads: TLS gives a link only 16 KiB at each turn
 HELD = f"The cell has an unfinished copy, and expires no key. Run the command again, or {ABANDON}."
@@ -34,12 +38,14 @@ class Options(NamedTuple):
     pause_s: float
     with_libraries: bool
     with_users: bool
+    selection: Selection = ALL
+    is_dry: bool = False  # only check the source and the cell
 
 
 def follow(url: Url, target: Target, options: Options) -> None:
     """Follow a source until the cutover, or for ever. Raises InputError, CommandFailed."""
     if url.database is not None:
-        raise InputError("--follow copies all databases: name none in the URL")
+        raise InputError("--follow takes no database in the URL: choose some with --db")
     with ExitStack() as stack:
         cells = stack.enter_context(closing(Destinations(target)))
         stack.callback(sys.setswitchinterval, sys.getswitchinterval())
@@ -48,11 +54,14 @@ def follow(url: Url, target: Target, options: Options) -> None:
             if signal.getsignal(number) != signal.SIG_IGN:  # as under nohup
                 stack.callback(signal.signal, number, signal.signal(number, signal.default_int_handler))
         source, progress = stack.enter_context(closing(Source(url))), stack.enter_context(closing(Progress()))
-        copy = stack.enter_context(closing(Copy(source, cells, progress, with_libraries=options.with_libraries)))
+        copy = Copy(source, cells, progress, options.selection, with_libraries=options.with_libraries)
+        stack.callback(copy.close)
         try:
             _run(copy, options)
         except redis.RedisError as error:
             raise _with_state(copy, CommandFailed(reason_of(url, error))) from None
+        except Anew as anew:
+            raise _with_state(copy, CommandFailed(f"the copy must begin anew: {anew}")) from None
         except KeyboardInterrupt:
             raise _with_state(copy, CommandFailed("interrupted")) from None
         except CommandFailed as error:
@@ -61,7 +70,7 @@ def follow(url: Url, target: Target, options: Options) -> None:
 
 def _run(copy: Copy, options: Options) -> None:
     try:
-        copy.source.survey()
+        copy.survey()
     except (redis.RedisError, ValueError, TypeError) as error:  # TypeError: an option in the URL that no client has
         raise CommandFailed(f"{copy.source.url}: {reason_of(copy.source.url, error)}") from None
     if options.with_users:  # a loss should not first show at the cutover
@@ -72,6 +81,13 @@ def _run(copy: Copy, options: Options) -> None:
         feedback.warn(
             f"the cell evicts by {policy}: a key that it evicts is missing, or wrong after its next write, and only "
             "the comparison shows that")
+    for shard in copy.source.shards:
+        if options.is_dry:
+            check_link(shard)
+        if options.cuts_over and (refusal := check_fence(shard)) and options.is_dry:
+            feedback.warn(f"{shard.url} can't be made to refuse writes, so only the pause would stop them: {refusal}")
+    if options.is_dry:
+        return copy.check(options.replaces)
     copy.start(options.replaces)
     if options.cuts_over:
         cut_over(copy, options.pause_s, compares=options.compares, with_users=options.with_users)
@@ -90,6 +106,18 @@ def _with_state(copy: Copy, error: CommandFailed) -> CommandFailed:
     with suppress(redis.RedisError):  # one attempt: the cell may be the cause
         is_held = is_held and any(cell.target.client.execute_command("FPL.FOLLOW", "", "") for cell in cells.all)
     return CommandFailed(str(error), "\n".join(filter(None, [error.more, HELD * is_held])))
+
+
+def obstacle_at(url: Url) -> str:
+    """Return why a server can't be followed, or ""."""
+    with closing(Source(url)) as source:
+        try:
+            source.survey()
+            for shard in source.shards:
+                check_link(shard)
+        except (redis.RedisError, CommandFailed) as error:
+            return str(error)
+    return ""
 
 
 def abandon(target: Target) -> None:

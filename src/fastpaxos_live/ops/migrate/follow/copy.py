@@ -3,103 +3,96 @@
 import threading
 import time
 from collections.abc import Callable, Iterable, Iterator
+from contextlib import suppress
 from typing import TypeVar
 
 import redis
+from xxhash import xxh3_64_hexdigest
 
 from ....text import InputError
 from ... import feedback
 from ...errors import CommandFailed
+from ..batch import count_of
 from ..read.tally import Tally
+from ..selection import Selection
 from . import load
-from .cell import Position, Refused
+from .cell import Notes, Position, Refused
 from .cells import ABANDON, Destinations
 from .extras import check_whole, libraries_at, mirror_libraries
-from .link import PART_BYTES, Link
+from .link import Link
 from .progress import Progress
-from .source import Mark, Source
-from .steps import COMMANDS_MAX, FLUSHES, FUNCTION, IDEMPOTENT, MIGRATIONS, WAY_ON, Step, cut
+from .recopy import Recopier
+from .sieve import Sieve
+from .source import Mark, Shard, Source
+from .steps import COMMANDS_MAX, FLUSHES, FUNCTION, IDEMPOTENT, MIGRATIONS, Anew, Step, Stopped, described
+from .stream import Stream
 
 T = TypeVar("T")
 
 WAIT_S = 0.1  # for news, at a time
 RETRY_S = 60.0  # for a source that is away
 PAUSE_S = 0.5  # between two attempts
+POLL_S = 0.5  # between two looks at the masters' roles and replicas
 LAYOUT_S = 5.0  # between two looks at a cluster's slots
 BEHIND_MS_MAX = 10_000  # of the source's clock
-COMMAND_BYTES_MAX = 64 << 20  # no cell takes a longer request
-
-
-class Anew(Exception):
-    """The copy can't go on from its position. The text says why."""
-
-
-class Stream:
-    """What has arrived from one master, and is not applied yet."""
-
-    def __init__(self, link: Link, mark: Mark, bytes_max: int) -> None:
-        self.link, self.mark, self._first, self._bytes_max = link, mark, mark.offset, max(bytes_max, PART_BYTES // 2)
-        self._data, self._at = b"", 0
-
-    @property
-    def waiting_bytes(self) -> int:
-        """How many there are."""
-        return self._first + self.link.stream.written - self.mark.offset
-
-    def peek(self, commands_max: int = COMMANDS_MAX) -> Step | None:
-        """Return the next step, if it has arrived. Raises RedisError if it never will, and CommandFailed."""
-        if len(self._data) - self._at < PART_BYTES // 2:
-            self._read()
-        while not (step := cut(self._data, self._at, self.mark.database, commands_max, self._bytes_max)).size:
-            if len(self._data) - self._at > self._bytes_max + COMMAND_BYTES_MAX:
-                raise CommandFailed(f"the copy stops at a command of more than {COMMAND_BYTES_MAX >> 20} MiB", WAY_ON)
-            if not self._read():
-                self.link.check()
-                return None
-        return step
-
-    def _read(self) -> bool:
-        if more := self.link.stream.read():
-            self._data, self._at = self._data[self._at :] + more, 0
-        return bool(more)
-
-    def after(self, step: Step) -> Mark:
-        """Return the mark behind that step."""
-        return Mark(self.mark.id, self.mark.offset + step.size, step.selected)
-
-    def drop(self, step: Step) -> None:
-        """Go on behind that step."""
-        self.mark, self._at = self.after(step), self._at + step.size
+RESELECTED = "the cell's copy was made with other options --match, --exclude or --db"
 
 
 class Copy:
     """The one process that moves the cells' positions. Each method raises CommandFailed."""
 
-    def __init__(self, source: Source, cells: Destinations, progress: Progress, *, with_libraries: bool) -> None:
+    def __init__(
+        self, source: Source, cells: Destinations, progress: Progress, selection: Selection, *, with_libraries: bool
+    ) -> None:
         self.source, self.cells, self.progress, self.with_libraries = source, cells, progress, with_libraries
         self.streams: list[Stream] = []
-        self.may_begin_anew = True
+        self.sieve = Sieve(selection)
+        self.recopier = Recopier(
+            source, self.sieve, cells.longest, self.reach, lambda step: self._apply(step, self._position))
+        self.may_recover = True  # else a break of a link is raised, as RedisError or Anew
+        self.linked_at = 0.0  # monotonic
+        self._selected = "" if selection.is_all else xxh3_64_hexdigest(repr(selection).encode())
+        self._may_replace = False  # a copy that it has resumed
+        self._failed: set[bytes] = set()  # the names of commands that the cell could not repeat
         self.has_only_held = False  # it has set the cell's first position, and changed no key yet
         self._position = Position("", [])  # that all cells have reached
         self._links: list[Link] = []
         self._arrived = threading.Event()
         self._commands_max = COMMANDS_MAX
-        self._looked_at = time.monotonic()
+        self._looked_at = self._polled_at = time.monotonic()
         self._has_named_producers = False
 
-    def start(self, may_replace: bool) -> None:
-        """Resume the cell's copy, or load a new one. The source must have been surveyed. Raises RedisError, too."""
+    def survey(self) -> None:
+        """Read the cells' positions, and find the source's masters by them. Raises RedisError, too."""
         self.cells.look()
-        if not may_replace:
-            self._check_kinship()  # before the claim, which ends a process that follows the right source
+        if position := next(filter(None, self.cells.positions), None):
+            self.source.family.load([*position.notes.family])
+            self.source.ids = {position.marks[0].id} if len(position.marks) == 1 else set()
+        self.source.survey()
+
+    def check(self, may_replace: bool) -> None:
+        """Fail unless the cells may get this copy, by their positions at the survey."""
+        if (position := self.cells.least()) is None:
+            self._check_own_keys()
+        elif not may_replace:
+            self._check_kinship()
+            if position.marks and position.notes.selection != self._selected:
+                raise CommandFailed(f"{RESELECTED}: give the same ones, or begin anew with --replace")
+
+    def start(self, may_replace: bool) -> None:
+        """Resume the cell's copy, or load a new one, after the survey. Raises RedisError, too."""
+        self.check(may_replace)  # before the claim, which ends a process that follows the right source
         self.cells.claim()
         if (position := self.cells.least()) is None:  # only the claim tells: a cutover may just have ended the copy
             self._check_own_keys()
-        self._position = position or self._position
+        self._position, self._may_replace = position or self._position, may_replace
+        self.sieve.stale = {
+            (database, key.encode("latin-1")) for one in self.cells.positions if one
+            for database, key in one.notes.stale}
         try:
             self._open()
         except redis.RedisError as error:
-            self._recover(error)
+            self.recover(error)
 
     def _check_own_keys(self) -> None:
         # No option deletes these: a command that is repeated after the cutover would carry it.
@@ -129,6 +122,8 @@ class Copy:
         """Apply all that the source has done by now. Raises TimeoutError at that monotonic time."""
         def attempt() -> bool:
             offsets = [shard.offset() for shard in self.source.shards]
+            if [shard.id for shard in self.source.shards] != [stream.mark.id for stream in self.streams]:
+                raise redis.ConnectionError("it has begun another stream")  # the client reconnects silently
             while any(stream.mark.offset < offset for stream, offset in zip(self.streams, offsets, strict=True)):
                 if time.monotonic() > until:
                     raise TimeoutError
@@ -137,6 +132,16 @@ class Copy:
 
         while not self._surely(attempt):
             pass
+
+    def reach(self, shard: Shard, id: str, offset: int) -> None:
+        """Apply a master's stream up to just that offset. Raises RedisError and Anew, too."""
+        stream = self.streams[self.source.shards.index(shard)]
+        if id != stream.mark.id or offset < stream.mark.offset:
+            raise redis.ConnectionError(f"{shard.url} has begun another stream")
+        while stream.mark.offset < offset:
+            if not (step := self._follow(stream, offset)):
+                self.wait()
+            self.progress.follow(len(step.commands) if step else 0, self._waiting_bytes())
 
     def wait(self) -> None:
         """Wait a little for news from a link."""
@@ -149,10 +154,13 @@ class Copy:
         try:
             return work()
         except (redis.RedisError, Anew) as error:
-            self._recover(error)
+            if not self.may_recover:
+                raise
+            self.recover(error)
             return None
 
-    def _recover(self, cause: Exception) -> None:
+    def recover(self, cause: Exception) -> None:
+        """Find the masters again, and resume or begin anew."""
         until, said = 0.0, ""
         while True:
             self.close()
@@ -181,7 +189,9 @@ class Copy:
             raise CommandFailed(
                 f"the cell's copy is not from the data that {self.source.url} has now: that is another server, or was "
                 f"restarted, or has had no replica for long. --replace begins anew, and {ABANDON} keeps the keys")
-        # A cluster is left out: its failovers often lose the last writes, and nobody is there to decide.
+        # Failovers often lose the last writes, and nobody is there to decide. Only a cluster does not show them.
+        if self.source.family.has_failed_over:
+            return
         if len(self.source.shards) == len(position.marks) == 1 and self.source.shards[0].has_lost(position.marks[0]):
             raise CommandFailed(
                 f"{self.source.url} lacks writes that the cell has: it was restarted from an older dump, or was a "
@@ -195,8 +205,6 @@ class Copy:
                 self._resume()
                 return
             except Anew as anew:
-                if not self.may_begin_anew:
-                    raise CommandFailed(f"the copy must begin anew: {anew}") from None
                 feedback.warn(f"beginning anew: {anew}")
                 self.close()
         self._load()
@@ -210,9 +218,17 @@ class Copy:
             feedback.state(f"receiving: {sum(link.dump.written for link in self._links) >> 20} MiB")
             self.wait()
         self.streams = [Stream(link, link.start, self.cells.longest) for link in self._links if link.start]
+        self.linked_at = time.monotonic()
+        self.source.ids = {stream.mark.id for stream in self.streams} or self.source.ids
+        self.source.look()
+        if self.source.family.has_failed_over:
+            self.source.family.has_failed_over = False
+            feedback.say(f"the source's master is now {self.source.family.master}")
 
     def _resume(self) -> None:
-        layout, marks = self._position
+        layout, marks, notes = self._position
+        if notes.selection != self._selected:
+            raise Anew(RESELECTED)
         if layout != self.source.layout:
             raise Anew("the cluster has moved slots")
         if self.cells.has_moved:  # a key may have come from a cell with another position
@@ -242,20 +258,21 @@ class Copy:
         self._link([None] * len(self.source.shards))
         flush = Step(notes={b"flushall"})
         flush.add([b"FLUSHALL"])  # only now, when the source has shown that it can replace the keys
-        self.has_only_held = False
+        self.has_only_held = self._may_replace = False
+        self.sieve.stale.clear()
         self._apply(flush, void)
-        tally = Tally(self.cells.longest, takes_collections=True, _is_verbatim=True)
+        tally = Tally(self.cells.longest, takes_collections=True, selection=self.sieve.selection, _is_verbatim=True)
         count = 0
 
         def counted(keys: Iterable[T]) -> Iterator[T]:
             nonlocal count
             for key in keys:
-                count += 1
+                count += count_of(key)
                 yield key
 
         try:
             for link in self._links:
-                keys = counted(load.keys_in(link.dump, f"the dump of {link.url}", tally))
+                keys = counted(load.batches_in(link.dump, f"the dump of {link.url}", tally))
                 for step in load.steps_of(keys, self.cells.longest):
                     self._apply(step, void)
                     feedback.state(f"loading: {count} keys")
@@ -284,6 +301,8 @@ class Copy:
 
     # --- the streams
     def _apply(self, step: Step, position: Position, stream: Stream | None = None) -> None:
+        stale = sorted((database, key.decode("latin-1")) for database, key in self.sieve.stale)
+        position = position._replace(notes=Notes(self._selected, self.source.family.stored(), stale))
         if stream is None:
             self.cells.apply(step, position)
         else:
@@ -297,6 +316,14 @@ class Copy:
             self._looked_at = time.monotonic()
             self.source.check_layout()
             self.cells.check_layout()
+        if time.monotonic() > self._polled_at + POLL_S:
+            self._polled_at = time.monotonic()
+            with suppress(redis.ResponseError):  # such as BUSY
+                for link, shuts_down in zip(self._links, self.source.look(), strict=True):
+                    link.is_awaited = shuts_down
+        # Its steps set one position in all cells, so none may be ahead.
+        if self.sieve.stale and all(one and one.marks == self._position.marks for one in self.cells.positions):
+            self.recopier.run()
         steps = [self._follow(stream) for stream in self.streams]
         self.progress.follow(sum(len(step.commands) for step in steps if step), self._waiting_bytes())
         if not any(steps):
@@ -305,8 +332,17 @@ class Copy:
     def _waiting_bytes(self) -> int:
         return sum(stream.waiting_bytes for stream in self.streams)
 
-    def _follow(self, stream: Stream) -> Step | None:
-        while step := stream.peek(self._commands_max):
+    def _pass_over(self, stop: Stopped) -> None:
+        if stop.database is None or not self.sieve.give_up(stop.words, stop.database):
+            raise Anew(str(stop)) if self._may_replace else stop
+        if (name := stop.words[0].upper()) not in self._failed:
+            self._failed.add(name)
+            feedback.warn(
+                f"the cell can't repeat {described(stop.words)}, and will refuse that after the cutover: {stop.cause}. "
+                "The keys of such writes are copied again")
+
+    def _follow(self, stream: Stream, offset: int | None = None) -> Step | None:
+        while step := stream.peek(self._commands_max, offset):
             if step.notes & MIGRATIONS:  # the streams don't show whether the key's DEL at its old master came before
                 self._apply(Step(), Position(self.source.layout, []))
                 raise CommandFailed("the cluster is moving keys between its masters: copy it again afterwards")
@@ -314,13 +350,17 @@ class Copy:
                 raise Anew("a master of the cluster has flushed its keys")
             marks = [stream.after(step) if each is stream else each.mark for each in self.streams]
             try:
-                self._apply(step, Position(self.source.layout, marks), stream)
+                self._apply(self.sieve.sifted(step), Position(self.source.layout, marks), stream)
+            except Stopped as stop:
+                self._pass_over(stop)
+                continue
             except Refused:
                 if len(step.commands) < 2:
                     raise
                 self._commands_max = len(step.commands) // 2
                 continue
             stream.drop(step)
+            self.source.family.note(step.masters)
             self._commands_max = min(2 * self._commands_max, COMMANDS_MAX)
             if IDEMPOTENT in step.notes and not self._has_named_producers:
                 self._has_named_producers = True

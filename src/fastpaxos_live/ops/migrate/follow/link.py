@@ -20,7 +20,7 @@ from ....text import Url
 from ...errors import CommandFailed
 from ...files import lack_of_room
 from ..read.server import connect
-from .source import Mark
+from .source import Mark, Shard
 from .steps import encoded
 
 PART_BYTES = 1 << 20
@@ -72,6 +72,16 @@ class Spool:
             self._files.pop().close()
 
 
+def check_link(shard: Shard) -> None:
+    """Fail unless a master would take a replica. Raises CommandFailed, RedisError."""
+    for request in ("REPLCONF", "capa", "eof"), ("PSYNC", "?", "none"):  # with a number, it would begin a dump
+        try:
+            shard.client.execute_command(*request)
+        except redis.ResponseError as error:
+            if "not an integer" not in str(error):
+                raise CommandFailed(f"{shard.url} takes no replica: {error}") from None
+
+
 class Link:
     """The dump and the stream of one master. `arrived` is set whenever there is news."""
 
@@ -81,6 +91,7 @@ class Link:
         self.start: Mark | None = None  # where the stream begins, once that and any dump have arrived
         self.is_refused = False  # the master can't continue at the mark
         self.acknowledged = mark.offset if mark else 0  # what the cell has, so that WAIT at the source tells the truth
+        self.is_awaited = False  # by a master that shuts down
         self.dump, self.stream = Spool(), Spool()
         self._failure: Exception | None = None
         self._rest, self._acked_at, self._is_closed = b"", 0.0, False
@@ -174,7 +185,9 @@ class Link:
                 raise redis.TimeoutError(f"it has sent nothing for {SILENCE_S:g} s")
             if self.start is not None and now >= self._acked_at + ACK_S:
                 self._acked_at = now
-                self._socket.sendall(encoded([b"REPLCONF", b"ACK", b"%d" % self.acknowledged]))
+                # FAILOVER picks a replica that has acknowledged the last byte. WAIT sends more bytes before it waits.
+                offset = self.acknowledged if self.is_awaited else max(self.acknowledged - 1, 0)
+                self._socket.sendall(encoded([b"REPLCONF", b"ACK", b"%d" % offset]))
             with suppress(TimeoutError):
                 if not (data := self._socket.recv(PART_BYTES)):
                     raise redis.ConnectionError("it has closed the link; its log says why")

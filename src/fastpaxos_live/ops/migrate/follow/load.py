@@ -6,7 +6,7 @@ from typing import Any
 
 from ....disk.snapshots import Entry
 from ....disk.tools.dumps._dumps import to_commands
-from ..batch import Batch, singly
+from ..batch import Batch
 from ..compound import Compound
 from ..compound_requests import ADDS, requests_of
 from ..entries import request_of
@@ -35,11 +35,6 @@ class _File(RawIOBase):
         size = min(len(data), len(buffer))
         buffer[:size], self._rest = data[:size], data[size:]
         return size
-
-
-def keys_in(dump: Spool, label: str, tally: Tally) -> Iterator[Entry | Compound]:
-    """Yield the keys of `batches_in` one by one."""
-    return singly(batches_in(dump, label, tally))
 
 
 def batches_in(dump: Spool, label: str, tally: Tally) -> Iterator[Batch | Entry | Compound]:

@@ -8,7 +8,7 @@ from ....server.commands.introspection import keys_and_uses, lookup
 from ....server.commands.reply import CommandError
 from ....spec.commands import COMMANDS
 from .load import MEMBER_WORDS
-from .steps import Step, Words, as_bulks, stop_at, words_in
+from .steps import Step, Stopped, Words, as_bulks, words_in
 
 TO_ALL = {b"select", b"flushall", b"flushdb"}
 DIVISIBLE = {b"mset": 2, b"del": 1, b"unlink": 1}  # the words for each key. No key's result depends on another
@@ -24,7 +24,7 @@ def divided(step: Step, owners: Sequence[int], applied: Sequence[int]) -> list[S
     parts = [Step(step.database, size=step.size, notes=step.notes) for _ in applied]
     firsts = [bisect_right(step.ends, size) for size in applied]
     for number, command in enumerate(step.commands):
-        name, key = _head(command[1])
+        name, key = head_of(command[1])
         if name in TO_ALL:
             for part, first in zip(parts, firsts, strict=True):
                 if number >= first or name == b"select":
@@ -37,8 +37,8 @@ def divided(step: Step, owners: Sequence[int], applied: Sequence[int]) -> list[S
     return parts
 
 
-def _head(bulks: bytes) -> tuple[bytes, bytes]:
-    # Returns the name and the first argument, without a copy of the values.
+def head_of(bulks: bytes) -> tuple[bytes, bytes]:
+    """Return the name and the first argument of a command, without a copy of its values."""
     start = bulks.index(b"\n") + 1
     end = start + int(bulks[1:start])
     if not (second := bulks.find(b"\n", end + 2) + 1):
@@ -68,6 +68,6 @@ def _slot_of(words: Words) -> int:
     if len(slots) == 1:
         return slots.pop()
     if lookup(words[0]) is None:
-        raise stop_at(words, "the cell lacks this command")
+        raise Stopped(words, "the cell lacks this command")
     cause = "its keys are in several slots" if slots else "it belongs to no slot"
-    raise stop_at(words, f"{cause}, so a cluster can't execute it")
+    raise Stopped(words, f"{cause}, so a cluster can't execute it")

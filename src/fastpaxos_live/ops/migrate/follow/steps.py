@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from itertools import takewhile
 
+from ....text import Address
 from ...errors import CommandFailed
 from ..read.tally import shown
 
@@ -52,6 +53,7 @@ class Step:
     selected: int = 0  # the database after them
     notes: set[bytes] = field(default_factory=set)  # those of NOTED that were among them, and IDEMPOTENT
     ends: list[int] = field(default_factory=list)  # in a stream: the bytes of it up to the end of each command
+    masters: set[Address] = field(default_factory=set)  # that Sentinels have named
 
     def add(self, words: Words) -> None:
         """Add a command."""
@@ -74,12 +76,20 @@ def described(words: Words) -> str:
 
 
 WAY_ON = (
-    "A resumed copy tries that write again. If the cell can never take it, remove its cause, abandon the copy, empty "
-    "the cell, and begin anew.")
+    "A resumed copy tries that write again. If the cell can never take it, remove its cause, or leave its keys out "
+    "with --exclude, and begin anew with --replace.")
 
 
-def stop_at(words: Words, cause: str) -> CommandFailed:
-    return CommandFailed(f"the copy stops at {described(words)}: {cause}", WAY_ON)
+class Anew(Exception):
+    """The copy can't go on from its position. The text says why."""
+
+
+class Stopped(CommandFailed):
+    """The cell can't repeat a command. `database` is where it has failed there; None: it was not tried."""
+
+    def __init__(self, words: Words, cause: str, database: int | None = None) -> None:
+        super().__init__(f"the copy stops at {described(words)}: {cause}", WAY_ON)
+        self.words, self.cause, self.database = words, cause, database
 
 
 def _stream_options(words: Words) -> Iterator[tuple[bytes, int, int]]:
@@ -115,7 +125,9 @@ REWRITTEN: dict[bytes, Callable[[Words], Words]] = {
 DROPPED = {*b"multi exec ping replconf publish spublish script function xcfgset xidmprecord".split()}
 FUNCTION, FLUSHES = b"function", {b"flushall", b"flushdb", b"swapdb"}
 MIGRATIONS = {b"restore-asking", b"cluster", b"trimslots"}  # of keys, or of whole slots
-NOTED = {FUNCTION, *MIGRATIONS, *FLUSHES}
+MEASURING = {b"geosearchstore", b"georadius", b"georadiusbymember"}  # these may store distances
+NOTED = {FUNCTION, *MIGRATIONS, *FLUSHES, *MEASURING}
+HELLO = b"__sentinel__:hello"  # the channel on which Sentinels name their master
 IDEMPOTENT = b"idmp"  # the note for any trace of an idempotent producer
 SPECIAL = {b"select", *REWRITTEN, *DROPPED, *NOTED}
 
@@ -178,6 +190,8 @@ def _special(step: Step, name: bytes, words: Words, database: int) -> int:
         step.notes.add(name)
     if name in (b"xcfgset", b"xidmprecord") or name == b"xadd" and _is_idempotent(words):
         step.notes.add(IDEMPOTENT)
+    if name == b"publish" and words[1] == HELLO and len(said := words[2].split(b",")) == 8 and said[6].isdigit():
+        step.masters.add(Address(said[5].decode(errors="replace"), int(said[6][:5]) & 0xFFFF))
     if name not in DROPPED:
         step.add(REWRITTEN[name](words) if name in REWRITTEN else words)
     return int(words[1]) if name == b"select" else database

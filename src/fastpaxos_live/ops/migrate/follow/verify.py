@@ -1,7 +1,7 @@
 """Compares the source with its copy while the source takes writes.
 
 Some keys are read at the source, the copy catches up, and the same keys are read at the cell. A key that is equal then
-has been copied correctly. One that is not may only have changed meanwhile, so it stays a suspect, and is read again.
+has been copied correctly. One that is not may only have changed meanwhile, so `pages` decides on it.
 """
 
 import math
@@ -21,16 +21,14 @@ from ..read.pipeline import ask_each
 from ..read.server import DUMP_TIMEOUT_S, STEP_KEYS, CellUrl, Reader, connect
 from ..read.tally import NAMED_MAX, Tally, key_text, now_ms
 from .copy import Copy
+from .pages import Pages
+from .sieve import Key
 
-ROUNDS = 5  # of reading the suspects again
-SUSPECTS_MAX = 100_000
-PAUSED_KEYS_MAX = 5000  # suspects that are read while the source's writes wait
-
-Key = tuple[int, bytes]  # with its database
+LARGE_BYTES = 1 << 20  # of memory for a key that is only read in pages
 
 
 class Verifier:
-    """Each method raises RedisError, CommandFailed and sqlite3.Error."""
+    """Each method raises RedisError, Anew, CommandFailed and sqlite3.Error."""
 
     def __init__(self, copy: Copy, stack: ExitStack) -> None:
         """Leave the closing of its connections to the stack."""
@@ -40,52 +38,50 @@ class Verifier:
         self._clients: dict[tuple[str, int], tuple[redis.Redis, Reader]] = {}
         self.count = 0  # keys of the source that it has read
 
-    def suspects(self) -> list[Key]:
-        """Compare all keys, and return the few that were never seen equal."""
-        found: set[Key] = set()
-        for some in self._first_round():
-            found.update(some)
-            if len(found) > SUSPECTS_MAX:
-                raise differing(sorted(found))
-        suspects = sorted(found)
-        for _ in range(ROUNDS):
-            suspects = self.still(suspects)
-        if len(suspects) > PAUSED_KEYS_MAX:
-            raise differing(suspects)
-        return suspects
+    def check(self) -> None:
+        """Compare all keys, and fail if some differ."""
+        differing = (key for key in self._suspects() if not Pages(self._copy, *key).are_equal())
+        if keys := [*islice(differing, NAMED_MAX)]:
+            anew = "The copy is wrong: abandon it, empty the cell, and begin anew."
+            raise CommandFailed(
+                f"{'at least ' * (len(keys) == NAMED_MAX)}{len(keys)} keys differ, so there was no cutover; see "
+                "--no-compare", "\n".join([*(f"  {key_text(*key)}" for key in sorted(keys)), anew]))
 
-    def still(self, suspects: list[Key], until: float = math.inf) -> list[Key]:
-        """Return those that differ now. Raises TimeoutError at that monotonic time."""
-        by_database: defaultdict[int, list[bytes]] = defaultdict(list)
-        for database, key in suspects:
-            by_database[database].append(key)
-        return [
-            key for database, keys in by_database.items() for at in range(0, len(keys), STEP_KEYS)
-            for key in self._differing(database, keys[at : at + STEP_KEYS], until)]
-
-    def _first_round(self) -> Iterator[list[Key]]:
+    def _suspects(self) -> Iterator[Key]:
+        selection = self._copy.sieve.selection
         for shard in self._copy.source.shards:
             used: Any = shard.client.info("keyspace")
             for database in (int(name.removeprefix("db")) for name in used):
-                for keys in self._pages(shard.url, database):
+                for page in self._pages(shard.url, database) if selection.database_for(database) is not None else ():
+                    keys = [key for key in page if selection.has(database, key)]
                     self.count += len(keys)
                     self._copy.progress.task = f"compared {self.count} keys"
-                    yield self._differing(database, keys, math.inf)
-        for cell, database in product(self._urls.values(), range(DATABASES_MAX)):  # for the keys that only a cell has
-            for keys in self._pages(cell, database):
+                    large = self._large(shard.url, database, keys)
+                    small = self._differing(database, [key for key in keys if key not in large])
+                    yield from ((database, key) for key in (*large, *self._differing(database, small)))
+        databases = selection.databases or {number: number for number in range(DATABASES_MAX)}
+        for cell, (database, there) in product(self._urls.values(), databases.items()):  # for keys that only a cell has
+            for keys in self._pages(cell, there):
                 self._copy.catch_up()
                 for url, some in self._by_master(keys):
                     replies = ask_each(self._of(url, database)[0], [("EXISTS", key) for key in some])
-                    yield [(database, key) for key, reply in zip(some, replies, strict=True) if reply != 1]
+                    yield from ((database, key) for key, reply in zip(some, replies, strict=True) if reply != 1)
 
-    def _differing(self, database: int, keys: list[bytes], until: float) -> list[Key]:
+    def _large(self, url: Url, database: int, keys: list[bytes]) -> set[bytes]:
+        sizes = ask_each(self._of(url, database)[0], [("MEMORY USAGE", key) for key in keys])
+        return {key for key, size in zip(keys, sizes, strict=True) if isinstance(size, int) and size > LARGE_BYTES}
+
+    def _differing(self, database: int, keys: list[bytes]) -> list[bytes]:
+        if not keys:
+            return []
+        there = self._copy.sieve.selection.database_for(database) or 0
         with closing(Comparison(as_replica=True)) as comparison:
             for url, some in self._by_master(keys):
-                comparison.add("a", self._of(url, database)[1].read(some))
-            self._copy.catch_up(until)
+                comparison.add("a", self._of(url, database)[1].batches(some))
+            self._copy.catch_up()
             for cell, some in self._copy.cells.by_cell(keys):
-                comparison.add("b", self._of(self._urls[cell], database)[1].read(some))
-            return [(database, each.key) for each in comparison.differences(self._now_ms(), 0)]
+                comparison.add("b", self._of(self._urls[cell], there)[1].batches(some))
+            return [each.key for each in comparison.differences(self._now_ms(), 0)]
 
     def _now_ms(self) -> int:
         # The source hides a key by its own clock, and the cell has it until the source has deleted it.
@@ -106,14 +102,6 @@ class Verifier:
             client = self._stack.enter_context(closing(connect(url, database)))
             patient = self._stack.enter_context(closing(connect(url, database, DUMP_TIMEOUT_S)))
             patient.response_callbacks.clear()
-            self._clients[str(url), database] = client, Reader(client, patient, database, self._tally)
+            # A comparison has one database at a time, whose number may differ between the sides.
+            self._clients[str(url), database] = client, Reader(client, patient, 0, self._tally)
         return self._clients[str(url), database]
-
-
-def differing(keys: list[Key]) -> CommandFailed:
-    """Return the error for keys that are not the same on both sides."""
-    anew = "If nothing writes to them, the copy is wrong: abandon it, empty the cell, and begin anew."
-    more = [f"  and {len(keys) - NAMED_MAX} more"] * (len(keys) > NAMED_MAX)
-    return CommandFailed(
-        f"{len(keys)} keys differ, or change too often to be compared, so there was no cutover; see --no-compare",
-        "\n".join([*(f"  {key_text(*key)}" for key in keys[:NAMED_MAX]), *more, anew]))

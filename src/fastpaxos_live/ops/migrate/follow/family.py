@@ -1,0 +1,103 @@
+"""The master and the replicas of a source that is no cluster. After a failover, one of them has its data.
+
+An address only says where to ask. What counts is the id of the replication stream that a server shows there.
+"""
+
+import time
+from collections.abc import Collection, Iterable
+from contextlib import closing, suppress
+from typing import Any
+
+import redis
+
+from ....text import Address, InputError, Url, parse_address
+from ..read.server import connect, reachable
+
+ANSWER_S = 3  # for a server that may be gone
+FORGET_S = 120.0  # if a master outlasts a replica's leaving by this long, that was no failover
+MEMBERS_MAX = 64
+
+
+def url_at(url: Url, address: Address) -> Url:
+    """Return the URL of another server with the same login."""
+    return url._replace(addresses=(address,), scheme=url.scheme.replace("unix", "redis"), path="")
+
+
+def impatient(url: Url) -> Url:
+    limits = dict.fromkeys(("socket_timeout", "socket_connect_timeout"), str(ANSWER_S))
+    return url._replace(options=limits | url.options)
+
+
+def id_of(field: object) -> str:
+    return str(field).zfill(40)  # redis-py makes a number of digits
+
+
+def replicas_in(info: dict[str, Any]) -> list[Address]:
+    """Return the replicas in a master's INFO. A tool like this one has no port."""
+    rows = (info.get(f"slave{number}") for number in range(info.get("connected_slaves", 0)))
+    return [Address(str(row["ip"]), row["port"]) for row in rows if isinstance(row, dict) and row.get("port")]
+
+
+def _replication_at(url: Url) -> dict[str, Any]:
+    with closing(connect(reachable(impatient(url)))) as server:
+        info: Any = server.info("replication")
+    return dict(info)
+
+
+class Family:
+    """The servers that have lately belonged together."""
+
+    def __init__(self, named: Url) -> None:
+        self._named = self.master = named
+        self._seen: dict[Address, float] = {}  # when each last did (monotonic)
+        self.has_failed_over = False
+
+    def note(self, members: Iterable[Address]) -> None:
+        """Take members that the master, which has just answered, or a Sentinel has named."""
+        now = time.monotonic()
+        self._seen |= dict.fromkeys(members, now)
+        self._seen = dict([(member, at) for member, at in self._seen.items() if now < at + FORGET_S][:MEMBERS_MAX])
+
+    def stored(self) -> list[str]:
+        """Return what the next process needs: the URL, the master if that has changed, and the others."""
+        moved = "" if self.master == self._named else str(self.master.addresses[0])
+        return [str(self._named), moved, *map(str, self._seen)] if moved or self._seen else []
+
+    def load(self, stored: list[str]) -> None:
+        """Take that, if it is about the same URL."""
+        if stored[:1] == [str(self._named)]:
+            with suppress(InputError):
+                self.note(map(parse_address, stored[2:]))
+                self.master = url_at(self._named, parse_address(stored[1])) if stored[1] else self._named
+
+    def find_master(self, ids: Collection[str]) -> Url:
+        """Return the master whose data descends from one of these streams, or else the URL. Raises ConnectionError."""
+        others = (*self._named.addresses, *self._seen)
+        places, orphan = [self.master, *(url_at(self._named, one) for one in others)], ""
+        for number, url in enumerate(places if ids else ()):
+            with suppress(redis.RedisError, KeyError):
+                if url in places[:number] or not _descends(info := _replication_at(url), ids):
+                    continue
+                if info["role"] == "master":
+                    self.has_failed_over |= url != self.master
+                    self.master = url
+                    return url
+                places.append(url_at(self._named, Address(str(info["master_host"]), info["master_port"])))
+                orphan = f"{url} is a replica of {places[-1]}, which is down, refuses the login, or has other data"
+        if orphan:
+            raise redis.ConnectionError(orphan)
+        self.master = self._named
+        return self._named
+
+    def promoted(self, id: str, attached: Collection[Address]) -> Address | None:
+        """Return a server that has left that stream, and is a master itself."""
+        for member in (member for member in self._seen if member not in attached):
+            with suppress(redis.RedisError, KeyError):
+                info = _replication_at(url_at(self._named, member))
+                if info["role"] == "master" and id_of(info["master_replid2"]) == id:
+                    return member
+        return None
+
+
+def _descends(info: dict[str, Any], ids: Collection[str]) -> bool:
+    return any(id_of(info[name]) in ids for name in ("master_replid", "master_replid2"))

@@ -1,0 +1,145 @@
+"""Makes the servers of a source refuse writes, and undoes that. A pause would not do, since it ends by itself."""
+
+from contextlib import suppress
+from typing import Any
+
+import redis
+
+from ....text import Address
+from ... import feedback
+from ...errors import CommandFailed
+from .family import id_of, impatient, url_at
+from .source import Server, Shard, Source
+
+LEAST, LAG = "min-replicas-to-write", "min-replicas-max-lag"
+FENCE = {LEAST: "99", LAG: "10"}  # the first has no effect if the second is 0
+# Nothing shows whether that cutover was killed, or has succeeded with another cell.
+STILL_FENCED = (
+    f"goes on refusing writes, as an earlier cutover has left it. Unless that one succeeded, run CONFIG SET {LEAST} 0 "
+    "there")
+# A pause also holds up a Sentinel's PUBLISH, and its PINGs behind that. The fence lets both pass.
+SENTINEL_PAUSE_S = 0.5
+
+
+def check_fence(shard: Shard) -> str:
+    """Return why a master can't be fenced, or "". Raises CommandFailed if a pause can't take the place of that."""
+    try:
+        former: Any = shard.client.config_get(LAG)
+        shard.client.config_set(LAG, former.get(LAG, FENCE[LAG]))
+    except redis.ResponseError as error:
+        if shard.has_sentinels():
+            raise CommandFailed(
+                f"{shard.url} can't be made to refuse writes ({error}), and in a long pause its Sentinels would "
+                "promote a replica: allow CONFIG GET and CONFIG SET, or stop the Sentinels") from None
+        return str(error)
+    return ""
+
+
+def fence_server(server: Server, changed: dict[str, str]) -> str:
+    """Make a server refuse writes until it restarts; return the error if it does not let us. Raises RedisError.
+
+    `changed` gets the former values. A change counts as made unless the reply denies it.
+    """
+    name = ""
+    try:
+        former: Any = server.client.config_get("min-replicas-*")
+        for name, value in FENCE.items():
+            changed[name] = former.get(name, "0")
+            server.client.config_set(name, value)
+    except redis.ResponseError as error:
+        changed.pop(name, None)
+        return str(error)
+    return ""
+
+
+class Fence:
+    """What one cutover has changed at the source. Each method raises RedisError and CommandFailed."""
+
+    def __init__(self, source: Source) -> None:
+        self._shards = source.shards
+        self._replicas = {shard: shard.replicas() for shard in source.shards}
+        self._changed: dict[Server, dict[str, str]] = {}
+        self._has_sentinels = any(shard.has_sentinels() for shard in source.shards)
+
+    def close(self) -> None:
+        """Close the connections to the replicas."""
+        for server in self._changed.keys() - self._shards:
+            server.client.close()
+
+    def fence_replicas(self) -> None:
+        """Let no replica take writes if it is promoted. Until then nothing changes for it."""
+        for shard, replicas in self._replicas.items():
+            for address in replicas:
+                if why := self._fence_replica(shard, address):
+                    feedback.warn(
+                        f"the replica {address} can't be made to refuse writes ({why}): after the cutover, stop it "
+                        f"before its master, or run CONFIG SET {LEAST} {FENCE[LEAST]} there")
+
+    def _fence_replica(self, shard: Shard, address: Address) -> str:
+        server = Server(impatient(url_at(shard.url, address)))
+        changed = self._changed[server] = {}
+        try:
+            info: Any = server.client.info("replication")
+            if info.get("role") != "slave" or id_of(info.get("master_replid")) != shard.id:
+                return "no replica of this master answers there"
+            return fence_server(server, changed)
+        except redis.RedisError as error:
+            return str(error)
+
+    def fence_masters(self, pause_s: float) -> str:
+        """Pause their writes, and fence them. Return why only the pause holds the writes back, or ""."""
+        pause_s = min(pause_s, SENTINEL_PAUSE_S) if self._has_sentinels else pause_s
+        for shard in self._shards:
+            self._changed[shard] = {}
+            shard.client.execute_command("CLIENT", "PAUSE", round(1000 * pause_s), "WRITE")
+        refusal = max([fence_server(shard, self._changed[shard]) for shard in self._shards])
+        if refusal and self._has_sentinels:
+            raise CommandFailed(f"the source can't be made to refuse writes: {refusal}")
+        return refusal
+
+    def check_replicas(self) -> None:
+        """Fail unless each master still has its replicas."""
+        for shard, replicas in self._replicas.items():
+            if gone := {*replicas} - {*shard.replicas()}:
+                raise CommandFailed(f"the replica {min(gone)} has left {shard.url}, and may have taken writes")
+
+    def unpause(self) -> None:
+        """Give the writes that wait their error."""
+        for shard in self._shards:
+            _unpause(shard)
+
+    def undo(self, obstacle: str) -> None:
+        """Let the servers take writes again, unless there is an obstacle; say how each is left. Raises nothing."""
+        for server, former in reversed(self._changed.items()):
+            if former or server in self._shards:
+                feedback.warn(_undone(server, former, obstacle))
+
+
+def _unpause(server: Server) -> None:
+    with suppress(redis.RedisError):
+        server.client.execute_command("CLIENT", "UNPAUSE")
+
+
+def _undone(server: Server, former: dict[str, str], obstacle: str) -> str:
+    opening = former | {LEAST: "0"} if former.get(LEAST) == FENCE[LEAST] else former  # an earlier cutover's fence
+    undoing = "CONFIG SET " + " ".join(f"{name} {value}" for name, value in opening.items())
+    if obstacle:
+        advice = f". Unless a cutover has succeeded, run {undoing} there" if former else " until its pause ends"
+        return f"{obstacle}, so {server.url} goes on refusing writes{advice}"
+    try:
+        for name, value in former.items():
+            server.client.config_set(name, value)
+        if not isinstance(server, Shard):
+            return f"the replica {server.url} has its former settings again"
+        _unpause(server)
+        return f"{server.url} {STILL_FENCED if _is_fenced(server) else 'takes writes again'}"
+    except (redis.RedisError, KeyboardInterrupt) as error:  # the other servers must not stay closed in silence
+        unless = "unless an earlier cutover has succeeded, " * (opening != former)
+        advice = f"{unless}run {undoing} there" if former else "wait for the end of its pause"
+        return f"{server.url} may still refuse writes ({str(error) or 'interrupted'}): {advice}"
+
+
+def _is_fenced(server: Server) -> bool:
+    with suppress(redis.ResponseError):  # a source without CONFIG has no fence
+        return server.client.config_get(LEAST) == {LEAST: FENCE[LEAST]}
+    return False
