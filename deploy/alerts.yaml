@@ -143,7 +143,7 @@ groups:
           summary: "{{ $labels.instance }} has found damage in its memory"
           description: "Test that machine's RAM: see docs/operations.md#a-memory-fault."
       - alert: FastpaxosCertificateExpires
-        expr: fastpaxos_tls_certificate_left_seconds / 86400 < 30
+        expr: fastpaxos_tls_certificate_left_seconds / 86400 < 30 unless fastpaxos_tls_certificate_due == 0
         labels: {severity: warning}
         annotations:
           summary: "The certificate of {{ $labels.instance }} or its CA expires in {{ $value }} days"

@@ -38,7 +38,7 @@ MOVED = {
     "cli.authority": "ops.setup.authority",
     "cli.backup": "ops.backup.fetch",
     "cli.bar": "cli.output.terminal ops.words",
-    "cli.child": "cli.up ops.local.child ops.local.signals",
+    "cli.child": "cli.up ops.local.supervisor ops.local.replicas ops.local.child ops.local.signals",
     "cli.choices": "cli.sim",
     "cli.cluster": "ops.cluster.actions ops.cluster.call",
     "cli.compare": "ops.migrate.compare.sides",
@@ -52,8 +52,8 @@ MOVED = {
     "cli.failure": "cli.errors ops.errors",
     "cli.files": "ops.files",
     "cli.health": "ops.health.verdict ops.remote.retries",
-    "cli.import_": "ops.migrate.write.target ops.remote.retries "
-    "ops.migrate.read.source ops.migrate.write.keys ops.migrate.write.importer",
+    "cli.import_": "ops.migrate.write.target ops.remote.retries ops.migrate.read.source ops.migrate.write.keys "
+    "ops.migrate.write.importer",
     "cli.init": "ops.setup.cell cli.output.instructions",
     "cli.join": "ops.members.join",
     "cli.libraries": "ops.migrate.libraries",
@@ -67,7 +67,7 @@ MOVED = {
     "cli.replay": "ops.words ops.backup.replay",
     "cli.restore": "ops.backup.restore",
     "cli.secret": "ops.setup.secret",
-    "cli.signals": "cli.up ops.local.child ops.local.signals",
+    "cli.signals": "cli.up ops.local.supervisor ops.local.replicas ops.local.child ops.local.signals",
     "cli.sim_report": "cli.output.sim",
     "cli.snapshot": "ops.backup.snapshot",
     "cli.sources": "ops.migrate.read",
@@ -84,7 +84,7 @@ MOVED = {
     "cli.table": "cli.status ops.health.report ops.health.survey ops.health.summary cli.output.status "
     "cli.output.terminal ops.words",
     "cli.terminal": "cli.output.terminal ops.words",
-    "cli.up": "ops.local.child ops.local.signals",
+    "cli.up": "ops.local.supervisor ops.local.replicas ops.local.child ops.local.signals",
     "cli.upgrade": "ops.upgrade",
     "cli.verify": "ops.backup.verify",
     "db": "",

@@ -13,8 +13,9 @@ from fastpaxos_live.cli.output.changes import ENDED, LASTING_S, Changes
 from fastpaxos_live.cli.output.status import cell_table
 from fastpaxos_live.cli.up import Rates
 from fastpaxos_live.ops.health.checks import CHECK_OF, CHECKS, NEED_ALL, OF_CLUSTER, diagnosis
+from fastpaxos_live.ops.health.findings import finding_of
 from fastpaxos_live.ops.health.report import report
-from fastpaxos_live.ops.health.summary import AWAY, cell_verdict, finding_of, findings_of
+from fastpaxos_live.ops.health.summary import AWAY, cell_verdict, findings_of
 from fastpaxos_live.ops.health.survey import look
 from fastpaxos_live.ops.health.verdict import confirmed
 from fastpaxos_live.ops.remote.query import Asker, Info, Member, Survey, info_of, members_of, parse_info
@@ -395,11 +396,12 @@ def test_a_missing_replica_is_one_problem() -> None:
     assert cell_verdict(without_r3(failures_tolerated=1)) == "2 of 3 replicas are up; the cell serves"
 
 
-def test_a_certificate_that_expires_soon_fails_the_doctor() -> None:
+def test_only_a_certificate_that_has_expired_fails_the_doctor() -> None:
     assert failed(told(tls_certificate_days_left=30)) == {}
+    assert failed(told(tls_certificate_days_left=19, tls_certificate_due=0)) == {}
     for days, said in ((29, "expires in 29 days"), (0, "expires within a day"), (-1, "has expired")):
         result = told(tls_certificate_days_left=days)
-        assert (result["health"], failed(result)) == ("healthy", {"certificates": "failed"})
+        assert (result["health"], failed(result)) == ("healthy", {"certificates": "failed" if days < 0 else "note"})
         assert f"of r1 or its CA {said}" in shown(result, 200)[-1]
 
 

@@ -89,11 +89,11 @@ def test_sighup_reloads(cell: Cell) -> None:
     files = cell.directory / "tls"
     authority, open_before = read_authority(files), cell.client(1)
     id = open_before.client_id()
-    for days, line, left in ((EXPIRED, "certificates not reloaded", DAYS - 1), (40, "certificates reloaded", 39)):
+    for days, line, left in ((EXPIRED, "certificates not reloaded", DAYS - 1), (20, "certificates reloaded", 19)):
         for_replica(authority, "r1", [HOST], days).save(files, "replica-r1")
         os.kill(cell.pid(1), signal.SIGHUP)
         wait_until(lambda line=line: line in cell.log(1).read_text(), line)  # type: ignore[misc]
-        assert cell.info(1)["tls_certificate_days_left"] == left
+        assert cell.info(1)["tls_certificate_days_left"] == left and not cell.info(1)["tls_certificate_due"]
     assert open_before.client_id() == id and cell.info(1)["tls"] == "required"
 
 

@@ -34,7 +34,7 @@ def doctor(
     """Check everything that a cell's fault tolerance rests on, and say what to do.
 
     Exit code 1 means that something is wrong, even if the cell serves with its full tolerance: an even number of
-    voters, a shared host, a lease shorter than six syncs, a wrong clock, a certificate that expires soon. For a
+    voters, a shared host, a lease shorter than six syncs, a wrong clock, an expired certificate. For a
     cell in a cluster it checks that, too. It changes nothing.
     """
     with closing(Asker()) as asker:

@@ -9,6 +9,7 @@ import typer
 
 from ..ops.errors import CommandFailed
 from ..ops.health import verdict as health
+from ..ops.health.findings import records_in
 from ..ops.health.survey import ClusterSurvey, look, surveyed
 from ..ops.remote.query import Asker
 from .choices import seconds_option
@@ -47,7 +48,7 @@ def status(
         result = health.check(partial(look, cell), wait or 0) if is_checked else surveyed(cell)
     result = cell.with_cluster(result)
     if as_json:
-        print(json.dumps(result, indent=2))
+        print(json.dumps(result | {"findings": records_in(result)}, indent=2))
     elif result["replicas"]:
         console = output()
         console.print(cell_table(result, paxos=paxos), soft_wrap=True)

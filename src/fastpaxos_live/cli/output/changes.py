@@ -6,19 +6,16 @@ the end of a process, a new master and a new verdict are told at once, and the o
 
 import re
 from collections.abc import Iterable, Mapping, Sequence
-from typing import Any
 
 from rich.text import Text
 
 from ...host.tolerance import NOTE, PROBLEM
+from ...ops.health.findings import ENDED, Finding
 from ...ops.health.verdict import HEALTHY, HINT
 from .style import labelled, remedy
 
 LASTING_S = 3.0  # a finding is told once it has held for so long, and so is its end
-ENDED = "ended"  # the kind of a finding about a process
 _PROGRESS = re.compile(r"\d+ (?=instances|%|s left|ms\b)")  # figures that change while a finding stays the same
-
-Finding = dict[str, Any]
 
 
 class Changes:
@@ -40,7 +37,7 @@ class Changes:
         lasting = {key for key, since in self._differs_at.items() if now >= since + LASTING_S}
         new = {
             key: one for key, one in found.items()
-            if key not in self.told and (key in lasting or one["kind"] in (ENDED, HINT))}
+            if key not in self.told and (key in lasting or one["kind"] == ENDED or one["severity"] == HINT)}
         ends = [labelled(PROBLEM, one["text"]) for one in new.values() if one["kind"] == ENDED]
         lines = ends + [labelled("master", said) for cell, said in masters.items() if said != self._masters.get(cell)]
         resolved = self._forget(found, lasting, health)
@@ -66,7 +63,7 @@ class Changes:
         resolved = []
         for key, one in gone.items():
             is_implied = one["severity"] == PROBLEM and (health == HEALTHY or _is_replaced(one, problems.values()))
-            if one["kind"] == HINT or is_implied or one["kind"] == ENDED and not has_others:
+            if one["severity"] == HINT or is_implied or one["kind"] == ENDED and not has_others:
                 del self.told[key]
             elif one["kind"] == ENDED or key in lasting:
                 resolved.append(self.told.pop(key))

@@ -2,12 +2,11 @@
 
 from typing import Any
 
-from ...host.tolerance import _CERTIFICATE_DAYS, NOTE, PROBLEM, WARNING
+from ...host.tolerance import NOTE, PROBLEM, WARNING
 from ...spec.levels import LEVEL_FACTS
 from . import memory
 from . import verdict as health
-from .report import CERTIFICATE, COPYING, LONG_SCRIPT, NO_MASTER, TOLERATES, TWO_SECRETS
-from .survey import SHOWN_DOWN
+from .findings import EXPLANATION, NO_SERVICE, REPLICA, WEAKENED, Finding, finding_of, records_in
 
 OK, FAILED, UNKNOWN = "ok", "failed", "unknown"
 
@@ -26,7 +25,7 @@ CHECKS = {
     "clocks": ("the clocks agree in time and rate", "clock_offset clock_drift cell_time"),
     "versions": ("all run one version, and no upgrade is unfinished", "version"),
     "secret": ("no change of the secret is unfinished", "secret"),
-    "certificates": (f"no replica's certificate expires within {_CERTIFICATE_DAYS} days", "certificate"),
+    "certificates": ("no replica's certificate has expired, or is due for renewal", "certificate"),
     "import": ("no copy from Redis is unfinished", "import"),
     "state": ("the replicas have the same data", "diverged"),
 }  # fmt: skip
@@ -40,14 +39,12 @@ OF_CLUSTER = {
     "cells": ("each cell of the cluster answers, and has its full tolerance",
               "cell_silent cell_no_master cell_degraded cell_unreachable"),
     "memories": ("the memory of no other cell is nearly full", "cell_memory"),
-    "slots": ("each slot has a cell that is in service", "no_map suspended wiped foreign unowned"),
+    "slots": ("each slot has exactly one cell that is in service", "rival copy no_map suspended wiped foreign unowned"),
     "functions": ("the cells have the same functions", "functions"),
     "users": ("the cells have the same users", "users"),
     "settings": ("each cell has `cluster = true`, and prefers only a member", "unguarded prefer"),
     "masters": ("the masters are spread over the machines", "crowded"),
 }  # fmt: skip
-
-Finding = dict[str, Any]
 
 
 def diagnosis(report: health.Report) -> dict[str, Any]:
@@ -93,25 +90,22 @@ def _cluster_checks(cluster: dict[str, Any]) -> list[dict[str, Any]]:
 
 def findings(report: health.Report) -> list[Finding]:
     """Return the causes that the replicas know, and what shows only from outside."""
-    def finding(kind: str, severity: str, said: str, what_to_do: str = "") -> Finding:
-        return {"kind": kind, "severity": severity, "replicas": [], "text": said, "remedy": what_to_do}
-
     found = list(report["causes"])
     told = {cause["text"] for cause in found}
-    for problem in report["problems"]:
-        if problem.startswith(NO_MASTER) or problem.endswith("has lost its lease") or LONG_SCRIPT in problem:
-            found.insert(0, finding("no_master", PROBLEM, problem.partition(":")[0]))
-        elif problem.endswith("are not connected") and problem not in told:
-            found.append(finding("no_link", PROBLEM, problem, "open the network between their peer addresses"))
-        elif problem not in told and not (problem.startswith(TOLERATES) and ":" in problem):
-            found.append(finding("replica", PROBLEM, problem))
-    for hint in report["hints"]:
-        if hint.startswith(SHOWN_DOWN):  # it only explains the table of `status`
+    has_reasons = any(cause["severity"] == PROBLEM for cause in found)
+    for one in records_in(report):
+        kind, said = one["kind"], one["text"]
+        if kind == EXPLANATION or said in told or kind == WEAKENED and has_reasons:
             continue
-        kind = "secret" if hint.startswith(TWO_SECRETS) else "version" if "upgrade" in hint else "no_majority"
-        kind = "certificate" if hint.startswith(CERTIFICATE) else kind
-        kind = "memory" if hint.startswith(memory.NEARLY_FULL) else kind
-        found.append(finding("import" if hint == COPYING else kind, WARNING, hint))
+        if kind == NO_SERVICE:
+            found.insert(0, one | {"text": said.partition(":")[0]})  # its reasons follow
+        elif kind == "renewal":  # nothing is wrong yet
+            found.append(finding_of("certificate", NOTE, said))
+        elif kind == "no_link":
+            found.append(one | {"remedy": "open the network between their peer addresses"})
+        else:
+            found.append(one | {"severity": WARNING} if one["severity"] == health.HINT else one | {"kind": REPLICA})
     if {row["level_supported"] for row in report["replicas"]} - {None} == {1}:
-        found.append(finding("version", WARNING, "the replicas are too old to report causes", "upgrade them"))
+        too_old = finding_of("version", WARNING, "the replicas are too old to report causes")
+        found.append(too_old | {"remedy": "upgrade them"})
     return found

@@ -1,6 +1,6 @@
 """Judges a cell by the answers of its replicas."""
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from itertools import combinations
 from typing import Any
 
@@ -12,12 +12,12 @@ from ..remote.query import FIRST_VERSION, LEVELS, Info, Member, causes_of, find_
 from ..words import counted
 from . import memory
 from . import verdict as health
+from .findings import NO_SERVICE, REPLICA, SILENCE, WEAKENED, Finding, finding_of
 
 LAG_INSTANCES = 1000  # a replica that lags the master by more than this is a problem
-TOLERATES, NO_MASTER = "tolerates", "no master"  # how two problems begin
+TOLERATES, NO_MASTER = "tolerates", "no master"
 LONG_SCRIPT = "runs a long script"
-TWO_SECRETS = "the old secret still works, since its change is unfinished"  # how a hint begins
-CERTIFICATE = "the certificate of"  # how the hints about one that expires begin
+TWO_SECRETS = "the old secret still works, since its change is unfinished"
 DATA_LOST = "too few replicas have kept their data to elect a master: see `fastpaxos-live recover --help`, or restore"
 _DATA_DOUBTED = (  # one that is down may have been recovered, and then needs no majority
     "most replicas have lost their data: start those that are down; if still no master is elected, see "
@@ -30,7 +30,8 @@ FIRST_HAND = {
 }  # fmt: skip
 
 COPYING = (
-    "a copy from Redis is unfinished, so no key expires: `fastpaxos-live import` ends it with --cutover or --abandon")
+    "a copy from Redis is unfinished, so writes are refused and no key expires: `fastpaxos-live import` ends it with "
+    "--cutover or --abandon")
 
 
 def report(cell: str, members: Sequence[Member], infos: Sequence[Info | None]) -> dict[str, Any]:
@@ -45,21 +46,26 @@ def report(cell: str, members: Sequence[Member], infos: Sequence[Info | None]) -
     tolerated, configured = tolerance(up, master, len(voters)) if master else 0, (len(voters) - 1) // 2
     serves = master is not None and master.get("lease_held", True)
     reasons = [cause["text"] for cause in causes if cause["severity"] == PROBLEM]
-    problems = [
-        said for member, info in zip(members, infos, strict=True)
-        if member.is_voter and (said := silence(cell, member, info))
-    ]  # fmt: skip
+    found = [
+        finding_of(REPLICA if info else SILENCE, PROBLEM, said, [member.name])
+        for member, info in zip(members, infos, strict=True)
+        if member.is_voter and (said := silence(cell, member, info))]
     unanswering = None if master else _unanswering_master(members, answers)
     is_busy = bool(unanswering) and any(info.get("long_step") for info in infos if info)
     verdict = f"{unanswering} {LONG_SCRIPT}" if is_busy else (
         NO_MASTER if master is None else f"{master['replica']} has lost its lease" if not serves
         else f"{TOLERATES} {tolerated} of {configured} failures" if tolerated < configured else "")
-    problems += [f"{verdict}: {'; '.join(reasons)}" if reasons else verdict] if verdict else reasons
-    seen = [problem for member, info in voters if info for problem in replica_problems(member, info, master)]
-    seen += id_problems(list(up.values()), master) + link_problems(up)
-    problems += [problem for problem in seen if problem not in reasons]
+    if verdict:
+        said = f"{verdict}: {'; '.join(reasons)}" if reasons else verdict
+        found.append(finding_of(WEAKENED if serves else NO_SERVICE, PROBLEM, said))
+    else:
+        found += [cause for cause in causes if cause["severity"] == PROBLEM]
+    of_each = [problem for member, info in voters if info for problem in replica_problems(member, info, master)]
+    seen = _of_kinds(PROBLEM, replica=of_each + id_problems(list(up.values()), master), no_link=link_problems(up))
+    found += [one for one in seen if one["text"] not in reasons]
+    problems = [one["text"] for one in found]
     rows = [replica_row(member, info, master) for member, info in zip(members, answers, strict=True)]
-    of_memory = memory.nearly_full(master)
+    hinted = _hinted(rows, [info for _, info in voters], [info for info in answers if info], master)
     of_hosts = master.get("host_failures_tolerated") if master else 0
     return {
         "cell": cell,
@@ -73,13 +79,28 @@ def report(cell: str, members: Sequence[Member], infos: Sequence[Info | None]) -
         "level": max((row["level"] for row in rows if row["level"]), default=None),
         "problems": problems,
         "causes": causes,
-        "hints": [
-            *hints(rows, has_master=master is not None), *loss_hints([info for _, info in voters], master),
-            *secret_hints([info for info in answers if info]), *_certificate_hints([info for info in answers if info]),
-            *[COPYING] * bool(master and master.get("import_following")),
-            *[f"{of_memory}: {memory.REMEDY}"] * bool(of_memory)],
+        "hints": [one["text"] for one in hinted],
+        "findings": found + hinted,
         "replicas": rows,
     }
+
+
+def _of_kinds(severity: str, **texts: list[str]) -> list[Finding]:
+    return [finding_of(kind, severity, said) for kind, some in texts.items() for said in some]
+
+
+def _hinted(
+    rows: Sequence[dict[str, Any]], voters: Sequence[Info | None], answers: Sequence[Info], master: Info | None
+) -> list[Finding]:
+    found = _of_kinds(
+        health.HINT, version=hints(rows, has_master=master is not None), no_majority=loss_hints(voters, master),
+        secret=secret_hints(answers))
+    found += _of_certificates(answers)
+    if master and master.get("import_following"):
+        found.append(finding_of("import", health.HINT, COPYING))
+    if said := memory.nearly_full(master):
+        found.append(finding_of("memory", health.HINT, f"{said}: {memory.REMEDY}"))
+    return found
 
 
 def _unanswering_master(members: Sequence[Member], answers: Sequence[Info | None]) -> str | None:
@@ -177,16 +198,14 @@ def secret_hints(infos: Sequence[Info]) -> list[str]:
     return [f"{TWO_SECRETS} ({'; '.join(steps)}): restart each replica with the current file before the next step"]
 
 
-def _certificate_hints(infos: Sequence[Info]) -> list[str]:
-    """Return the certificates that expire soon, from the same day on as the log does."""
-    found = []
+def _of_certificates(infos: Sequence[Info]) -> Iterator[Finding]:
     for info in infos:
-        if isinstance(days := info.get("tls_certificate_days_left"), int) and days < _CERTIFICATE_DAYS:
+        days = info.get("tls_certificate_days_left")
+        if isinstance(days, int) and info.get("tls_certificate_due", days < _CERTIFICATE_DAYS):  # 0.3.0 does not say
             left = f"in {counted(days, 'day')}" if days else "within a day"
-            when = "has expired" if days < 0 else f"expires {left}"
-            found.append(
-                f"{CERTIFICATE} {info['replica']} or its CA {when}: renew it, see `fastpaxos-live cert --help`")
-    return found
+            kind, when = ("certificate", "has expired") if days < 0 else ("renewal", f"expires {left}")
+            said = f"the certificate of {info['replica']} or its CA {when}: renew it, see `fastpaxos-live cert --help`"
+            yield finding_of(kind, health.HINT, said)
 
 
 def loss_hints(infos: Sequence[Info | None], master: Info | None) -> list[str]:

@@ -8,8 +8,8 @@ from ...spec.cluster import SLOTS_OF_CLUSTER
 from ..cluster.overview import SERVING
 from ..words import counted
 from . import verdict as health
-from .report import DATA_LOST, LONG_SCRIPT, NO_MASTER, TOLERATES
-from .verdict import HINT
+from .findings import SILENCE, VERDICTS, records_in
+from .report import DATA_LOST, LONG_SCRIPT
 
 AWAY = ("missing", "silent", "never_heard", "misspelled", "refused")  # kinds of causes, as in page.js
 
@@ -62,10 +62,6 @@ def _outage(report: dict[str, Any]) -> str:
     return "the cell has no master" + (f": {why}" if why else "")
 
 
-def finding_of(kind: str, severity: str, said: str, replicas: Sequence[str] = ()) -> dict[str, Any]:
-    return {"kind": kind, "severity": severity, "replicas": list(replicas), "text": said, "remedy": ""}
-
-
 def _says_more(problem: str, cause: str) -> bool:
     return problem.startswith((f"{cause},", f"{cause} by "))
 
@@ -74,20 +70,16 @@ def findings_of(report: dict[str, Any]) -> list[dict[str, Any]]:
     """Return the report's problems, causes and hints in the form of causes, the gravest first, and each fact once."""
     causes = [dict(cause) for cause in report.get("causes", ()) if cause["kind"] != "version"]  # a hint says that
     told = {cause["text"] for cause in causes}
-    verdicts: tuple[str, ...] = (TOLERATES, NO_MASTER, f"{report['master']} has lost its lease")
-    verdicts += (f"{report.get('master_not_answering')} {LONG_SCRIPT}",)
-    silences = {f"{row['name']} ({row['client']}) does not answer": row["name"] for row in report["replicas"]}
     away = {name: cause for cause in causes if cause["kind"] in AWAY for name in cause["replicas"]}
-    others = []
-    for problem in report["problems"]:
-        name = silences.get(problem)
+    found = [*causes]
+    for one in records_in(report):
+        name, said = one["replicas"][0] if one["kind"] == SILENCE else None, one["text"]
         if name in away and away[name]["text"].startswith(f"{name} "):
-            away[name]["text"] = f"{problem}, and{away[name]['text'].removeprefix(name)}"
-        elif short := next((one for one in causes if _says_more(problem, one["text"])), None):
-            short["text"] = problem  # the same fact, with its figures
-        elif problem not in told and not problem.startswith(verdicts):
-            others.append(finding_of("replica", PROBLEM, problem, [name] if name else []))
-    found = [*causes, *others, *(finding_of(HINT, HINT, hint) for hint in report.get("hints", ()))]
+            away[name]["text"] = f"{said}, and{away[name]['text'].removeprefix(name)}"
+        elif short := next((cause for cause in causes if _says_more(said, cause["text"])), None):
+            short["text"] = said  # the same fact, with its figures
+        elif said not in told and one["kind"] not in VERDICTS:
+            found.append(one)
     return sorted(found, key=lambda one: {PROBLEM: 0, WARNING: 1, NOTE: 2}.get(one["severity"], 3))
 
 

@@ -111,6 +111,7 @@ class View:
     waiting: Waiting = NO_WAITING
     blocked: int = 0  # clients that wait, or that CLIENT PAUSE has postponed
     generation: int = 0
+    is_certificate_due: bool = False
     _policy: str = "noeviction"
     _denied: Mapping[str, int] | None = None  # refusals, by their reason in ACL LOG
     _is_copying: bool = False  # FPL.FOLLOW has set a position
@@ -162,6 +163,7 @@ def view_of(context: Context) -> View:
         replica.checks(), replica.memory(), context.readiness.why_not(status), replica.levels(),
         failover=(context.failover.state(), context.failover.error), assess=context.readiness.assess,
         certificate_days=context.certificates.days_left if context.certificates else None, pushes=context.hub.counts(),
+        is_certificate_due=bool(context.certificates and context.certificates.is_due),
         stored=catalog.counts_of(replica.get), secret_step=context.secret_step, tools=context.tools,
         waiting=replica.waiting(), blocked=_blocked_clients(context),
         generation=context.roster.generation if context.roster else 0, _denied=context.gate._denied,
@@ -451,6 +453,9 @@ server_section = Section(
     Field("tls_certificate_days_left", lambda v: v.certificate_days,
           "Whole days until this replica's certificate or its CA expires; only with TLS.",
           metric="fastpaxos_tls_certificate_left_seconds"),
+    Field("tls_certificate_due", lambda v: None if v.certificate_days is None else int(v.is_certificate_due),
+          "1 in the last 30 days of either, or in the last quarter of its lifetime if that is shorter.",
+          metric="fastpaxos_tls_certificate_due"),
     Field("secret_step", lambda v: v.secret_step,
           "Only while this replica accepts [two secrets](security.md#changing-the-secret): `begin` or `switch`.",
           series=(Series("fastpaxos_secret_step", ("step",),

@@ -21,6 +21,7 @@ log = structlog.get_logger()
 SETTING = "[cell] tls_dir"
 DAY_S = 86_400
 WARNING_DAYS = _CERTIFICATE_DAYS
+WARNING_SHARE = 4  # a short lifetime has its warning only in the last quarter: cert-manager renews with a third left
 FLIGHTS_MAX = 4  # of each side in a handshake
 _RETRY_POLLS = 60  # between two tries of refused files, which may only be not valid yet
 
@@ -32,6 +33,7 @@ class Contexts(NamedTuple):
     called: ssl.SSLContext  # by a peer
     calling: ssl.SSLContext
     expires_at: float  # the certificate, or its CA if that is earlier; in seconds since 1970
+    due_at: float = 0  # from then on, one of the two should be renewed
 
 
 class Certificates:
@@ -51,6 +53,11 @@ class Certificates:
     def days_left(self) -> int:
         """Whole days until the certificate or its CA expires; negative afterwards."""
         return int((self.contexts.expires_at - time.time()) // DAY_S)
+
+    @property
+    def is_due(self) -> bool:
+        """Whether the certificate or its CA should be renewed."""
+        return time.time() >= self.contexts.due_at
 
     def reload(self) -> None:
         """Read the files again, and log the outcome. This blocks."""
@@ -89,7 +96,7 @@ class Certificates:
         """Log what an operator should not leave as it is."""
         if self.is_optional:
             log.warning("[cell] tls_optional is set: clients and peers may still connect without TLS")
-        if self.days_left < WARNING_DAYS:
+        if self.is_due:
             log.warning("the certificate or its CA expires: renew it", days_left=self.days_left)
 
     def _read(self) -> Contexts:
@@ -114,8 +121,9 @@ class Certificates:
             log.warning("the certificate lacks the host to which clients connect", host=self._host)
         own: Any = session.state.getpeercert()
         authorities: Any = calling.get_ca_certs()
-        issuers = [_end_of(each) for each in authorities if each["subject"] == own["issuer"]]
-        return Contexts(clients, called, calling, min(_end_of(own), max(issuers, default=_end_of(own))))
+        issuers = [each for each in authorities if each["subject"] == own["issuer"]]
+        chain = own, max(issuers, key=_end_of, default=own)
+        return Contexts(clients, called, calling, min(map(_end_of, chain)), min(map(_due_of, chain)))
 
     def _context(self, side: Any, certificate: Path, key: Path, verifies: bool = True) -> ssl.SSLContext:
         context = ssl.SSLContext(side)
@@ -170,6 +178,11 @@ def _hosts_in(certificate: Path) -> list[str]:
     except (OSError, ValueError, x509.ExtensionNotFound):
         return []
     return [str(name.value) for name in names if isinstance(name, x509.DNSName | x509.IPAddress)]
+
+
+def _due_of(certificate: dict[str, Any]) -> float:
+    lifetime_s = _end_of(certificate) - ssl.cert_time_to_seconds(certificate["notBefore"])
+    return _end_of(certificate) - min(WARNING_DAYS * DAY_S, lifetime_s / WARNING_SHARE)
 
 
 def _end_of(certificate: dict[str, Any]) -> float:
