@@ -27,7 +27,7 @@ def pair(moving, request):  # noqa: F811
     with moving(*backlog, release=release) as old:
         with moving(*backlog, "--replicaof", HOST, str(old.port), release=release) as new:
             old.there("SET", "n", 0)
-            wait_until(lambda: b"state=online" in old.there("INFO") and connect(new.port).info().get("db0"), "a replica")
+            wait_until(lambda: b"state=online" in old.there("INFO") and connect(new.port).info().get("db0"), "a copy")
             yield old, new
 
 
@@ -146,7 +146,8 @@ def test_bullmq_under_three_sentinels(pair, tmp_path, capsys, monkeypatch, fails
     with ExitStack() as stack:
         ports = stack.enter_context(sentinels(tmp_path, old.port, 3))
         variables |= {"SENTINELS": ",".join(map(str, ports)), "ENTRIES": str(entries)}
-        jobs = subprocess.Popen(command, cwd=DAYS, env=os.environ | variables, stdout=stack.enter_context(log.open("w")))
+        with log.open("w") as file:
+            jobs = subprocess.Popen(command, cwd=DAYS, env=os.environ | variables, stdout=file)
         stack.callback(stack.enter_context(jobs).kill)
         wait_for_jobs()
         stack.enter_context(old.follower()).wait_for(CAUGHT_UP, 600)

@@ -103,7 +103,8 @@ def test_keys_that_never_rest_are_compared_before_the_pause_with_the_manuals_rig
     move.url = move.url.replace("//", "//mover:word@")
     monkeypatch.setattr(verify, "LARGE_BYTES", 0)
     monkeypatch.setattr(Shard, "read", read_and_change)
-    monkeypatch.setattr(fence.Fence, "fence_masters", lambda *a: (move.there("CONFIG", "RESETSTAT"), fence_masters(*a))[1])
+    monkeypatch.setattr(
+        fence.Fence, "fence_masters", lambda *args: (move.there("CONFIG", "RESETSTAT"), fence_masters(*args))[1])
     assert "no difference" in move.cut_over("--no-users") and int(move.here("GET", "n")) > 220
     assert b"keyspace_hits:0\r" in move.there("INFO")
 
