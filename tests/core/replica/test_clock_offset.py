@@ -86,7 +86,7 @@ def test_a_master_that_only_inherits_the_new_offset_keeps_a_lock(core):
     cell = start(core, "3", "level=4", "r2.election_us=1000", "r3.election_us=5000000")
     cell.request("a", 1, "SET lock 1 EX 600")
     for id in 2, 3:  # as their hosts do
-        assert cell.replicas[id].copy_clock(cell.wall_ms(1), cell.now)
+        assert cell.replicas[id].copy_clock(cell.wall_ms(1), cell.now_us)
     for name in "r1", "r2", "r3":
         cell.do_clock(name, "+1d")
     cell.do_lose("ACK")

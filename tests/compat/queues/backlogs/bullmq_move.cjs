@@ -11,6 +11,6 @@ worker.on("completed", (job) => console.log("finishedOn", job.id));
 (async () => {
   for (;;) {
     await queue.add("job", {}).then((job) => console.log("name", job.id), () => console.log("refused"));
-    await new Promise((resolve) => setTimeout(resolve, 10));
+    await new Promise((resolve) => setTimeout(resolve, 30));
   }
 })();

@@ -12,7 +12,8 @@ import redis
 from ....client import code_of
 from ....spec.limits import DATABASES_MAX, POSITION_BYTES_MAX
 from ...errors import CommandFailed
-from ...remote.retries import TRANSIENT
+from ...remote.retries import TRANSIENT, NotYet
+from ..read.pipeline import exchange
 from ..write.target import Target, longest_value
 from .source import Mark
 from .steps import FLUSHES, SCRIPT_WORDS_MAX, Step, Stopped, Words, encoded
@@ -46,7 +47,7 @@ local claimed = found ~= '' and ARGV[1] ~= '' and ARGV[1] .. found:sub(#ARGV[1] 
 redis.call('FPL.FOLLOW', found, claimed)
 return found"""
 # The arguments are those of APPLY without the positions. After FPL.FOLLOW a script sees the keys that have expired.
-READ = """
+READ = b"""
 redis.call('FPL.FOLLOW', '', '')
 redis.call('SELECT', ARGV[1])
 local replies, at = {}, 2
@@ -139,8 +140,17 @@ class Destination:
         return int(seconds) * 1000 + int(microseconds) // 1000
 
     def read(self, database: int, requests: Sequence[Words]) -> list[Any]:
-        """Return the replies to reads of all that the source has not deleted."""
-        return list(self.ask("EVAL", READ, 0, database, *(word for words in requests for word in (len(words), *words))))
+        """Return the replies to reads of all that the source has not deleted. Raises RedisError, too."""
+        counted = (word for words in requests for word in (b"%d" % len(words), *words))
+        request = encoded([b"EVAL", READ, b"0", b"%d" % database, *counted])
+
+        def attempt() -> list[Any]:
+            [reply] = exchange(self.target.client, request, 1)
+            if isinstance(reply, redis.RedisError):
+                raise (NotYet if code_of(reply) in TRANSIENT else CommandFailed)(f"the cell: {reply}")
+            return list(reply)
+
+        return self.target.at_master(attempt)
 
     def apply(self, step: Step, position: Position | None) -> None:
         """Execute the commands and move to a position, exactly once, or do neither. Raises Refused, too."""

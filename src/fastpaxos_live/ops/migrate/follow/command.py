@@ -26,7 +26,7 @@ from .source import Source
 from .steps import Anew
 
 SWITCH_S = 0.0005  # between threads: TLS gives a link only 16 KiB at each turn
-HELD = f"The cell has an unfinished copy, and expires no key. Run the command again, or {ABANDON}."
+HELD = f"The cell has an unfinished copy, and takes no writes. Run the command again, or {ABANDON}."
 
 
 class Options(NamedTuple):

@@ -46,7 +46,7 @@ NAMED = {
 
 
 def _compared(words: Words, reply: Any) -> Any:
-    if isinstance(reply, redis.exceptions.NoPermissionError):
+    if isinstance(reply, redis.RedisError) and not str(reply).startswith(("WRONGTYPE", "NOGROUP", "no such key")):
         raise reply
     if reply is None or isinstance(reply, redis.RedisError):  # the key is gone, or has changed its type
         return None

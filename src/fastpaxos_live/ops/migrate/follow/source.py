@@ -9,6 +9,7 @@ from xxhash import xxh3_64_hexdigest
 
 from ....text import Address, Url
 from ...errors import CommandFailed
+from ..read.pipeline import exchange
 from ..read.server import Master, check_node, connect, identity_of, is_replica_of_cell, masters_of, reachable
 from .family import Family, id_of, replicas_in, url_at
 from .steps import HELLO, Words, encoded
@@ -114,14 +115,7 @@ class Shard(Server):
         place = [b"INFO", b"replication"]
         sent = [place, *[[b"SELECT", b"%d" % database]] * bool(database), *requests, place]
         sent += [[b"SELECT", b"0"]] * bool(database)
-        with self.client.client() as client:
-            connection: Any = client.connection
-            try:
-                connection.send_packed_command([b"".join(map(encoded, sent))])
-                before, *replies = [_reply(connection) for _ in sent]
-            except BaseException:
-                connection.disconnect()  # or the next request would get these replies
-                raise
+        before, *replies = exchange(self.client, b"".join(map(encoded, sent)), len(sent))
         selected, *replies, after = replies[:-1] if database else [None, *replies]
         if isinstance(selected, redis.RedisError):
             replies = [selected] * len(replies)
@@ -132,13 +126,6 @@ class Shard(Server):
         """Return the time of its clock."""
         info: Any = self.client.info("server")
         return int(info["server_time_usec"]) // 1000
-
-
-def _reply(connection: Any) -> Any:
-    try:
-        return connection.read_response()
-    except redis.ResponseError as error:
-        return error
 
 
 def _place_in(info: bytes | redis.RedisError) -> tuple[str, int]:

@@ -24,7 +24,7 @@ from .copy import Copy
 from .pages import Pages
 from .sieve import Key
 
-LARGE_BYTES = 1 << 20  # of memory for a key that is only read in pages
+LARGE_BYTES = 256 << 10  # of memory for a key that is only read in pages
 
 
 class Verifier:
