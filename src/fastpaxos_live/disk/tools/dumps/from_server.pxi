@@ -2,7 +2,7 @@
 
 cdef enum:
     LINE_BYTES_MAX = 1 << 16
-    REPLY_DEPTH_MAX = 2  # of arrays, as in the reply to SCAN
+    REPLY_DEPTH_MAX = 4   # the fields of an entry of XRANGE, in the reply of a script
     KEY_IS_GONE = -2     # the reply to PTTL or PEXPIRETIME
 
 cdef object INCOMPLETE = object()
