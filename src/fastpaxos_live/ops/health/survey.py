@@ -49,8 +49,8 @@ def surveyed(survey: Survey) -> dict[str, Any]:
         if row["role"] != "down":
             continue
         said = explained = silence(cell, member, info)
-        if member in survey._older:
-            explained = f"{member.name} ({member.client}) has the log from before the recovery or restore"
+        if member in survey.strangers:
+            explained = f"{member.name} ({member.client}) {survey.strangers[member]}"
         elif refusal := survey._refusal(member):
             explained += f": {refusal}"
         result["problems"] = [explained if problem == said else problem for problem in result["problems"]]

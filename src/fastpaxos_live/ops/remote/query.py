@@ -174,7 +174,7 @@ class Survey:
         self._address = address
         self._first: Info | None = None
         self._named: Info = {}  # the last answer from `address`
-        self._older: set[Member] = set()  # whose answers did not count at the last query
+        self.strangers: dict[Member, str] = {}  # why their answers did not count at the last query
 
     def ask(self) -> tuple[str, list[Member], list[Info | None]]:
         """Return the cell's name, its members, and INFO of each. Raises as `Asker.ask_any` does.
@@ -200,14 +200,20 @@ class Survey:
         return str(first["cell"]), members, infos
 
     def _ask_all(self, members: Sequence[Member]) -> list[Info | None]:
-        infos, self._older = self._asker.ask_all(members), set()
-        if any(is_older(info, self._named) for info in infos):
+        infos, self.strangers = self._asker.ask_all(members), {}
+        if any(map(self._strangeness, infos)):
             self._ask_named()  # it may have given way since
-            given = self._asker._login.addresses(self._address)
-            self._older = {
-                member for member, info in zip(members, infos, strict=True)
-                if is_older(info, self._named) and member.client not in given}
-        return [None if member in self._older else info for member, info in zip(members, infos, strict=True)]
+            given = [] if ADMIN_URL.fullmatch(self._address) else self._asker._login.addresses(self._address)
+            self.strangers = {
+                member: why for member, info in zip(members, infos, strict=True)
+                if (why := self._strangeness(info)) and member.client not in given}
+        return [None if member in self.strangers else info for member, info in zip(members, infos, strict=True)]
+
+    def _strangeness(self, info: Info | None) -> str:
+        if is_older(info, self._named):
+            return "has the log from before the recovery or restore"
+        why = info and info["cell_id"] == self._named["cell_id"] and stranger(info, self._named)
+        return f"is {why}" if why else ""
 
     def _ask_named(self) -> Info | None:
         """Ask at the given address again, and return the answer."""
