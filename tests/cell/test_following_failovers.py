@@ -109,6 +109,21 @@ def test_there_is_no_cutover_in_the_middle_of_a_failover(pair):
     assert "beginning anew" in old.cut_over() and sorted(old.here("KEYS", "*")) == [b"kept", b"n"]
 
 
+def test_a_master_that_was_only_away_prevents_a_cutover_from_its_former_replica(pair):
+    old, new = pair
+    with old.follower() as follower:
+        follower.wait_for(CAUGHT_UP)
+        new.there("REPLICAOF", "NO", "ONE")
+        old.there("SET", "kept", 1)
+        wait_until(lambda: old.here("EXISTS", "kept"), "the write has arrived")
+    old.there("ACL", "SETUSER", "default", "-info")
+    with old.follower() as follower:
+        follower.wait_for(CAUGHT_UP)
+    old.there("ACL", "SETUSER", "default", "+info")
+    assert f"follows {new.url}, but {old.url} takes writes" in old.cut_over(code=1)
+    assert "beginning anew" in old.cut_over("--replace") and old.here("EXISTS", "kept")
+
+
 def test_sentinels_tell_of_a_replica_that_left_before_the_copy(pair, tmp_path):
     old, new = pair
     with sentinels(tmp_path, old.port, 1) as [sentinel]:

@@ -70,7 +70,7 @@ def follow(url: Url, target: Target, options: Options) -> None:
 
 def _run(copy: Copy, options: Options) -> None:
     try:
-        copy.survey()
+        copy.survey(options.replaces)
     except (redis.RedisError, ValueError, TypeError) as error:  # TypeError: an option in the URL that no client has
         raise CommandFailed(f"{copy.source.url}: {reason_of(copy.source.url, error)}") from None
     if options.with_users:  # a loss should not first show at the cutover

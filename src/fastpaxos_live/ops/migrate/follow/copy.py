@@ -62,10 +62,11 @@ class Copy:
         self._looked_at = self._polled_at = time.monotonic()
         self._has_named_producers = False
 
-    def survey(self) -> None:
+    def survey(self, may_replace: bool) -> None:
         """Read the cells' positions, and find the source's masters by them. Raises RedisError, too."""
         self.cells.look()
-        if position := next(filter(None, self.cells.positions), None):
+        position = next(filter(None, self.cells.positions), None)
+        if position and not (may_replace and self.source.family.named_is_master()):
             self.source.family.load([*position.notes.family])
             self.source.ids = {position.marks[0].id} if len(position.marks) == 1 else set()
         self.source.survey()
@@ -221,8 +222,8 @@ class Copy:
         self.linked_at = time.monotonic()
         self.source.ids = {stream.mark.id for stream in self.streams} or self.source.ids
         self.source.look()
-        if self.source.family.has_failed_over:
-            self.source.family.has_failed_over = False
+        self.source.family.has_failed_over = False
+        if self.source.family.master != self.source.url:
             feedback.say(f"the source's master is now {self.source.family.master}")
 
     def _resume(self) -> None:

@@ -14,7 +14,6 @@ from .cell import TAKEN
 from .cells import ABANDON
 from .copy import Copy
 from .extras import bring_users, check_whole, mirror_libraries
-from .family import FORGET_S
 from .fence import Fence
 from .steps import Anew, described
 from .verify import Verifier
@@ -93,10 +92,11 @@ def _recopy(copy: Copy) -> None:
 
 def _check_no_other_master(copy: Copy) -> None:
     shard = copy.source.shards[0]
-    if other := copy.source.family.promoted(shard.id, shard.replicas()):
+    if other := copy.source.family.rival(shard.id, shard.replicas()):
         raise CommandFailed(
-            f"{other} has left {shard.url}, and takes writes of its own, so there was no cutover. Let --follow run "
-            f"until the failover has ended, or for {FORGET_S:.0f} s if it has left on purpose")
+            f"the cell follows {shard.url}, but {other} takes writes of its own, so there was no cutover",
+            "If a failover is under way, run the command again after it. Otherwise name the right master, with "
+            "--replace.")
 
 
 def _take_the_rest(copy: Copy, fence: Fence, until: float) -> None:

@@ -11,6 +11,7 @@ from typing import Any
 import redis
 
 from ....text import Address, InputError, Url, parse_address
+from ... import feedback
 from ..read.server import connect, reachable
 
 ANSWER_S = 3  # for a server that may be gone
@@ -39,7 +40,7 @@ def replicas_in(info: dict[str, Any]) -> list[Address]:
 
 
 def _replication_at(url: Url) -> dict[str, Any]:
-    with closing(connect(reachable(impatient(url)))) as server:
+    with closing(connect(reachable(url))) as server:
         info: Any = server.info("replication")
     return dict(info)
 
@@ -50,6 +51,7 @@ class Family:
     def __init__(self, named: Url) -> None:
         self._named = self.master = named
         self._seen: dict[Address, float] = {}  # when each last did (monotonic)
+        self._parent = ""  # the id of the stream that the master has left
         self.has_failed_over = False
 
     def note(self, members: Iterable[Address]) -> None:
@@ -76,11 +78,13 @@ class Family:
         places, orphan = [self.master, *(url_at(self._named, one) for one in others)], ""
         for number, url in enumerate(places if ids else ()):
             with suppress(redis.RedisError, KeyError):
-                if url in places[:number] or not _descends(info := _replication_at(url), ids):
+                asked = impatient(url) if number else url  # a master that only stalls must not be left
+                if url in places[:number] or not _descends(info := _replication_at(asked), ids):
                     continue
                 if info["role"] == "master":
                     self.has_failed_over |= url != self.master
-                    self.master = url
+                    self.note(self.master.addresses if url != self.master else ())
+                    self.master, self._parent = url, id_of(info["master_replid2"])
                     return url
                 places.append(url_at(self._named, Address(str(info["master_host"]), info["master_port"])))
                 orphan = f"{url} is a replica of {places[-1]}, which is down, refuses the login, or has other data"
@@ -89,14 +93,27 @@ class Family:
         self.master = self._named
         return self._named
 
-    def promoted(self, id: str, attached: Collection[Address]) -> Address | None:
-        """Return a server that has left that stream, and is a master itself."""
-        for member in (member for member in self._seen if member not in attached):
+    def rival(self, id: str, attached: Collection[Address]) -> Url | None:
+        """Return another master beside that of this stream: one of the family, or the one that the user named."""
+        if self.master != self._named:
+            try:
+                info = _replication_at(impatient(self._named))
+                if info.get("role") == "master" and id_of(info.get("master_replid")) != id:
+                    return self._named
+            except redis.RedisError as error:
+                feedback.warn(f"the former master {self._named} must not take writes again; it is not fenced: {error}")
+        for url in (url_at(self._named, member) for member in self._seen if member not in attached):
             with suppress(redis.RedisError, KeyError):
-                info = _replication_at(url_at(self._named, member))
-                if info["role"] == "master" and id_of(info["master_replid2"]) == id:
-                    return member
+                info = _replication_at(impatient(url))
+                is_kin = id_of(info["master_replid2"]) == id or id_of(info["master_replid"]) == self._parent
+                if info["role"] == "master" and is_kin:
+                    return url
         return None
+
+    def named_is_master(self) -> bool:
+        with suppress(redis.RedisError):
+            return _replication_at(impatient(self._named)).get("role") == "master"
+        return False
 
 
 def _descends(info: dict[str, Any], ids: Collection[str]) -> bool:
