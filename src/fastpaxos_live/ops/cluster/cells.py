@@ -91,6 +91,8 @@ class Remote(RemoteCell):
             try:
                 if why := self._identify(address):
                     reasons.add(f"{address}: {why}")
+                    # Messages must not name this cell by that address.
+                    self.note_members([each for each in self.addresses if each != address] or self.addresses)
                     continue
                 reply = self._send(address, request)
             except redis.RedisError as error:
