@@ -131,3 +131,10 @@ def test_a_dry_run_says_whether_the_source_takes_a_replica(moving, release):
         move.there("ACL", "SETUSER", "default", "-psync")
         assert "takes no replica" in move.cut_over("--dry-run", code=1)
         assert "--follow would fail" in move.run("import", "--dry-run", move.url)
+
+
+@pytest.mark.long
+def test_a_selection_without_keys_closes_nothing(move):
+    move.there("SET", "k", 1)
+    said = move.cut_over("--match", "typo:*", code=1)
+    assert "1 are not selected" in said and "the whole source" in said and move.there("SET", "open", 1)

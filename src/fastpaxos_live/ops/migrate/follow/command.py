@@ -19,7 +19,7 @@ from .cells import ABANDON, Destinations
 from .copy import Copy
 from .cutover import cut_over
 from .extras import bring_users
-from .fence import check_fence
+from .fence import LEAST, check_fence
 from .link import check_link
 from .progress import Progress
 from .source import Source
@@ -81,6 +81,10 @@ def _run(copy: Copy, options: Options) -> None:
         feedback.warn(
             f"the cell evicts by {policy}: a key that it evicts is missing, or wrong after its next write, and only "
             "the comparison shows that")
+    if not options.selection.is_all:
+        feedback.warn(
+            "the cutover makes the whole source refuse writes, also to keys that are not selected. Once the clients "
+            f"of the selected ones have moved, CONFIG SET {LEAST} 0 opens it again")
     for shard in copy.source.shards:
         if options.is_dry:
             check_link(shard)

@@ -283,7 +283,7 @@ class Copy:
         check_whole(tally)
         self._apply(Step(), Position(void.layout, [stream.mark for stream in self.streams]))
         self._mirror_libraries()
-        feedback.say(f"{count} keys were loaded")
+        feedback.say(f"{count} keys were loaded" + f", and {tally.excluded} are not selected" * bool(tally.excluded))
 
     def _wait_for_clocks(self) -> None:
         # The cell drops a key whose deadline is before its own time, so the source must have done that, too.

@@ -69,6 +69,8 @@ def _prepare(copy: Copy, compares: bool, with_users: bool) -> None:
     # Does all that takes long, while the source serves.
     copy.catch_up()
     _recopy(copy)
+    if not copy.sieve.selection.is_all and not any(cell.count_keys() for cell in copy.cells.all):
+        raise CommandFailed("no key is selected, so there was no cutover: check --match, --exclude and --db")
     if compares:
         try:
             with ExitStack() as stack:
