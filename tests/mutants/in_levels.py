@@ -109,7 +109,7 @@ MUTANTS = (
         "            self._witnesses[hello.name] = _Witness(hello.past.lineage, hello.disk_id, now, counts_from)\n"
         "        if kind not in LOST or not hello.begun:\n",
         "        if hello.incarnation and kind is not None:\n"
-        "            self._witnesses[hello.name] = _Witness(hello.past.lineage, hello.disk_id, now, counts_from)\n"
+        "            self._witnesses[hello.name] = _Witness(hello.past.lineage, hello.disk_id, now)\n"
         "        if kind not in LOST:\n",
         "bootstrap",
     ),

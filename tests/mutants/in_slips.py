@@ -33,7 +33,7 @@ MUTANTS = (
         "take two backups of one generation for one log", "peers/lineage",
         "return fits and not self.has_other_backup(other)", "return fits"),
     _planted(
-        "forget the backup when the log is compacted", "disk/datadir",
+        "keep the origin of a generation in memory only", "disk/datadir",
         "if meta.level < LEVEL_ORIGINS:", "if True:"),
     _planted(
         "count restored copies beside their originals", "host/roster", " or witness.at < witness.counts_from:", ":"),

@@ -201,7 +201,7 @@ def test_mixed_backups_copies_and_abandoned_recoveries_cost_no_write(monkeypatch
 def test_a_recovery_replaces_a_majority_that_has_only_elected_a_master_since(monkeypatch):
     def script(operator):
         recovered = begin(operator, 3, "")
-        operator._write = lambda: None
+        operator._is_idle = True
         operator._pause(30)
         stop_all(operator)
         operator._recover(recovered)

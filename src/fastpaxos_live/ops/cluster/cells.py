@@ -109,7 +109,7 @@ class Remote(RemoteCell):
 
     def _identify(self, address: Address) -> str:
         # Returns why that replica is a stranger. The request has the cell's id, which tells no copy from its original.
-        if not self.named.get("generation") or address == self._identified:
+        if not self.named or address == self._identified:
             return ""
         with self.connection(address).client() as client:
             client.set_response_callback("INFO", parse_info)

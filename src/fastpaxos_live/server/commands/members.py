@@ -103,6 +103,6 @@ def _view(context: Context, seats: Iterable[Seat]) -> dict[str, object]:
         "level": replica.levels().current, "instance": replica.members_instance(), "committed": committed,
         "has_secret": cell.secret is not None or cell.secret_value is not None,
         "has_password": cell.password is not None, "has_tls": cell.tls_dir is not None,
-        "generation": context.host.roster.generation,
+        "generation": context.host.roster.generation, "epoch": status["epoch"],
         "members": [row(seat) for seat in seats if seat.standing != REMOVED],
     }  # fmt: skip

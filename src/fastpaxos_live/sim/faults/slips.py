@@ -57,6 +57,7 @@ class Operator:
         self._emptied: set[Server] = set()
         self._keys: list[bytes] = []  # that the cell has acknowledged
         self._writing: dict[object, bytes] = {}  # by host: the key that is under way
+        self._is_idle = False  # the clients write nothing
         self._numbers = count(1)
         self._newest = 0  # generation that a restore was given
         self._answer = b""  # to the reader
@@ -95,7 +96,7 @@ class Operator:
     # --- the load and the checks
     def _write(self) -> None:
         for server in [*self._site.running.values()]:
-            if server.is_serving and server.host not in self._writing:
+            if server.is_serving and not self._is_idle and server.host not in self._writing:
                 key = self._writing[server.host] = b"%d" % next(self._numbers)
                 server.ask(WRITER, b"SET %b 1\r\n" % key)
         self._site.at(self._site.now + STEP_US, self._write)
@@ -490,6 +491,9 @@ class Operator:
             for server in servers:
                 server.saving.ask()
             self._pause(2)
+        self._is_idle = True
+        self._pause(0, 25)
+        self._is_idle = False
         for server in servers if self._random.random() < 0.5 else ():
             server.stop()
             server.start()
