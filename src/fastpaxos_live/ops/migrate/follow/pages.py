@@ -124,7 +124,7 @@ class Pages:
             request = [scan, key, cursor or b"0", b"COUNT", b"%d" % self._items]
             cursor, page = _compared(request, self._shard.read(self._database, [request]).replies[0]) or (b"0", [])
             self._is_full(page)
-            names = page if scan == b"SSCAN" else page[::2]
+            names: Words = page if scan == b"SSCAN" else page[::2]
             count = max(1, NAMES_BYTES // (8 + max(map(len, names), default=0)))
             for some in (names[at : at + count] for at in range(0, len(names), count)):
                 deadlines = [[b"HPEXPIRETIME", key, b"FIELDS", b"%d" % len(some), *some]] * has_deadlines

@@ -116,7 +116,7 @@ class Shard(Server):
         sent = [place, *[[b"SELECT", b"%d" % database]] * bool(database), *requests, place]
         sent += [[b"SELECT", b"0"]] * bool(database)
         before, *replies = exchange(self.client, b"".join(map(encoded, sent)), len(sent))
-        selected, *replies, after = replies[:-1] if database else [None, *replies]
+        selected, *replies, after = replies[:-1] if database else [b"OK", *replies]
         if isinstance(selected, redis.RedisError):
             replies = [selected] * len(replies)
         id, offset = _place_in(after)
