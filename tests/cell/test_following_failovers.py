@@ -69,7 +69,8 @@ def test_failover_never_picks_the_tool_which_follows_it(pair):
         new.there("INCR", "n")
         wait_until(lambda: old.here("GET", "n") == b"2", "the write has arrived")
         wait_until(lambda: b"master_link_status:up" in old.there("INFO"), "the old master follows")
-    assert "resumed" in old.cut_over() and old.there(*LEAST)[1] == new.there(*LEAST)[1] == b"99"
+    said = old.cut_over()
+    assert "resumed" in said and said.count("to go back") == 2 and old.there(*LEAST)[1] == new.there(*LEAST)[1] == b"99"
 
 
 def test_the_tool_does_not_hold_up_a_shutdown(moving):  # noqa: F811

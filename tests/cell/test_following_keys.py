@@ -51,6 +51,9 @@ def test_a_key_that_stays_too_large_is_missed_by_the_next_process_too(move):
         follower.wait_for('db0 "a" is missing')
         move.there("SET", "later", 1)
         wait_until(lambda: move.here("KEYS", "*") == [b"later"], "the copy goes on")
+    said = move.cut_over("--dry-run", code=1)
+    assert "would be resumed" in said and 'db0 "a"' in said
+    assert "1 keys would be deleted" in move.cut_over("--dry-run", "--replace", "--exclude", "a")
     assert "1 keys can't be copied" in move.cut_over("--no-compare", code=1)
     move.there("SET", "a", "new")
     assert "resumed" in move.cut_over("--no-compare") and move.here("GET", "a") == b"new"
@@ -138,3 +141,15 @@ def test_a_selection_without_keys_closes_nothing(move):
     move.there("SET", "k", 1)
     said = move.cut_over("--match", "typo:*", code=1)
     assert "1 are not selected" in said and "the whole source" in said and move.there("SET", "open", 1)
+
+
+@pytest.mark.long
+def test_a_position_that_overflows_still_knows_its_source(moving, monkeypatch):
+    renames = "for n = 1, 100 do redis.call('SET', 't', n) redis.call('RENAME', 't', string.rep('k', 999) .. n) end"
+    with moving() as move, moving() as other:
+        move.there("ACL", "SETUSER", "default", "-dump")
+        with monkeypatch.context() as patch:
+            after_the_load(patch, lambda: move.there("EVAL", renames, 0))
+            assert "100 keys can't be copied" in move.cut_over("--exclude", "t", code=1)
+        assert "not from the data" in other.cut_over("--exclude", "t", code=1)
+        assert "100 keys were loaded" in move.cut_over("--exclude", "t")

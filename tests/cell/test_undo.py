@@ -82,7 +82,7 @@ def test_a_flush_is_undone_after_snapshots_a_backup_and_a_restart(tmp_path, ask,
         assert ask("undo", cell, "--before", found["time"], "--dry-run")["restored"] == 304 and client.dbsize() == 2
         assert ask("undo", cell, "--before", found["instance"], "--match", "key:2?", "-n", 0)["restored"] == 10
         assert run(shlex.split(found["undo"])[1:]) == 0
-        assert "294 keys came back\n11 keys written since" in capsys.readouterr().out
+        assert "294 keys came back\n11 keys written or brought back since" in capsys.readouterr().out
         assert {key: (client.dump(key), client.pexpiretime(key)) for key in before} == before
         assert client.get("key:1") == b"newer" and cell.client(1, db=3).smembers(b"\xff\x1b") == {b"x"}
         assert ask("undo", cell, "--before", found["instance"], "--match", "key:1", "--replace")["replaced"] == 1
@@ -238,3 +238,15 @@ def test_the_admin_port_gives_no_other_file(tmp_path):
         assert (status("/undo/log.00000000/0"), status("/undo/log.00000000/0", Host="other.invalid")) == (200, 403)
         cell.client(1).execute_command("ACL", "SETUSER", "default", ">pw")
         assert status("/undo") == status("/undo/log.00000000/0") == 401
+
+
+@pytest.mark.long
+def test_a_trim_is_undone_while_another_cell_is_down(tmp_path, ask):
+    with clusters.cells(tmp_path, 2) as (one, two):
+        clusters.tool("add", one, two)
+        two.kill()
+        client = one.client(1)
+        client.rpush("b", *[bytes(1000)] * 2000)
+        client.ltrim("b", 0, 0)
+        [found] = ask("deletions", one, "--one-cell")["deletions"]
+        assert run(shlex.split(found["undo"].replace("KEY", "b"))[1:]) == 0 and client.llen("b") == 2000

@@ -112,10 +112,10 @@ def _follow(source: str, address: str | None, options: command.Options, how: imp
         raise typer.BadParameter("name a running server and the cell: `import --follow redis://HOST:PORT CELL`")
     cell = Target(answering(address))
     command.follow(url_of(source, how.password_file), cell, options)
-    if options.is_dry and cell.info.get("import_following"):
-        print("the cell's copy would go on")
-    elif options.is_dry:
-        report = importer.rehearse(source, importer.target_of(address, True), how._replace(replace=True))
+    if options.is_dry:
+        # Beside an unfinished copy, only the source is judged: the cell's keys are its own.
+        target = None if cell.info.get("import_following") else importer.target_of(address, True)
+        report = importer.rehearse(source, target, how._replace(replace=True))
         _conclude(report, as_json=False, strict=True, allow_partial=False)
 
 

@@ -25,10 +25,12 @@ def undo(
     match: Annotated[list[str] | None, typer.Option(
         metavar="PATTERN", help="Only keys that match, as in 'user:*'. It may be repeated.")] = None,
     database: Annotated[list[int] | None, typer.Option(
-        "--database", "-n", min=0, max=DATABASES_MAX - 1, help="Only this database. It may be repeated.")] = None,
+        "--database", "--db", "-n", min=0, max=DATABASES_MAX - 1,
+        help="Only this database. It may be repeated.")] = None,
     replace: Annotated[bool, typer.Option("--replace", help="Also overwrite keys that were written since.")] = False,
     dry_run: Annotated[bool, typer.Option("--dry-run", help="Count the keys, but write none.")] = False,
     as_json: Annotated[bool, typer.Option("--json", help="Print JSON.")] = False,
+    one_cell: Annotated[bool, typer.Option("--one-cell", help="Ask no other cell of a cluster.")] = False,
 ) -> None:
     """Bring back deleted keys as they were before a mistake, while the cell serves.
 
@@ -38,8 +40,9 @@ def undo(
     if before is None:
         raise typer.BadParameter("say when the mistake began, as in --before 10m; `fastpaxos-live deletions` finds it")
     selection = Selection([*map(os.fsencode, match or ())], database or ())
-    archives = archives_at(address)
-    report = bring_back(archives, just_before(before, archives[0].now_ms), selection, replaces=replace, is_dry=dry_run)
+    archives = archives_at(address, one_cell)
+    moment = just_before(before, archives[0].now_ms)
+    report = bring_back(archives, moment, selection, replaces=replace, is_dry=dry_run, one_cell=one_cell)
     if as_json:
         print(json.dumps(_fields(report, dry_run), indent=2))
     else:
@@ -63,7 +66,7 @@ def _lines(report: Report, is_dry: bool) -> Iterator[str]:
     for keys, text, is_named in (
         (outcomes.restored, "would come back" if is_dry else "came back", is_dry),
         (outcomes.replaced, "would be replaced" if is_dry else "replaced", is_dry),
-        (outcomes.kept, "written since, and kept (see --replace)", True),
+        (outcomes.kept, "written or brought back since, and kept (see --replace, with --match)", True),
         (outcomes.unchanged, "unchanged", False),
         (outcomes.expired, "expired since", False),
         (outcomes.too_long, "longer than the cell allows", True),

@@ -1,26 +1,32 @@
 """Brings back the keys of an earlier moment, in a cell or in all cells of a cluster."""
 
 from collections.abc import Collection, Iterable, Iterator, Sequence
+from contextlib import closing
 from typing import NamedTuple
 
 import redis
 
 from ...codec.glob import Glob, PatternTooLong
+from ...codec.slots import key_slot
 from ...disk.compaction import TIME_MAX
 from ...disk.snapshots import Entry
 from ...disk.tools.replay import Moment, entries
 from ...disk.tools.slots import MAP_KEY
-from ...host.cluster.slots import Slots, runs
+from ...host.cluster.plans import claims
+from ...host.cluster.slots import Slots, each, runs
 from ...host.pushes.patterns import matches
 from ...spec.cluster import OWNER_SELF, SLOTS_OF_CLUSTER
 from ...spec.limits import INSTANCE_MAX, PATTERN_BYTES_MAX, USERS_AT
 from ...text import InputError
 from .. import feedback
+from ..cluster.cells import Cluster
+from ..cluster.layout import is_in_cluster, remote_of
 from ..errors import CommandFailed
 from ..migrate.write.importer import cells_of, target_of
 from ..migrate.write.spread import targets_around
 from ..migrate.write.target import Target
 from ..remote.query import answering
+from ..remote.retries import NotYet
 from ..words import counted
 from .archive import Archive
 from .keys import Outcomes, Writer
@@ -39,9 +45,12 @@ class Selection:
         except PatternTooLong:
             raise InputError(f"a pattern has at most {PATTERN_BYTES_MAX} bytes") from None
         self._databases = databases
+        self.slots: set[int] | None = None  # None: all
 
     def has(self, entry: Entry) -> bool:
         if self._databases and entry.database not in self._databases:
+            return False
+        if self.slots is not None and key_slot(entry.key) not in self.slots:
             return False
         return not self._globs or any(matches(glob, size, entry.key) for glob, size in self._globs)
 
@@ -65,10 +74,14 @@ class Report(NamedTuple):
     missing_slots: Slots  # a cell had them that is in the cluster no more
 
 
-def archives_at(address: str) -> list[Archive]:
+def archives_at(address: str, one_cell: bool = False) -> list[Archive]:
     """Return the archive of the named cell, and those of the others in its cluster. Raises CommandFailed."""
     named = Target(answering(address))
-    others = [cell for cell in targets_around(named) if cell.info["cell_id"] != named.info["cell_id"]]
+    try:
+        cells = [] if one_cell else targets_around(named)
+    except NotYet as error:
+        raise CommandFailed(str(error), "--one-cell goes on without the other cells") from None
+    others = [cell for cell in cells if cell.info["cell_id"] != named.info["cell_id"]]
     archives = []
     for cell in named, *others:
         try:
@@ -79,17 +92,22 @@ def archives_at(address: str) -> list[Archive]:
 
 
 def bring_back(
-    archives: Sequence[Archive], moment: Moment, selection: Selection, *, replaces: bool = False, is_dry: bool = False
+    archives: Sequence[Archive], moment: Moment, selection: Selection, *, replaces: bool = False, is_dry: bool = False,
+    one_cell: bool = False,
 ) -> Report:
     """Write the keys of that moment. An instance is one of the first cell, and brings back only that cell's keys.
 
-    Raises CommandFailed.
+    With `one_cell` no other cell is asked, so only the keys of its present slots come back. Raises CommandFailed.
     """
-    is_of_one = moment.instance < INSTANCE_MAX
+    is_of_one = one_cell or moment.instance < INSTANCE_MAX
     archives = archives[:1] if is_of_one else archives
     for archive in sorted(archives, key=lambda archive: -archive.earliest_ms):
         archive.check_reach(moment)
-    target = target_of(str(archives[0].address), is_dry)
+    target = Target(archives[0].address) if one_cell else target_of(str(archives[0].address), is_dry)
+    if isinstance(target, Target) and is_in_cluster(target.info):
+        with closing(Cluster([own := remote_of(target.info)])) as cluster:
+            cluster.check_service()
+        selection.slots = {*each(claims(own.view))}
     writer = Writer(target, replaces=replaces, is_dry=is_dry)
     evictions = {} if is_dry else {cell: cell.evictions() for cell in cells_of(target)}
     try:

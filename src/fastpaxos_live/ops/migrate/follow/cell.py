@@ -73,6 +73,7 @@ class Notes(NamedTuple):
     selection: str = ""  # a digest of it, unless it has all keys
     family: Sequence[str] = ()
     stale: Sequence[tuple[int, str]] = ()  # keys, as Latin-1
+    has_overflowed: bool = False  # the stale keys did not fit
 
 
 class Position(NamedTuple):
@@ -186,8 +187,8 @@ class Destination:
     def _text_of(self, position: Position) -> bytes:
         fields = position if any(position.notes) else position[:2]  # 0.3.0 reads only these
         text = self._owner + json.dumps([self._moves, *fields]).encode()
-        if len(text) > POSITION_BYTES_MAX and position.notes.stale:  # without them, the next process must load again
-            return self._text_of(Position(position.layout, [], position.notes._replace(stale=())))
+        if len(text) > POSITION_BYTES_MAX and position.notes.stale:
+            return self._text_of(position._replace(notes=position.notes._replace(stale=(), has_overflowed=True)))
         return text
 
     def _check_sizes(self, step: Step) -> None:

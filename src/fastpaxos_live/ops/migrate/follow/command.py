@@ -91,7 +91,8 @@ def _run(copy: Copy, options: Options) -> None:
         if options.cuts_over and (refusal := check_fence(shard)) and options.is_dry:
             feedback.warn(f"{shard.url} can't be made to refuse writes, so only the pause would stop them: {refusal}")
     if options.is_dry:
-        return copy.check(options.replaces)
+        copy.check(options.replaces)
+        return copy.forecast()
     copy.start(options.replaces)
     if options.cuts_over:
         cut_over(copy, options.pause_s, compares=options.compares, with_users=options.with_users)

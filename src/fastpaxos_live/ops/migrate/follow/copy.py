@@ -35,6 +35,7 @@ PAUSE_S = 0.5  # between two attempts
 POLL_S = 0.5  # between two looks at the masters' roles and replicas
 LAYOUT_S = 5.0  # between two looks at a cluster's slots
 BEHIND_MS_MAX = 10_000  # of the source's clock
+NO_BACKLOG = "the source no longer has the writes since the cell's position; raise its repl-backlog-size"
 RESELECTED = "the cell's copy was made with other options --match, --exclude or --db"
 
 
@@ -79,6 +80,16 @@ class Copy:
             self._check_kinship()
             if position.marks and position.notes.selection != self._selected:
                 raise CommandFailed(f"{RESELECTED}: give the same ones, or begin anew with --replace")
+
+    def forecast(self) -> None:
+        """Say what `start` would do with a copy that the cells have."""
+        if position := self.cells.least():
+            try:
+                self._check_resumable(position)
+                feedback.say("the copy would be resumed")
+            except Anew as anew:
+                keys = sum(cell.count_keys() for cell in self.cells.all)
+                feedback.say(f"the copy's {keys} keys would be deleted, and it would begin anew: {anew}")
 
     def start(self, may_replace: bool) -> None:
         """Resume the cell's copy, or load a new one, after the survey. Raises RedisError, too."""
@@ -227,7 +238,20 @@ class Copy:
             feedback.say(f"the source's master is now {self.source.family.master}")
 
     def _resume(self) -> None:
-        layout, marks, notes = self._position
+        self._check_resumable(self._position)
+        self._link(self._position.marks)
+        if len(self.streams) < len(self._position.marks):
+            raise Anew(NO_BACKLOG)
+        self._mirror_libraries()
+        feedback.say("resumed the copy")
+
+    def _check_resumable(self, position: Position) -> None:
+        # Raises Anew.
+        layout, marks, notes = position
+        if not marks:
+            raise Anew("its load was interrupted")
+        if any(one and one.notes.has_overflowed for one in self.cells.positions):
+            raise Anew("the cell has missed the writes of too many keys")
         if notes.selection != self._selected:
             raise Anew(RESELECTED)
         if layout != self.source.layout:
@@ -236,18 +260,14 @@ class Copy:
             raise Anew("slots have moved between the cells")
         # A cell that is ahead of the others may have writes that the source has lost.
         held = [
-            pair for position in filter(None, self.cells.positions)
-            for pair in zip(self.source.shards, position.marks, strict=True)]
+            pair for one in filter(None, self.cells.positions)
+            for pair in zip(self.source.shards, one.marks, strict=True)]
         if any(shard.has_lost(mark) for shard, mark in held):
             raise Anew("the source has lost its last writes, as in a failover; the cell drops them, too")
         if not all(shard.knows(mark) for shard, mark in held):
             raise Anew("the source has restarted without its data, has dropped its backlog, or is another server")
-        if all(shard.may_resume(mark) for shard, mark in held):
-            self._link(marks)
-        if len(self.streams) < len(marks):
-            raise Anew("the source no longer has the writes since the cell's position; raise its repl-backlog-size")
-        self._mirror_libraries()
-        feedback.say("resumed the copy")
+        if not all(shard.may_resume(mark) for shard, mark in held):
+            raise Anew(NO_BACKLOG)
 
     # --- the dumps
     def _load(self) -> None:

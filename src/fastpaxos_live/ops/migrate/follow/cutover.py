@@ -62,6 +62,8 @@ def cut_over(copy: Copy, pause_s: float, *, compares: bool, with_users: bool) ->
         return
     feedback.warn(f"writes were paused for {time.monotonic() - began:.3f} s")
     fence.unpause()
+    for line in fence.way_back():
+        feedback.warn(line)
     feedback.say("the cell has all writes, and the source now refuses more: point the clients at the cell")
 
 

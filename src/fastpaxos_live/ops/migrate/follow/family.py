@@ -74,9 +74,11 @@ class Family:
 
     def find_master(self, ids: Collection[str]) -> Url:
         """Return the master whose data descends from one of these streams, or else the URL. Raises ConnectionError."""
+        if not ids:
+            return self.master
         others = (*self._named.addresses, *self._seen)
         places, orphan = [self.master, *(url_at(self._named, one) for one in others)], ""
-        for number, url in enumerate(places if ids else ()):
+        for number, url in enumerate(places):
             with suppress(redis.RedisError, KeyError):
                 asked = impatient(url) if number else url  # a master that only stalls must not be left
                 if url in places[:number] or not _descends(info := _replication_at(asked), ids):

@@ -108,6 +108,10 @@ class Fence:
         for shard in self._shards:
             _unpause(shard)
 
+    def way_back(self) -> list[str]:
+        """Return for each server how it takes writes again."""
+        return [f"to go back, run {_undoing(old)} at {server.url}" for server, old in self._changed.items() if old]
+
     def undo(self, obstacle: str) -> None:
         """Let the servers take writes again, unless there is an obstacle; say how each is left. Raises nothing."""
         for server, former in reversed(self._changed.items()):
@@ -120,9 +124,13 @@ def _unpause(server: Server) -> None:
         server.client.execute_command("CLIENT", "UNPAUSE")
 
 
-def _undone(server: Server, former: dict[str, str], obstacle: str) -> str:
+def _undoing(former: dict[str, str]) -> str:
     opening = former | {LEAST: "0"} if former.get(LEAST) == FENCE[LEAST] else former  # an earlier cutover's fence
-    undoing = "CONFIG SET " + " ".join(f"{name} {value}" for name, value in opening.items())
+    return "CONFIG SET " + " ".join(f"{name} {value}" for name, value in opening.items())
+
+
+def _undone(server: Server, former: dict[str, str], obstacle: str) -> str:
+    undoing = _undoing(former)
     if obstacle:
         advice = f". Unless a cutover has succeeded, run {undoing} there" if former else " until its pause ends"
         return f"{obstacle}, so {server.url} goes on refusing writes{advice}"
@@ -130,13 +138,21 @@ def _undone(server: Server, former: dict[str, str], obstacle: str) -> str:
         for name, value in former.items():
             server.client.config_set(name, value)
         if not isinstance(server, Shard):
-            return f"the replica {server.url} has its former settings again"
+            return f"the replica {server.url} {_left_as(server)}"
         _unpause(server)
         return f"{server.url} {STILL_FENCED if _is_fenced(server) else 'takes writes again'}"
     except (redis.RedisError, KeyboardInterrupt) as error:  # the other servers must not stay closed in silence
-        unless = "unless an earlier cutover has succeeded, " * (opening != former)
+        unless = "unless an earlier cutover has succeeded, " * (former.get(LEAST) == FENCE[LEAST])
         advice = f"{unless}run {undoing} there" if former else "wait for the end of its pause"
         return f"{server.url} may still refuse writes ({str(error) or 'interrupted'}): {advice}"
+
+
+def _left_as(replica: Server) -> str:
+    if _is_fenced(replica):
+        return STILL_FENCED
+    info: Any = replica.client.info("replication")
+    stored = "; if a Sentinel has promoted it, run CONFIG REWRITE there, or a restart makes it refuse writes"
+    return "has its former settings again" + stored * (info.get("role") == "master")
 
 
 def _is_fenced(server: Server) -> bool:
