@@ -30,10 +30,10 @@ REPLICA_KEYS = {
 class Up:
     """A running `up`, with its output lines as they come."""
 
-    def __init__(self, *arguments: object) -> None:
+    def __init__(self, *arguments: object, hangup: str = "default") -> None:
         self.lines: list[str] = []
         self.process = subprocess.Popen(
-            command("up", *arguments),
+            ["env", f"--{hangup}-signal=HUP", *command("up", *arguments)],
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,
             stdin=subprocess.DEVNULL,
@@ -239,7 +239,19 @@ def test_a_port_in_use(tmp_path: Path, start: Any) -> None:
         up.close()
     output = "".join(up.lines)
     assert "Traceback" not in output
-    assert str(port + 1) in output
+    assert str(port + 1) in output and not [*(tmp_path / "data").iterdir()]
+
+
+@pytest.mark.long
+def test_under_nohup_it_outlives_its_terminal(tmp_path: Path) -> None:
+    port = ports_of_up(1)
+    with contextlib.closing(Up("--port", port, "--data", tmp_path, "--replicas", 1, hangup="ignore")) as up:
+        up.wait_ready()
+        first = status(port)["replicas"][0]["pid"]
+        up.process.send_signal(signal.SIGHUP)
+        os.kill(first, signal.SIGKILL)
+        wait_until(lambda: any("was killed" in line for line in up.lines), "up to notice")
+        assert up.process.poll() is None
 
 
 def test_two_processes_on_one_directory(tmp_path: Path) -> None:

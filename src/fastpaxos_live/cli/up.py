@@ -15,6 +15,7 @@ from rich.text import Text
 
 from ..config.cell import CellConfig, parse_fsync
 from ..config.environment import ignored_by_up
+from ..config.layout import PORT
 from ..host.tolerance import NOTE
 from ..ops.cluster.overview import overview
 from ..ops.cluster.survey import Reading
@@ -23,9 +24,10 @@ from ..ops.health.findings import Finding
 from ..ops.health.report import report
 from ..ops.health.summary import cell_verdict, cluster_verdict
 from ..ops.local import supervisor
-from ..ops.local.cell import CLUSTER, CLUSTER_DRAFT, CONFIG, cell_id_text, lock_directory, open_cell
+from ..ops.local.cell import CLUSTER, CLUSTER_DRAFT, CONFIG, cell_id_text, is_empty, lock_directory, open_cell
 from ..ops.local.cluster import open_cells
 from ..ops.local.joining import Joining
+from ..ops.local.ports import check_free
 from ..ops.local.replicas import Replicas
 from ..ops.local.signals import Signals
 from ..spec.cluster import CELLS_MAX
@@ -73,6 +75,8 @@ def up(
     """
     policy = parse_fsync(fsync) if fsync is not None else None
     lock_directory(data)
+    if is_empty(data):
+        check_free(port or PORT, (replicas or 3) * (cells or 1))
     live = sys.stdout.isatty() and not plain
     if cells is not None or any((data / name).exists() for name in (CLUSTER, CLUSTER_DRAFT)):
         configs = open_cells(data, cells, replicas, port, policy)

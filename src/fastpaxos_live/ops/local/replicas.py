@@ -23,6 +23,10 @@ from .signals import Signals
 ASK_TIMEOUT_S = 1.0
 
 
+def _is_of(info: Info, cell: CellConfig) -> bool:
+    return info["cell_id"] is None or int(info["cell_id"], 16) == cell.id
+
+
 class Replicas:
     """The processes of one cell."""
 
@@ -66,7 +70,8 @@ class Replicas:
         asked.add_done_callback(lambda _: self.signals.wake())
         while not asked.done() and not self.signals.wait(self.pause(ASK_TIMEOUT_S)):
             self.supervise()
-        infos = self.infos = asked.result()
+        # Another cell may have these ports.
+        infos = self.infos = [info if info and _is_of(info, self.cell) else None for info in asked.result()]
         by_name = {member.name: info for member, info in zip(self.members, infos, strict=True)}
         for child in self.children:
             if (info := by_name.get(child.name)) is not None and info["process_id"] == child.pid:

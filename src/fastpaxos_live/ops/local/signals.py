@@ -19,7 +19,8 @@ class Signals:
         self._reader, self._writer = os.pipe2(os.O_NONBLOCK | os.O_CLOEXEC)
         signal.set_wakeup_fd(self._writer, warn_on_full_buffer=False)
         for number in (*STOPS, signal.SIGCHLD):
-            signal.signal(number, lambda *_: None)  # without a handler, nothing is written
+            if number != signal.SIGHUP or signal.getsignal(number) != signal.SIG_IGN:  # as under nohup
+                signal.signal(number, lambda *_: None)  # without a handler, nothing is written
 
     def wake(self) -> None:
         """End the present or the next `wait`. Any thread may call this."""
