@@ -157,6 +157,7 @@ def test_bullmq_under_three_sentinels(pair, tmp_path, capsys, monkeypatch, fails
 
     (old, new), log, entries = pair, tmp_path / "jobs.log", 500_000 if ALL_CASES else 50_000
     command, variables = program("bullmq", "move")
+    old.there("HSET", "bull:move:meta", "opts.maxLenEvents", entries)  # the worker may trim before the queue sets it
     for _ in range(entries // 10_000):
         old.there("EVAL", "for n = 1, 10000 do redis.call('XADD', 'bull:move:events', '*', 'event', n) end", 0)
     with ExitStack() as stack:
