@@ -295,7 +295,8 @@ def test_full_followers_are_named_once_they_stop_the_cell(tmp_path, capsys):
         wait_until(lambda: fill(followers[0]), "a full follower")
         tool("move", one, slots[0])
         disks.strike(Fault(NEW_LOGS, Call.WRITE, errno.ENOSPC), followers[1])
-        wait_until(lambda: fill(followers[1]) and ask(one, calls.Look(0)).is_disk_full, "another one")
+        wait_until(lambda: fill(followers[1]), "another one")
+        wait_until(lambda: ask(one, calls.Look(0)).is_disk_full, "the master to know")  # writes would use up its log
         for target, slot in (one, slots[1]), (other, slots[0]):
             tool("move", target, slot, "--wait=0.5", code=1)
             assert "a disk of test (" in capsys.readouterr().err
