@@ -285,7 +285,9 @@ def the_old_version_is_refused(cell: MixedCell, tmp_path: Path) -> None:
     with cell.without(1, is_clean=True):
         before = files_of(cell.data(1))
         refused = cell.run_old("serve", "--config", cell.config, "--name", "r1")
-        assert_one_line(refused, 1 if cell.old == "0.1.0" else os.EX_DATAERR, "format", str(LEVEL_MAX + 3))
+        meets_files = cell.old == "0.1.0" and any(cell.data(1).glob("undo.*"))  # it looks at the names first
+        words = ["unknown files"] if meets_files else ["format", str(LEVEL_MAX + 3)]
+        assert_one_line(refused, 1 if cell.old == "0.1.0" else os.EX_DATAERR, *words)
         assert files_of(cell.data(1)) == before
 
         shutil.rmtree(cell.data(1))
