@@ -520,8 +520,7 @@ def test_a_cell_that_is_ahead_skips_what_it_has(pair, source, said, monkeypatch)
 def test_a_write_that_only_one_cell_has_is_dropped_with_the_source(pair, source, said, monkeypatch, tmp_path):
     def write():
         wait_until(lambda: there("SET", "b", 1) and spare("GET", "b"), "the replica has synchronized")
-        copies[0].catch_up()
-        wait_until(lambda: there("WAIT", 2, 100) == 2, "the replica has all that both cells have")
+        wait_until(lambda: copies[0].catch_up() or there("WAIT", 2, 100) == 2, "the replica has what the cells have")
         spare("REPLICAOF", "NO", "ONE")
         there("MSET", "a", "lost", "b", "lost")
 

@@ -41,7 +41,6 @@ WIDE: dict[str, tuple[int, ...]] = {
 }
 FEW = {"sent": (3,), "accepted": (6, 9), "promised": (6, 13), "lease": (3, 6)}  # for these fields
 FEW_OF = {"Lend": {"sent": (6,), "lease": (0, 3)}}  # a sub-lease is asked for after Enable; an announcement has none
-FEW_OF["Tick"] = {"sender": (1, 2, 3)}  # see `hangs`
 
 Event = dict[str, int]  # a message, with all fields
 Log = list[tuple[int, int]]  # number and time of instances 1, 2, ...
@@ -53,8 +52,8 @@ STANDARD = {
 
 def hangs(event: Event) -> int:
     """Return what is wrong with the disks at this event, as Stepper has it: rarely anything, or no boost begins."""
-    if event["type"] == made.M_TICK:  # its sender means nothing else
-        return {2: UNTRIED, 3: SLUGGISH}.get(event["sender"], 0)
+    if event["type"] == made.M_TICK:
+        return event["high"]  # a tick has no such field of its own
     return STALLED * (event["type"] in (made.M_PROPOSE, made.M_PREVOTE_REPLY) and event["now"] % 5 == 4)
 
 
@@ -292,6 +291,7 @@ def check_sequence(values: dict[str, int], log: Log, some: list[Event | int]) ->
 LOG: Log = [(5, 1), (6, 2)]
 WALKS_MAX = 8000
 WALK = 20
+OF_SLOW_DISKS = {"boost.probe", "boost.postpone"}  # no walk takes these; a tick at which a boost is due does
 NEWEST = 15  # the rows that were found last are the likeliest to lead to the missing ones
 
 
@@ -340,7 +340,7 @@ def reached() -> list[tuple[dict[str, Any], Event]]:
             early.setdefault(row, (state, event))
             if row not in full or fullness(state) > fullness(full[row][0]):
                 full[row] = state, event
-        if len(early) == len(made.ROWS):
+        if early.keys() >= {*made.ROWS} - OF_SLOW_DISKS:
             break
     both = [*early.values(), *full.values()]
     return [one for index, one in enumerate(both) if one not in both[:index]]
@@ -358,7 +358,8 @@ def test_every_event_in_states_for_every_row() -> None:
     steps = 0
     for start, its_own in reached():
         pair.load(start)
-        for event in (its_own, *every_event(start)):
+        slow = [its_own | {"high": disks} for disks in (UNTRIED, SLUGGISH) if its_own["type"] == made.M_TICK]
+        for event in (its_own, *slow, *every_event(start)):
             for machine in takers(event):
                 row, _, _ = pair.step(machine, event)
                 taken.add(row)
