@@ -33,7 +33,7 @@ class LastWrite:
         return self._replayed_ms if is_unchanged else wall_ms
 
     def _applied(self) -> tuple[int, int]:
-        if not hasattr(self._replica, "status"):  # a bare log has no times, and `recover` can't read it
+        status = self._replica.status() if hasattr(self._replica, "status") else None
+        if status is None or "operations" not in status:  # a bare log has no times, and `recover` can't read it
             return 0, 0
-        status = self._replica.status()
         return status["operations"], status["time_ms"] and max(0, status["time_ms"] + status["clock_offset_ms"])
