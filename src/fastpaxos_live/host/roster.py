@@ -309,13 +309,16 @@ class Roster:
         polled = meta.generation, log.members_instance(), is_evidence, self._has_source()
         if polled == self._polled or self._has_given_way:
             return
-        if self._polled is not None and polled[:2] != self._polled[:2]:
+        if has_changed := self._polled is not None and polled[:2] != self._polled[:2]:
             self._in_force_at = log._appended_position()
         self._polled, value = polled, log.members()
         self._in_force = [seat_of(member) for member in members_decode(value)]
         self._founding = founding_of(value)
         if self.known is not None and self.known.generation < meta.generation:
             self.known = None  # that log was abandoned
+        is_rebuilt_here = is_evidence and (has_changed or not log.incarnation())
+        if self.known is not None and self.known.generation > meta.generation and is_rebuilt_here:
+            self.known = None  # so was this recovery, of which it heard while its disk was empty
         if is_evidence and members_managed(value):
             founders = len(self.configured) if self.known is None else self.known.founders
             self._take(Membership(meta.generation, polled[1], tuple(self._in_force), founders, self._founding))

@@ -156,6 +156,8 @@ class Operator:
                 return f"{name} is not connected to the master"
             if server.replica.delivered() + 2 < master.replica.delivered() or not server.host.roster.is_applied:
                 return f"{name} lags"
+            if (known := server.host.roster.known) and known.generation != server.host.data_dir.meta.generation:
+                return f"{name} keeps the members of another generation"
             votes = server.replica.incarnation() and server.host.data_dir.meta.incarnation
             if name not in self._learners and not votes:
                 return f"{name} does not vote"
