@@ -19,6 +19,7 @@ import sys
 import time
 from collections import deque
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
 from pathlib import Path
 from typing import Any, Self, TextIO, TypeVar
 
@@ -470,7 +471,7 @@ class Cell:
             if master and all(listens(self.ports[i]) for i in self.running()):
                 if {"cluster_id", "cluster_awaited"} & self.info(master).keys():
                     return master  # it may not have the key's slot
-                with self.client(master, timeout=5.0) as client:
+                with self.client(master, timeout=5.0) as client, suppress(redis.ReadOnlyError):  # it follows a Redis
                     client.set("fastpaxos:ready", "1")
                     client.delete("fastpaxos:ready")
                 return master
