@@ -54,7 +54,8 @@ def test_every_route_but_the_health_checks_needs_a_user_with_its_right(cell: Cel
     status, text = get(cell, i, "/none", password=TOP)
     routes = {word.rstrip(",") for word in text.decode().split() if word.startswith("/")} - set(PUBLIC)
     assert status == 404 and routes >= {"/status", "/profile", "/snapshot"}
-    for name, rules in {"none": "~*", "all": "~* +@all", "most": "~?* +@all", "copier": "%R~* +dump +acl|list"}.items():
+    users = {"none": "~*", "all": "~* &* +@all", "most": "~?* +@all", "copier": "%R~* +dump +acl|list"}
+    for name, rules in users.items():
         set_user(cell, name, rules)
     assert {get(cell, i, path)[0] for path in PUBLIC} == {200}
     assert [get(cell, i, "/snapshot", name, PW)[0] for name in ("most", "copier")] == [403, 200]

@@ -23,14 +23,15 @@ from fastpaxos_live.text import InputError, parse_duration
 ASKING = {
     "status": [None], "snapshot": [None], "backup": [None, "copy"], "export": [None], "import": ["keys", None],
     "profile": [None, "--seconds", "100ms"], "upgrade": ["status", None], "doctor": [None],
-    "member": ["list", None], "cluster": ["add", None, "--dry-run", "--yes"],
+    "member": ["list", None], "cluster": ["add", None, "--dry-run", "--yes"], "deletions": [None],
+    "undo": [None, "--before", "1ms", "--dry-run"],
 }  # fmt: skip
 
 
 @pytest.fixture(scope="module")
 def running(tmp_path_factory):
     with Cell(tmp_path_factory.mktemp("cell"), 1, lease=LONG_LEASE) as cell:
-        cell.wait_ready()
+        cell.client(cell.wait_ready()).set("for undo", 1)
         yield cell
 
 

@@ -248,11 +248,11 @@ def test_an_import_goes_on_with_the_next_master(
         assert cell.client(cell.master(), db=3).dbsize() == 1200
 
 
-def test_an_import_repeats_writes_that_were_refused_for_now() -> None:
+def test_an_import_repeats_writes_that_were_refused_for_now(monkeypatch) -> None:
     importing = import_module("fastpaxos_live.cli.import_")
     target = Mock(at_master=lambda attempt: retried(attempt, lambda failure: None))
-    execute = target.client.pipeline().execute
-    execute.side_effect = [["OK", redis.ResponseError("TRYAGAIN no master")], ["OK", "OK"]]
+    execute = Mock(side_effect=[[b"OK", redis.ResponseError("TRYAGAIN no master")], [b"OK", b"OK"]])
+    monkeypatch.setattr("fastpaxos_live.ops.migrate.write.keys.exchange", execute)
     importing.write(target, [Entry(b"k", b"v")])
     assert execute.call_count == 2
 

@@ -2,6 +2,7 @@
 
 import json
 import ssl
+import time
 from collections.abc import Callable
 from pathlib import Path
 
@@ -57,15 +58,18 @@ def test_a_bad_file_stops_a_start_and_not_a_running_replica(tmp_path: Path, caus
     assert running.contexts is before and len(logs) == 1 and cause in logs[0]["reason"]
 
 
-def test_files_of_kubernetes_and_of_windows_with_two_authorities(tmp_path: Path) -> None:
+def test_files_of_kubernetes_and_of_windows_with_two_authorities(tmp_path: Path, monkeypatch) -> None:
     ca = directory_of(tmp_path, names=("r2",))
     for_replica(ca, "r1", [], 10).save(tmp_path, "tls")
     (tmp_path / "ca.crt").write_bytes(new_authority().certificate.public_bytes(PEM) + ca.certificate.public_bytes(PEM))
     for file in tmp_path.iterdir():
         file.write_bytes(file.read_bytes().replace(b"\n", b"\r\n"))
+    certificates, later = Certificates(config_with(tmp_path), "r1"), time.time() + 8 * 86_400
     with capture_logs() as logs:
-        Certificates(config_with(tmp_path), "r1").warn()
-    assert [line["days_left"] for line in logs] == [9]
+        certificates.warn()
+        monkeypatch.setattr(time, "time", lambda: later)  # only the last quarter of a short lifetime gets the warning
+        certificates.warn()
+    assert [line["days_left"] for line in logs] == [1]
 
 
 def test_init_and_cert(tmp_path: Path, capsys: Capture) -> None:
