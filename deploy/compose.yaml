@@ -1,4 +1,4 @@
-# A cell of three replicas on one machine; docs/containers.md starts it.
+# A cell of three replicas on one machine; docs/operate/containers.md starts it.
 # Applications in its network take r1:7001, r2:7001 and r3:7001 as Sentinels, for the master mymaster.
 name: fastpaxos
 

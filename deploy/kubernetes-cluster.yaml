@@ -1,4 +1,4 @@
-# A cluster of three cells, in place of kubernetes.yaml. Each has three replicas on three nodes. docs/containers.md
+# A cluster of three cells, in place of kubernetes.yaml. Each has three replicas on three nodes. docs/operate/containers.md
 # applies it, and makes the Secret `cell`.
 apiVersion: v1
 kind: Namespace

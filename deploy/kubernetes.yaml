@@ -1,4 +1,4 @@
-# A cell of three replicas on three nodes. docs/containers.md applies it, and makes the Secret `cell`.
+# A cell of three replicas on three nodes. docs/operate/containers.md applies it, and makes the Secret `cell`.
 apiVersion: v1
 kind: Namespace
 metadata:

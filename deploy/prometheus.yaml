@@ -1,4 +1,4 @@
-# Prometheus for one cell (docs/monitoring.md). Give each cell a job of its own, whose name begins with `fastpaxos`.
+# Prometheus for one cell (docs/operate/monitoring.md). Give each cell a job of its own, whose name begins with `fastpaxos`.
 global:
   scrape_interval: 15s
   evaluation_interval: 15s

@@ -1,4 +1,4 @@
-"""What `watch` of a client returns: every change of the matching keys, in order (docs/watch.md)."""
+"""What `watch` of a client returns: every change of the matching keys, in order (docs/develop/watch.md)."""
 
 import time
 from collections import deque

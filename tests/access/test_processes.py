@@ -82,7 +82,7 @@ def test_the_tools_take_a_user_from_the_environment(
         assert "FASTPAXOS_PASSWORD_FILE" in asked(capsys, *words, code=1)
     monkeypatch.setenv("FASTPAXOS_PASSWORD", "wrong")
     assert "wrong user or password" in asked(capsys, "status", address, code=1)
-    set_user(cell, "backup", "+info +bgsave %R~* +dump +acl|list")  # as docs/security.md says
+    set_user(cell, "backup", "+info +bgsave %R~* +dump +acl|list")  # as docs/operate/security.md says
     monkeypatch.setenv("FASTPAXOS_USER", "backup")
     monkeypatch.setenv("FASTPAXOS_PASSWORD", PW)
     for words in tools:

@@ -101,7 +101,7 @@ def test_a_cell_changes_it_under_load(tmp_path: Path, capsys: Capture) -> None:
         client.mset(dict.fromkeys(keys, "v"))
         cursor, seen = client.scan(0, match="key *", count=10)
         with counting(cell.addresses()) as go_on:
-            for step in Step:  # as docs/security.md says
+            for step in Step:  # as docs/operate/security.md says
                 asked(capsys, "secret", step, file)
                 for i in cell.ids:
                     cell.client(i).save()

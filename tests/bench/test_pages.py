@@ -72,7 +72,7 @@ def test_what_a_table_loses():
 
 
 def test_other_figures_are_no_loss_for_the_real_pages():
-    for place in markdown.PLACE.finditer((ROOT / "docs/performance.md").read_text()):
+    for place in markdown.PLACE.finditer((ROOT / "docs/measure/results.md").read_text()):
         assert markdown._lost(place[0], place[0].replace(".1", ".2")) == ""
 
 
@@ -87,7 +87,7 @@ def test_sizes_as_the_tables_print_them():
 
 
 def test_the_page_quotes_the_commands_that_make_its_tables():
-    page = (ROOT / "docs/performance.md").read_text()
+    page = (ROOT / "docs/measure/results.md").read_text()
     quoted = {" ".join(line.split()) for line in re.findall(r"`fastpaxos-live\s+bench\s([^`]*)`", page)}
     typed = {"cost --cells 3 --only core --loads SET:50x16,GET:50x16", "failover --fault FAULT --times N", "commands"}
     assert quoted - typed <= {*docs.COMMANDS}

@@ -301,7 +301,7 @@ async def add_users(site: Site) -> None:
 
 
 def upgrade(site: Site) -> list[tuple[str, Work]]:
-    """Return the steps from the old release to TLS and users, as docs/upgrade.md, security.md and tls.md have them."""
+    """Return the steps from the old release to TLS and users, as upgrade.md, security.md and tls.md have them."""
     async def advance(replica: Replica, stage: Stage, site: Site, victim: Replica, aim: Aim) -> bool:
         site.has_tls = stage is Stage.secure
         aim.begin([replica])

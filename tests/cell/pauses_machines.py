@@ -18,7 +18,7 @@ from bench.systems.disks import Disks
 CLONE_NEWNS, CLONE_NEWUSER, CLONE_NEWNET = 0x20000, 0x10000000, 0x40000000
 SUBNET = "10.78.0"
 NOBODY = "02:00:00:00:00:ff"  # a hardware address that no machine has
-SPEEDS_PPM = (976_000, 1_000_000, 1_024_000)  # of clocks: docs/guarantees.md allows 2.5 %
+SPEEDS_PPM = (976_000, 1_000_000, 1_024_000)  # of clocks: docs/start/guarantees.md allows 2.5 %
 DISK_BYTES = 4 << 30
 SLOW_LINK = "tbf rate 200kbit burst 4kb latency 500ms"
 CLOCK_SOURCE = Path(__file__).with_name("pauses_clock.c")

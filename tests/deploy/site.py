@@ -61,7 +61,7 @@ class Site:
             type_line(machine, f"cp {DEPLOY}/*.service .")
         # The steps before the link take minutes: test_image.py runs them.
         self.install(__version__, ROOT / "src")
-        self.follow(steps("deploy.md", "On several machines")[0][-1:])
+        self.follow(steps("operate/deploy.md", "On several machines")[0][-1:])
 
     def install(self, version: str, source: Path) -> None:
         """Make a built source tree the program of that version."""

@@ -1,4 +1,4 @@
-"""The Compose file, as Compose reads it, runs a cell by the commands of docs/containers.md."""
+"""The Compose file, as Compose reads it, runs a cell by the commands of docs/operate/containers.md."""
 
 import json
 import shlex
@@ -77,7 +77,7 @@ class Project:
 
 
 def test_the_commands_of_the_page(network: Network) -> None:
-    (block,) = steps("containers.md", "Compose")
+    (block,) = steps("operate/containers.md", "Compose")
     lines = [shlex.split(step.line) for step in block]
     ((*_, file),) = {tuple(words[:4]) for words in lines}  # docker compose -f FILE
     project = Project(network, parsed(file))

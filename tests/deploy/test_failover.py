@@ -26,7 +26,7 @@ def has_logged(site, text):
 
 def test_the_watcher_works_under_the_unit(network):
     site = Site(network)
-    site.follow(steps("deploy.md", "With systemd")[0])
+    site.follow(steps("operate/deploy.md", "With systemd")[0])
     site.write("first")
     master = master_of(site, site.machines)
     wait_until(lambda: waiting_watcher(innermost(site.services[master]._process)), "a watcher")
@@ -36,7 +36,7 @@ def test_the_watcher_works_under_the_unit(network):
 
 def test_a_probe_tells_a_cut_from_a_pause(network):
     site = Site(network)
-    _, start, use = steps("deploy.md", "On several machines")
+    _, start, use = steps("operate/deploy.md", "On several machines")
     site.follow(start[:-1])
     for machine in site.machines.values():
         lease = r"\n[lease]\nprobe = true\nelection_timeout_ms = 60000\n"

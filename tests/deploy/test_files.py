@@ -57,7 +57,7 @@ def test_each_cell_of_a_cluster_is_the_single_one_with_a_number() -> None:
 
 
 def test_images_and_directories_have_this_version() -> None:
-    for path in [*DEPLOY.iterdir(), ROOT / "docs/deploy.md", ROOT / "docs/containers.md"]:
+    for path in [*DEPLOY.iterdir(), ROOT / "docs/operate/deploy.md", ROOT / "docs/operate/containers.md"]:
         named = re.findall(r"fastpaxos(?:.live)?[:-](\d+\.\d+\.\d+)", path.read_text())
         assert set(named) <= {__version__}, path
 
@@ -77,7 +77,7 @@ def test_each_cell_has_the_members_that_its_init_names() -> None:
     names = {name: service["environment"]["FASTPAXOS_NAME"] for name, service in services.items() if name != "init"}
     assert [word for word in services["init"]["command"] if "=" in word] == [f"{names[host]}={host}" for host in names]
     pods = [f"fastpaxos-{number}" for number in range(STATEFUL_SET["replicas"])]
-    assert re.findall(r"\S+=\S+", steps("containers.md", "Kubernetes")[0][0].line) == [
+    assert re.findall(r"\S+=\S+", steps("operate/containers.md", "Kubernetes")[0][0].line) == [
         f"{pod}={pod}.{STATEFUL_SET['serviceName']}.fastpaxos.svc" for pod in pods]
 
 

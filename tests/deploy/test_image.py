@@ -1,4 +1,4 @@
-"""The steps of the Dockerfile, and the install of docs/deploy.md, with this machine's Debian and Python as the base."""
+"""The steps of the Dockerfile, and the install of deploy.md, with this machine's Debian and Python as the base."""
 
 import os
 import shlex
@@ -69,6 +69,6 @@ def test_the_image_serves_and_its_wheel_installs(network: Network) -> None:
 
     add_operator(builder)
     builder.run(f"cp {source}/dist/*.whl {HOME}")
-    for step in steps("deploy.md", "On several machines")[0]:
+    for step in steps("operate/deploy.md", "On several machines")[0]:
         type_line(builder, step.line, env=FOR_PIP, timeout=BUILD_S)
     assert __version__ in type_line(builder, "fastpaxos-live --version")

@@ -12,7 +12,7 @@ def test_a_replica_listens_only_towards_its_peers(network: Network) -> None:
     site = Site(network)
     machine = site.machines["db2"]
     machine.run("ip link add public type veth peer name other; ip address add 198.51.100.2/24 dev public")
-    _, start, use = steps("deploy.md", "On several machines")
+    _, start, use = steps("operate/deploy.md", "On several machines")
     site.follow(start)
     site.follow(use[:2])
     bound = {line.split()[3] for line in machine.run("ss --listening --tcp --numeric --no-header").splitlines()}

@@ -1,4 +1,4 @@
-"""The manifests, applied by the commands of docs/containers.md, run a cell and upgrade it."""
+"""The manifests, applied by the commands of docs/operate/containers.md, run a cell and upgrade it."""
 
 import json
 import shlex
@@ -51,7 +51,7 @@ def evict(cluster: Cluster, name: str) -> int:
 def test_the_commands_of_the_page(network: Network) -> None:
     cluster = Cluster(network)
     control = cluster.control
-    start, upgrade = steps("containers.md", "Kubernetes")
+    start, upgrade = steps("operate/containers.md", "Kubernetes")
     type_line(control, f"cp -r {DEPLOY} .")
     follow(cluster, start)
     control.run([PROGRAM, "verify", f"{HOME}/backup.fpl"])
@@ -78,7 +78,7 @@ def test_the_commands_of_the_page(network: Network) -> None:
 
 def test_a_job_joins_the_cells_of_a_cluster(network: Network) -> None:
     cluster = Cluster(network)
-    (block,) = steps("containers.md", "A cluster in Kubernetes")
+    (block,) = steps("operate/containers.md", "A cluster in Kubernetes")
     type_line(cluster.control, f"cp -r {DEPLOY} .")
     follow(cluster, block)
     assert len(cluster.endpoints("client")) == len(cluster.endpoints("peers")) == 9

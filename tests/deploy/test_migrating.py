@@ -1,4 +1,4 @@
-"""An operator follows docs/migrating.md, command by command. Only the ports are other ones."""
+"""An operator follows docs/operate/migrating.md, command by command. Only the ports are other ones."""
 
 import os
 import re
@@ -32,7 +32,7 @@ class Operator:
         self._shell = {"shell": True, "cwd": folder, "env": os.environ | {"PATH": path}}
 
     def follow(self, heading: str) -> None:
-        for step in (step for block in steps("migrating.md", heading) for step in block):
+        for step in (step for block in steps("operate/migrating.md", heading) for step in block):
             line = re.sub("|".join(self._ports), lambda port: str(self._ports[port[0]]), step.line)
             if step.where:
                 self._start(line, step.output)

@@ -1,4 +1,4 @@
-"""A new operator follows docs/deploy.md and docs/upgrade.md, command by command."""
+"""A new operator follows docs/operate/deploy.md and docs/operate/upgrade.md, command by command."""
 
 import json
 import re
@@ -35,7 +35,7 @@ def follow(site: Site, page: str, heading: str) -> str:
 def site(network: Network) -> Site:
     """Return a cell under the unit, with a key."""
     made = Site(network)
-    follow(made, "deploy.md", "With systemd")
+    follow(made, "operate/deploy.md", "With systemd")
     made.write("first")
     return made
 
@@ -53,7 +53,7 @@ def check_no_exits(site: Site) -> None:
 def test_two_commands_make_a_cell_and_the_same_line_replaces_a_disk(network: Network) -> None:
     require_tool("redis-cli")
     site = Site(network)
-    _, start, use = steps("deploy.md", "On several machines")
+    _, start, use = steps("operate/deploy.md", "On several machines")
     site.follow(start)
     site.follow(use)
     for process in site.foreground.values():
@@ -73,7 +73,7 @@ def test_two_commands_make_a_cell_and_the_same_line_replaces_a_disk(network: Net
 
 def test_a_cluster_under_the_template_unit(network: Network) -> None:
     site = Site(network)
-    follow(site, "deploy.md", "A cluster with systemd")
+    follow(site, "operate/deploy.md", "A cluster with systemd")
     cluster = json.loads(type_line(site.machines["db1"], "fastpaxos-live status --json db2:7002"))["cluster"]
     assert [(cell["slot_count"], cell["failures_tolerated"]) for cell in cluster["cells"]] == [(8192, 1)] * 2
     assert cluster["problems"] == []
@@ -83,7 +83,7 @@ def test_a_cluster_under_the_template_unit(network: Network) -> None:
 def test_a_lost_disk(site: Site) -> None:
     with site.load():
         lose_disk(site, "db2")
-        follow(site, "deploy.md", "A lost disk")
+        follow(site, "operate/recover.md", "A lost disk")
     site.services["db1"].stop(signal.SIGKILL)  # so the new disk must vote
     assert wait_until(lambda: site.ask("db2", "GET", "first"), "a read without db1") == b"first"
     check_no_exits(site)
@@ -121,7 +121,7 @@ def test_two_lost_disks_do_not_make_an_empty_store(site: Site) -> None:
 def run_cron(site: Site) -> list[str]:
     """Have cron run the job of the page once, and return the backups that are there afterwards."""
     db1 = site.machines["db1"]
-    (table,) = blocks("deploy.md", "Backup by cron", "crontab")
+    (table,) = blocks("operate/backup.md", "Backup by cron", "crontab")
     table, count = re.subn(r"^\d+ \d+ \* \* \* (.*)", r"@reboot \1; touch $DIR/done", table, flags=re.M)
     assert count == 1
     db1.path("/etc/cron.d/fastpaxos").write_text(table)
@@ -136,7 +136,7 @@ def run_cron(site: Site) -> list[str]:
 
 def test_a_backup_by_cron_and_its_restore_on_all_three(site: Site) -> None:
     db1 = site.machines["db1"]
-    follow(site, "deploy.md", "Backup by cron")
+    follow(site, "operate/backup.md", "Backup by cron")
     db1.run(f"touch -d '15 days ago' {BACKUPS}/old.fpl; touch -d '13 days ago' {BACKUPS}/recent.fpl", user="fastpaxos")
     for service in site.services.values():
         service.stop()
@@ -152,7 +152,7 @@ def test_a_backup_by_cron_and_its_restore_on_all_three(site: Site) -> None:
     lose_disk(site, "db3")
     site.services["db3"].start()
     db1.run(f"install -m 600 -o {USER} {BACKUPS}/{new} {HOME}/backup.fpl")
-    generations = re.findall(r"generation (\d+)", follow(site, "deploy.md", "Restore"))
+    generations = re.findall(r"generation (\d+)", follow(site, "operate/backup.md", "Restore"))
     assert len(generations) == 3 and len(set(generations)) == 1
     site.check_written()
     assert site.ask("db3", "DBSIZE") == 1
@@ -168,13 +168,13 @@ def test_a_restore_on_new_machines(site: Site) -> None:
         service.start()
     type_line(db1, "fastpaxos-live status --wait 60 db1:7001")
     assert site.ask("db1", "DBSIZE") == 0
-    follow(site, "deploy.md", "Restore")
+    follow(site, "operate/backup.md", "Restore")
     site.check_written()
 
 
 def test_a_rolling_restart(site: Site) -> None:
     with site.load():
-        follow(site, "upgrade.md", "Rolling restart")
+        follow(site, "operate/restart.md", "Rolling restart")
     check_no_exits(site)
 
 
@@ -195,7 +195,7 @@ def test_a_replica_does_nothing_that_the_unit_forbids(site: Site) -> None:
         site.write(key)
         assert site.ask("db1", "SAVE") and site.ask("db3", "SAVE")
     lose_disk(site, "db2")
-    follow(site, "deploy.md", "A lost disk")
+    follow(site, "operate/recover.md", "A lost disk")
     site.check_written()
     type_line(db2, "fastpaxos-live backup db2:7001 backup.fpl")
     wait_until(lambda: "WATCHDOG=1" in service.notes, "a sign of life")
@@ -266,11 +266,11 @@ def versions(site: Site) -> tuple[int, list[str]]:
 
 def test_an_upgrade_a_rollback_and_an_upgrade_to_its_end(old_site: Site) -> None:
     site, db1 = old_site, old_site.machines["db1"]
-    switch, finish = steps("upgrade.md", "Upgrade")
+    switch, finish = steps("operate/upgrade.md", "Upgrade")
     with site.load():
         assert "upgrade finish" in site.follow(switch)
         assert versions(site) == (1, [__version__] * 3)
-        follow(site, "upgrade.md", "Rollback")
+        follow(site, "operate/upgrade.md", "Rollback")
         assert versions(site) == (1, ["0.1.0"] * 3)
         type_line(db1, "rm before-upgrade.fpl")
         saved = list(site.written)
@@ -281,10 +281,10 @@ def test_an_upgrade_a_rollback_and_an_upgrade_to_its_end(old_site: Site) -> None
         for name, machine in site.machines.items():  # "From 0.1.0"
             machine.run("""sed -i '/^.cell.$/a bootstrap = "all"' /etc/fastpaxos/cell.toml""")
             site.services[name].reload((DEPLOY / "fastpaxos.service").read_text())
-        follow(site, "upgrade.md", "Rolling restart")
+        follow(site, "operate/restart.md", "Rolling restart")
     site.write("too late")
 
-    link, _, wait = steps("upgrade.md", "Rollback")[0]
+    link, _, wait = steps("operate/upgrade.md", "Rollback")[0]
     old_serve = "/opt/fastpaxos-0.1.0/bin/fastpaxos-live serve --config /etc/fastpaxos/cell.toml --name".split()
     for name, machine in site.machines.items():  # now only the backup leads back
         site.services[name].stop()
@@ -297,7 +297,7 @@ def test_an_upgrade_a_rollback_and_an_upgrade_to_its_end(old_site: Site) -> None
         assert machine.run(checksums) == before
         machine.run(f"mv {DATA}/{name} {DATA}/away")
     type_line(db1, "mv before-upgrade.fpl backup.fpl")
-    *restore, start, _ = steps("deploy.md", "Restore")[0]
+    *restore, start, _ = steps("operate/backup.md", "Restore")[0]
     site.follow([*restore, link, start, wait])
     assert versions(site) == (1, ["0.1.0"] * 3)
     site.written = saved

@@ -1,4 +1,4 @@
-"""A newcomer follows docs/tutorial.md, and runs the programs of docs/python.md. Only the ports are other ones."""
+"""A newcomer follows tutorial.md, and runs the programs of python.md. Only the ports are other ones."""
 
 import os
 import re
@@ -18,7 +18,7 @@ from tests.kit.programs import require_tool
 from fastpaxos_live.ops.local.cell import ADMIN_OFFSET, PEER_OFFSET
 from fastpaxos_live.testing import LONG_LEASE, WAIT_S, Cell, connect, free_ports, listens, wait_until
 
-PAGE = "tutorial.md"
+PAGE = "start/tutorial.md"
 
 
 def replaced(text: str, numbers: dict[str, int]) -> str:
@@ -116,7 +116,7 @@ def test_the_tutorial(tmp_path: Path) -> None:
 
 
 def test_the_public_names_exist() -> None:
-    rows = re.findall(r"^\| `(fastpaxos_live[\w.]*)` \|(.*?)\|", (ROOT / "docs/python.md").read_text(), re.M)
+    rows = re.findall(r"^\| `(fastpaxos_live[\w.]*)` \|(.*?)\|", (ROOT / "docs/reference/python.md").read_text(), re.M)
     assert rows
     for module, names in rows:
         imported = import_module(module)
@@ -127,13 +127,13 @@ def test_the_public_names_exist() -> None:
 def test_the_programs_of_the_client(tmp_path: Path) -> None:
     with Cell(tmp_path, lease=LONG_LEASE) as cell:
         numbers = {f"700{i}": port for i, port in cell.ports.items()}
-        plain, with_asyncio = blocks("python.md", "The client", "python")
+        plain, with_asyncio = blocks("develop/python.md", "The client", "python")
         for program in (plain, with_asyncio):
             exec(replaced(program, numbers), {})
 
 
 @pytest.mark.long
 def test_the_example_of_a_test(tmp_path: Path) -> None:
-    (program,) = blocks("python.md", "A cell for your tests", "python")
+    (program,) = blocks("develop/python.md", "A cell for your tests", "python")
     exec(program, names := {})
     names["test_a_counter_survives_the_master"](tmp_path)

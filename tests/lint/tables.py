@@ -127,7 +127,7 @@ def info() -> str:
             metrics += [f"`{name}`" for name in exported if name]
         for at, (text, (names, metrics)) in enumerate(found.items()):
             rows.append(("" if at else title, ", ".join(names), text, ", ".join(metrics)))
-    return table(("section", "field", "meaning", "[metric](monitoring.md#metrics)"), rows)
+    return table(("section", "field", "meaning", "[metric](../operate/monitoring.md#metrics)"), rows)
 
 
 def metrics() -> str:

@@ -99,7 +99,7 @@ def test_named_settings_exist() -> None:
 
 
 def test_the_example_configuration_is_valid() -> None:
-    (example,) = found(r"```toml\n(.*?)```", page("docs/configuration.md"), re.S)
+    (example,) = found(r"```toml\n(.*?)```", page("docs/operate/configure.md"), re.S)
     assert config.parse_config(textwrap.dedent(example), Path("/cells/cell.toml")).name == "example"
 
 
@@ -107,7 +107,7 @@ def test_the_example_configuration_is_valid() -> None:
 def test_quoted_messages_are_those_of_the_code(section: str) -> None:
     """`...` stands for the variable parts of a message."""
     code = re.sub(r'"\s*\n\s*f?"', "", "\n".join(path.read_text() for path in SOURCES))
-    table = page("docs/operations.md").partition(f"## {section}")[2].partition("\n## ")[0]
+    table = page("docs/operate/troubleshooting.md").partition(f"## {section}")[2].partition("\n## ")[0]
     quotes = found(r"`(.+?)`", "\n".join(found(r"^\| (.+?) \|", table)))
     assert [quote for quote in quotes if any(part.strip() not in code for part in quote.split("..."))] == []
 

@@ -128,7 +128,8 @@ def test_a_failed_scrape_is_answered(solo: Solo) -> None:
     assert (head.split()[1], body) == ("500", "internal error\n")
 
 
-@pytest.mark.parametrize("file", [DEPLOY / "alerts.yaml", *sorted(DEPLOY.glob("*.json")), ROOT / "docs/monitoring.md"])
+@pytest.mark.parametrize("file", [
+    DEPLOY / "alerts.yaml", *sorted(DEPLOY.glob("*.json")), ROOT / "docs/operate/monitoring.md"])  # fmt: skip
 def test_each_named_metric_exists(file: Any) -> None:
     families = list(metrics.families(view_of(Solo("cython").commands.context), counters_of()))
     assert len({family.name for family in families}) == len(families)

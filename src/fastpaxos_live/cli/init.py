@@ -31,7 +31,7 @@ from ..text import escape, quoted
 from .choices import NOT_BOTH, STANDALONE
 from .output.instructions import cluster_instructions, instructions
 
-HEAD = "# Written by `fastpaxos-live init`, and the same on every machine. docs/configuration.md has all settings.\n"
+HEAD = "# Written by `fastpaxos-live init`, and the same on every machine. configuration.md has all settings.\n"
 COMMENTS = {
     "id": "files and peers of another cell are refused",
     "secret": "a file; relative paths start at this file's directory",

@@ -1,6 +1,6 @@
 """The tables of settings: each one's type, bounds, default and description.
 
-The file, the environment and docs/configuration.md all follow from them. Where a setting's key differs from its
+The file, the environment and configuration.md all follow from them. Where a setting's key differs from its
 attribute, the attribute is its key in an earlier release, and either may be used.
 """
 
@@ -71,13 +71,13 @@ class Limits(Struct, frozen=True):
         0, 1 << 50, "The most log that `retention_s` keeps. At this size, about the older half is removed.",
     )] = field(name="retention_log_bytes", default=1 << 30)
     feed_bytes: Annotated[int, _within(
-        1 << 16, 1 << 40, "Memory for the latest [changes](watch.md), once a client has asked for them. A change takes "
+        1 << 16, 1 << 40, "Memory for the latest [changes](../develop/watch.md), once a client has asked for them. A change takes "
         "32 bytes and its key.")] = FEED_BYTES
     busy_ms_max: Annotated[int, _within(
         0, 15_000, "How long a [large script or transaction](limits.md#time) may hold up the cell; at most a quarter "
         "of `write_timeout_ms` is used. 0: about 0.1 s. Give all replicas the same value.")] = 2000
     undo_s: Annotated[int, _within(
-        0, 10 * 366 * 86_400, "How far back [`undo`](undo.md) and `replay` can go: replaced snapshots and log files "
+        0, 10 * 366 * 86_400, "How far back [`undo`](../operate/undo.md) and `replay` can go: replaced snapshots and log files "
         "stay that long. 0: they are removed at once, which is the default if `retention_s` is set.")] = 3600
     undo_bytes: Annotated[int, _within(
         0, 1 << 50, "The most disk space for those files. 0: 2 GiB plus four times the largest snapshot. They never "
@@ -133,16 +133,16 @@ class _Cell(Struct, frozen=True):
         description='What a follower does with requests. `"moved"` answers MOVED, `"forward"` forwards them, `"auto"` '
         "answers MOVED only to connections that sent CLUSTER, READONLY or READWRITE. Requests without keys, and reads "
         'after READONLY, never get MOVED. `"standalone"` forwards, and makes each replica '
-        "[look like a single server](clients.md#looking-like-one-server).")] = "auto"
+        "[look like a single server](../develop/connect.md#looking-like-one-server).")] = "auto"
     reads: Annotated[Literal["lease", "quorum", "everywhere"], Meta(
         description='`"lease"`: the master answers reads alone while its lease lasts, which relies on clock rates. '
         '`"quorum"`: it first checks with a majority, which adds a round trip; for machines with unreliable clocks, or '
         "that may be paused and resumed as images. "
-        '`"everywhere"`: like `"lease"`, and followers [answer reads](clients.md#reads-at-every-replica), too, but '
+        '`"everywhere"`: like `"lease"`, and followers [answer reads](../develop/reads.md#reads-at-every-replica), too, but '
         "writes wait for all of them. It can be changed one replica at a time.")] = "lease"
     keyspace_events: Annotated[str, Meta(
         pattern=r"^[Ag$lshzxeKEtmdn]*$", extra={"expected": 'letters of `Ag$lshzxeKEtmdn` in quotes, such as "Ex"'},
-        description="The [keyspace events](pubsub.md#keyspace-events) that a replica sends from its start: Redis's "
+        description="The [keyspace events](../develop/pubsub.md#keyspace-events) that a replica sends from its start: Redis's "
         "`notify-keyspace-events`.")] = ""
     align: Annotated[Literal[64, 4096], Meta(
         description="Log writes are padded to a multiple of this: 64, or 4096 for disks on which a power failure may "
@@ -151,13 +151,13 @@ class _Cell(Struct, frozen=True):
         description="The file with the secret that peers prove to each other. Without it peers are not authenticated, "
         "and each start logs a warning.")] = None
     requirepass_file: Annotated[str | None, Meta(
-        description="The file with the [password](security.md) of the default user, the same on every machine. Without "
+        description="The file with the [password](../operate/security.md) of the default user, the same on every machine. Without "
         "it, whoever reaches the client or admin port can read and write everything.")] = None
     tls_dir: Annotated[str | None, Meta(
-        description="The directory with the certificates for [TLS](tls.md), which all three ports then demand.")] = None
+        description="The directory with the certificates for [TLS](../operate/tls.md), which all three ports then demand.")] = None
     tls_optional: Annotated[bool, Meta(
         description="Also accept connections without TLS, and dial peers that have none, while a running cell "
-        "[turns it on](tls.md#turning-it-on-in-a-running-cell).")] = False
+        "[turns it on](../operate/tls.md#turning-it-on-in-a-running-cell).")] = False
     tls_auth_clients: Annotated[bool, Meta(
         description="Demand a certificate of the CA at the client and admin ports, too.")] = False
     insecure: Annotated[bool, Meta(
@@ -170,10 +170,10 @@ class _Cell(Struct, frozen=True):
         description='Where replicas [listen](#listening), on the ports that they announce: `"auto"`, `"*"` for all '
         "interfaces, or hosts with commas.")] = "auto"
     sentinel_name: Annotated[Name, Meta(
-        description="The name of the master for [clients in Sentinel mode](connect.md#sentinel-mode).",
+        description="The name of the master for [clients in Sentinel mode](../develop/connect.md#sentinel-mode).",
     )] = _SENTINEL_NAME
     cluster: Annotated[bool, Meta(
-        description="Serve no keys until the cell is in a [cluster](cluster.md), so that one which has lost its data "
+        description="Serve no keys until the cell is in a [cluster](../operate/cluster.md), so that one which has lost its data "
         "does not pass for a single cell with all slots.")] = False
     prefer: Annotated[Name | None, Meta(
         description="The replica to which the master hands over once that has been well for 30 s, unless slots are "
@@ -181,10 +181,10 @@ class _Cell(Struct, frozen=True):
     cells_per_machine: Annotated[int, _within(
         1, CELLS_MAX, "How many cells share each machine: the default memory limits are divided by it.")] = 1
     sentinel_public: Annotated[bool, Meta(
-        description="Answer SENTINEL without a password, for [clients that send none](connect.md#sentinel-mode).",
+        description="Answer SENTINEL without a password, for [clients that send none](../develop/connect.md#sentinel-mode).",
     )] = False
     unixsocket: Annotated[str | None, Meta(
-        description="The path of a [Unix socket](connect.md#a-unix-socket) for clients, in which `{name}` and `{port}` "
+        description="The path of a [Unix socket](../develop/connect.md#a-unix-socket) for clients, in which `{name}` and `{port}` "
         "stand for the replica's name and client port.")] = None
     unixsocketperm: Annotated[str, Meta(
         pattern=r"\A(0o?)?[67][0-7]{2}\Z", extra={"expected": 'an octal mode from "600" to "777" in quotes'},

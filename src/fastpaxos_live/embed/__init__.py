@@ -1,4 +1,4 @@
-"""The replicated log for your own program (PML figure 2): docs/embedding.md."""
+"""The replicated log for your own program (PML figure 2): docs/develop/embedding.md."""
 
 from ..host.exits import Removed
 from ..host.member_changes import Refused

@@ -77,7 +77,7 @@ class StateDiverged(Fatal):
     def __init__(self, text: str, directory: str) -> None:
         super().__init__(
             f"{text}, for the second time in a row: either its disk or its peers are wrong. Copy {directory}, which "
-            "is left unchanged, and see docs/operations.md")
+            "is left unchanged, and see docs/operate/troubleshooting.md")
 
 
 class LogDiverged(Fatal):
@@ -92,7 +92,7 @@ class LogDiverged(Fatal):
         super().__init__(
             f"log divergence: {own} and the master {master} have different log entries up to instance {instance}: a "
             f"disk was rolled back or lost writes, and no replica noticed. Copy {directory}, which may have the only "
-            "copy of acknowledged writes, and see docs/operations.md")
+            "copy of acknowledged writes, and see docs/operate/troubleshooting.md")
 
 
 def reason_of(error: BaseException) -> str:

@@ -298,7 +298,7 @@ CHANGE_STEP = 8 << 10  # of such a value that BITFIELD reads, and again for each
 CHANGED_BYTES_MAX = 64 << 20  # the length of all such values together
 
 # The cost of a request: about the nanoseconds for which it holds up each replica, on the machine of
-# docs/performance.md. Only the master computes it, so replicas need not agree on these numbers. Before a request runs,
+# results.md. Only the master computes it, so replicas need not agree on these numbers. Before a request runs,
 # an upper bound chooses its way. On the copies, a meter counts what it has done, and only that refuses it.
 # tests/cell/test_costs.py compares them with the clock.
 COST_MAX = 200_000_000  # of a request that enters the log as it is: a third of the default election timeout

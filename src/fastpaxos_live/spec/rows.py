@@ -54,7 +54,7 @@ class Command(NamedTuple):
     since: str  # the version of Redis that brought it
     summary: str
     core: Core | None = None
-    complexity: str = ""  # of a command on data; docs/commands.md explains the letters
+    complexity: str = ""  # of a command on data; docs/reference/commands.md explains the letters
     key_flags: str = ""  # how it uses its first keys; after a |, how it uses the others
     acl: str | None = None  # categories in addition to those of the flags; None: that of its group
     tips: str = ""

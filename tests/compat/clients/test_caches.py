@@ -1,4 +1,4 @@
-"""Caches of web frameworks, at any replica, and while the master is killed; docs/clients.md has their settings."""
+"""Caches of web frameworks, at any replica, and while the master is killed; caches.md has their settings."""
 
 import asyncio
 import re
@@ -20,7 +20,7 @@ from tests.kit import ROOT
 from fastpaxos_live.testing import HOST, Cell
 
 NAME = "cell.example"  # in all these settings
-PAGE = (ROOT / "docs/clients.md").read_text()
+PAGE = (ROOT / "docs/develop/caches.md").read_text()
 SECTION = PAGE.partition("\n## Web frameworks\n")[2].partition("\n## ")[0]
 REPEATING, DJANGO, FLASK, AIOCACHE = re.findall(r"```python\n(.*?)```", SECTION, re.S)
 

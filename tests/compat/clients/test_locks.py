@@ -28,7 +28,7 @@ from fastpaxos_live.client import Client
 from fastpaxos_live.testing import HOST, Cell, wait_until
 
 # ruff: noqa: F811
-(SETTINGS,) = re.findall(r"```python\n(from redis.*?)```", (ROOT / "docs/scripts.md").read_text(), re.S)
+(SETTINGS,) = re.findall(r"```python\n(from redis.*?)```", (ROOT / "docs/develop/locks.md").read_text(), re.S)
 LOCKING = documented(SETTINGS)["LOCKING"]
 URL = f"redis://{NAME}:7001"
 

@@ -16,7 +16,7 @@ from fastpaxos_live.client import AsyncClient, Client
 from fastpaxos_live.multiop import MultiOp, Outcome, absent, epoch, present, value, version
 from fastpaxos_live.testing import HOST, Cell
 
-DOCS = (ROOT / "docs/clients.md").read_text()
+DOCS = (ROOT / "docs/develop/transactions.md").read_text()
 EXAMPLES = {
     "module": multiop.__doc__ or "",
     "docs": "".join(re.findall(r"^```python\n(>>>.*?)^```", DOCS, re.M | re.S)),

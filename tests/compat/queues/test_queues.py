@@ -1,4 +1,4 @@
-"""Job queues and their kin, unmodified, with the settings of docs/queues.md, while the master is killed."""
+"""Job queues and their kin, unmodified, with the settings of docs/develop/queues.md, while the master is killed."""
 
 import os
 import signal

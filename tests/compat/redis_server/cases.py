@@ -97,7 +97,7 @@ def in_transaction(case: Case) -> Requests:
 
 
 MODES = [plain, in_transaction]
-NOT_QUEUED = (b"HELLO", b"COMMAND")  # takes effect at once; has another arity. Both are in docs/commands.md
+NOT_QUEUED = (b"HELLO", b"COMMAND")  # takes effect at once; has another arity. Both are in differences.md
 
 
 def answers(case: Case, mode: Mode, replies: list[bytes]) -> list[tuple[list[bytes], bytes]]:
@@ -160,7 +160,7 @@ class Failure(NamedTuple):
 
 
 def failures(talk: Talk, here: list[bytes], there: list[bytes], follower: bool, version: Version) -> Iterator[Failure]:
-    """Yield the differences that docs/commands.md does not list."""
+    """Yield the differences that docs/reference/differences.md does not list."""
     at = {"any", "follower" if follower else "master"}
     for (case, ours), (_, theirs) in zip(talk.replies(here), talk.replies(there), strict=True):
         pairs = zip(answers(case, talk.mode, ours), answers(case, talk.mode, theirs), strict=False)

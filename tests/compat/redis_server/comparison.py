@@ -1,6 +1,6 @@
 """Compare the replies of a cell with those of a redis-server (`python -m tests.compat.redis_server.comparison --help`).
 
-Intended differences are in a table of docs/commands.md; any other difference is a failure. The redis-server is the
+Intended differences are in a table of differences.md; any other difference is a failure. The redis-server is the
 newest one among that on PATH and those that FPL_REDIS names, unless `--redis` names one.
 """
 
@@ -50,7 +50,7 @@ from fastpaxos_live.spec.commands import COMMANDS
 from fastpaxos_live.spec.levels import LEVEL_MAX
 from fastpaxos_live.testing import HOST, WAIT_S, Cell, request
 
-DOCS = ROOT / "docs" / "commands.md"
+DOCS = ROOT / "docs/reference/differences.md"
 HEAD = "| request | at | Redis | here | there | why |"
 END = b"the end of these requests"
 ONE_WORD = (b"HELLO", b"INFO", b"ROLE", b"TIME")  # the argument after these is no subcommand
@@ -105,7 +105,7 @@ def matches(pattern: str, text: str) -> bool:
 
 @cache
 def rules() -> list[Rule]:
-    """Return the rows of the table in docs/commands.md."""
+    """Return the rows of the table in docs/reference/differences.md."""
     lines = iter(DOCS.read_text().splitlines())
     assert HEAD in lines, f"{DOCS} has no table that begins with {HEAD}"
     next(lines)

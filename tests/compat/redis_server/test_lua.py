@@ -1,4 +1,4 @@
-"""Scripts and functions get the replies of a redis-server; docs/scripts.md lists what differs."""
+"""Scripts and functions get the replies of a redis-server; docs/develop/scripts.md lists what differs."""
 
 import pytest
 from tests.access.guarded import Guarded

@@ -28,6 +28,6 @@ def test_through_killed_masters(tmp_path, redis, fresh_seed, kills):
                 cell.kill(master)
                 replies += [ours.reply() for _ in lines[len(replies) :]]
             for line, reply, right in zip(lines, replies, expected, strict=True):
-                has_only_read = pipelines.UNLOCK in line and right == b":0\r\n"  # see docs/guarantees.md
+                has_only_read = pipelines.UNLOCK in line and right == b":0\r\n"  # see docs/start/guarantees.md
                 assert reply == right or has_only_read and reply.startswith(b"-TRYAGAIN"), line
             cell.start(master)

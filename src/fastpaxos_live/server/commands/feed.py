@@ -1,4 +1,4 @@
-"""FPL.CHANGES: the changes of keys after a cursor (docs/watch.md)."""
+"""FPL.CHANGES: the changes of keys after a cursor (docs/develop/watch.md)."""
 
 from ...host.changes import BadQuery, parse_query
 from .context import Args, Client, Context

@@ -1,6 +1,6 @@
 """INFO: one replica and its cell, in Redis's form.
 
-SECTIONS defines each field, with its value, its description and its metrics. The reply, /metrics and docs/info.md are
+SECTIONS defines each field, with its value, its description and its metrics. The reply, /metrics and info.md are
 all made from it. A metric that redis_exporter has too bears its name, and the others begin with `fastpaxos_`.
 """
 
@@ -445,7 +445,7 @@ server_section = Section(
                          ("role", "redis_version", "redis_mode", "tcp_port", "run_id", "maxmemory_policy"),
                          _instance),)),
     Field("redis_build_id", lambda _: __version__, "This program's version."),
-    Field("redis_mode", _mode, "`cluster`, even if single; or [`standalone`](clients.md#looking-like-one-server)."),
+    Field("redis_mode", _mode, "`cluster`, even if single; or [`standalone`](../develop/connect.md#looking-like-one-server)."),
     Field("fastpaxos_version", lambda _: __version__, "This program's version."),
     Field("level_supported", lambda v: v.levels.supported, "The highest level that this program supports.",
           metric="fastpaxos_level_supported"),
@@ -455,7 +455,7 @@ server_section = Section(
     Field("run_id", lambda v: v.counters.run_id, AS_IN_REDIS),
     Field("tcp_port", lambda v: v.me.client.port, AS_IN_REDIS),
     Field("tls", lambda v: "off" if v.cell.tls_dir is None else "optional" if v.cell.tls_optional else "required",
-          "Whether connections use [TLS](tls.md): `off`, `optional` or `required`."),
+          "Whether connections use [TLS](../operate/tls.md): `off`, `optional` or `required`."),
     Field("tls_certificate_days_left", lambda v: v.certificate_days,
           "Whole days until this replica's certificate or its CA expires; only with TLS.",
           metric="fastpaxos_tls_certificate_left_seconds"),
@@ -463,7 +463,7 @@ server_section = Section(
           "1 in the last 30 days of either, or in the last quarter of its lifetime if that is shorter.",
           metric="fastpaxos_tls_certificate_due"),
     Field("secret_step", lambda v: v.secret_step,
-          "Only while this replica accepts [two secrets](security.md#changing-the-secret): `begin` or `switch`.",
+          "Only while this replica accepts [two secrets](../operate/security.md#changing-the-secret): `begin` or `switch`.",
           series=(Series("fastpaxos_secret_step", ("step",),
                          lambda v: {(str(v.secret_step),): 1} if v.secret_step else {}),)),
     Field("server_time_usec", lambda _: time.time_ns() // 1000, AS_IN_REDIS),
@@ -513,7 +513,7 @@ memory_section = Section(
     Field("maxmemory_refused", lambda v: v.memory["refused"], "Requests refused for lack of memory since the start.",
           metric="fastpaxos_memory_refusals_total"),
     Field("mem_not_counted_for_evict", lambda v: v.memory["log"] + v.memory["clients"] + v.memory.get("uses", 0),
-          "Memory for the log, for clients, and for what [eviction](eviction.md) knows of the use of keys.",
+          "Memory for the log, for clients, and for what [eviction](../develop/caches.md) knows of the use of keys.",
           metric="redis_mem_not_counted_for_eviction_bytes"),
     Field("mem_clients_normal", lambda v: v.memory["clients"], "Memory for clients.",
           metric="redis_mem_clients_normal"),
@@ -626,7 +626,7 @@ replication_section = Section(
     Field("master_failover_state", lambda v: v.failover[0],
           "After FAILOVER: `waiting-for-sync`, then `failover-in-progress`. Else `no-failover`."),
     Field("import_following", lambda v: int(v._is_copying),
-          "1 from the start of [`import --follow`](migrating.md) to its cutover. No key expires meanwhile.",
+          "1 from the start of [`import --follow`](../operate/migrating.md) to its cutover. No key expires meanwhile.",
           metric="fastpaxos_import_following"),
     Field("failover_error", lambda v: v.failover[1].replace(",", ""), "Why the last FAILOVER failed, or nothing."),
     Field("master_replid", lambda v: shard_id(v.cell), "The id of the cell as a shard."),
@@ -652,7 +652,7 @@ commandstats_section = Section(
     Field("cmdstat_X", _commandstats,
           "`calls` by clients connected here, also within MULTI; `rejected_calls` with a wrong number of arguments; "
           "`failed_calls`, counted where the reply is made; `usec` is estimated from "
-          "[samples](tools.md#times-of-requests). Plain INFO omits this section.",
+          "[samples](../operate/tools.md#times-of-requests). Plain INFO omits this section.",
           series=(_by_command("redis_commands_total", 0), _by_command("redis_commands_rejected_calls_total", 1),
                   _by_command("redis_commands_failed_calls_total", 2),
                   _by("cmd", "redis_commands_duration_seconds_total", _seconds))),
@@ -677,7 +677,7 @@ cluster_section = Section(
           "in no cluster, and so serves no keys.",
           metric="fastpaxos_cluster_awaited"),
     Field("cluster_id", lambda v: v._cluster and v._cluster.map.cluster,
-          "The id of the cell's [cluster](cluster.md). A single cell lacks this field and the next ones."),
+          "The id of the cell's [cluster](../operate/cluster.md). A single cell lacks this field and the next ones."),
     Field("cluster_cells", lambda v: v._cluster and 1 + len(v._cluster.map.cells),
           "This cell, and the others that it knows.", metric="fastpaxos_cluster_cells"),
     Field("cluster_cells_silent", lambda v: v._cluster and len(v._silent_cells or ()),
@@ -726,20 +726,20 @@ cell_section = Section(
     Field("fsync_may_lose", lambda v: MAY_LOSE[v.fsync.partition(":")[0] or v.cell.fsync.kind],
           "The acknowledged writes that may be lost under this policy.", "fsync_gives_up"),
     Field("settings_of_cell", lambda v: ",".join(f"{row.name}={row.value}" for row in v.settings),
-          "The [settings of the cell](configuration.md#settings-of-the-cell) that were changed, as `name=value`."),
+          "The [settings of the cell](../operate/configure.md#settings-of-the-cell) that were changed, as `name=value`."),
     Field("settings_replaced", lambda v: ",".join(f"{row.name}={row.own}" for row in v.settings),
           "The values that these would have at this replica, by its file or by default."),
     Field("failures_configured", lambda v: v.assessment.configured,
           "How many replicas may fail if all are healthy.", metric="fastpaxos_failures_configured"),
     Field("failures_tolerated", lambda v: _known(v.assessment.tolerated),
-          "How many more replicas [may fail right now](health.md#failures-tolerated). `unknown` at a follower that "
+          "How many more replicas [may fail right now](../operate/health.md#failures-tolerated). `unknown` at a follower that "
           "lacks its master's facts, as always at level 1.", metric="fastpaxos_failures_tolerated"),
     Field("host_failures_tolerated", lambda v: _known(v.assessment.hosts_tolerated),
           "The same for whole machines. `unknown` while the host of a voter is.",
           metric="fastpaxos_host_failures_tolerated"),
     Field("causes", lambda v: len(v.assessment.causes), "The number of the following fields."),
     Field("causeN", _causes,
-          "A [cause](health.md#causes) for concern: `kind`, `severity`, `replicas` (with spaces between them), `text` "
+          "A [cause](findings.md#causes) for concern: `kind`, `severity`, `replicas` (with spaces between them), `text` "
           "and `remedy`.", series=(Series("fastpaxos_causes", ("kind", "severity", "replicas"), _count_causes),)),
     Field("active_replicas", lambda v: _names(v, v.status["heard"]) if v.is_master else UNKNOWN,
           "The master, and the followers that answered it within one lease. `unknown` except at the master.", "heard"),
@@ -828,7 +828,7 @@ replica_section = Section(
     Field("time_ms", lambda v: shifted(v.status["time_ms"], v.status.get("clock_offset_ms", 0)),
           "The cell's time at its last log entry, in Unix milliseconds; it decides when keys expire."),
     Field("clock_offset_ms", lambda v: v.status.get("clock_offset_ms", 0),
-          "The sum of all [steps of the clocks](guarantees.md#time) that the cell has followed.",
+          "The sum of all [steps of the clocks](../start/guarantees.md#time) that the cell has followed.",
           metric="fastpaxos_clock_offset_seconds"),
     Field("long_step", lambda v: int(v.status.get("long_step", False)),
           "1 while the master runs a large script or transaction, and answers nothing else."),

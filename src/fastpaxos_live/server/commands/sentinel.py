@@ -1,4 +1,4 @@
-"""SENTINEL: each replica tells clients in Sentinel mode where the master is (docs/connect.md).
+"""SENTINEL: each replica tells clients in Sentinel mode where the master is (docs/develop/connect.md).
 
 Nothing depends on the answer being current: a former master forwards the requests of those who stay with it,
 or lets them go (`server/dismissal.py`).

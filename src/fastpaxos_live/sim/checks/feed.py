@@ -1,7 +1,7 @@
 """The check of FPL.CHANGES: each reply has exactly the changes that the applied log made between its two cursors.
 
 A watcher goes on from the cursor that it got, so this means no gap, no duplicate and the log's order. The events are
-derived from the states of the model before and after each write, as docs/watch.md names them.
+derived from the states of the model before and after each write, as docs/develop/watch.md names them.
 """
 
 from bisect import bisect_right

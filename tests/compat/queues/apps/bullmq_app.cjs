@@ -3,7 +3,7 @@ const assert = require("assert");
 const fs = require("fs");
 const { FlowProducer, Queue, QueueEvents, Worker } = require("bullmq");
 
-const page = fs.readFileSync(`${__dirname}/../../../../docs/queues.md`, "utf8");
+const page = fs.readFileSync(`${__dirname}/../../../../docs/develop/queues.md`, "utf8");
 const settings = page.match(/```js\n(.*?)```/s)[1].replace("cell.example", "127.0.0.1").replace("7001", process.env.CELL);
 const options = new Function(`${settings}; return options;`)();
 

@@ -10,7 +10,7 @@ import sys
 import time
 from pathlib import Path
 
-PAGE = Path(__file__).parents[4] / "docs/queues.md"
+PAGE = Path(__file__).parents[4] / "docs/develop/queues.md"
 
 
 def documented(word):

@@ -6,7 +6,7 @@ from redis import Redis
 from rq import Queue, SimpleWorker
 
 queue = Queue(connection=Redis.from_url(day.URL))
-BULK = 10_000  # docs/queues.md
+BULK = 10_000  # docs/develop/queues.md
 
 
 def enqueue(count):
@@ -40,7 +40,7 @@ queue.remove(large)
 queue.enqueue_job(large, at_front=True)
 SimpleWorker([queue], connection=queue.connection).work(burst=True, max_jobs=200, logging_level="ERROR")
 say("done", large.return_value(refresh=True), queue.finished_job_registry.count, queue.count)
-for job in queue.get_jobs(0, 1000):  # the way around a backlog that is too large for `empty`: docs/queues.md
+for job in queue.get_jobs(0, 1000):  # the way around a backlog that is too large for `empty`: docs/develop/queues.md
     job.delete()
 say("shortened", queue.count)
 say("emptied", queue.empty(), queue.count)

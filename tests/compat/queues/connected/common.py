@@ -9,7 +9,7 @@ import re
 import sys
 from pathlib import Path
 
-PAGE = Path(__file__).parents[4] / "docs/connect.md"
+PAGE = Path(__file__).parents[4] / "docs/develop/connect.md"
 URL = f"redis://127.0.0.1:{os.environ['PROXY']}/0" if "PROXY" in os.environ else ""
 
 
