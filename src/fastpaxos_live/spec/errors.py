@@ -90,7 +90,7 @@ ERR_CALL = b"-ERR this command takes at most %d arguments of %d bytes in all\r\n
 ERR_SUBSCRIBE = b"-ERR this command takes at most %d arguments of %d bytes in all; divide it\r\n" % (
     SUBSCRIBE_ARGUMENTS_MAX, SUBSCRIBE_BYTES_MAX)
 ERR_INSIDE = b"-ERR this command is not allowed in FPL.MULTIOP\r\n"
-ERR_PARTS = b"-ERR FPL.MULTIOP takes at most %d tests and commands of %d bytes in all\r\n" % (
+ERR_PARTS = b"-ERR FPL.MULTIOP takes at most %d tests and commands of %d bytes in all; divide it\r\n" % (
     PARTS_MAX, PARTS_BYTES_MAX)
 ERR_POSITION = b"-ERR the position is too long: at most 64 KiB\r\n"
 ERR_REPLICA = b"-READONLY You can't write against a cell that follows a Redis: see `import --cutover`\r\n"

@@ -344,7 +344,7 @@ def test_many_commands(more: int, where: str) -> None:
     assert talk(cell, me, "MULTI", "PING", "EXEC")[-1] == "[PONG]"
 
 
-MANY = "-ERR too many keys: a request or a transaction has at most 524288"
+MANY = "-ERR too many keys: a request or a transaction has at most 524288; divide it"
 HALF = REQUEST_KEYS_MAX // 2
 KEYS = {  # requests, where `*number` is that many keys, and their replies
     "one request": (f"EXISTS k *{REQUEST_KEYS_MAX - 1}; EXISTS k *{REQUEST_KEYS_MAX}", f":1; {MANY}"),

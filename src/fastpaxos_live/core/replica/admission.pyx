@@ -32,7 +32,7 @@ cdef enum:
     MOVED_BYTES = 320    # for a redirection
     IDLE_US = 1_000_000  # between two checks for idle clients
 
-cdef const char *ERR_MANY_KEYS = b"-ERR too many keys: a request or a transaction has at most 524288\r\n"
+cdef const char *ERR_MANY_KEYS = b"-ERR too many keys: a request or a transaction has at most 524288; divide it\r\n"
 cdef const char *ERR_NO_MASTER = b"-CLUSTERDOWN The cell has no master\r\n"
 cdef const char *ERR_MEMORY = b"-OOM command not allowed when used memory > 'maxmemory'.\r\n"
 cdef const char *ERR_EXEC_MEMORY = (

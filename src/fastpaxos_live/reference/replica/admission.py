@@ -98,7 +98,7 @@ ERR_TOO_LARGE = (
     b"-ERR request too large: at most %d bytes an argument and %d in all, which [limits] value_bytes_max and "
     b"request_bytes_max set\r\n"
 )
-ERR_MANY_KEYS = b"-ERR too many keys: a request or a transaction has at most %d\r\n" % REQUEST_KEYS_MAX
+ERR_MANY_KEYS = b"-ERR too many keys: a request or a transaction has at most %d; divide it\r\n" % REQUEST_KEYS_MAX
 ERR_NO_MASTER = b"-CLUSTERDOWN The cell has no master\r\n"
 ERR_MEMORY = b"-OOM command not allowed when used memory > 'maxmemory'.\r\n"
 ERR_EXEC_MEMORY = b"-EXECABORT Transaction discarded because of: " + ERR_MEMORY[1:]
