@@ -7,7 +7,7 @@ strict: true
 hooks: [tools/manual.py]
 
 validation:
-  omitted_files: warn  # a page that the README's table lacks
+  omitted_files: warn  # a page that docs/contents.md lacks
   absolute_links: warn
   unrecognized_links: warn
   anchors: warn

@@ -1,6 +1,6 @@
 """Hooks of MkDocs, which make a site of pages that are written for a repository's browser.
 
-* The README is the first page, and its table of pages is the navigation.
+* The README is the first page, and docs/contents.md is the navigation.
 * A link may leave docs/. A page there joins the site; any other file or directory is shown on a page under files/.
 * Anchors, lists and tables follow GitHub's rules, which are not those of Python-Markdown.
 * The theme would load Mermaid from another host, so the site gets a copy from npm. Without one, diagrams stay text.
@@ -25,6 +25,7 @@ from pymdownx.superfences import fence_code_format
 ROOT = Path(__file__).resolve().parent.parent
 DOCS = ROOT / "docs"
 README = ROOT / "README.md"
+CONTENTS = DOCS / "contents.md"
 LINK = re.compile(r"(?<=\]\()(?!\w+:)[^)#\s]+(?=[)#])")  # the path in a relative link
 LANGUAGES = {".py": "python", ".yaml": "yaml", ".json": "json", ".service": "ini", ".toml": "toml"}
 COMMONMARK = MarkdownIt("commonmark").enable("table")
@@ -101,14 +102,10 @@ def shown(path: Path) -> str:
 
 
 def navigation() -> list[object]:
-    """Return the pages of the README's table, in sections named by its first column."""
-    sections: dict[str, list[str]] = {}
-    table = README.read_text().partition("\n## Documentation\n")[2]
-    for name, links in re.findall(r"^\|([^|]*)\|([^|]*\]\([^|]*)\|", table, re.M):
-        if name.strip():
-            pages = sections[name.strip().capitalize()] = []
-        pages += map(uri_of, targets(README, links))
-    return [{"Overview": "index.md"}, *({name: pages} for name, pages in sections.items())]
+    """Return the pages that the contents list, in sections named by its headings."""
+    sections = re.findall(r"^## (.*?)\n(.*?)(?=^## |\Z)", CONTENTS.read_text(), re.M | re.S)
+    pages = ({name: [*map(uri_of, targets(CONTENTS, links))]} for name, links in sections)
+    return [{"Overview": "index.md"}, uri_of(CONTENTS), *pages]
 
 
 def has_mermaid() -> bool:

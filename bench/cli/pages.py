@@ -74,7 +74,8 @@ def docs(
         lines = docs_run.chosen(only or ())
     except ValueError as error:
         fail(str(error), 2)
-    marked = [page for page in (root / "README.md", *sorted(root.glob("docs/*.md"))) if markdown._has_places(page)]
+    marked = [page for page in (root / "README.md", *sorted(root.glob("docs/**/*.md"))) if markdown._has_places(page)]
+    pictures = root / markdown.PICTURES if (root / markdown.PICTURES).is_dir() else root / "docs"
     if not marked:
         fail(f"{root} has no page with a place for a table", 2)
     if not allow_busy and (busy := _busy.remark(machine._busy_share())):  # rather than after all measurements
@@ -92,9 +93,9 @@ def docs(
     files = (at / f"{'cells' if '--cells' in line else line[0]}.json" for at, line in zip(places, lines, strict=True))
     if found := [file for file, line in zip(files, lines, strict=True) if line[0] not in lacking]:
         try:
-            tables(found, root / "docs", marked, allow_busy, allow_partial)
+            tables(found, pictures, marked, allow_busy, allow_partial)
         except typer.Exit:
-            print(f"bench: `tables {out}/* --out {root / 'docs'} --into PAGE` uses these results", file=sys.stderr)
+            print(f"bench: `tables {out}/* --out {pictures} --into PAGE` uses these results", file=sys.stderr)
             if not failed:
                 raise
     if failed:

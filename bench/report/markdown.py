@@ -5,6 +5,7 @@ A page marks the place of a table with `<!-- bench: NAME -->` and `<!-- end -->`
 
 import io
 import re
+import textwrap
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from itertools import takewhile
@@ -31,13 +32,23 @@ TITLES = {
     "redis WAIT 1": "Redis, WAIT 1", "redis WAIT 2": "Redis, WAIT 2", "zookeeper": "ZooKeeper", ONE: "cell of 1",
     "valkey WAITAOF": "Valkey, WAITAOF",
 }  # fmt: skip
-# What the README shows.
+# What the short tables show.
 _ALIKE = ("valkey WAITAOF", "etcd")
 _ALIKE_LOADS = ("SET 1 x 1, 5 B", "SET 50 x 1, 100 B", "SET 50 x 16, 100 B", "GET 50 x 1, 100 B")
 _MAIN_LOADS = (
     *_ALIKE_LOADS, "GET 50 x 16, 100 B", "SET 16 x 1, 64 KiB", "HSET 50 x 1", "ZADD 50 x 16", "script of a GET 50 x 1",
     "script of 2 writes 50 x 16", "connect, GET, close 50 x 1", "BullMQ jobs 50 x 1",
 )  # fmt: skip
+# What the README says: two loads at which a cell is strong, its reads, and those at which it is weak.
+_SAID = {
+    "SET 50 x 1, 100 B": "With 50 clients, a {} commits **{} writes**",
+    "SET 50 x 16, 100 B": "With pipelines of 16, it commits **{1} writes**",
+    "GET 50 x 1, 100 B": "Without pipelines, it answers **{1} reads**",
+    "SET 1 x 1, 5 B": "A single client waits for replication each time, and gets **{1} writes**",
+    "BullMQ jobs 50 x 1": "Scripts cost more than in Redis: BullMQ completes **{1} jobs**",
+}
+_NAMED = {"etcd": "etcd", "redis alone": "Redis without replicas"}
+PICTURES = "docs/measure"  # beside the page of results
 PLACE = re.compile(r"(<!-- bench: ([\w-]+) -->\r?\n).*?(<!-- end -->)", re.S)
 _PICTURED = ("outage", "headline", "throughput", "sweep", "paper", "sentinels")  # their figures are also in a picture
 _BUSY = re.compile(r"^\*While this was measured, (.*)\.\*$", re.M)  # as `_marked` writes it
@@ -170,6 +181,8 @@ def _tables(runs: Sequence[Result]) -> dict[str, str]:
     if run := _newest(runs, "peers", _has_rivals):
         tables |= _marked([run], {"headline": _headline(run), "machine": _machine(run)})
         tables |= _marked([run], {"throughput": _throughput(run), "costs": _costs(run)})
+        if sentences := [*_in_words(run)]:
+            tables |= _marked([run], {"in-words": _bullets(sentences)})
     if run := _newest(runs, "peers", lambda run: "load" in run["rows"][0] and bool(_others(run))):
         tables |= _marked([run], {"others": _replicated(run, _others(run), run["rows"])})
         if names := [name for name in _others(run) if name in _ALIKE]:
@@ -181,6 +194,7 @@ def _tables(runs: Sequence[Result]) -> dict[str, str]:
     if run := _newest(runs, "table1", _has_five):
         picture = "![Throughput and latency of both cores and of the paper](table1.png)"
         tables |= _marked([run], {"paper": _paper(run), "paper-picture": picture})
+        tables |= _marked([run], {"paper-in-words": _bullets(_paper_in_words(run))})
     if run := _newest(runs, "latency", lambda run: True):
         tables |= _marked([run], {"lone": _lone(run), "tails": _tails(run)})
     if distant := {run["settings"]["delay_ms"]: run for run in runs if run["kind"] == "latency" and "distance" in run}:
@@ -191,7 +205,7 @@ def _tables(runs: Sequence[Result]) -> dict[str, str]:
     if run := _newest(runs, "failover", lambda run: "beside" in run):
         tables |= _marked([run], {"sentinels": _sentinels(run)})
     if run := _newest(runs, "outage", lambda run: True):
-        tables |= _marked([run], {"outage": _outage(run), "outage-picture": f"![{ABOUT}](docs/{FILE})"})
+        tables |= _marked([run], {"outage": _outage(run), "outage-picture": f"![{ABOUT}]({PICTURES}/{FILE})"})
     if run := _newest(runs, "cost", lambda run: len(run["settings"]["parts"]) > 1 and _is_single(run)):
         tables |= _marked([run], {"operation": _operation(run)})
     return tables
@@ -328,21 +342,27 @@ def _throughput(run: Result) -> str:
 
 
 def _costs(run: Result) -> str:
-    def text(of: dict[str, Any]) -> str:
-        return f"{_rounded(of['p99_ms'])} / {_rounded(of['cpu_us'])} / {of['snapshots']:.0f}"
+    def table(key: str, title: str) -> str:
+        rows = ([row["load"], *_cells(row, _names(run), lambda of: _rounded(of[key]))] for row in _main_rows(run))
+        return _table([title, *(_title(run, name) for name in _names(run))], rows)
 
-    names = _names(run)
-    rows = ([row["load"], *_cells(row, names, text)] for row in _main_rows(run))
-    return _table(["p99 ms / CPU \N{MICRO SIGN}s / snapshots", *(_title(run, name) for name in names)], rows)
+    return table("p99_ms", "p99, ms") + "\n\n" + table("cpu_us", "processor time, \N{MICRO SIGN}s a request")
 
 
 def _replicated(run: Result, names: Sequence[str], rows: Sequence[Row]) -> str:
-    def cells(row: Row) -> list[str]:
-        ours = row["results"][OURS]["rps"]
-        return [_rounded(ours), *_cells(row, names, lambda of: f"{_rate(of)} ({_rounded(ours / of['rps'])})")]
+    lines = ([row["load"], *_cells(row, (OURS, *names), _rate)] for row in rows if row["results"].keys() & names)
+    return _table(["requests/s", *(_title(run, name) for name in (OURS, *names))], lines)
 
-    lines = ([row["load"], *cells(row)] for row in rows if row["results"].keys() & names)
-    return _table(["requests/s (cell / it)", *(_title(run, name) for name in (OURS, *names))], lines)
+
+def _bullets(sentences: Iterable[str]) -> str:
+    return "\n".join(textwrap.fill(one, 120, initial_indent="* ", subsequent_indent="  ") for one in sentences)
+
+
+def _in_words(run: Result) -> Iterator[str]:
+    for row in run["rows"]:
+        if (said := _SAID.get(row["load"])) and OURS in (of := row["results"]):
+            others = "; ".join(f"{title}: {_rate(of[name])}" for name, title in _NAMED.items() if name in of)
+            yield f"{said.format(_title(run, OURS), _rate(of[OURS]))} a second ({others})."
 
 
 # --- sweep, latency, failover
@@ -372,6 +392,16 @@ def _paper(run: Result) -> str:
         for ours, python in zip(rows[::2], rows[1::2], strict=True)
     )  # fmt: skip
     return _table(["workers x value", "unit", "paper", "Python reference", "compiled", "their mean latency, ms"], lines)
+
+
+def _paper_in_words(run: Result) -> Iterator[str]:
+    rows = [row for row in run["rows"] if row["replicas"] == 5]
+    ours, python = max(zip(rows[::2], rows[1::2], strict=True), key=lambda pair: pair[0]["workers"])
+    yield (
+        f"Under the paper's load of {ours['workers']} workers, five replicas reach **{_rounded(ours['figure'])} "
+        f"{ours['unit']}** with the compiled core, and {_rounded(python['figure'])} with the Python reference. The "
+        f"paper's five machines of 2006 reached {ours['paper_figure']:g}."
+    )
 
 
 def _reads_beside_writers(runs: Sequence[Result]) -> dict[str, str]:

@@ -13,11 +13,13 @@ COMMANDS = (
     *(f"latency --rounds 3 --seconds 1{more}" for more in ("", " --delay 1", " --delay 10", " --sync 1")),
     "failover --times 10 --beside valkey", "outage",
     *(f"failover --times 5 --fault {fault}" for fault in ("stop", "cut", "hang", "transfer")),
-    "collections", "tls", "reads", "recovery", "snapshot --pairs 5 --seconds 4", "catchup --seconds 5",
-    "scale --rounds 1 --seconds 1", "table1 --quick --replicas 5 --no-snapshots", "hotpath --seconds 0.05", "stages",
+    "collections", "tls", "reads", "recovery",
+    "table1 --quick --replicas 5 --no-snapshots", "hotpath --seconds 0.05", "stages",
     "cost --seconds 8 --loads SET:50x1,SET:50x64,GET:50x16,SET:16x1:64K,SET:4x1:1M,HSET:50x16,ZADD:50x16", "large",
     "scale --cells 1,2,8,32", "move --times 7 --mib 32",
 )  # fmt: skip
+# A small machine gives these no figures worth printing, so they run only by name.
+ON_REQUEST = ("snapshot --pairs 5 --seconds 4", "catchup --seconds 5", "scale --rounds 1 --seconds 1")
 
 
 def _show_large(result: Result, console: Console) -> None:
@@ -39,7 +41,7 @@ SHOWS: dict[str, Show] = {
 def chosen(only: Sequence[str]) -> list[list[str]]:
     """Return the arguments of the commands with these names, or of all; commas separate names. Raises ValueError."""
     only = [name.strip() for text in only for name in text.split(",")]
-    lines = [line.split() for line in COMMANDS]
+    lines = [line.split() for line in ((*ON_REQUEST, *COMMANDS) if only else COMMANDS)]
     names = dict.fromkeys(line[0] for line in lines)
     if unknown := [name for name in only if name not in names]:
         raise ValueError(f"{unknown[0]!r}: expected one of {', '.join(names)}")

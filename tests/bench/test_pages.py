@@ -87,7 +87,15 @@ def test_sizes_as_the_tables_print_them():
 
 
 def test_the_page_quotes_the_commands_that_make_its_tables():
-    page = (ROOT / "docs/measure/results.md").read_text()
+    page = "".join((ROOT / "docs" / name).read_text() for name in ("measure/results.md", "internals/performance.md"))
     quoted = {" ".join(line.split()) for line in re.findall(r"`fastpaxos-live\s+bench\s([^`]*)`", page)}
-    typed = {"cost --cells 3 --only core --loads SET:50x16,GET:50x16", "failover --fault FAULT --times N", "commands"}
+    typed = {"failover --fault FAULT --times N", "commands"}
     assert quoted - typed <= {*docs.COMMANDS}
+
+
+def test_the_readme_says_each_rate_beside_those_of_the_others():
+    rates = {"compiled": 49_712, "etcd": 7_288, "redis alone": 48_140, "floor": 1}
+    row = {"load": "SET 50 x 1, 100 B", "results": {name: {"rps": rate} for name, rate in rates.items()}}
+    assert [*markdown._in_words({"settings": {"replicas": 3}, "rows": [row, row | {"load": "other"}]})] == [
+        "With 50 clients, a cell of 3 commits **49,700 writes** a second (etcd: 7,290; Redis without replicas: 48,100)."
+    ]

@@ -1,4 +1,4 @@
-"""What `make wheels` decides before it compiles, and the README's table, which is the navigation of `make site`."""
+"""What `make wheels` decides before it compiles, and docs/contents.md, which is the navigation of `make site`."""
 
 import os
 import re
@@ -42,7 +42,7 @@ def test_a_wheel_is_not_tied_to_the_machine_that_builds_it() -> None:
     assert kept["LDSHARED"] == "gcc-14 -pthread -shared"
 
 
-def test_the_readme_lists_each_page() -> None:
-    table = (ROOT / "README.md").read_text().partition("\n## Documentation\n")[2]
-    listed = {ROOT / name for name in re.findall(r"\]\(([^)#]+)\)", table)}
-    assert set(PAGES) - listed == {ROOT / "README.md"}
+def test_the_contents_list_each_page() -> None:
+    contents = ROOT / "docs/contents.md"
+    listed = {(contents.parent / name).resolve() for name in re.findall(r"\]\(([^)#]+)\)", contents.read_text())}
+    assert set(PAGES) - listed == {ROOT / "README.md", contents}
