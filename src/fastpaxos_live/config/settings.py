@@ -32,59 +32,73 @@ class Limits(Struct, frozen=True):
         "BITFIELD may produce. A larger one gets an error, and the connection stays open. With less than 512 MiB of "
         "memory, the default is 8 MiB.")] = VALUE_BYTES_DEFAULT
     request_bytes_max: Annotated[int, _within(
-        1 << 20, 33 << 20, "The largest request as received, with at most 524,288 keys. A request may always be 1 MiB "
-        "larger than `value_bytes_max`. A larger one gets an error, and the connection stays open.")] = 16 << 20
+        1 << 20, 33 << 20, "The size of the largest request that a replica accepts. A request may always be 1 MiB "
+        "larger than `value_bytes_max`, and may have at most 524,288 keys. A larger one gets an error, and the "
+        "connection stays open.")] = 16 << 20
     clients_max: Annotated[int, _within(
-        1, 1_000_000, "Client connections. The process raises its limit of open files to match.")] = 10_000
+        1, 1_000_000, "How many clients may be connected to one replica. The process raises its limit of open files to "
+        "match.")] = 10_000
     client_bytes_max: Annotated[int, _within(
-        64 << 20, 16 << 30, "The requests buffered for a client that does not read its replies. Beyond that its "
-        "connection is closed.")] = CLIENT_BYTES_MAX
+        64 << 20, 16 << 30, "How many bytes of requests a replica buffers for a client that does not read its replies. "
+        "If the client sends more, the replica closes the connection.")] = CLIENT_BYTES_MAX
     clients_bytes_max: Annotated[int, _within(
-        0, 1 << 50, "The requests and replies buffered for all clients. Beyond that the connections that hold most are "
-        "closed. 0: a quarter of the memory of the machine or container.")] = 0
+        0, 1 << 50, "How much memory the requests and replies of all clients may take together. Beyond that, the "
+        "replica closes the connections that hold most. With 0, the limit is a quarter of the memory of the machine or "
+        "container.")] = 0
     memory_bytes_max: Annotated[int, _within(
-        0, 1 << 50, "Memory for data; beyond that the master refuses writes that need more. 0: three quarters of the "
-        "replica's share of the machine or container, less on a small one. It may differ between machines; "
-        "`CONFIG SET maxmemory` replaces it in the whole cell.")] = 0
+        0, 1 << 50, "How much memory the data may take. Beyond that, the master refuses writes that need more. With 0, "
+        "the limit [follows from the machine's memory](../operate/sizing.md#the-default-memory-limit). The value may "
+        "differ between machines. `CONFIG SET maxmemory` replaces it in the whole cell.")] = 0
     window: Annotated[int, _within(
-        0, WINDOW_MAX, "Batches in flight. 0: one, or up to 16 a round trip if that is longer than a sync.")] = 0
+        0, WINDOW_MAX, "How many batches of writes the master may send before the first is acknowledged. Leave it at 0 "
+        "(automatic): the master then sends one at a time, or up to 16 in a round trip if that takes longer than a "
+        "disk sync.")] = 0
     batch_bytes: Annotated[int, _within(
-        4096, 16 << 20, "A batch takes operations until it has this size.")] = BATCH_BYTES
+        4096, 16 << 20, "The master collects concurrent writes in a batch, which becomes one entry of the log. A batch "
+        "takes no more writes once it has this size.")] = BATCH_BYTES
     wait_master_ms: Annotated[int, _within(
-        1, 3_600_000, "How long a request waits for a master that this replica can reach directly, before "
-        "`-CLUSTERDOWN`. A replica that has had no master for this long, or has lagged, closes its blocked clients and "
-        "subscribers.")] = 5_000
-    write_timeout_ms: Annotated[int, _within(1, 3_600_000, "How long a write waits before `-UNKNOWN`.")] = 10_000
+        1, 3_600_000, "How long a request waits for a master that this replica can reach directly, before it gets "
+        "`-CLUSTERDOWN`. A replica that has lagged or had no master for this long also disconnects its blocked clients "
+        "and subscribers.")] = 5_000
+    write_timeout_ms: Annotated[int, _within(
+        1, 3_600_000, "How long a write waits for a majority. After that it gets `-UNKNOWN`, which means that it may "
+        "or may not take effect.")] = 10_000
     segment_bytes: Annotated[int, Meta(multiple_of=4096), _within(
-        1 << 16, 1 << 30, "The size of a log file, a multiple of 4096; fixed at the first start.")] = 64 << 20
+        1 << 16, 1 << 30, "The size of each log file, which must be a multiple of 4096. A replica keeps the size that "
+        "it had at its first start.")] = 64 << 20
     snapshot_log_bytes: Annotated[int, _within(
         0, 1 << 50, "A replica takes a snapshot when its log has grown by this much, and by twice the size of the last "
-        "snapshot. 0: the log's growth triggers none until the disk is half full.")] = 32 << 20
+        "snapshot. With 0, the log may grow until the disk is half full.")] = 32 << 20
     snapshot_s: Annotated[int, _within(
-        0, 366 * 86_400, "A replica also takes a snapshot when the last one is this old and there was a write since; "
-        "after a failure, again in 5 minutes. 0: never.")] = 0
+        0, 366 * 86_400, "A replica also takes a snapshot when the last one is this old and there was a write since. "
+        "If that fails, it tries again in 5 minutes. With 0, the age of a snapshot does not matter.")] = 0
     past_s: Annotated[int, _within(
-        0, 10 * 366 * 86_400, "Like `undo_s`, but the log stays in use, so each start reads it: up to four more "
-        "snapshots are kept, and the log since the oldest. 0: since the older of two snapshots.",
+        0, 10 * 366 * 86_400, "How much history a replica keeps in its active log. It keeps up to four more snapshots "
+        "for that, and the log since the oldest. Each start reads all of that log, which `undo_s` avoids. With 0, the "
+        "log reaches back to the older of the last two snapshots.",
     )] = field(name="retention_s", default=0)
     past_log_bytes: Annotated[int, _within(
-        0, 1 << 50, "The most log that `retention_s` keeps. At this size, about the older half is removed.",
+        0, 1 << 50, "How much log a replica keeps at most for `retention_s`. At this size, it removes about the older "
+        "half.",
     )] = field(name="retention_log_bytes", default=1 << 30)
     feed_bytes: Annotated[int, _within(
-        1 << 16, 1 << 40, "Memory for the latest [changes](../develop/watch.md), once a client has asked for them. A change takes "
-        "32 bytes and its key.")] = FEED_BYTES
+        1 << 16, 1 << 40, "How much memory a replica uses to remember the latest [changes](../develop/watch.md), once "
+        "a client has asked for them. A change takes 32 bytes plus its key.")] = FEED_BYTES
     busy_ms_max: Annotated[int, _within(
-        0, 15_000, "How long a [large script or transaction](limits.md#time) may hold up the cell; at most a quarter "
-        "of `write_timeout_ms` is used. 0: about 0.1 s. Give all replicas the same value.")] = 2000
+        0, 15_000, "How long a [large script or transaction](limits.md#time) may hold up the cell. The limit is never "
+        "more than a quarter of `write_timeout_ms`. With 0, it is about 0.1 s. Give all replicas the same "
+        "value.")] = 2000
     undo_s: Annotated[int, _within(
-        0, 10 * 366 * 86_400, "How far back [`undo`](../operate/undo.md) and `replay` can go: replaced snapshots and log files "
-        "stay that long. 0: they are removed at once, which is the default if `retention_s` is set.")] = 3600
+        0, 10 * 366 * 86_400, "How far back [`undo`](../operate/undo.md) and `replay` can go. A replica keeps replaced "
+        "snapshots and log files for that long. With 0, it removes them at once, which is the default if `retention_s` "
+        "is set.")] = 3600
     undo_bytes: Annotated[int, _within(
-        0, 1 << 50, "The most disk space for those files. 0: 2 GiB plus four times the largest snapshot. They never "
-        "take more than half of the spare space.")] = 0
+        0, 1 << 50, "How much disk space the files that are kept for `undo_s` may take. With 0, the limit is 2 GiB "
+        "plus four times the largest snapshot. They never take more than half of the spare space.")] = 0
     tcp_keepalive_s: Annotated[int, _within(
-        0, 32_767, "After this much silence the kernel probes a client, which keeps a firewall from forgetting the "
-        "connection, and closes it after twice as long without an answer. 0: never.")] = 300
+        0, 32_767, "When a client has been silent for this long, the kernel probes it, which keeps a firewall from "
+        "forgetting the connection. After twice as long without an answer, it closes the connection. With 0, it sends "
+        "no probes.")] = 300
 
     @property
     def _busy_ms(self) -> int:
@@ -97,114 +111,137 @@ class Lease(Struct, frozen=True):
     """The table `[lease]`, in milliseconds of CLOCK_BOOTTIME."""
 
     replica_ms: Annotated[int, _within(
-        20, LEASE_MS_MAX, "How long a replica that has heard from the master votes for no other (the master's setting, "
-        "if longer), and how long it does not vote after a start. It can be changed one replica at a time.")] = 250
+        20, LEASE_MS_MAX, "The length of the lease: a replica that has heard from the master votes for no other for "
+        "this long, or for the master's `replica_ms` if that is longer. After a start, a replica also waits this long "
+        "before it votes. You can change it one replica at a time.")] = 250
     master_ms: Annotated[int, _within(
-        10, 600_000, "How long the master relies on that lease: shorter, so that each clock's rate may be off by "
-        "2.5 %.")] = 225
+        10, 600_000, "How long the master relies on its lease, and so answers reads without asking the others. It must "
+        "be shorter than `replica_ms`, so that the rate of each clock may be off by 2.5 %.")] = 225
     patience_ms: Annotated[int, _within(
-        1, LEASE_MS_MAX, "How long the master may be silent before others replace it; `replica_ms` if that is longer. "
-        "A master that hears from no majority resigns after twice this time.",
+        1, LEASE_MS_MAX, "How long the master may be silent before the others replace it. They always wait at least "
+        "`replica_ms`. A master that hears from no majority resigns after twice this time.",
     )] = field(name="election_timeout_ms", default=600)
     beat_ms: Annotated[int, _within(
-        1, 60_000, "The heartbeat interval; at most half of `master_ms`.")] = field(name="heartbeat_ms", default=25)
+        1, 60_000, "How often the master sends a heartbeat, which renews its lease. The interval may be at most half "
+        "of `master_ms`.")] = field(name="heartbeat_ms", default=25)
     election_ms: Annotated[int, _within(
         1, 600_000, "The longest random delay before a replica asks for votes after a start, or asks again.",
     )] = field(name="election_jitter_ms", default=200)
     boost_ms: Annotated[int, _within(
-        1_000, 86_400_000, "How often the master takes a higher sequence number (PML 5.2), so that a number promised "
-        "elsewhere does not depose it.")] = 300_000
+        1_000, 86_400_000, "How often the master takes a higher Paxos sequence number, so that a replica which has "
+        "promised a higher number while it was cut off does not depose it (Paxos Made Live, section 5.2).")] = 300_000
     probe: Annotated[bool, Meta(
-        description="Replace a master already after `replica_ms` if its machine acknowledges no packet, as after a "
-        "power loss. Then a network or a virtual machine that stalls for that long causes an election, too.")] = False
+        description="If true, the replicas replace a master after only `replica_ms` when its machine acknowledges no "
+        "packet, as after a power loss. The price is that a network or a virtual machine that stalls for that long "
+        "causes an election, too.")] = False
 
 
 class _Cell(Struct, frozen=True):
     """The table `[cell]` as written in the file."""
 
-    name: Annotated[Name, Meta(description="Shown in INFO and `status`: letters, digits, `.`, `_`, `-`.")]
+    name: Annotated[Name, Meta(description="The name of the cell, which INFO and `status` show. It may have letters, "
+        "digits, `.`, `_` and `-`.")]
     id: Annotated[int | str, Meta(
-        description="A random integer or hexadecimal string, 1 to 2^64-1. Connections and files of a cell with another "
-        "id are refused.")]
-    fsync: Annotated[str, Meta(description='`"always"`, `"interval:MS"` (1 to 60000) or `"never"`.')] = "always"
+        description="A random number from 1 to 2^64-1 that identifies the cell, as an integer or a hexadecimal string. "
+        "A replica refuses the connections and files of a cell with another id.")]
+    fsync: Annotated[str, Meta(description='When a replica syncs its log to disk. With `"always"`, it does so before '
+        'it acknowledges a write. With `"interval:MS"`, it does so every MS milliseconds (1 to 60000), and with '
+        '`"never"` it leaves that to the kernel. The last two '
+        "[can lose writes](../start/guarantees.md#fsync-policies).")] = "always"
     core: Annotated[Literal["cython", "python"] | None, Meta(
-        description='`"cython"` or `"python"`. Without it FASTPAXOS_CORE decides, or else `"cython"`.')] = None
+        description='Which implementation a replica runs: the compiled one, `"cython"`, or the slow reference, '
+        '`"python"`. Without this setting, the variable FASTPAXOS_CORE decides, and without that it is '
+        '`"cython"`.')] = None
     redirect: Annotated[Literal["auto", "moved", "forward", "standalone"], Meta(
-        description='What a follower does with requests. `"moved"` answers MOVED, `"forward"` forwards them, `"auto"` '
-        "answers MOVED only to connections that sent CLUSTER, READONLY or READWRITE. Requests without keys, and reads "
-        'after READONLY, never get MOVED. `"standalone"` forwards, and makes each replica '
-        "[look like a single server](../develop/connect.md#looking-like-one-server).")] = "auto"
+        description='What a follower does with a request that needs the master. With `"forward"` it forwards the '
+        'request, and with `"moved"` it answers MOVED. With `"auto"` it answers MOVED only to connections that have '
+        "sent CLUSTER, READONLY or READWRITE. Requests without keys, and reads after READONLY, never get MOVED. With "
+        '`"standalone"` each replica forwards, and '
+        "[looks like a single server](../develop/connect.md#looking-like-one-server).")] = "auto"
     reads: Annotated[Literal["lease", "quorum", "everywhere"], Meta(
-        description='`"lease"`: the master answers reads alone while its lease lasts, which relies on clock rates. '
-        '`"quorum"`: it first checks with a majority, which adds a round trip; for machines with unreliable clocks, or '
-        "that may be paused and resumed as images. "
-        '`"everywhere"`: like `"lease"`, and followers [answer reads](../develop/reads.md#reads-at-every-replica), too, but '
-        "writes wait for all of them. It can be changed one replica at a time.")] = "lease"
+        description='How the cell makes sure that a read is current. With `"lease"`, the master answers alone while '
+        'its lease lasts, which relies on the rates of the clocks. With `"quorum"`, it first checks with a majority, '
+        "which adds a round trip. Choose that for machines that have unreliable clocks, or may be paused and resumed "
+        'as images. With `"everywhere"`, followers get leases and [answer reads](../develop/reads.md), too, but writes '
+        "wait for all of them. You can change it one replica at a time.")] = "lease"
     keyspace_events: Annotated[str, Meta(
         pattern=r"^[Ag$lshzxeKEtmdn]*$", extra={"expected": 'letters of `Ag$lshzxeKEtmdn` in quotes, such as "Ex"'},
-        description="The [keyspace events](../develop/pubsub.md#keyspace-events) that a replica sends from its start: Redis's "
-        "`notify-keyspace-events`.")] = ""
+        description="Which [keyspace events](../develop/pubsub.md#keyspace-events) a replica sends from its start. The "
+        "letters are those of Redis's `notify-keyspace-events`.")] = ""
     align: Annotated[Literal[64, 4096], Meta(
-        description="Log writes are padded to a multiple of this: 64, or 4096 for disks on which a power failure may "
-        "destroy the sectors next to a write (some 512e disks). It may change between starts.")] = 64
+        description="A replica pads each write to its log to a multiple of this many bytes, 64 or 4096. Choose 4096 if "
+        "a power failure may destroy the sectors next to a write, as on some 512e disks. You can change it between "
+        "starts.")] = 64
     secret: Annotated[str | None, Meta(
-        description="The file with the secret that peers prove to each other. Without it peers are not authenticated, "
+        description="The file with the secret by which the replicas authenticate each other. Without it they don't, "
         "and each start logs a warning.")] = None
     requirepass_file: Annotated[str | None, Meta(
-        description="The file with the [password](../operate/security.md) of the default user, the same on every machine. Without "
-        "it, whoever reaches the client or admin port can read and write everything.")] = None
+        description="The file with the [password](../operate/security.md) of the default user, which must be the same "
+        "on every machine. Without it, whoever reaches the client or admin port can read and write everything.")] = None
     tls_dir: Annotated[str | None, Meta(
-        description="The directory with the certificates for [TLS](../operate/tls.md), which all three ports then demand.")] = None
+        description="The directory with the certificates for [TLS](../operate/tls.md). If it is set, all three ports "
+        "demand TLS.")] = None
     tls_optional: Annotated[bool, Meta(
-        description="Also accept connections without TLS, and dial peers that have none, while a running cell "
-        "[turns it on](../operate/tls.md#turning-it-on-in-a-running-cell).")] = False
+        description="If true, a replica also accepts connections without TLS, and connects to peers that have none. "
+        "Use it while you [turn TLS on](../operate/tls.md#turning-it-on-in-a-running-cell).")] = False
     tls_auth_clients: Annotated[bool, Meta(
-        description="Demand a certificate of the CA at the client and admin ports, too.")] = False
+        description="If true, whoever connects to the client or admin port must show a certificate of the cell's CA, "
+        "as peers always must.")] = False
     insecure: Annotated[bool, Meta(
-        description="Allow listening beyond loopback although the cell lacks a password or a secret.")] = False
+        description="If true, a replica may listen beyond loopback although the cell lacks a password or a "
+        "secret.")] = False
     bootstrap: Annotated[Literal["majority", "all"], Meta(
-        description='Which replicas found a new cell. `"majority"`: any majority that was started with `--new`, which '
-        'is then for the first start only. `"all"`: all of them, each with an empty directory, so `--new` may stay in '
-        "the command line: a replica that lost its disk rebuilds.")] = "majority"
+        description='Which replicas it takes to create a new cell. With `"majority"`, any majority that was started '
+        'with `--new` does, so use that option for the first start only. With `"all"`, it takes all replicas, each '
+        "with an empty directory. Then `--new` may stay in the command line, and a replica that has lost its disk "
+        "copies the data from the others.")] = "majority"
     listen: Annotated[str, Meta(
-        description='Where replicas [listen](#listening), on the ports that they announce: `"auto"`, `"*"` for all '
-        "interfaces, or hosts with commas.")] = "auto"
+        description='The interfaces on which replicas [listen](../operate/configure.md#listening): `"auto"` for those '
+        'of their own addresses, `"*"` for all, or a list of hosts with commas. The ports are those of their '
+        "addresses.")] = "auto"
     sentinel_name: Annotated[Name, Meta(
-        description="The name of the master for [clients in Sentinel mode](../develop/connect.md#sentinel-mode).",
+        description="The name under which [Sentinel clients](../develop/connect.md#sentinel-mode) ask for the master.",
     )] = _SENTINEL_NAME
     cluster: Annotated[bool, Meta(
-        description="Serve no keys until the cell is in a [cluster](../operate/cluster.md), so that one which has lost its data "
-        "does not pass for a single cell with all slots.")] = False
+        description="If true, the cell serves no keys until it is in a [cluster](../operate/cluster.md). That keeps a "
+        "cell which has lost its data from acting as a single cell that owns all slots.")] = False
     prefer: Annotated[Name | None, Meta(
-        description="The replica to which the master hands over once that has been well for 30 s, unless slots are "
-        "moving. It spreads the masters of a cluster over the machines.")] = None
+        description="The name of the replica that should be the master. The master hands over once that replica has "
+        "been healthy for 30 s, unless slots are moving. Use it to spread the masters of a cluster over the "
+        "machines.")] = None
     cells_per_machine: Annotated[int, _within(
         1, CELLS_MAX, "How many cells share each machine: the default memory limits are divided by it.")] = 1
     sentinel_public: Annotated[bool, Meta(
-        description="Answer SENTINEL without a password, for [clients that send none](../develop/connect.md#sentinel-mode).",
+        description="If true, a replica answers SENTINEL commands without a password, for "
+        "[clients that send none](../develop/connect.md#sentinel-mode).",
     )] = False
     unixsocket: Annotated[str | None, Meta(
-        description="The path of a [Unix socket](../develop/connect.md#a-unix-socket) for clients, in which `{name}` and `{port}` "
-        "stand for the replica's name and client port.")] = None
+        description="The path of a [Unix socket](../develop/connect.md#a-unix-socket) for clients. In it, `{name}` and "
+        "`{port}` stand for the replica's name and client port.")] = None
     unixsocketperm: Annotated[str, Meta(
         pattern=r"\A(0o?)?[67][0-7]{2}\Z", extra={"expected": 'an octal mode from "600" to "777" in quotes'},
-        description='Who may connect to it: `"600"` the replica\'s user, `"660"` also its group, `"666"` all.')] = "600"
+        description='Who may connect to the Unix socket: `"600"` admits the replica\'s user, `"660"` also its group, '
+        'and `"666"` everyone.')] = "600"
 
 
 class _Replica(Struct, frozen=True):
     """One `[[replica]]` table as written in the file."""
 
-    name: Annotated[Name, Meta(description="Unique in the cell: letters, digits, `.`, `_`, `-`.")]
-    client: Annotated[str, Meta(description="`host:port` to which clients connect, as in MOVED (IPv6: `[::1]:7001`).")]
-    peer: Annotated[str, Meta(description="`host:port` for the other replicas.")]
-    admin: Annotated[str, Meta(description="`host:port` for admin HTTP.")]
+    name: Annotated[Name, Meta(description="The name of the replica, which must be unique in the cell. It may have "
+        "letters, digits, `.`, `_` and `-`.")]
+    client: Annotated[str, Meta(description="The `host:port` to which clients connect, and which replies such as MOVED "
+        "name. Write an IPv6 address as `[::1]:7001`.")]
+    peer: Annotated[str, Meta(description="The `host:port` to which the other replicas connect.")]
+    admin: Annotated[str, Meta(description="The `host:port` of the HTTP server for metrics and health checks.")]
     data: Annotated[str, Meta(
         description="The data directory, relative to this file. Replicas on different hosts may use the same path.")]
     listen_client: Annotated[str | None, Meta(
-        description="`host[:port]` on which it listens for clients, in place of `[cell] listen`; `*` is all "
-        "interfaces.")] = None
-    listen_peer: Annotated[str | None, Meta(description="The same for the other replicas.")] = None
-    listen_admin: Annotated[str | None, Meta(description="The same for admin HTTP.")] = None
+        description="The `host[:port]` on which the replica listens for clients, in place of `[cell] listen`. The host "
+        "`*` means all interfaces.")] = None
+    listen_peer: Annotated[str | None, Meta(
+        description="The `host[:port]` on which the replica listens for the other replicas.")] = None
+    listen_admin: Annotated[str | None, Meta(
+        description="The `host[:port]` on which the replica listens for HTTP requests.")] = None
 
 
 TABLES: dict[str, type[Struct]] = {"[cell]": _Cell, "[[replica]]": _Replica, "[limits]": Limits, "[lease]": Lease}
