@@ -1,4 +1,4 @@
-"""An operator follows docs/operate/migrating.md, command by command. Only the ports are other ones."""
+"""An operator follows migrating.md and move-back.md, command by command. Only the ports are other ones."""
 
 import os
 import re
@@ -17,6 +17,7 @@ from fastpaxos_live.testing import LONG_LEASE, WAIT_S, Cell, connect, free_ports
 
 pytestmark = pytest.mark.long
 
+WAYS = [("Follow", "Cut over"), ("Copy at rest",)]
 LIBRARY = "#!lua name=shop\nredis.register_function('order', function(keys) return redis.call('INCR', keys[1]) end)"
 
 
@@ -31,8 +32,8 @@ class Operator:
         path = os.pathsep.join([str(folder / "bin"), str(Path(sys.executable).parent), os.environ["PATH"]])
         self._shell = {"shell": True, "cwd": folder, "env": os.environ | {"PATH": path}}
 
-    def follow(self, heading: str) -> None:
-        for step in (step for block in steps("operate/migrating.md", heading) for step in block):
+    def follow(self, page: str, *headings: str) -> None:
+        for step in (step for heading in headings for block in steps(page, heading) for step in block):
             line = re.sub("|".join(self._ports), lambda port: str(self._ports[port[0]]), step.line)
             if step.where:
                 self._start(line, step.output)
@@ -55,9 +56,9 @@ def order(port: int) -> int:
     return connect(port, username="app", password="secret").fcall("order", 1, "shop:orders")
 
 
-@pytest.mark.parametrize("way", ["Follow", "Copy at rest"])
+@pytest.mark.parametrize("way", WAYS, ids=lambda way: way[0])
 @pytest.mark.parametrize("release", RELEASES)
-def test_in_and_back(tmp_path: Path, release: str, way: str) -> None:
+def test_in_and_back(tmp_path: Path, release: str, way: tuple[str, ...]) -> None:
     with ExitStack() as stack:
         old = stack.enter_context(redis_server(tmp_path, program=server_of(release)))
         cell = stack.enter_context(Cell(tmp_path / "cell", 1, lease=LONG_LEASE))
@@ -70,13 +71,13 @@ def test_in_and_back(tmp_path: Path, release: str, way: str) -> None:
         here, [new] = cell.ports[cell.wait_ready()], free_ports(1)
         operator = Operator(tmp_path, release, {"6379": old, "7001": here, "6380": new}, stack)
         assert order(old) == 1
-        operator.follow("Rehearse")
+        operator.follow("operate/migrating.md", "Rehearse")
         assert order(old) == 2
-        operator.follow(way)
+        operator.follow("operate/migrating.md", *way)
         with pytest.raises(redis.ResponseError, match="NOREPLICAS"):
             order(old)
         assert order(here) == 3
-        operator.follow("Move back")
+        operator.follow("operate/move-back.md", "Stop the writes and export", "Start Redis", "Check the copy")
         with pytest.raises(redis.AuthenticationError):
             order(here)
         assert order(new) == 4
