@@ -1,4 +1,4 @@
-"""The same requests to a cell and to a redis-server. Replies are equal, unless docs/reference/acl.md says otherwise."""
+"""The same requests to a cell and to a redis-server. Replies are equal, unless differences.md says otherwise."""
 
 import re
 from collections.abc import Iterator
@@ -17,9 +17,9 @@ from fastpaxos_live.spec.rights import CATEGORIES
 HASH = sha256(b"pw").hexdigest()
 LOGIN = "a: AUTH u pw"
 
-PAGE = ROOT / "docs/reference/acl.md"
+DOCUMENTED = (ROOT / "docs/reference/differences.md").read_text().partition("\n## ACL\n")[2].partition("\n## ")[0]
 # Requests are separated by semicolons. "a:" sends one on another connection, which begins without a user. The others
-# are the default user's. "!topic" marks a reply that differs, as that row of the table in docs/reference/acl.md says.
+# are the default user's. "!topic" marks a reply that differs, as that item about ACL in differences.md says.
 # "!in 7.0" marks one that Redis itself has changed since.
 CASES = {
     "strangers": "a: GET k; a: PING; a: GET; a: NOSUCH x; a: MULTI; a: EXEC; a: INFO; a: CONFIG GET dir; a: CONFIG NO; "
@@ -124,7 +124,7 @@ def differences(cell: Guarded, at: int, port: int, case: str, version: Version) 
         here, there = (comparable(line, reply, version) for reply in (ours.ask(line), asked(theirs, line)))
         if topic == "in 7.0":
             topic = "rules" * (version < MODEL)
-        if (here != there) != bool(topic) or topic and f"| {topic} |" not in PAGE.read_text():
+        if (here != there) != bool(topic) or topic and f"**{topic.lower()}.**" not in DOCUMENTED.lower():
             yield f"{step[:80]}: {here}, and Redis: {there}"
     for _, theirs in pairs.values():
         theirs.close()

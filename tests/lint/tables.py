@@ -7,7 +7,7 @@ import json
 import re
 import textwrap
 from collections import Counter
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from enum import EnumType
 from typing import Any
 
@@ -33,6 +33,12 @@ GENERATED = re.compile(r"^(<!-- generated: (.+) -->\n)(?:.*\n)*?(?=<!-- end -->$
 WIDTH = 120
 CHOICES_MAX = 4  # an option with more shows its name instead
 COMMON_MIN = 6  # an option that so many commands have is described once
+GROUPS = {
+    "generic": "Keys", "string": "Strings", "bitmap": "Bitmaps", "hash": "Hashes", "list": "Lists", "set": "Sets",
+    "sorted-set": "Sorted sets", "stream": "Streams", "geo": "Geo", "hyperloglog": "HyperLogLog",
+    "transactions": "Transactions, sessions and watches", "scripting": "Scripts", "pubsub": "Pub/sub",
+    "connection": "Connections", "server": "Server", "cluster": "Cluster", "sentinel": "Sentinel",
+}
 
 
 def table(head: Sequence[str], rows: Iterable[Sequence[object]]) -> str:
@@ -41,11 +47,19 @@ def table(head: Sequence[str], rows: Iterable[Sequence[object]]) -> str:
     return f"| {lines[0]} |\n|{'---|' * len(head)}\n" + "".join(f"| {line} |\n" for line in lines[1:])
 
 
+def paragraph(text: str, bullet: str = "") -> str:
+    """Return a wrapped paragraph, or with a bullet an item of a list. No line ends within code."""
+    glued = re.sub(r"`[^`]+`", lambda code: code[0].replace(" ", "\0"), " ".join(text.split()))
+    lines = textwrap.fill(
+        bullet + glued, WIDTH, subsequent_indent=" " * len(bullet), break_on_hyphens=False, break_long_words=False)
+    return lines.replace("\0", " ") + "\n"
+
+
 WRITES_WITHOUT_FLAG = {"exec", "eval", "evalsha", "fcall", "script|load", "script|flush", "fpl.stopchanges"}
 
 
 def commands() -> str:
-    """Return the Redis commands."""
+    """Return a table for each group of Redis commands."""
     def row(command: Command) -> tuple[str, ...]:
         name, flags = command.name.partition("|")[0], command.flags.split()
         complexity = command.complexity or COMMANDS[name].complexity
@@ -57,9 +71,11 @@ def commands() -> str:
         usage = f"{command.name.upper().replace('|', ' ')} {syntax}".strip()
         return f"`{usage}`", kind, complexity, command.summary
 
-    leaves = [one for command in COMMANDS.values() for one in command.subcommands or (command,)]
-    rows = [row(one) for one in leaves if not one.name.endswith("|help")]
-    return table(("command", "kind", "complexity", "summary"), rows)
+    rows: dict[str, list[tuple[str, ...]]] = {group: [] for group in GROUPS}
+    for command in COMMANDS.values():
+        rows[command.group] += [row(one) for one in command.subcommands or (command,) if not one.name.endswith("|help")]
+    head = ("command", "kind", "complexity", "summary")
+    return "\n".join(f"### {title}\n\n{table(head, rows[group])}" for group, title in GROUPS.items())
 
 
 def command_line() -> dict[str, Any]:
@@ -80,54 +96,81 @@ def parameter_row(parameter: Any) -> tuple[str, str, str]:
     return f"`{usage}`", f"`{parameter.default}`" if has_default else "", parameter.help
 
 
+def parameters(rows: Iterable[tuple[str, str, str]]) -> str:
+    """Return a list of arguments and options."""
+    return "".join(
+        paragraph(f"{usage}{f' (default {default})' if default else ''}: {text}", "* ") for usage, default, text in rows
+    )
+
+
 def cli() -> str:
     """Return a section for the options that many commands of `fastpaxos-live` share, and one for each command."""
-    head, commands = ("argument or option", "default", "meaning"), command_line()
+    commands = command_line()
     rows = {name: [parameter_row(one) for one in each.params if not one.hidden] for name, each in commands.items()}
     uses = Counter(row for own in rows.values() for row in own if row[0].startswith("`--"))
     common = [row for row, count in uses.items() if count >= COMMON_MIN]
-    sections = [f"## Common options\n\n{table(head, common)}"]
+    sections = [f"## Common options\n\n{parameters(common)}"]
     for name, command in commands.items():
-        text = textwrap.fill(" ".join(command.help.split()), WIDTH, break_on_hyphens=False)
+        summary, *details = map(paragraph, command.help.split("\n\n"))
+        examples = "".join(f"fastpaxos-live {line}\n" for line in (command.epilog or "").splitlines())
         shared = ", ".join(f"`{row[0].strip('`').split()[0]}`" for row in rows[name] if row in common)
-        also = f"\n[Also](#common-options) {shared}.\n" if shared else ""
-        sections.append(f"## {name}\n\n{text}\n\n{table(head, [row for row in rows[name] if row not in common])}{also}")
-    return "\n".join(sections)
+        sections += [
+            f"## {name}\n", summary, examples and f"```sh\n{examples}```\n", *details,
+            parameters(row for row in rows[name] if row not in common),
+            shared and paragraph(f"[Common options](#common-options): {shared}."),
+        ]
+    return "\n".join(filter(None, sections))
 
 
-def setting_rows() -> Iterator[tuple[str, str, str, str]]:
-    for title, kind in config.TABLES.items():
-        for field in msgspec.structs.fields(kind):
-            meta = field.type.__metadata__[-1]
-            default = "required" if field.required else "" if field.default is None else json.dumps(field.default)
-            bounds = "" if meta.ge is None else f"{meta.ge} to {short(meta.le)}"
-            former = f" Also accepted as `{field.name}`." if field.name != field.encode_name else ""
-            yield f"`{title} {field.encode_name}`", default, bounds, meta.description + former
+def amount(key: str, number: int) -> str:
+    """Return a number of a setting; a size gets the largest unit that divides it."""
+    for power, unit in ((40, "TiB"), (30, "GiB"), (20, "MiB"), (10, "KiB")):
+        if "bytes" in key and number and number % (1 << power) == 0:
+            return f"{number >> power:,} {unit}"
+    return f"{number:,}"
 
 
-def short(number: int) -> str:
-    """Write a large power of two as such."""
-    return f"2^{number.bit_length() - 1}" if number >= 1 << 30 and number.bit_count() == 1 else str(number)
+def setting(field: msgspec.structs.FieldInfo) -> str:
+    """Return the heading and the paragraph of a setting."""
+    key, meta = field.encode_name, field.type.__metadata__[-1]
+    if field.required:
+        values = "This setting is required."
+    elif field.default is None:
+        values = ""
+    elif meta.ge is None:
+        values = f"The default is `{json.dumps(field.default)}`."
+    else:
+        default, least, most = (amount(key, number) for number in (field.default, meta.ge, meta.le))
+        values = f"The default is {default}, and the range is {least} to {most}."
+    former = f"It is also accepted as `{field.name}`." if field.name != key else ""
+    return f"#### `{key}`\n\n" + paragraph(f"{meta.description} {values} {former}")
 
 
 def settings() -> str:
-    """Return the settings of `cell.toml`."""
-    return table(("key", "default", "range", "meaning"), setting_rows())
+    """Return a section for each table of `cell.toml`."""
+    parts = []
+    for title, kind in config.TABLES.items():
+        parts += [f"### `{title}`\n", *map(setting, msgspec.structs.fields(kind))]
+    return "\n".join(parts)
 
 
 def info() -> str:
-    """Return the fields of INFO; those of a section with the same description share a row."""
-    rows = []
-    for title, section in SECTIONS.items():
+    """Return a list of fields for each section of INFO; those with the same description share an item."""
+    parts = []
+    for section in SECTIONS.values():
         found: dict[str, tuple[list[str], list[str]]] = {}
         for field in section.fields:
             names, metrics = found.setdefault(field.description, ([], []))
             names.append(f"`{field.name}`" + (f" (also `{field.alias}`)" if field.alias else ""))
             exported = [field.metric, *(f"{each.name}{{{','.join(each.labels)}}}" for each in field.series)]
             metrics += [f"`{name}`" for name in exported if name]
-        for at, (text, (names, metrics)) in enumerate(found.items()):
-            rows.append(("" if at else title, ", ".join(names), text, ", ".join(metrics)))
-    return table(("section", "field", "meaning", "[metric](../operate/monitoring.md#metrics)"), rows)
+        items = ""
+        for text, (names, metrics) in found.items():
+            also = f"{'Metrics' if metrics[1:] else 'Metric'}: {', '.join(metrics)}." if metrics else ""
+            items += paragraph(f"{', '.join(names)}: {text} {also}", "* ")
+        if items:
+            parts.append(f"## {section.title}\n\n{items}")
+    return "\n".join(parts)
 
 
 def metrics() -> str:
