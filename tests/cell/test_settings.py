@@ -119,7 +119,13 @@ def test_a_restored_cell_has_the_policy_of_its_file(tmp_path, said):
         said("config", "set", cell, "fsync=never", "timeout=70", "obey_appendfsync=yes")
         said("backup", cell, tmp_path / "backup.fpl")
         cell.stop(1)
-        said("restore", tmp_path / "backup.fpl", "--config", cell.config_of(1), "--name", "r1", "--discard-newer")
+        restore = "restore", tmp_path / "backup.fpl"
+        told = json.loads(said(*restore, "--data", tmp_path / "copy", "--json"))
+        assert told["settings"] == {"timeout": "70"}
+        assert told["settings_ignored"] == {"fsync": "never", "obey_appendfsync": "yes"}
+        told = said(*restore, "--config", cell.config_of(1), "--name", "r1", "--discard-newer")
+        assert "win over the configuration: timeout=70\n" in told
+        assert "sets them again): fsync=never obey_appendfsync=yes\n" in told
         cell.start(1)
         client = cell.client(cell.wait_ready())
         assert client.config_set("appendfsync", "no")

@@ -10,6 +10,7 @@ be removed because `cell.toml` does not name them.
 import json
 import os
 import re
+import shlex
 import sys
 import time
 from pathlib import Path
@@ -23,7 +24,7 @@ from ..disk.tools.restore import Refused, Restore
 from ..disk.tools.slots import own_keys, share_of
 from ..disk.tools.walk import time_of
 from ..ops.backup.cell_files import is_of_cluster
-from ..ops.backup.restore import check_options, restore_cell, restore_one
+from ..ops.backup.restore import check_options, restore_cell, restore_one, settings_of
 from ..ops.errors import CommandFailed
 from ..ops.files import file_name, of_redis, read, unwinding
 from ..ops.local.cell import (
@@ -91,9 +92,11 @@ def restore(
         except Refused as error:
             raise CommandFailed(str(error)) from None
         keys, needs_repair, time_ms = own_keys(source, job.handle), bool(share_of(source).map), time_of(source)
+        inherited, ignored = settings_of(source)
     said = {
         "data": str(data), "keys": keys, "instance": job.handle.instance, "time": time_text(time_ms),
         "generation": job.generation >> RANDOM_BITS, **({"needs_repair": True} if needs_repair else {}),
+        "settings": inherited, "settings_ignored": ignored,
     }  # fmt: skip
     if needs_repair:
         print(_NEEDS_REPAIR, file=sys.stderr)
@@ -110,3 +113,10 @@ def restore(
     print(escape(f"{data}: {keys} keys, as at {said['time']}; `fastpaxos-live {start}"))
     if one is not None and len(cell.replicas) > 1:
         print(f"This is generation {said['generation']}. First restore the others with this file and --generation.")
+    _print_settings("These settings come from the backup, and win over the configuration", inherited)
+    _print_settings("These settings of the backup are not restored (`config set` sets them again)", ignored)
+
+
+def _print_settings(title: str, settings: dict[str, str]) -> None:
+    if settings:
+        print(escape(f"{title}: {shlex.join(f'{name}={value}' for name, value in settings.items())}"))

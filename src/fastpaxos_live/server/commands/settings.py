@@ -282,6 +282,11 @@ IMMUTABLE = frozenset(  # settings that Redis itself can't change while it runs,
 )
 
 
+def has_limit(logged: dict[str, str]) -> bool:
+    """Return whether the `maxmemory` among these logged settings holds."""
+    return HAS_MAXMEMORY in logged or _evicts(logged)
+
+
 def _evicts(settings: dict[str, str]) -> bool:
     return POLICIES.get(settings.get(_POLICY, ""), 0) > 0
 
@@ -410,8 +415,7 @@ class Settings:
             known[FSYNC_POLICY] = policy
         if logged.get(OBEYS_GENERATION) != str(self.generation()):  # a backup must not bring it into another cell
             known.pop(OBEYS, None)
-        has_limit = HAS_MAXMEMORY in logged or _evicts(logged)
-        self._logged = {name: value for name, value in known.items() if has_limit or name != "maxmemory"}
+        self._logged = {name: value for name, value in known.items() if has_limit(logged) or name != "maxmemory"}
         taken = known if _evicts(before) else self._logged  # at level 3 the limit is in the change that ends eviction
         new = {name: value for name, value in taken.items() if before.get(name) != value}
         reset = {name: self._configured[name] for name in before if name not in known}
