@@ -103,12 +103,13 @@ def test_the_example_configuration_is_valid() -> None:
     assert config.parse_config(textwrap.dedent(example), Path("/cells/cell.toml")).name == "example"
 
 
-@pytest.mark.parametrize("section", ["Symptoms", "The log"])
-def test_quoted_messages_are_those_of_the_code(section: str) -> None:
-    """`...` stands for the variable parts of a message."""
+@pytest.mark.parametrize("name", ["operate/troubleshooting.md", "reference/log.md", "reference/findings.md"])
+def test_quoted_messages_are_those_of_the_code(name: str) -> None:
+    """These pages quote a message as bold code, in which `...` stands for the variable parts."""
     code = re.sub(r'"\s*\n\s*f?"', "", "\n".join(path.read_text() for path in SOURCES))
-    table = page("docs/operate/troubleshooting.md").partition(f"## {section}")[2].partition("\n## ")[0]
-    quotes = found(r"`(.+?)`", "\n".join(found(r"^\| (.+?) \|", table)))
+    text = page(f"docs/{name}")
+    assert re.findall(r"^\* `.*", text, re.M) == [], "a message that is not bold would go unchecked"
+    quotes = found(r"\*\*`([^`]+)`\*\*", " ".join(text.split()))
     assert [quote for quote in quotes if any(part.strip() not in code for part in quote.split("..."))] == []
 
 

@@ -1,4 +1,4 @@
-"""An operator who runs the production `recover`, `backup` and `restore`, as troubleshooting.md describes them.
+"""An operator who runs the production `recover`, `backup` and `restore`, as the manual describes them.
 
 `recover` and `restore` work on copies of the disks, so the run goes on undisturbed. When it has passed its checks, a
 second phase starts the cell on those copies (`runs.simulation.SecondPhase`).
