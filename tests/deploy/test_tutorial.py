@@ -1,4 +1,4 @@
-"""A newcomer follows tutorial.md, and runs the programs of python.md. Only the ports are other ones."""
+"""A newcomer follows tutorial.md, and runs the programs of client.md and testing.md, on other ports."""
 
 import os
 import re
@@ -127,13 +127,13 @@ def test_the_public_names_exist() -> None:
 def test_the_programs_of_the_client(tmp_path: Path) -> None:
     with Cell(tmp_path, lease=LONG_LEASE) as cell:
         numbers = {f"700{i}": port for i, port in cell.ports.items()}
-        plain, with_asyncio = blocks("develop/python.md", "The client", "python")
+        plain, with_asyncio = blocks("develop/client.md", "Using the client", "python")
         for program in (plain, with_asyncio):
             exec(replaced(program, numbers), {})
 
 
 @pytest.mark.long
 def test_the_example_of_a_test(tmp_path: Path) -> None:
-    (program,) = blocks("develop/python.md", "A cell for your tests", "python")
+    (program,) = blocks("develop/testing.md", "A cell for your tests", "python")
     exec(program, names := {})
     names["test_a_counter_survives_the_master"](tmp_path)
