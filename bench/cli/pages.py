@@ -63,7 +63,7 @@ def docs(
     context: typer.Context,
     only: Annotated[list[str] | None, typer.Option(help="Run only these commands, such as peers,stages.")] = None,
     out: Annotated[Path, typer.Option(help="Directory for the results.")] = OUT / "docs",
-    pages: Annotated[Path | None, typer.Option(help="Another directory with README.md and docs/.")] = None,
+    pages: Annotated[Path | None, typer.Option(help="Another checkout, whose pages get the tables.")] = None,
     allow_busy: _AllowBusy = False,
     allow_partial: _AllowPartial = False,
 ) -> None:
