@@ -1,10 +1,16 @@
-# From the root of the checkout: docker build -f deploy/Dockerfile -t fastpaxos-live:0.4.0 .
+# From a wheel: put it into this directory, and run here: docker build -t fastpaxos-live:0.4.0 .
+# From the root of a checkout: docker build -f deploy/Dockerfile -t fastpaxos-live:0.4.0 .
+# A wheel must be for the Python of both FROM lines, and must need no newer C library than their Debian has.
 
 FROM docker.io/library/python:3.11-bookworm AS build
 WORKDIR /source
 COPY . .
 RUN python -m venv /opt/fastpaxos
-RUN /opt/fastpaxos/bin/pip wheel --no-cache-dir --no-deps --wheel-dir dist .
+RUN if [ -f setup.py ]; then /opt/fastpaxos/bin/pip wheel --no-cache-dir --no-deps --wheel-dir dist .; \
+    elif ! /opt/fastpaxos/bin/pip wheel --no-index --find-links . --no-deps --wheel-dir dist fastpaxos-live; then \
+        echo "Put a wheel for $(python -V), $(uname -m) and $(getconf GNU_LIBC_VERSION) beside the Dockerfile." >&2; \
+        exit 1; \
+    fi
 RUN /opt/fastpaxos/bin/pip install --no-cache-dir dist/*.whl
 
 FROM docker.io/library/python:3.11-slim-bookworm

@@ -1,4 +1,4 @@
-# Alert rules for Prometheus (docs/operate/monitoring.md). A job is a cell, and its name begins with `fastpaxos`.
+# Alert rules, which prometheus.yaml loads. A job is a cell, and its name begins with `fastpaxos`.
 groups:
   - name: fastpaxos-cell
     rules:
@@ -58,7 +58,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.job }} was restored or recovered, and serves no keys"
-          description: "Run `fastpaxos-live cluster repair`: see docs/operate/cluster-repair.md#backup-import-and-repair."
+          description: "Run `fastpaxos-live cluster repair`."
       - alert: FastpaxosCellWithoutCluster
         # The minimum, since a replica that rebuilds has no map either.
         expr: min by (job) (fastpaxos_cluster_awaited) == 1
@@ -105,7 +105,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The disk of {{ $labels.instance }} is full"
-          description: "Free space or enlarge the volume: see docs/operate/troubleshooting.md#the-disk-is-full."
+          description: "Free space or enlarge the volume, or delete keys. The replica retries every second."
       - alert: FastpaxosSlowDisk
         expr: histogram_quantile(0.99, rate(fastpaxos_sync_duration_seconds_bucket[5m])) > 0.1
         for: 10m
@@ -121,7 +121,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its memory for data"
-          description: "Nothing is evicted, so writes will be refused: see docs/operate/troubleshooting.md#the-memory-is-full."
+          description: "Nothing is evicted, so writes will be refused. Delete keys, or raise the memory limit."
       - alert: FastpaxosSnapshotFails
         expr: redis_rdb_last_bgsave_status{job=~"fastpaxos.*"} == 0
         for: 15m
@@ -135,19 +135,21 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The state of {{ $labels.instance }} differs from a peer's"
-          description: "Bring back all replicas, so that a majority decides: see docs/operate/recover.md#state-divergence."
+          description: "Bring back all replicas, so that a majority decides; the wrong one then restarts.
+            With one or two voters, restart the follower or learner, and if that does not help, the master."
       - alert: FastpaxosMemoryFault
         expr: delta(fastpaxos_memory_faults[1h]) > 0
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} has found damage in its memory"
-          description: "Test that machine's RAM: see docs/operate/recover.md#a-memory-fault."
+          description: "Test that machine's RAM. faults.json in the replica's data directory has the last faults."
       - alert: FastpaxosCertificateExpires
         expr: fastpaxos_tls_certificate_left_seconds / 86400 < 30 unless fastpaxos_tls_certificate_due == 0
         labels: {severity: warning}
         annotations:
           summary: "The certificate of {{ $labels.instance }} or its CA expires in {{ $value }} days"
-          description: "Then neither clients nor peers can connect: see docs/operate/tls.md#renewing."
+          description: "Then neither clients nor peers can connect. Replace the files, and the replica loads them.
+            `fastpaxos-live help cert` shows how to renew them."
       - alert: FastpaxosSecretChangeUnfinished
         # Without the label `step`, so that the time runs on from one step to the next.
         expr: max by (job, instance) (fastpaxos_secret_step) == 1
@@ -155,4 +157,4 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} still accepts two secrets"
-          description: "The old one works until the change is finished: see docs/operate/security.md#changing-the-secret."
+          description: "The old one works until the change is finished. `fastpaxos-live help secret` has the steps."

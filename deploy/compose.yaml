@@ -1,4 +1,6 @@
-# A cell of three replicas on one machine; docs/operate/containers.md starts it.
+# A cell of three replicas on one machine. Build the image as the Dockerfile says, and run in this directory:
+#   docker compose run --rm init    # once: this cell has its own files, in a volume
+#   docker compose up --wait
 # Applications in its network take r1:7001, r2:7001 and r3:7001 as Sentinels, for the master mymaster.
 name: fastpaxos
 

@@ -1,5 +1,13 @@
-# A cluster of three cells, in place of kubernetes.yaml. Each has three replicas on three nodes. docs/operate/containers.md
-# applies it, and makes the Secret `cell`.
+# A cluster of three cells, in place of kubernetes.yaml. Each has three replicas on three nodes.
+# Put the name of your image here and into kubernetes-cluster-add.yaml, and run:
+#   fastpaxos-live init --cells 3 --out cell --data /var/lib/fastpaxos \
+#     'cell-{cell}-0=cell-{cell}-0.peers.fastpaxos.svc' \
+#     'cell-{cell}-1=cell-{cell}-1.peers.fastpaxos.svc' \
+#     'cell-{cell}-2=cell-{cell}-2.peers.fastpaxos.svc'
+#   kubectl apply -f kubernetes-cluster.yaml
+#   kubectl -n fastpaxos create secret generic cell --from-file=cell
+#   kubectl -n fastpaxos rollout status statefulset
+#   kubectl create -f kubernetes-cluster-add.yaml
 apiVersion: v1
 kind: Namespace
 metadata:

@@ -1,4 +1,10 @@
-# A cell of three replicas on three nodes. docs/operate/containers.md applies it, and makes the Secret `cell`.
+# A cell of three replicas on three nodes. Put in the name of your image, and run:
+#   fastpaxos-live init --out cell --data /var/lib/fastpaxos \
+#     fastpaxos-0=fastpaxos-0.peers.fastpaxos.svc \
+#     fastpaxos-1=fastpaxos-1.peers.fastpaxos.svc \
+#     fastpaxos-2=fastpaxos-2.peers.fastpaxos.svc
+#   kubectl apply -f kubernetes.yaml
+#   kubectl -n fastpaxos create secret generic cell --from-file=cell
 apiVersion: v1
 kind: Namespace
 metadata:

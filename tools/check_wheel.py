@@ -5,6 +5,7 @@ that imports may still fail at its first script or handshake.
 """
 
 import os
+import subprocess
 import sys
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -36,6 +37,7 @@ def main() -> None:
         for tls in (False, True):
             with Cell(Path(directory, "tls" if tls else "plain"), tls=tls, with_parent=True) as cell:
                 check(cell)
+        subprocess.run([sys.executable, "-m", "fastpaxos_live", "init", "--deploy", "--out", directory], check=True)
     print("the wheel serves: SET, GET, EVAL and a failover, with and without TLS")
 
 

@@ -165,7 +165,7 @@ def _other(against: str, console: Console) -> tuple[str, Path]:
     if is_checkout(against):
         source = Path(against, "src").resolve()
         if not any(source.glob("fastpaxos_live/_core.*.so")):
-            raise commits.CommitError(f"{against} is not built: run `make build` there")
+            raise commits.CommitError(f"{against} is not built: run `make build` in that checkout")
         builds.require_optimised(source / "fastpaxos_live")
         return str(source.parent), source
     commit = commits.resolve(against)

@@ -18,4 +18,5 @@ def require_optimised(package: Path = PACKAGE) -> None:
         library = package / f"{name}{get_config_var('EXT_SUFFIX')}"
         if library.exists() and QUICK_SYMBOL in library.read_bytes():
             raise CommitError(
-                f"{package} has the quick build, which is not optimised: run `make build` without FPL_QUICK")
+                f"{package} has the quick build, which is not optimised: "
+            "run `make build` without FPL_QUICK in its checkout")

@@ -4,6 +4,7 @@ import json
 import re
 import shlex
 from dataclasses import dataclass, field
+from pathlib import Path
 from typing import Any
 
 import yaml
@@ -77,10 +78,10 @@ def stages() -> list[Stage]:
     return found
 
 
-def is_ignored(path: str) -> bool:
+def is_ignored(path: str, context: Path = ROOT) -> bool:
     """Return whether .dockerignore leaves out a file: the last pattern that matches it or a parent decides."""
     verdict = False
-    for line in re.findall(r"^[^#\n].*", (ROOT / ".dockerignore").read_text(), re.M):
+    for line in re.findall(r"^[^#\n].*", (context / ".dockerignore").read_text(), re.M):
         pattern = re.escape(line.removeprefix("!")).replace(r"\*\*/", "(.+/)?").replace(r"\*", "[^/]*")
         if re.fullmatch(f"{pattern}(/.*)?", path):
             verdict = not line.startswith("!")

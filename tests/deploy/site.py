@@ -10,7 +10,7 @@ from itertools import count, groupby
 from pathlib import Path
 
 import redis
-from tests.deploy.files import DEPLOY, Step, steps
+from tests.deploy.files import Step, steps
 from tests.deploy.machines import Machine, Network, client
 from tests.deploy.systemd import Service
 from tests.kit import ROOT
@@ -58,7 +58,6 @@ class Site:
             network.ending.callback(self.services[name].close)
             machine.know(addresses | {name: "127.0.1.1"})  # as Debian's installer leaves it
             add_operator(machine)
-            type_line(machine, f"cp {DEPLOY}/*.service .")
         # The steps before the link take minutes: test_image.py runs them.
         self.install(__version__, ROOT / "src")
         self.follow(steps("operate/deploy.md", "On several machines")[0][-1:])

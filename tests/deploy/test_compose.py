@@ -4,25 +4,25 @@ import json
 import shlex
 import shutil
 import subprocess
+from pathlib import Path
 from typing import Any
 
 import pytest
 from tests.deploy.files import steps
 from tests.deploy.image import Container, unpack
 from tests.deploy.machines import PROGRAM, Network, stop
-from tests.kit import ROOT
 
 from fastpaxos_live.testing import WAIT_S, wait_until
 
 pytestmark = pytest.mark.long
 
 
-def parsed(file: str) -> dict[str, Any]:
+def parsed(file: Path) -> dict[str, Any]:
     """Return the services of a Compose file, as Compose itself understands them. It needs no engine for that."""
     for words in (["docker-compose"], ["docker", "compose"]):
         if shutil.which(words[0]) and not subprocess.run([*words, "version"], capture_output=True).returncode:
             done = subprocess.run([*words, "-f", file, "--profile", "*", "config", "--format", "json"],
-                                  cwd=ROOT, capture_output=True, text=True)
+                                  capture_output=True, text=True)
             assert (done.returncode, done.stderr) == (0, "")
             return json.loads(done.stdout)["services"]
     pytest.skip("docker-compose is not installed")
@@ -76,11 +76,13 @@ class Project:
         return code == 0
 
 
-def test_the_commands_of_the_page(network: Network) -> None:
+def test_the_commands_of_the_page(network: Network, tmp_path: Path) -> None:
+    _, *write_files = shlex.split(steps("operate/containers.md", "The image")[0][0].line)
+    subprocess.run([PROGRAM, *write_files], cwd=tmp_path, check=True)
     (block,) = steps("operate/containers.md", "Compose")
     lines = [shlex.split(step.line) for step in block]
     ((*_, file),) = {tuple(words[:4]) for words in lines}  # docker compose -f FILE
-    project = Project(network, parsed(file))
+    project = Project(network, parsed(tmp_path / file))
     for words in lines:
         project.type(words[4:])
     project.host.run([PROGRAM, "verify", "/run/backup.fpl"])

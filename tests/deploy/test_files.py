@@ -57,7 +57,8 @@ def test_each_cell_of_a_cluster_is_the_single_one_with_a_number() -> None:
 
 
 def test_images_and_directories_have_this_version() -> None:
-    for path in [*DEPLOY.iterdir(), ROOT / "docs/operate/deploy.md", ROOT / "docs/operate/containers.md"]:
+    pages = ("start/install.md", "operate/deploy.md", "operate/containers.md", "operate/backup.md")
+    for path in [*DEPLOY.iterdir(), *(ROOT / "docs" / page for page in pages)]:
         named = re.findall(r"fastpaxos(?:.live)?[:-](\d+\.\d+\.\d+)", path.read_text())
         assert set(named) <= {__version__}, path
 
@@ -99,7 +100,8 @@ def test_a_new_pod_is_not_ready_while_a_peer_may_know_its_old_address() -> None:
 
 def test_the_build_gets_the_source_but_no_secret_and_nothing_built() -> None:
     wanted = ["setup.py", "pyproject.toml", "README.md", "LICENSE", "src/fastpaxos_live/core/log/paxos.pyx",
-              "tests/mutants/scopes.py"]
+              "tests/mutants/scopes.py", "deploy/haproxy.cfg", "src/fastpaxos_live/deploy"]
     unwanted = ["cell/secret", "fastpaxos-data/secret", ".git/config", ".venv/pyvenv.cfg", "backup.fpl",
-                "src/fastpaxos_live/_core.abi3.so", "src/fastpaxos_live/generated/machines.py"]
+                "src/fastpaxos_live/_core.abi3.so", "src/fastpaxos_live/generated/machines.py",
+                "deploy/fastpaxos-password"]
     assert [path for path in wanted + unwanted if is_ignored(path)] == unwanted

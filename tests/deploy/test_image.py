@@ -25,16 +25,19 @@ FOR_PIP = {
 }  # fmt: skip
 
 
-def copy_context(target: Path) -> None:
-    """Copy the files of the checkout that .dockerignore lets in; one may be in a directory that it leaves out."""
-    for parent, _, names in os.walk(ROOT):
-        for path in (Path(parent, name).relative_to(ROOT) for name in names):
-            if not is_ignored(str(path)):
+def copy_context(context: Path, target: Path) -> None:
+    """Copy the files of a context that its .dockerignore lets in; one may be in a directory that it leaves out."""
+    for parent, directories, names in os.walk(context):
+        names += [name for name in directories if Path(parent, name).is_symlink()]
+        for path in (Path(parent, name).relative_to(context) for name in names):
+            if not is_ignored(str(path), context):
                 (target / path.parent).mkdir(parents=True, exist_ok=True)
-                shutil.copy(ROOT / path, target / path)
+                shutil.copy(context / path, target / path, follow_symlinks=False)
 
 
-def build(machine: Machine, instructions: list[tuple[str, str]], earlier: Machine | None = None) -> str:
+def build(
+    machine: Machine, instructions: list[tuple[str, str]], earlier: Machine | None = None, context: Path = ROOT
+) -> str:
     """Run the instructions of a stage that change files; return its working directory."""
     add_python(machine)
     directory = "/"
@@ -43,7 +46,7 @@ def build(machine: Machine, instructions: list[tuple[str, str]], earlier: Machin
             case ["WORKDIR", directory]:
                 machine.run(["mkdir", "-p", directory])
             case ["COPY", ".", "."]:
-                copy_context(machine.path(directory))
+                copy_context(context, machine.path(directory))
             case ["COPY", "--from=build", source, target] if earlier:
                 machine.run(["mkdir", "-p", target])
                 earlier.copy(".", machine, target, cwd=source)
@@ -72,3 +75,10 @@ def test_the_image_serves_and_its_wheel_installs(network: Network) -> None:
     for step in steps("operate/deploy.md", "On several machines")[0]:
         type_line(builder, step.line, env=FOR_PIP, timeout=BUILD_S)
     assert __version__ in type_line(builder, "fastpaxos-live --version")
+
+    write_files, add_wheel, docker = steps("operate/containers.md", "The image")[0]
+    for step in (write_files, add_wheel):
+        type_line(builder, step.line)
+    builder.run(f"rm -r {source} /opt/fastpaxos")
+    build(builder, first.instructions, context=builder.path(f"{HOME}/{docker.line.split()[-1]}"))
+    assert __version__ in builder.run("/opt/fastpaxos/bin/fastpaxos-live --version")

@@ -7,7 +7,7 @@ from collections.abc import Callable
 
 import pytest
 from tests.deploy.cluster import PODS, Cluster
-from tests.deploy.files import DEPLOY, Step, steps
+from tests.deploy.files import Step, steps
 from tests.deploy.machines import PROGRAM, Network
 from tests.deploy.site import HOME, USER, type_line
 
@@ -16,6 +16,7 @@ from fastpaxos_live.testing import WAIT_S, wait_until
 pytestmark = pytest.mark.long
 
 NAMES = [f"fastpaxos-{number}" for number in range(3)]
+WRITE_FILES = steps("operate/containers.md", "The image")[0][:1]
 AS_OPERATOR = {"user": USER, "cwd": HOME, "env": {"HOME": HOME}}
 
 
@@ -51,8 +52,9 @@ def evict(cluster: Cluster, name: str) -> int:
 def test_the_commands_of_the_page(network: Network) -> None:
     cluster = Cluster(network)
     control = cluster.control
-    start, upgrade = steps("operate/containers.md", "Kubernetes")
-    type_line(control, f"cp -r {DEPLOY} .")
+    (start,) = steps("operate/containers.md", "Kubernetes")
+    (upgrade,) = steps("operate/containers.md", "Upgrading in Kubernetes")
+    follow(cluster, WRITE_FILES)
     follow(cluster, start)
     control.run([PROGRAM, "verify", f"{HOME}/backup.fpl"])
     run_until(cluster, lambda: sorted(cluster.endpoints("client")) == NAMES, "three pods in the service for clients")
@@ -60,10 +62,10 @@ def test_the_commands_of_the_page(network: Network) -> None:
 
     # The checks of the API server are on: these changes of the file fail.
     for change, message in (("s/periodSeconds/periodSecs/", "unknown field"), ("/seccompProfile/d", "PodSecurity")):
-        line = f"sed {change} deploy/kubernetes.yaml | kubectl apply --dry-run=server -f -"
+        line = f"sed {change} cell/deploy/kubernetes.yaml | kubectl apply --dry-run=server -f -"
         assert message in control.attempt(["sh", "-c", line], **AS_OPERATOR).stderr
 
-    type_line(control, "sed -i 's/image: .*/&-next/' deploy/kubernetes.yaml")
+    type_line(control, "sed -i 's/image: .*/&-next/' cell/deploy/kubernetes.yaml")
     follow(cluster, upgrade)
     assert [(name, len(ready)) for name, ready in cluster.stops] == [(name, 2) for name in reversed(NAMES)]
 
@@ -79,7 +81,7 @@ def test_the_commands_of_the_page(network: Network) -> None:
 def test_a_job_joins_the_cells_of_a_cluster(network: Network) -> None:
     cluster = Cluster(network)
     (block,) = steps("operate/containers.md", "A cluster in Kubernetes")
-    type_line(cluster.control, f"cp -r {DEPLOY} .")
+    follow(cluster, WRITE_FILES)
     follow(cluster, block)
     assert len(cluster.endpoints("client")) == len(cluster.endpoints("peers")) == 9
     done = cluster.pods["cell-3-1"].container.execute(["fastpaxos-live", "status", "--json", "localhost:7001"])

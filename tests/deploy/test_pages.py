@@ -65,7 +65,7 @@ def test_two_commands_make_a_cell_and_the_same_line_replaces_a_disk(network: Net
         stop(site.foreground[name], signal.SIGKILL)
         machine.run(f"rm -r cell/data-{name}", user=USER, cwd=HOME)
         site.type(name, start[-1])
-        site.follow(use[:2])
+        site.follow(use[:1])
         site.write(f"after {name}")
     site.check_written()
     assert [stop(process) for process in site.foreground.values()] == [0, 0, 0]

@@ -120,6 +120,11 @@ def test_a_replica_starts_without_the_library() -> None:
     assert subprocess.run([sys.executable, "-c", code]).returncode == 0
 
 
+def test_descriptions_have_no_links_into_the_manual(solo: Solo) -> None:
+    body = get(solo, "/metrics")[1]
+    assert "replicas may fail right now" in body and ".md" not in body
+
+
 def test_a_failed_scrape_is_answered(solo: Solo) -> None:
     assert "200 OK\r\nContent-Type: text/plain; version=0.0.4" in get(solo, "/metrics")[0]
     with capture_logs() as logs:

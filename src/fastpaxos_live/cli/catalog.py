@@ -50,7 +50,8 @@ FIRST_STEPS = ("up --detach --standalone", "import redis://127.0.0.1:6379", "sta
 EXAMPLES = {
     "up": ("", "--detach --standalone", "--cells 3 --port 7101 --data cluster"),
     "down": ("", "--data cluster"),
-    "init": ("--out cell a=db1 b=db2 c=db3", "--out cell --standalone --tls a=db1 b=db2 c=db3"),
+    "init": (
+        "--out cell a=db1 b=db2 c=db3", "--out cell --standalone --tls a=db1 b=db2 c=db3", "--out cell --deploy"),
     "serve": ("--config cell --name a --new",),
     "status": ("", "db1:7001 --wait 1m", "--config cell --json"),
     "doctor": ("--config cell",),

@@ -20,7 +20,7 @@ from .errors import from_source_tree
 
 def check(
     scope: Annotated[list[str] | None, typer.Option(metavar="NAME", help="Explore this scope only.")] = None,
-    mutants: Annotated[bool, typer.Option("--mutants", help="Plant known bugs: is each found?")] = False,
+    mutants: Annotated[bool, typer.Option("--mutants", help="Find planted bugs; needs a checkout.")] = False,
     seconds: Annotated[float | None, seconds_option("End each bounded scope after this time.", 0.1)] = None,
     jobs: Annotated[int, typer.Option(min=1, help="Worker processes.")] = 2,
     rows: Annotated[bool, typer.Option("--rows", help="Count each state machine transition.")] = False,
@@ -29,7 +29,7 @@ def check(
 ) -> None:
     """Explore the protocol's state machines in small scopes: exhaustively, or to a number of steps if bounded."""
     if not find_spec("..check._explore", __package__):
-        raise CommandFailed("the model checker is not compiled: run `make build`")
+        raise CommandFailed("the model checker is not compiled: run `make build` in a checkout")
     if mutants:
         _mutants(jobs, charts, as_json)
         return

@@ -2,6 +2,7 @@
 
 import json
 import os
+import shlex
 import sys
 from collections import Counter
 from pathlib import Path
@@ -12,6 +13,7 @@ import typer
 
 from ..config.cell import ConfigError, parse_config
 from ..config.layout import _NUMBER, Place, _places_of_cells, parse_places
+from ..ops.errors import CommandFailed
 from ..ops.local.cell import (
     CONFIG,
     SECRET,
@@ -26,12 +28,13 @@ from ..ops.setup.cell import (
     describe,
     warnings_of,
 )
+from ..ops.setup.deploy import DEPLOY, cells_in, write_deploy
 from ..spec.cluster import CELLS_MAX
 from ..text import escape, quoted
 from .choices import NOT_BOTH, STANDALONE
 from .output.instructions import cluster_instructions, instructions
 
-HEAD = "# Written by `fastpaxos-live init`, and the same on every machine. configuration.md has all settings.\n"
+HEAD = "# Written by `fastpaxos-live init`, and the same on every machine.\n"
 COMMENTS = {
     "id": "files and peers of another cell are refused",
     "secret": "a file; relative paths start at this file's directory",
@@ -48,7 +51,8 @@ COMMENTS = {
 
 def init(
     replicas: Annotated[list[str], typer.Argument(
-        metavar="NAME=HOST[:PORT]...", help="Each replica, and the address at which clients and peers reach it.")],
+        metavar="NAME=HOST[:PORT]...", default_factory=list, show_default=False,
+        help="Each replica, and the address at which clients and peers reach it.")],
     out: Annotated[Path, typer.Option(metavar="DIR", help="Where to write the files; made if missing.")],
     cell: Annotated[str, typer.Option(metavar="NAME", help="The cell's name.")] = "fastpaxos",
     data: Annotated[str | None, typer.Option(
@@ -66,6 +70,9 @@ def init(
     cells: Annotated[int | None, typer.Option(
         min=1, max=CELLS_MAX, help="Write cell-1.toml and so on, for a cluster of this many cells.")] = None,
     standalone: Annotated[bool, STANDALONE] = False,
+    deploy: Annotated[bool, typer.Option(
+        "--deploy", help="Write files for systemd, containers, HAProxy, Prometheus and Grafana to DIR/deploy.",
+    )] = False,
 ) -> None:
     """Write the configuration, the secret and the password of a new cell, and print how to start it.
 
@@ -74,7 +81,18 @@ def init(
 
     With --cells, each cell has a replica at each HOST, on the next free ports. In NAME, HOST and --data, `{cell}`
     stands for the cell's number.
+
+    With --deploy and no replicas, it writes only the files that DIR/deploy lacks, for the cell in DIR if there is one.
     """
+    if not replicas:
+        if not deploy:
+            raise typer.BadParameter("name each replica, as in db1=db1 db2=db2 db3=db3", param_hint="NAME=HOST[:PORT]")
+        if (cell, fsync, listen) != ("fastpaxos", "always", "auto") or any(
+                (data, cell_id, no_password, tls, cells, standalone)):
+            raise typer.BadParameter("without replicas (NAME=HOST), --deploy takes only --out and --json")
+        return _print(*_with_deploy(out, {"warnings": []}, []), as_json)
+    if deploy and (existing := cells_in(out)):
+        raise CommandFailed(f"{existing[0].path} exists, and is never overwritten: {_deploy_alone(out)}")
     if cells is not None:
         if standalone:
             raise ConfigError(NOT_BOTH)
@@ -82,17 +100,54 @@ def init(
             raise ConfigError("--id is for one cell: with --cells, put each cell's id into its file afterwards")
         said, lines = _init_cluster(
             " ".join(replicas), cells, out, cell, data, fsync, listen, no_password=no_password, tls=tls)
-        return _print(said, lines, as_json)
-    places = parse_places(" ".join(replicas))
+    else:
+        said, lines = _init_cell(
+            " ".join(replicas), out, cell, cell_id, data, fsync, listen, no_password=no_password, tls=tls,
+            standalone=standalone)
+    if deploy:
+        try:
+            said, lines = _with_deploy(out, said, [*lines, ""])
+        except CommandFailed as error:
+            _print(said, lines, as_json)
+            raise CommandFailed(f"{error}. The cell's own files are complete: {_deploy_alone(out)}") from None
+    _print(said, lines, as_json)
+
+
+def _init_cell(
+    replicas: str, out: Path, name: str, cell_id: str | None, data: str | None, fsync: str, listen: str, *,
+    no_password: bool, tls: bool, standalone: bool,
+) -> tuple[dict[str, Any], list[str]]:
+    """Write the files; return what --json prints, and the lines that say what to do next. Raises as `create` does."""
+    places = parse_places(replicas)
     check_hosts(places)
     rows = [place.row() | {"data": data_of(place, places, data)} for place in places]
-    table = cell_table(places, cell, cell_id, fsync, listen, no_password=no_password)
+    table = cell_table(places, name, cell_id, fsync, listen, no_password=no_password)
     table |= {"redirect": "standalone"} if standalone else {}
     text = commented(table | ({"tls_dir": TLS_DIR} if tls else {}), rows)
     config = parse_config(text, out / CONFIG)
     warnings = warnings_of(config, kept=create(out, text, config))
     said = describe(config, out, warnings, [row["data"] for row in rows])
-    _print(said, instructions(said, places, out), as_json)
+    return said, instructions(said, places, out)
+
+
+def _with_deploy(out: Path, said: dict[str, Any], lines: list[str]) -> tuple[dict[str, Any], list[str]]:
+    """Write the files of --deploy, and return the report with them added. Raises CommandFailed, ConfigError."""
+    cells, directory = cells_in(out), out / DEPLOY
+    written, kept = write_deploy(out, cells)
+    if not written:
+        lines = [*lines, f"{directory} has all its files already."]
+    else:
+        what = written[0] if len(written) == 1 else f"{len(written)} files"
+        lines = [*lines, f"Wrote {what} to {directory}. The comment at the top of a file says how to use it."]
+        if not cells:
+            lines.append(f"There is no cell in {out}, so the replicas in haproxy.cfg and prometheus.yaml are examples.")
+    warnings = [f"kept {directory / name}, which differs from a new one: to get that, move it away." for name in kept]
+    files = {"directory": str(directory), "written": written, "kept": kept}
+    return said | {"deploy": files, "warnings": said["warnings"] + warnings}, lines
+
+
+def _deploy_alone(out: Path) -> str:
+    return f"`fastpaxos-live init --deploy --out {shlex.quote(str(out))}` adds only the files of --deploy"
 
 
 def _print(said: dict[str, Any], lines: list[str], as_json: bool) -> None:

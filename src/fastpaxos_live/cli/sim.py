@@ -53,9 +53,9 @@ def sim(
     rows: Annotated[bool, typer.Option("--rows", help="With --trace, also print state machine transitions.")] = False,
     smaller: Annotated[bool, typer.Option("--shrink", help="Minimize a failing run (with --seed).")] = False,
     soak: Annotated[bool, typer.Option("--soak", help="Run new seeds until Ctrl-C.")] = False,
-    mutants: Annotated[bool, typer.Option("--mutants", help="Plant known bugs: is each found?")] = False,
+    mutants: Annotated[bool, typer.Option("--mutants", help="Find planted bugs; needs a checkout.")] = False,
     store_seeds: Annotated[
-        bool, typer.Option("--store-seeds", help="With --mutants, rewrite tests/mutants/seeds.json.")
+        bool, typer.Option("--store-seeds", help="With --mutants, rewrite the checkout's tests/mutants/seeds.json.")
     ] = False,
     jobs: Annotated[int, typer.Option(min=1, help="Worker processes.")] = 1,
     dask: Annotated[str | None, typer.Option(metavar="ADDRESS", help="Run on the Dask cluster there.")] = None,

@@ -6,6 +6,11 @@ AGAIN = 75
 STAY_DOWN = 65
 """EX_DATAERR: no start helps before an operator has decided about the data."""
 
+_WAYS_OUT = (
+    "To keep the others' data, if they are a majority, start this replica on an empty directory. To keep this "
+    "replica's, stop all replicas and run `fastpaxos-live recover` on its directory. Either way, what only the other "
+    "side has is lost")
+
 
 class Fatal(Exception):
     """The process must end at once; the text is the reason, in one line."""
@@ -77,7 +82,8 @@ class StateDiverged(Fatal):
     def __init__(self, text: str, directory: str) -> None:
         super().__init__(
             f"{text}, for the second time in a row: either its disk or its peers are wrong. Copy {directory}, which "
-            "is left unchanged, and see docs/operate/troubleshooting.md")
+            "is left unchanged, and compare `fastpaxos-live replay` of the copy with `export` of the cell. "
+            f"{_WAYS_OUT}")
 
 
 class LogDiverged(Fatal):
@@ -92,7 +98,7 @@ class LogDiverged(Fatal):
         super().__init__(
             f"log divergence: {own} and the master {master} have different log entries up to instance {instance}: a "
             f"disk was rolled back or lost writes, and no replica noticed. Copy {directory}, which may have the only "
-            "copy of acknowledged writes, and see docs/operate/troubleshooting.md")
+            f"copy of acknowledged writes. {_WAYS_OUT}")
 
 
 def reason_of(error: BaseException) -> str:

@@ -86,6 +86,7 @@ def test_the_wheel_has_no_code_of_tests(built: Path) -> None:
     assert "fastpaxos_live/bench/load/bullmq.cjs" in names
     assert {f"fastpaxos_live/server/admin/page.{suffix}" for suffix in ("html", "css", "js")} <= set(names)
     assert "fastpaxos_live/ops/profile/viewer.html" in names
+    assert {f"fastpaxos_live/deploy/{path.name}" for path in (ROOT / "deploy").iterdir()} <= set(names)
 
 
 def test_what_a_registry_shows(built: Path) -> None:

@@ -242,7 +242,7 @@ def config_text(replicas: int, port: int, fsync: FsyncPolicy, cell_id: int = 0, 
 def _config_text(replicas: int, port: int, settings: dict[str, Any]) -> str:
     cell = settings | {"secret": SECRET}
     members = [Place(f"r{i + 1}", HOST, port + i).row() | {"data": f"r{i + 1}"} for i in range(replicas)]
-    comment = "# A local cell, created by `fastpaxos-live up`. docs/reference/configuration.md explains each key.\n"
+    comment = "# A local cell, created by `fastpaxos-live up`. Stop it before you edit this file.\n"
     return comment + tomli_w.dumps({"cell": cell, "replica": members})
 
 

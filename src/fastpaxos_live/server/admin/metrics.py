@@ -5,6 +5,7 @@ thread would not help there: it holds the GIL for 5 ms at a time.
 """
 
 import asyncio
+import re
 from collections.abc import Callable, Iterator, Mapping
 from importlib import import_module
 from itertools import accumulate
@@ -17,6 +18,7 @@ CONTENT_TYPE = "text/plain; version=0.0.4"
 SLICE_SAMPLES = 32  # a slice ends with the metric that reaches this number
 WORDS = {"ok": 1, "up": 1, "err": 0, "down": 0}  # as redis_exporter reads them
 MICROSECONDS = {"us": 1, "ms": 1000, "days": 86_400_000_000}  # by the unit in the name of a field
+_LINK = re.compile(r"\[([^]]+)\]\([^)]+\)")  # descriptions are also in the manual, and link to its pages
 
 UP = "redis_up", "Always 1, for dashboards that were made for redis_exporter."
 STAGES = "fastpaxos_loop_seconds_total", "The time that the loop has spent in each `stage`."
@@ -80,7 +82,7 @@ async def scrape(view: Callable[[], View], counters: Callable[[], dict[str, Any]
 
 def _text(library: ModuleType, family: Family) -> bytes:
     kind = "histogram" if family.is_histogram else "counter" if family.name.endswith("_total") else "gauge"
-    metric = library.Metric(family.name.removesuffix("_total"), family.description, kind)
+    metric = library.Metric(family.name.removesuffix("_total"), _LINK.sub(r"\1", family.description), kind)
     for sample in family.samples:
         metric.add_sample(family.name + sample.suffix, sample.labels, sample.value)
     text: bytes = library.generate_latest(SimpleNamespace(collect=lambda: [metric]))
