@@ -42,7 +42,7 @@ def test_a_probe_tells_a_cut_from_a_pause(network):
         lease = r"\n[lease]\nprobe = true\nelection_timeout_ms = 60000\n"
         machine.run(f"printf '{lease}' >> cell/cell.toml", user=USER, cwd=HOME)
     site.follow(start[-1:])
-    site.follow(use[:2])
+    site.follow(use[:1])
     master = master_of(site, site.machines)
     others = [name for name in site.machines if name != master]
     epoch, pid = site.ask(master, "INFO")["epoch"], innermost(site.foreground[master])

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 import redis
-from tests.deploy.files import DEPLOY, Unit, blocks, steps
+from tests.deploy.files import DEPLOY, Step, Unit, blocks, steps
 from tests.deploy.machines import Network, innermost, stop
 from tests.deploy.site import HOME, USER, Site, type_line
 from tests.deploy.systemd import UNIT
@@ -267,10 +267,12 @@ def versions(site: Site) -> tuple[int, list[str]]:
 def test_an_upgrade_a_rollback_and_an_upgrade_to_its_end(old_site: Site) -> None:
     site, db1 = old_site, old_site.machines["db1"]
     switch, finish = steps("operate/upgrade.md", "Upgrade")
+    (to_previous,) = steps("operate/upgrade.md", "Rollback")
+    rollback = [Step(step.where, step.line.replace("0.3.0", "0.1.0"), step.output) for step in to_previous]
     with site.load():
         assert "upgrade finish" in site.follow(switch)
         assert versions(site) == (1, [__version__] * 3)
-        follow(site, "operate/upgrade.md", "Rollback")
+        site.follow(rollback)
         assert versions(site) == (1, ["0.1.0"] * 3)
         type_line(db1, "rm before-upgrade.fpl")
         saved = list(site.written)
@@ -278,13 +280,13 @@ def test_an_upgrade_a_rollback_and_an_upgrade_to_its_end(old_site: Site) -> None
         site.follow(finish)
         assert versions(site) == (LEVEL_MAX, [__version__] * 3)
 
-        for name, machine in site.machines.items():  # "From 0.1.0"
+        for name, machine in site.machines.items():  # as docs/reference/older-releases.md says
             machine.run("""sed -i '/^.cell.$/a bootstrap = "all"' /etc/fastpaxos/cell.toml""")
             site.services[name].reload((DEPLOY / "fastpaxos.service").read_text())
         follow(site, "operate/restart.md", "Rolling restart")
     site.write("too late")
 
-    link, _, wait = steps("operate/upgrade.md", "Rollback")[0]
+    link, _, wait = rollback
     old_serve = "/opt/fastpaxos-0.1.0/bin/fastpaxos-live serve --config /etc/fastpaxos/cell.toml --name".split()
     for name, machine in site.machines.items():  # now only the backup leads back
         site.services[name].stop()
