@@ -85,7 +85,7 @@ def test_named_commands_and_options_exist(program: str) -> None:
     before = "fastpaxos-live(?! bench)" if program == "fastpaxos-live" else "(?:-m|fastpaxos-live) bench"
     for name, rest in found(rf"{before} ([a-z]\w+)([^`#|\n]*)", MANUAL):
         options = {option for parameter in commands[name].params for option in parameter.opts}
-        assert set(re.findall(r"--[\w-]+", rest)) <= options, name
+        assert set(re.findall(r"--[\w-]+", rest)) <= options | {"--help"}, name
 
 
 def test_make_targets_are_documented() -> None:

@@ -76,12 +76,7 @@ def restore(
         one = cell.replica(name)
         data = one.data
     assert data is not None
-    if os.path.exists(file / META):
-        raise CommandFailed(f"{file} is a replica's directory: `fastpaxos-live replay DIR --save FILE` makes a backup")
-    if any(os.path.exists(file / inside) for inside in ("dump.rdb", "appendonlydir", "appendonly.aof")):
-        raise of_redis(str(file), "directory")
-    if str(file) != STANDARD and is_of_cluster(file):
-        raise CommandFailed(f"{file} has the backups of several cells: restore each file in it to its own cell")
+    _refuse_directory(file)
     with unwinding(), read(file) as source:
         job = Restore(source, time.time(), discard_newer=discard_newer, generation=generation)
         try:
@@ -115,6 +110,16 @@ def restore(
         print(f"This is generation {said['generation']}. First restore the others with this file and --generation.")
     _print_settings("These settings come from the backup, and win over the configuration", inherited)
     _print_settings("These settings of the backup are not restored (`config set` sets them again)", ignored)
+
+
+def _refuse_directory(file: Path) -> None:
+    """Fail with advice if a known kind of directory was given in place of a backup."""
+    if os.path.exists(file / META):
+        raise CommandFailed(f"{file} is a replica's directory: `fastpaxos-live replay DIR --save FILE` makes a backup")
+    if any(os.path.exists(file / inside) for inside in ("dump.rdb", "appendonlydir", "appendonly.aof")):
+        raise of_redis(str(file), "directory")
+    if str(file) != STANDARD and is_of_cluster(file):
+        raise CommandFailed(f"{file} has the backups of several cells: restore each file in it to its own cell")
 
 
 def _print_settings(title: str, settings: dict[str, str]) -> None:
