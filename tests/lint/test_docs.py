@@ -84,7 +84,7 @@ def test_named_commands_and_options_exist(program: str) -> None:
     commands = command_line() if program == "fastpaxos-live" else typer.main.get_command(bench).commands
     before = "fastpaxos-live(?! bench)" if program == "fastpaxos-live" else "(?:-m|fastpaxos-live) bench"
     for name, rest in found(rf"{before} ([a-z]\w+)([^`#|\n]*)", MANUAL):
-        options = {option for parameter in commands[name].params for option in parameter.opts}
+        options = {option for one in commands[name].params for option in one.opts + one.secondary_opts}
         assert set(re.findall(r"--[\w-]+", rest)) <= options | {"--help"}, name
 
 
