@@ -1,4 +1,4 @@
-"""How a client finds the cells of a cluster, and which of them get a request (docs/develop/retries.md).
+"""How a client finds the cells of a cluster, and which of them get a request (docs/develop/client.md).
 
 `Client` repeats a request within one cell. It comes back here only if that cell has not executed it and never will,
 or if it is a read. As there, the generators yield attempts.

@@ -1,4 +1,4 @@
-"""Clients with the settings of connect.md go on by themselves when the master is killed, hangs, or is sick."""
+"""Clients with the manual's settings go on by themselves when the master is killed, hangs, or is sick."""
 
 import errno
 import os
