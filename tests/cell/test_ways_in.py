@@ -68,7 +68,8 @@ def test_a_unix_socket_shows_as_in_redis(cell, folder):
 
 
 def test_tools_take_a_unix_socket(cell, folder, monkeypatch, capsys):
-    assert run(["status", f"{folder}/r2.sock"]) == 1 and "needs a password" in capsys.readouterr().err
+    assert run(["status", f"{folder}/r2.sock"]) == 1
+    assert "needs a password" in (said := capsys.readouterr().err) and "--config" in said
     monkeypatch.setenv("FASTPAXOS_PASSWORD", PASSWORD)
     assert run(["status", f"unix://{folder}/r2.sock"]) == 0 and run(["member", "list", f"{folder}/r2.sock"]) == 0
     assert run(["status", f"unix://{folder}/none"]) == 1 and "No such file" in capsys.readouterr().err

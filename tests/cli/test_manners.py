@@ -68,8 +68,10 @@ def test_by_default_another_cell_is_read_but_not_changed(tmp_path, monkeypatch, 
         for line in ("backup x.fpl", "compare x.fpl", "member list", "upgrade status"):
             assert run(line.split()) == 0, line
         for _ in ("without a local cell", "with a stopped one that has the same port"):
-            for line in ("import keys.json", "undo --before 1s", "upgrade finish", "member transfer", "cluster add"):
-                assert run(line.split()) == 2 and "give the cell's address" in capsys.readouterr().err
+            for line in ("import keys.json", "undo --before 1s", "upgrade finish", "member transfer", "cluster add",
+                         "config set fsync never 127.0.0.1:1"):
+                assert run(line.split()) == 2 and "give the cell's address" in (said := capsys.readouterr().err)
+                assert "before the names" in said or not line.startswith("config")
             DATA.mkdir(exist_ok=True)
             open_cell(DATA, 1, cell.ports[1], None)
         monkeypatch.setenv("FASTPAXOS_CELL", f' "{cell.addresses()}"\n')

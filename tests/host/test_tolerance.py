@@ -166,6 +166,10 @@ def test_a_warning_leaves_the_number(known: Known, cause: str) -> None:
     assert known.at().tolerated == 1 and only.startswith(f"warning {cause}")
 
 
+def test_a_cell_of_one_needs_no_lease_for_hand_overs() -> None:
+    assert said(Known(1).set(1, sync_us=41_667).at()) == said(Known(1).at())
+
+
 def test_the_odd_clock_is_blamed_also_by_its_owner() -> None:
     known = Known(3)
     known.peers[2] |= {"ahead_ms": -5000, "drift_ppm": 30_000}

@@ -71,6 +71,8 @@ def _with_access(name: str, command: Callable[..., None]) -> Callable[..., None]
                 if re.search("wrong user or password|401 Unauth", str(error)) and _is_quoted(
                         Login.of_environment().password):
                     raise CommandFailed(f"{error}; the quotes around the password count as a part of it") from None
+                if config is None and re.search("it needs (a password|TLS)", str(error)):
+                    error.args = (f"{error}; --config with the cell's file also provides that",)
                 raise
 
     def optional(each: Parameter) -> Parameter:
@@ -117,8 +119,9 @@ def _default(name: str, given: Mapping[str, Any]) -> str | None:
         if os.path.exists(file) and (found := own_addresses(file, LOCAL_ADDRESSES)):
             return found
     raise InputError(
-        f"give the cell's address as HOST:PORT, or --config, or set {CELL}: by default `{name}` changes only the cell "
-        f"of ./{LOCAL_DATA}, at port {PORT}{'; --dry-run needs no cell' * (name == 'import')}")
+        f"give the cell's address as HOST:PORT{' before the names' * bool(given.get('names'))}, or --config, or set "
+        f"{CELL}: by default `{name}` changes only the cell of ./{LOCAL_DATA}, at port {PORT}"
+        f"{'; --dry-run needs no cell' * (name == 'import')}")
 
 
 def _is_bare(text: str) -> bool:

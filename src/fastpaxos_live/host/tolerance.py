@@ -350,7 +350,7 @@ class _Judge:
                 "version", WARNING, ids, f"the version of {{}} is {self.facts[ids[0]].site.version} unlike the others'",
                 f"see `fastpaxos-live upgrade status {self.address or 'HOST:PORT'}`")
         for id, facts in sorted(self.facts.items()):
-            if LEASE_SYNCS * facts.sync_us > facts.lease_us > 0:
+            if LEASE_SYNCS * facts.sync_us > facts.lease_us > 0 and len(self.meant) > 1:  # or none could take over
                 yield self._cause(
                     "slow_disk", WARNING, [id], f"the lease of {{}} is shorter than {LEASE_SYNCS} syncs of its disk",
                     f"its last syncs took {facts.sync_us / 1000:.0f} ms each: raise [lease] replica_ms to at least "
