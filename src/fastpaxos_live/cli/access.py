@@ -81,7 +81,7 @@ def _with_access(name: str, command: Callable[..., None]) -> Callable[..., None]
         kind, argument = get_args(each.annotation)
         if each.name == place and name != "cluster":
             argument = copy(argument)  # commands share it
-            argument.help += f" Default: {CELL}, or the local cell."
+            argument.help += f" Default: {CELL}, or the local cell at port {PORT}."
             argument.metavar = f"[{argument.metavar.strip('[]')}]"
         return each.replace(default=None, annotation=Annotated[kind | None, argument])
 
