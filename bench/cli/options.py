@@ -68,7 +68,7 @@ def parse_integers(text: str) -> list[int]:
 
 
 def parse_shapes(text: str) -> list[Shape]:
-    found = [re.fullmatch(r"([1-9]\d*)x([1-9]\d*)", word) for word in text.split(",")]
+    found = [re.fullmatch(r" *(?:set[: ])?([1-9]\d*) ?x ?([1-9]\d*) *", word) for word in text.lower().split(",")]
     shapes = [Shape(int(match[1]), int(match[2])) for match in found if match]
     if len(shapes) < len(found):
         fail(f"{text!r}: expected loads such as 50x16 (clients x depth), separated by commas", 2)

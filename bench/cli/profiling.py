@@ -72,14 +72,17 @@ def profile(
     if address := next((word for word in words if re.fullmatch(r"(localhost|.*[.\]]\w*):\d+", word)), None):
         fail(f"for a running cell: fastpaxos-live profile {address} --flame FILE.html", 2)
     try:
-        setting, asked = parse_row(",".join(filter(None, ["always", *words, core])))
+        setting, asked = parse_row(",".join(filter(None, words)) or "always")
         limit = parse_size(batch_bytes) if batch_bytes else setting.batch_bytes
-        setting = replace(setting, batch_bytes=limit, fsync=fsync or setting.fsync)
+        setting = replace(setting, batch_bytes=limit, fsync=fsync.lower() or setting.fsync)
+        setting = replace(setting, core=core.value) if core else setting
         setting = setting if window is None else replace(setting, window=window)
         setting.check()
         if load and "x" not in load.lower():
             fail(f"{load!r}: expected a load such as 50x16 (clients x depth)", 2)
-        asked = parse_row(load)[1] if load else asked
+        if load:
+            given = parse_row(load)[1]
+            asked = given if re.search(r"\d(:| of )", load) else replace(asked, shape=given.shape)
         asked = asked if value_bytes is None else replace(asked, value_bytes=value_bytes)
     except ConfigError as error:
         fail(str(error), 2)

@@ -5,6 +5,7 @@ import json
 import shutil
 import signal
 import sys
+import tempfile
 import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
@@ -37,6 +38,7 @@ REDIS = ("redis-benchmark", "redis-server")
 ERRORS = (BuildError, CommitError, LoadError, HotpathError, AssertionError, OSError, RedisError)
 _DELAYS = (LoadError, AssertionError, TimeoutError, ConnectionError, RedisError)  # a busy machine may cause these
 
+
 def run(
     measure: Callable[[Console], dict[str, Any]],
     show: Callable[[dict[str, Any], Console], None],
@@ -50,6 +52,7 @@ def run(
     for tool in tools:
         if shutil.which(tool) is None:
             fail(f"{tool} is not installed (Debian: apt install redis)", 1)
+    _check_writable(out)
     logs = Cell._log_output = io.StringIO()
     try:
         builds.require_optimised()
@@ -71,6 +74,14 @@ def run(
         Cell._log_output = None
     _print(result, show, as_json, width)
     return result
+
+
+def _check_writable(out: Path) -> None:
+    """Fail before the measurement if its result could not be saved. This creates no directory."""
+    try:
+        tempfile.TemporaryFile(dir=next(path for path in (out, *out.parents) if path.exists())).close()
+    except OSError as error:
+        fail(f"can't write to {out}: {error.strerror}; choose another --out", 1)
 
 
 @contextmanager

@@ -1,5 +1,6 @@
 """The commands that compare settings and cores: `sweep`, `table1`, `quick` and `latency`."""
 
+import re
 import sys
 from enum import StrEnum
 from functools import partial
@@ -16,7 +17,7 @@ from ..runs import latency as latency_run
 from ..runs import quick as quick_run
 from ..runs import sweep, table1
 from .options import AsJson, Delay, Out, Rounds, Seconds, Sync, parse_integers, parse_shapes, parse_sizes
-from .running import REDIS, run
+from .running import REDIS, fail, run
 
 QUICK_ROUNDS = 6  # a quick sweep of a large grid shortens its windows, to have time for about so many
 
@@ -56,11 +57,13 @@ def sweep_(
     sync: Sync = 0.0,
 ) -> None:
     """Compare batch limits and fsync policies: curves of throughput and p99, and the lines for cell.toml."""
+    if load and re.search(r"x\d+:", load):
+        fail(f"{load!r}: give the size of values apart, as in --load 50x16 --value-bytes 4K", 2)
     grid = sweep.QUICK if quick else sweep.FULL
     grid = sweep.Grid(
         parse_sizes(batch_bytes) if batch_bytes else grid.batch_bytes,
         parse_integers(window) if window else grid.window,
-        [word.strip() for word in fsync.split(",")] if fsync else grid.fsync,
+        [word.strip() for word in fsync.lower().split(",")] if fsync else grid.fsync,
         parse_sizes(value_bytes) if value_bytes else grid.value_bytes,
         parse_shapes(load) if load else grid.shapes,
         grid.cores if core is None else list(sweep.CORES) if core is Core.both else [core.value],
@@ -77,6 +80,7 @@ def sweep_(
 def _draw(result: dict[str, Any], out: Path) -> None:
     """Write the pictures of a result, and name those that sum it up."""
     sys.stdout.flush()
+    print("drawing the pictures", file=sys.stderr)
     try:
         report_run.pictures(result, out)
         drawn = overviews.draw(result, out / report_run.FIGURES)

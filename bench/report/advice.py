@@ -62,9 +62,9 @@ class Evidence:
         return all((one.low or 0) < P99_WORSE for one in self.ratios(this, that, "p99_ms").values())
 
     def first_unbeaten(self, candidates: Sequence[Candidate]) -> Candidate:
-        """Return the first one that no other beats, leaving out those that are somewhere slower than the very first."""
-        fit = [one for one in candidates if not self.is_faster(candidates[0], one)]
-        return next((one for one in fit if not any(self.beats(other, one) for other in fit)), candidates[0])
+        """Return the very first, unless some beat it: then the first of those that none of them beats."""
+        better = [one for one in candidates if self.beats(one, candidates[0])]
+        return next((one for one in better if not any(self.beats(other, one) for other in better)), candidates[0])
 
 
 def _place(rows: Sequence[Row], candidate: Candidate) -> int | None:
@@ -92,12 +92,14 @@ def advise(rows: Sequence[Row], default: tuple[int, int]) -> dict[str, Any]:
     chosen = evidence.first_unbeaten(limits)
     weaker = [chosen._replace(fsync=policy) for policy in policies[1:]]
     is_offered = any(evidence.is_faster(one, chosen) for one in weaker)
-    faster = evidence.first_unbeaten(weaker).fsync if is_offered else None
+    gaining = [one for one in weaker if any(gain.value >= WORTH for gain in evidence.ratios(one, chosen).values())]
+    faster = evidence.first_unbeaten(gaining).fsync if is_offered else None
     sentences = [
         _about_limits(evidence, chosen, limits, default), _about_gains(evidence, chosen, weaker),
         _about_risks(chosen, weaker, faster), _about_noise(evidence, chosen, [*limits, *weaker]),
     ]  # fmt: skip
-    lines = ["[cell]", f'fsync = "{chosen.fsync}"']
+    warning = f"  # may lose {_loss(chosen.fsync)}" * (chosen.fsync != "always")
+    lines = ["[cell]", f'fsync = "{chosen.fsync}"{warning}']
     lines += [f'# fsync = "{faster}"  # faster, and may lose {_loss(faster)}'] if faster else []
     lines += ["", "[limits]", f"batch_bytes = {chosen.batch_bytes}"]
     lines += [f"window = {chosen.window}"] * (chosen.window != default[1])
@@ -130,10 +132,12 @@ def _about_limits(evidence: Evidence, chosen: Candidate, limits: Sequence[Candid
         text += " (the default was not measured)"
     load = max(evidence.loads, key=lambda load: evidence.loads[load][0]["load_bytes"])
     smallest, size = min(limits), bytes_text(evidence.loads[load][0]["load_bytes"])
-    text += ", since none is clearly better" if limits[1:] else ", the only one measured"
-    text += f": at {load}, a limit matters only below the {size} under way"
+    if len(limits) == 1:
+        return f"{text}, the only one measured: no batch of these loads can be larger than {size}."
+    text += f", since none is clearly better: at {load}, a limit matters only below the {size} under way"
     if share := evidence.ratios(smallest, chosen).get(load):
         text += f", and {_limit_text(smallest)} has {share.value:.0%} of the rate"
+        text += "" if share.sign else ", which may be noise"
     return f"{text}."
 
 
@@ -148,6 +152,8 @@ def _about_gains(evidence: Evidence, chosen: Candidate, weaker: Sequence[Candida
 
 def _about_risks(chosen: Candidate, weaker: Sequence[Candidate], faster: str | None) -> str:
     why = " unless you can afford a loss" if faster else ", since no gain is clear" if weaker else ""
+    if chosen.fsync != "always":
+        why = ' only if you can afford a loss (the default, "always", was not measured)'
     losses = ", ".join(f'"{one.fsync}" loses {_loss(one.fsync)}' for one in (chosen, *weaker))
     stop = "; after such a loss the cell waits for `recover`" * (bool(weaker) or chosen.fsync != "always")
     return f'Use "{chosen.fsync}"{why}: if a majority of the machines crash together, {losses}{stop}.'

@@ -29,6 +29,7 @@ class Table:
     rows: Sequence[Sequence[str]]
     folded: bool = False
     prose: bool = False  # the last column has sentences
+    code: str = ""  # lines to copy, below the table
 
 
 @dataclass(frozen=True)
@@ -339,8 +340,8 @@ def _advice_table(result: Result) -> Table | None:
     sentences, lines = inner(result, "advice", "sentences"), inner(result, "advice", "toml")
     if not isinstance(sentences, list) or not isinstance(lines, str):
         return None
-    settings = " ".join(line for line in lines.splitlines() if line and line[0] != "#")
-    return Table("Advice", [f"cell.toml: {settings}"], [[str(sentence)] for sentence in sentences], prose=True)
+    heading, rows = f"for the {inner(result, 'advice', 'core')} core", [[str(sentence)] for sentence in sentences]
+    return Table("Advice", [heading], rows, prose=True, code=f"# cell.toml\n{lines}")
 
 
 def _groups(rows: Sequence[Row], label: Callable[[Row], str]) -> dict[str, list[Row]]:

@@ -2,7 +2,7 @@
 
 from pathlib import Path
 
-from . import machine
+from . import machine, paper
 from .figures import panels_to_png
 from .kinds import Result, batch_curves, sweep_curves, table1_dots
 
@@ -12,7 +12,8 @@ def draw(result: Result, directory: Path) -> list[Path]:
     remarks = "".join(f" ({text})" for text in (machine.emulation(result), machine._busy_remark(result)) if text)
     rows = result["rows"]
     if result["kind"] == "table1":
-        title = f'Table 1 of "Paxos Made Live": workers x size of their writes; the paper has five machines{remarks}'
+        title = f'Table 1 of "Paxos Made Live": workers x size of their writes, with {paper.database_text(result)}. '
+        title += f"Here the replicas share one machine{remarks}"
         return [panels_to_png(title, [table1_dots(rows)], directory / "table1.png")]
     drawn: list[Path] = []
     for core in dict.fromkeys(row["core"] for row in rows):

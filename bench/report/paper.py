@@ -6,6 +6,7 @@ Paxos, and was small on 3DB, its predecessor.
 """
 
 from dataclasses import dataclass
+from typing import Any
 
 KB = 1024
 DATABASE_BYTES = 100 << 20
@@ -18,6 +19,13 @@ NO_LATENCY = (
 def label(workers: int, value_bytes: int) -> str:
     """Return the name of a row, in the paper's units."""
     return f"{workers} x {value_bytes // KB} KB" if value_bytes >= KB else f"{workers} x {value_bytes} B"
+
+
+def database_text(result: dict[str, Any]) -> str:
+    """Return the sizes of the databases in a result of `table1`, and the paper's if it is another."""
+    sizes = sorted({row.get("database_bytes", result["settings"]["database_bytes"]) for row in result["rows"]})
+    text = f"a database of {' to '.join(f'{size / 2**20:.0f}' for size in sizes)} MB"
+    return text + f" (the paper: {DATABASE_BYTES >> 20} MB)" * (sizes != [DATABASE_BYTES])
 
 
 @dataclass(frozen=True)

@@ -345,7 +345,8 @@ def _table(table: Table) -> Iterator[str]:
     yield "".join(f"<th{style[at]}>{escape(column)}" for at, column in enumerate(table.columns))
     for row in table.rows:
         yield "\n<tr>" + "".join(f"<td{style[at]}>{escape(cell)}" for at, cell in enumerate(row))
-    yield "\n</table></div>\n" + ("</details>\n" if table.folded else "")
+    code = f"<pre class=wide>{escape(table.code)}</pre>\n" if table.code else ""
+    yield f"\n</table></div>\n{code}" + ("</details>\n" if table.folded else "")
 
 
 def _is_number(text: str) -> bool:

@@ -119,21 +119,26 @@ def row_name(setting: Setting, load: Load) -> str:
 def parse_row(text: str) -> tuple[Setting, Load]:
     """Return the row of that name. Its parts may have any order, and have defaults. Raises ConfigError."""
     setting, load = Setting(DEFAULT.batch_bytes, DEFAULT.window, "always"), Load(VALUE_BYTES, Shape(50, 16))
+    given: dict[str, str] = {}
     for word in map(str.strip, text.lower().split(",")):
         try:
             if found := re.fullmatch(r"(?:set[: ])?([1-9]\d{0,4}) ?x ?([1-9]\d{0,4})(?:(?::| of )(.+))?", word):
+                part = "load"
                 load = Load(parse_size(found[3]) if found[3] else VALUE_BYTES, Shape(int(found[1]), int(found[2])))
             elif found := re.fullmatch(r"window[ =]+(\d+)", word):
-                setting = replace(setting, window=int(found[1]))
+                part, setting = "window", replace(setting, window=int(found[1]))
             elif word in CORES:
-                setting = replace(setting, core=word)
+                part, setting = "core", replace(setting, core=word)
             elif word.startswith(("always", "interval", "everysec", "never")):
-                setting = replace(setting, fsync=word)
+                part, setting = "policy", replace(setting, fsync=word)
             else:
-                setting = replace(setting, batch_bytes=parse_size(word))
+                part, setting = "batch limit", replace(setting, batch_bytes=parse_size(word))
         except ValueError:
             raise ConfigError(
                 f"{word!r} is no part of a row: expected a policy, a batch limit and a load, such as always,4K,50x16"
             ) from None
+        if given.setdefault(part, word) != word:
+            hint = "; the size of values follows the load, as in 50x16:4K" * (part == "batch limit")
+            raise ConfigError(f"a row has one {part}, not {given[part]!r} and {word!r}{hint}")
     setting.check()
     return setting, load

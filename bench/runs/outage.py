@@ -58,11 +58,19 @@ def systems(valkey_path: str = "", etcd_path: str = "") -> tuple[dict[str, Syste
 
 
 def run(known: Mapping[str, System], skipped: Sequence[str], seconds: float, console: Console) -> dict[str, Any]:
-    """Let a fresh copy of each system suffer each fault for `seconds`. Ctrl-C keeps the finished rows."""
+    """Let a fresh copy of each system suffer each fault for `seconds`. Ctrl-C or an error keeps finished rows."""
     print_notes(console, *(f"skipped: {why}" for why in skipped))
     rows: list[Row] = []
     more = {}
-    with results.workspace() as (directory, facts), Steps(len(known) * len(FAULTS), console) as step:
+    settings = {
+        "seconds": seconds, "clients": REPLICAS, "interval_ms": 1000 * INTERVAL_S, "timeout_s": trios.TIMEOUT_S,
+        "systems": {name: system.settings for name, system in known.items()}, "skipped": list(skipped),
+    }  # fmt: skip
+    with (
+        results.workspace() as (directory, facts),
+        results.keeping(lambda: results.result("outage", facts, settings, rows) if rows else None),
+        Steps(len(known) * len(FAULTS), console) as step,
+    ):
         try:
             for name, fault in product(known, FAULTS):
                 step(f"{name}: {fault}")
@@ -73,10 +81,6 @@ def run(known: Mapping[str, System], skipped: Sequence[str], seconds: float, con
             if not rows:
                 raise
             more["incomplete"] = "interrupted"
-    settings = {
-        "seconds": seconds, "clients": REPLICAS, "interval_ms": 1000 * INTERVAL_S, "timeout_s": trios.TIMEOUT_S,
-        "systems": {name: system.settings for name, system in known.items()}, "skipped": list(skipped),
-    }  # fmt: skip
     return results.result("outage", facts, settings, rows, **more)
 
 

@@ -8,6 +8,8 @@ from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass
+from functools import partial
+from math import ceil
 from pathlib import Path
 from typing import Any
 
@@ -16,6 +18,7 @@ from rich.text import Text
 
 from fastpaxos_live.ops.errors import CommandFailed
 from fastpaxos_live.ops.profile import sampling, viewer
+from fastpaxos_live.ops.profile.counters import Delayed
 from fastpaxos_live.ops.profile.flame import Node
 from fastpaxos_live.ops.profile.measure import is_master, measure, summary
 from fastpaxos_live.ops.profile.sampling import Sampled, Sampler
@@ -26,7 +29,7 @@ from ..load.redis_benchmark import LoadError
 from ..report import machine, results
 from ..report.results import Row
 from ..report.tables import new_table, print_notes
-from ..systems import distance
+from ..systems import distance, patient
 from . import stages, sweep
 from .grid import Load, Setting, row_name
 
@@ -82,12 +85,19 @@ def _measure(
         cell._launch = sampling.launch_traceable  # type: ignore[method-assign]
         cell.start()
         distance.wait_started(cell)
-        master = cell.master()
-        step("counting the stages")
-        with _loaded(cell.ports[master], load.generated()):
-            addresses, pid = cell.addresses(), cell.pid(master)
-            counted = measure(addresses, plan.seconds, None)["replicas"][0] if is_compiled else {}
-            return counted, sampling.sample(pid, plan.sample_seconds, sampler, lambda: is_master(addresses, pid), step)
+        for _ in range(patient.ATTEMPTS):  # on a busy machine, the master hands over
+            master = cell.master()
+            still_leads = partial(is_master, cell.addresses(), cell.pid(master))
+            step("counting the stages")
+            step.expect(ceil(plan.sample_seconds / sampling.PART_S))
+            with _loaded(cell.ports[master], load.generated()):
+                try:
+                    counted = measure(cell.addresses(), plan.seconds, None)["replicas"][0] if is_compiled else {}
+                except Delayed:
+                    continue
+                if still_leads():
+                    return counted, sampling.sample(cell.pid(master), plan.sample_seconds, sampler, still_leads, step)
+        raise LoadError(f"the master changed or did not answer in each of {patient.ATTEMPTS} measurements")
 
 
 @contextmanager

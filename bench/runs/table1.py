@@ -31,6 +31,8 @@ from .against import HOW, interval
 
 FILE_BYTES = 1024  # of a value in the database that exists before the run
 DATABASE_PREFIX = "old:"  # so that the writes of the run do not change its size
+PART_BYTES = 4 << 20  # of that database, written to each core in turn
+FILL_SHARE = 0.4  # of `limit_s`, after which a database stays as it is: on a busy machine, filling takes minutes
 # As in the paper, nearly every write creates a key. Large values reuse keys, which bounds the memory of a cell.
 KEYS_MAX = 10_000_000
 KEYS_BYTES = 64 << 20
@@ -65,6 +67,11 @@ class Settings:
         """Return whether that line is measured with snapshots, too."""
         return self.snapshots and line.snapshot_ratio is not None
 
+    def parts(self) -> list[int]:
+        """Return the number of values in each part of the database."""
+        starts = range(0, self.database_bytes, PART_BYTES)
+        return [min(PART_BYTES, self.database_bytes - start) // self.file_bytes for start in starts]
+
     def windows(self, lines: Sequence[paper.Line]) -> int:
         """Return the number of windows for these lines, with one size of cell."""
         return self.rounds * sum(len(CORES) + 4 * self.begun * self.has_snapshots(line) for line in lines)
@@ -84,7 +91,7 @@ def run(settings: Settings, console: Console) -> dict[str, Any]:
     with (
         results.keeping(lambda: _result(facts, settings, rows) if rows else None),
         results.workspace() as (directory, facts),
-        Steps(sizes * (2 * len(CORES) + settings.windows(settings.lines) + wholes), console) as step,
+        Steps(sizes * (1 + len(settings.parts()) + settings.windows(settings.lines) + wholes), console) as step,
     ):
         for replicas in settings.replicas:
             deadline += settings.limit_s * replicas / sum(settings.replicas)
@@ -97,7 +104,8 @@ def _result(facts: results.Facts, settings: Settings, rows: list[Row]) -> dict[s
     described = {
         "replicas": list(settings.replicas),
         "fsync": "always",
-        "database_bytes": settings.database_bytes,
+        "database_bytes": min(row["database_bytes"] for row in rows),
+        "database_value_bytes": settings.file_bytes,
         "rounds": settings.rounds,
         "seconds": round(median(row["seconds"] for row in rows), 2),
         "delay_ms": settings.delay_ms,
@@ -107,8 +115,8 @@ def _result(facts: results.Facts, settings: Settings, rows: list[Row]) -> dict[s
         "snapshots": f"median over {2 * settings.begun * settings.rounds} pairs of neighbouring windows; "
         "in one of a pair, the compiled master writes the first seconds of a snapshot, "
         "which is then cancelled and removed between two windows; "
-        "a whole one: once, until it is read back and the files that it replaces are gone; "
-        "the other figures are without snapshots",
+        + "a whole one: once, until it is read back and the files that it replaces are gone; " * settings.whole
+        + "the other figures are without snapshots",
         "interval": HOW,
         "snapshot_target": SNAPSHOT_TARGET,
     }
@@ -126,16 +134,16 @@ def _measure_cells(
     with ExitStack() as stack:
         new_cell = partial(patient.new_cell, stack, delay_ms=settings.delay_ms, limits=ONLY_ASKED, replicas=replicas)
         cells = {name: new_cell(directory / core, core=core) for name, core in CORES.items()}
-        for name, cell in cells.items():
-            step(f"{name}: starting")
+        step("starting")
+        for cell in cells.values():
             cell.start()
+        for cell in cells.values():
             distance.wait_started(cell)
-            step(f"{name}: filling")
-            patient.fill(cell, settings.database_bytes // settings.file_bytes, settings.file_bytes, DATABASE_PREFIX)
+        filled = {"database_bytes": _fill(list(cells.values()), settings, step)}
         for at, line in enumerate(settings.lines):
             share_s = (deadline - time.monotonic()) / settings.windows(settings.lines[at:]) / (1 + WARM_UP)
             seconds = min(settings.seconds, max(WINDOW_MIN_S, share_s))
-            compiled, reference = _measure_line(cells, line, settings.rounds, seconds, step)
+            compiled, reference = (row | filled for row in _measure_line(cells, line, settings.rounds, seconds, step))
             rows += compiled, reference
             if settings.has_snapshots(line):
                 if settings.whole:
@@ -143,6 +151,20 @@ def _measure_cells(
                     # the second half. Windows that fill one file do not differ by where they begin.
                     seconds = min(SHIPPED["segment_bytes"] / line.value_bytes / compiled["rps"], 2 * seconds)
                 compiled["snapshots"] = _measure_snapshots(cells["compiled"], line, settings, seconds, step)
+
+
+def _fill(cells: Sequence[Cell], settings: Settings, step: Callable[[str], None]) -> int:
+    """Give the cells the same database, as far as there is time, and return its size."""
+    size, deadline = 0, time.monotonic() + FILL_SHARE * settings.limit_s
+    for part, keys in enumerate(settings.parts()):
+        step(f"filling: {size >> 20} MB")
+        if not size or time.monotonic() < deadline:
+            for cell in cells:
+                patient.fill(cell, keys, settings.file_bytes, f"{DATABASE_PREFIX}{part}:")
+            size += keys * settings.file_bytes
+    for cell in cells:
+        cell.wait_equal()
+    return size
 
 
 def _load(line: paper.Line) -> Load:
@@ -263,14 +285,16 @@ def show(result: dict[str, Any], console: Console) -> None:
     for table in (_throughput, _ratios, _latency, _snapshots):
         if (made := table(result["rows"])).rows:
             console.print(made)
+    fewest = min(row["requests"] for row in result["rows"])
     print_notes(
         console,
         f"{_rounds_text(settings)} \N{PLUS-MINUS SIGN} their standard deviation; fsync {settings['fsync']}; "
-        f"a database of {settings['database_bytes'] / 2**20:.0f} MB; {settings['load']}",
+        f"{paper.database_text(result)}; {settings['load']}",
         settings["where"],
         "Paxos, 3DB: the paper's Chubby of about 2006 on its Paxos and on 3DB; five servers, which may not",
         "share a machine there as they do here. A range: with and without a snapshot being taken.",
         f"*: {settings['latency_of_the_paper']}",
+        *[f"writes in a round: as few as {fewest}; below 1,000, p99.9 is just the slowest one"] * (fewest < 1000),
         *[f"with snapshots: {settings['snapshots']}; {settings['interval']}"] * has_snapshots,
         *machine.lines(result),
     )

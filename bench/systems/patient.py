@@ -39,10 +39,9 @@ def at_master(cell: Cell, name: str, work: Callable[[int], T]) -> T:
 
 
 def fill(cell: Cell, keys: int, value_bytes: int, prefix: str) -> None:
-    """Write the keys, and wait until all replicas have them. A hand-over does not start it again. Raises LoadError."""
+    """Write the keys. A hand-over does not start it again. Raises LoadError."""
     port = _master_port(cell)
     steady("filling", lambda: port, lambda _: writes.fill(port, keys, value_bytes, prefix))
-    cell.wait_equal()
 
 
 def window(port: int, load: Load, seconds: float, name: str) -> Measured:

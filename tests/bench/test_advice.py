@@ -4,11 +4,12 @@ import io
 import tomllib
 from collections import Counter
 from dataclasses import replace
+from html import escape
 
 import numpy as np
 import pytest
 from bench.load.redis_benchmark import Shape
-from bench.report import advice, results
+from bench.report import advice, report, results
 from bench.runs import sweep
 from bench.runs.grid import SET_BYTES, Load, Setting, parse_row, row_name
 from rich.console import Console
@@ -90,6 +91,26 @@ def test_a_gain_that_costs_another_load_is_not_advised():
     assert advised(rate, 0)["batch_bytes"] == M
 
 
+def test_what_is_advised_has_a_gain_of_its_own():
+    def rate(setting, _):  # the best ones beat the defaults, but not the ones between
+        limit = {64 * K: 1.1, 16 * K: 1.3}.get(setting.batch_bytes, 1)
+        return limit * {"always": 1, "interval:100": 1.1, "never": 1.3}[setting.fsync]
+
+    found = advised(rate, 0, replace(sweep.QUICK, shapes=(Shape(50, 16),)), rounds=40, noise=0.01)
+    assert (found["batch_bytes"], found["faster_fsync"]) == (16 * K, "never")
+
+
+def test_a_sweep_without_the_safe_policy_warns():
+    found = advised(curve(300), 0, replace(sweep.QUICK, fsync=("never",)))
+    assert '"always", was not measured' in found["sentences"][-1] and '"never"  # may lose' in found["toml"]
+
+
+def test_the_report_has_the_lines_to_copy():
+    result = {"advice": advised(curve(300), 0), "rows": []}
+    table = report.kind_of("sweep").tables(result)[0]
+    assert f"{escape(result['advice']['toml'])}</pre>" in "".join(report._table(table))
+
+
 def test_a_better_window_is_advised():
     found = advised(lambda setting, _: 1 + setting.window, 0, replace(sweep.QUICK, window=(0, 2), fsync=("always",)))
     assert tomllib.loads(found["toml"])["limits"] == {"batch_bytes": M, "window": 2}
@@ -99,6 +120,7 @@ def test_a_better_window_is_advised():
 def test_a_noisy_run_keeps_the_defaults_and_says_so(rounds):
     found = advised(curve(300), 0, rounds=rounds, noise=0.5)
     assert (found["batch_bytes"], found["fsync"]) == (M, "always") and "could miss" in found["sentences"][-1]
+    assert "may be noise" in found["sentences"][0]
 
 
 @pytest.mark.parametrize("windows", [1, 2, 5, 14, 29, 45])
@@ -124,6 +146,6 @@ def test_rows_have_names():
         setting = Setting(5000, 2, "interval:100", "reference")
         assert parse_row(row_name(setting, load)) == (setting, load)
     assert row_name(*parse_row("50x1 of 4096 B, Never, 1024 KiB")) == "never,1M,50x1:4K"
-    for wrong in ("", "sometimes", "1", "interval:0", "0x1"):
+    for wrong in ("", "sometimes", "1", "interval:0", "0x1", "always,never", "4K,50x16,8K"):
         with pytest.raises(ConfigError):
             parse_row(wrong)

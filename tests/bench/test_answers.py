@@ -1,5 +1,6 @@
 """`sweep`, `table1` and `latency` on emulated hardware, and what Ctrl-C leaves of them."""
 
+import io
 import json
 import os
 import signal
@@ -8,8 +9,13 @@ import sys
 from pathlib import Path
 
 import pytest
+from bench.__main__ import app
+from bench.cli.options import parse_shapes
 from bench.load import build
+from bench.report import paper
+from bench.runs import table1
 from bench.systems import hardware
+from rich.console import Console
 from tests.bench.test_commands import bench, children, result_of
 from tests.kit import ROOT
 from tests.kit.programs import require_tool
@@ -30,6 +36,30 @@ def test_an_emulated_disk_has_its_own_syncs_and_no_direct_writes(tmp_path, monke
         assert hardware.sync_latency_us()[0] >= 2000
         subprocess.run([sys.executable, "-S", "-c", DIRECT], cwd=tmp_path, check=True)
     assert os.environ == before
+
+
+def test_a_load_may_be_typed_as_other_commands_print_it():
+    assert parse_shapes("1 x 1, SET:50X16") == parse_shapes("1x1,50x16")
+
+
+@pytest.mark.parametrize(
+    ("words", "why"),
+    [(["--out", f"{__file__}/out"], "another --out"), (["--load", "1x1:4K"], "--value-bytes")],
+    ids=["out", "load"],
+)
+def test_a_sweep_is_refused_before_it_measures(words, why, capsys):
+    assert app(["sweep", *words], standalone_mode=False)
+    assert why in capsys.readouterr().err
+
+
+@pytest.mark.long
+def test_a_table_that_is_out_of_time_stops_filling_and_says_so():
+    settings = table1.Settings([3], 1, 0.05, lines=paper.TABLE_1[:1], whole=False, limit_s=0, file_bytes=64 << 10)
+    console = Console(file=io.StringIO(), width=200)
+    table1.show(result := table1.run(settings, console), console)
+    assert "a database of 4 MB (the paper: 100 MB)" in console.file.getvalue()
+    assert "p99.9 is just the slowest" in console.file.getvalue()
+    assert "a whole one" not in result["settings"]["snapshots"]
 
 
 @pytest.mark.long

@@ -3,6 +3,7 @@
 import socket
 import subprocess
 import sys
+from contextlib import nullcontext
 from pathlib import Path
 
 import pytest
@@ -10,6 +11,7 @@ from bench.report import markdown, results, timeline
 from bench.runs import outage
 from bench.systems import contestants, sync_filter
 from bench.systems.faults import Fault
+from rich.console import Console
 from tests.kit.programs import require_tool
 
 from fastpaxos_live.testing import HOST, WAIT_S, connect
@@ -71,3 +73,15 @@ def test_the_filter_answers_the_syncs_of_one_child():
 
     assert float(sync_filter.launch(sync_a_pipe, 10).stdout) >= 0.02
     assert sync_a_pipe().returncode == 1
+
+
+@pytest.mark.long
+def test_a_system_that_does_not_start_costs_no_finished_rows(monkeypatch):
+    def fail(*_):
+        raise AssertionError("it does not start")
+
+    monkeypatch.setattr(outage, "measure", lambda *_: outage.tally(TIMES, set(TIMES), 1.0))
+    known = {"sound": outage.System(lambda *_: nullcontext(), ""), "broken": outage.System(fail, "")}
+    with pytest.raises(AssertionError) as raised:
+        outage.run(known, [], 1.0, Console(quiet=True))
+    assert [row["system"] for row in results.kept(raised.value)["rows"]] == ["sound"] * 2

@@ -5,6 +5,11 @@ from pathlib import Path
 
 import pytest
 from bench.__main__ import app
+from bench.load.redis_benchmark import LoadError
+from bench.runs import profile as profile_run
+from bench.runs.grid import row_name
+
+from fastpaxos_live.testing import connect, wait_until
 
 
 def bench(*arguments):
@@ -35,3 +40,30 @@ def test_a_row_with_options_has_a_flame_graph_in_the_report(core, tmp_path):
     assert "Emulated: a disk" in Path(result["flame"]).read_text()
     assert not bench("report", tmp_path, "--out", tmp_path)
     assert Path(result["flame"]).as_uri() in (tmp_path / "report.html").read_text()
+
+
+def test_an_option_replaces_only_its_part_of_the_row(monkeypatch, capsys, tmp_path):
+    def name_it(setting, load, *_):
+        raise LoadError(row_name(setting, load))
+
+    monkeypatch.setattr(profile_run, "run", name_it)
+    options = "--load", "1x1", "--core", "compiled", "--fsync", "Never", "--out", tmp_path
+    bench("profile", "always,4K,50x16:8K,reference", *options)
+    assert capsys.readouterr().err == "bench: never,4K,1x1:8K\n"
+
+
+@pytest.mark.long
+def test_a_profile_follows_a_hand_over(monkeypatch, tmp_path):
+    loaded, ports = profile_run._loaded, []
+
+    def hand_over_once(port, load):
+        if not ports:
+            with connect(port) as master:
+                wait_until(lambda: master.execute_command("FAILOVER"), "a hand-over")
+                wait_until(lambda: master.role()[0] != b"master", "another master")
+        ports.append(port)
+        return loaded(port, load)
+
+    monkeypatch.setattr(profile_run, "_loaded", hand_over_once)
+    assert not bench("profile", "1x1", "--seconds", 0.2, "--sample-seconds", 1, "--out", tmp_path)
+    assert len(set(ports)) > 1
