@@ -135,4 +135,4 @@ def need_checkout(what: str, built: bool = False) -> None:
     if CHECKOUT is None:
         fail(f"{what} needs a checkout of the source, built with `make build`", 1)
     if built and not find_spec("pytest_benchmark"):
-        fail(f"{what} needs the whole build: run `make build`", 1)
+        fail(f"{what} needs the whole build: run `make build` in the checkout", 1)

@@ -13,7 +13,7 @@ def draw(result: Result, directory: Path) -> list[Path]:
     rows = result["rows"]
     if result["kind"] == "table1":
         title = f'Table 1 of "Paxos Made Live": workers x size of their writes, with {paper.database_text(result)}. '
-        title += f"Here the replicas share one machine{remarks}"
+        title += f"The paper has five servers; here the replicas share one machine{remarks}"
         return [panels_to_png(title, [table1_dots(rows)], directory / "table1.png")]
     drawn: list[Path] = []
     for core in dict.fromkeys(row["core"] for row in rows):
