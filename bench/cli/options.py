@@ -8,6 +8,7 @@ from typing import Annotated
 
 import typer
 
+from fastpaxos_live.cli.choices import seconds_option
 from fastpaxos_live.text.messages import InputError
 from fastpaxos_live.text.units import parse_duration
 
@@ -33,7 +34,7 @@ def _milliseconds(text: str) -> float:
 AsJson = Annotated[bool, typer.Option("--json", help="Print the result as JSON.")]
 Out = Annotated[Path, typer.Option(help="Directory for the result, COMMAND.json.")]
 Rounds = Annotated[int | None, typer.Option(min=1, help="Number of rounds; the median is reported.")]
-Seconds = Annotated[float | None, typer.Option(min=0.05, help="Length of one measurement, in seconds.")]
+Seconds = Annotated[float | None, seconds_option("Length of one measurement.", 0.05)]
 Delay = Annotated[
     float, typer.Option(parser=_milliseconds, metavar="MS", help="Emulate this round trip between replicas, in ms.")
 ]

@@ -7,6 +7,7 @@ from typing import Annotated
 
 import typer
 
+from fastpaxos_live.cli.choices import seconds_option
 from fastpaxos_live.config.cell import ConfigError
 from fastpaxos_live.ops.profile.sampling import Sampler
 from fastpaxos_live.spec.cluster import CELLS_MAX
@@ -50,9 +51,9 @@ def profile(
     as_json: AsJson = False,
     out: Out = OUT,
     quick: Annotated[bool, typer.Option("--quick", help="Sample for 20 s instead of 60.")] = False,
-    sample_seconds: Annotated[float | None, typer.Option(min=0.1, max=3600, help="How long to sample.")] = None,
+    sample_seconds: Annotated[float | None, seconds_option("How long to sample.", 0.1, 3600)] = None,
     sampler: Annotated[Sampler | None, typer.Option(help="By default perf, if it works here.")] = None,
-    seconds: Annotated[float, typer.Option(min=0.05, max=3600, help="How long to count the stages, before.")] = 3.0,
+    seconds: Annotated[float, seconds_option("How long to count the stages, before.", 0.05, 3600)] = 3.0,
     batch_bytes: Annotated[str, typer.Option(help="The batch limit, such as 4K.")] = "",
     window: Annotated[int | None, typer.Option(min=0, help="Batches in flight; 0 adapts.")] = None,
     fsync: Annotated[str, typer.Option(help="The fsync policy.")] = "",
@@ -101,7 +102,7 @@ def stages(as_json: AsJson = False, out: Out = OUT, seconds: Seconds = None) -> 
 def hotpath(
     as_json: AsJson = False,
     out: Out = OUT,
-    seconds: Annotated[float, typer.Option(min=0.001, help="Length of one benchmark.")] = 0.5,
+    seconds: Annotated[float, seconds_option("Length of one benchmark.", 0.001)] = 0.5,
     select: Annotated[str, typer.Option("--select", "-k", help="Only these benchmarks, as pytest's -k.")] = "",
 ) -> None:
     """Measure single parts of the hot path on both cores: ns per operation and bytes/s."""
@@ -123,7 +124,7 @@ def cost(
     only: Annotated[Part | None, typer.Option(help="Count only in the core, or only in a real cell.")] = None,
     at: Annotated[Role | None, typer.Option(help="Show and check only this role.")] = None,
     seconds: Annotated[
-        float, typer.Option(min=0.05, help="Length of a load on a cell; a fifth of it for GETs alone.")
+        float, seconds_option("Length of a load on a cell; a fifth of it for GETs alone.", 0.05)
     ] = cost_run.SECONDS,
     against: Annotated[str, typer.Option(help="Compare with this commit, or this directory of a built checkout.")] = "",
     require: Annotated[

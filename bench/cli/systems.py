@@ -7,6 +7,8 @@ from typing import Annotated, Any
 import typer
 from rich.console import Console
 
+from fastpaxos_live.cli.choices import seconds_option
+
 from ..load.redis_benchmark import KEYS, LoadError
 from ..report import report, timeline
 from ..report.results import OUT
@@ -85,7 +87,7 @@ def peers(
 def outage(
     as_json: AsJson = False,
     out: Out = OUT,
-    seconds: Annotated[float, typer.Option(min=0.1, max=60, help="How long each fault lasts.")] = 5.0,
+    seconds: Annotated[float, seconds_option("How long each fault lasts.", 0.1, 60)] = 5.0,
     valkey: Annotated[str, typer.Option(help="Path of valkey-server; by default the newest in PATH.")] = "",
     etcd: Annotated[str, typer.Option(help="Path of etcd; by default the newest in PATH or from PyPI.")] = "",
 ) -> None:

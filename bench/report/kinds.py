@@ -17,6 +17,7 @@ from .results import Row
 Result = dict[str, Any]
 
 RATE = Axis("requests/s", log=True)
+_CUT = 3  # the intervals of two noisy rounds would dwarf the curves
 GAP = "\N{EN DASH}"
 
 
@@ -413,12 +414,17 @@ def sweep_curves(rows: Sequence[Row]) -> list[Lines]:
             series.append(Series(name, x, y, texts, False, look, _ranges(mine, "rps"), _ranges(mine, "p99_ms")))
         loads = ", ".join(text.partition(",")[0] for text in series[0].texts)
         title = f"{title}, by fsync policy and batch limit. Points: {loads} (clients x pipeline), with 95 % intervals"
+        title += f", cut at a factor of {_CUT}"
         figures.append(Lines(f"sweep-curves-{at}", title, series, RATE, Axis("p99 in ms", log=True)))
     return figures
 
 
 def _ranges(rows: Sequence[Row], key: str) -> list[tuple[float, float]]:
-    return [(number(row.get(f"{key}_low")) or row[key], number(row.get(f"{key}_high")) or row[key]) for row in rows]
+    def end(row: Row, side: str) -> float:
+        value = float(row[key])
+        return min(max(number(row.get(f"{key}_{side}")) or value, value / _CUT), value * _CUT)
+
+    return [(end(row, "low"), end(row, "high")) for row in rows]
 
 
 # --- failover

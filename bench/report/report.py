@@ -8,6 +8,7 @@ from html import escape
 from importlib.util import find_spec
 from pathlib import Path
 from typing import Any
+from urllib.parse import quote
 
 from . import results
 from .figures import SERIES_MAX, Axis, Figure, Lines, Number, Series, _TooManySeriesError, to_html, to_png
@@ -99,7 +100,7 @@ def make(paths: Sequence[Path], out: Path) -> list[Path]:
     Raises ReportError.
     """
     need(*NEEDED)
-    runs = _by_kind(read(paths))
+    runs = _by_kind([_with_link(run, out) for run in read(paths)])
     try:
         (out / FIGURES).mkdir(parents=True, exist_ok=True)
         page = out / PAGE
@@ -243,6 +244,12 @@ def _plots(groups: Sequence[Sequence[Figure]], suffix: str = "") -> Iterator[str
 
 
 # --- the page
+def _with_link(run: Result, out: Path) -> Result:
+    """Return the run with the way from the page to its flame graph: a relative one, so that the folder may move."""
+    flame = str(run.get("flame", ""))
+    return run | {"flame_link": os.path.relpath(flame, out) if os.path.isfile(flame) else ""}
+
+
 def _page(runs: dict[str, list[Result]]) -> Iterator[str]:
     from plotly.offline import get_plotlyjs
 
@@ -300,8 +307,8 @@ def _run(kind: Kind, runs: Sequence[Result], usual: str, suffix: str = "") -> It
         yield f"<p><b>{escape(emulated.capitalize())}.</b></p>\n"
     if why := run.get("incomplete"):
         yield f'<p class="worse">This run is incomplete: {escape(str(why))}.</p>\n'
-    if os.path.isfile(flame := str(run.get("flame", ""))):
-        yield f'<p><a href="{Path(flame).absolute().as_uri()}">Flame graph, with zoom and search</a></p>\n'
+    if link := run.get("flame_link"):
+        yield f'<p><a href="{quote(os.fsencode(link))}">Flame graph, with zoom and search</a></p>\n'
     yield from _plots(kind.figures(runs), suffix)
     settings = Table("Settings of this run", ["setting", "value"], list(_settings(run).items()), folded=True)
     for table in (*kind.tables_of_runs(runs), *kind.tables(run), settings):

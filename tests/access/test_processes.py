@@ -89,7 +89,9 @@ def test_the_tools_take_a_user_from_the_environment(
         asked(capsys, *words)
     exported.write_text(asked(capsys, "export", backup))
     assert len(exported.read_text().splitlines()) == 1  # the key, and no users
-    assert "permissions" in asked(capsys, "import", exported, address, code=1)
+    assert run(["import", str(exported), address]) == 1
+    warning, error = capsys.readouterr().err.splitlines()
+    assert "refuses CONFIG GET" in warning and "permissions" in error
     monkeypatch.delenv("FASTPAXOS_USER")
     monkeypatch.setenv("FASTPAXOS_PASSWORD", TOP)
     assert "1 keys were written" in asked(capsys, "import", exported, address)

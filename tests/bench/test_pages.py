@@ -3,6 +3,7 @@
 import re
 
 import pytest
+import typer
 from bench.__main__ import app
 from bench.cli.options import parse_sizes
 from bench.report import machine, markdown, results
@@ -99,3 +100,8 @@ def test_the_readme_says_each_rate_beside_those_of_the_others():
     assert [*markdown._in_words({"settings": {"replicas": 3}, "rows": [row, row | {"load": "other"}]})] == [
         "With 50 clients, a cell of 3 commits **49,700 writes** a second (etcd: 7,290; Redis without replicas: 48,100)."
     ]
+
+
+def test_a_length_may_have_a_unit():
+    context = typer.main.get_command(app).commands["sweep"].make_context("sweep", ["--seconds", "250ms"])
+    assert context.params["seconds"] == 0.25

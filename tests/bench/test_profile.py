@@ -39,7 +39,7 @@ def test_a_row_with_options_has_a_flame_graph_in_the_report(core, tmp_path):
     assert sum(profile["weights"]) == result["samples"] > 0
     assert "Emulated: a disk" in Path(result["flame"]).read_text()
     assert not bench("report", tmp_path, "--out", tmp_path)
-    assert Path(result["flame"]).as_uri() in (tmp_path / "report.html").read_text()
+    assert f'href="profiles/{Path(result["flame"]).name}"' in (tmp_path / "report.html").read_text()
 
 
 def test_an_option_replaces_only_its_part_of_the_row(monkeypatch, capsys, tmp_path):

@@ -12,6 +12,7 @@ from typing import Any
 import pytest
 from bench.report import kinds, machine, results
 from bench.report.figures import Axis, Dots, Figure, Lines, Series, _marks, log_ticks, short
+from bench.report.kinds import sweep_curves
 from bench.report.report import FIGURES, PAGE, ReportError, _section, make, read
 from tests.kit import ROOT
 
@@ -314,3 +315,8 @@ def test_ticks_of_a_logarithmic_axis() -> None:
 def test_short_numbers() -> None:
     for value, text in ((None, ""), (0.5, "0.5"), (999, "999"), (1200, "1.2k"), (34_567, "34.6k"), (5.6e6, "5.6M")):
         assert short(value) == text
+
+
+def test_a_wide_interval_does_not_dwarf_the_curves():
+    (figure,) = sweep_curves([{"rps": 900, "rps_low": 1, "rps_high": 1000, "p99_ms": 2}])
+    assert figure.series[0].x_ranges == [(300, 1000)]
