@@ -12,7 +12,7 @@ import pytest
 from fastpaxos_live.codec.frames import frame_encode
 from fastpaxos_live.peers.handshake import NONCE_BYTES, Handshake, Hello, handshake_key, short_frame
 from fastpaxos_live.spec.formats import CHALLENGE, HEARTBEAT, HELLO, PROPOSE
-from fastpaxos_live.spec.limits import REQUEST_KEYS_MAX, VALUE_BYTES_MAX
+from fastpaxos_live.spec.limits import REQUEST_KEYS_MAX, VALUE_BYTES_DEFAULT, VALUE_BYTES_MAX
 from fastpaxos_live.testing import Cell, Closed, Connection, request, wait_until
 
 MEGABYTE = 1 << 20
@@ -44,14 +44,14 @@ pytestmark = pytest.mark.usefixtures("bystander")
 @pytest.mark.long
 def test_a_value_above_the_limit_is_refused_and_the_connection_stays(port: int) -> None:
     with Connection(port) as connection:
-        connection.send(request(b"SET", b"large", b"x" * (VALUE_BYTES_MAX + 1)))
+        connection.send(request(b"SET", b"large", b"x" * (VALUE_BYTES_DEFAULT + 1)))
         assert connection.reply().startswith(b"-ERR")
         assert connection.ask(b"SET", b"small", b"1") == b"+OK"
         assert connection.ask(b"EXISTS", b"large") == b":0"
 
 
 def test_the_largest_value_is_kept(cell: Cell, port: int) -> None:
-    value = bytes(range(256)) * (VALUE_BYTES_MAX // 256)
+    value = bytes(range(256)) * (VALUE_BYTES_DEFAULT // 256)
     with Connection(port) as connection:
         assert connection.ask(b"SET", b"largest", value) == b"+OK"
         assert connection.ask(b"GET", b"largest") == value

@@ -17,7 +17,7 @@ SIZES = (0, 1, 63, 64, 3_000, 4_000, 4_096, 5_000, 20_000, 60_000, 100_000, 40_0
 
 
 def writes_directly(pid: int) -> bool:
-    """Return whether a process has a log file open for direct I/O; files that it only reads don't count."""
+    """Return whether a process has a log file open for direct I/O."""
     for number in os.listdir(f"/proc/{pid}/fd"):
         with suppress(FileNotFoundError):  # closed in the meantime
             if "/log." in os.readlink(f"/proc/{pid}/fd/{number}"):
@@ -60,8 +60,8 @@ def test_only_synced_groups_use_direct_io(tmp_path: Path, fsync: str, direct: bo
             for i in cell.ids:
                 if direct:
                     wait_until(partial(writes_directly, cell.pid(i)), "a direct log file")
-                else:
-                    assert not writes_directly(cell.pid(i))
+                else:  # the scrubber has the flag for the moment of a read
+                    wait_until(partial(writes_ordinarily, cell.pid(i)), "no direct log file")
 
         write_and_restart(cell, check)
 

@@ -18,7 +18,7 @@ from fastpaxos_live.cli.application import run
 from fastpaxos_live.client.login import Login
 from fastpaxos_live.server.logging import LINES_MAX
 from fastpaxos_live.server.unix_socket import UnixSocket
-from fastpaxos_live.testing import HOST, WAIT_S, Cell, Connection, wait_until
+from fastpaxos_live.testing import HOST, LONG_LEASE, WAIT_S, Cell, Connection, wait_until
 from fastpaxos_live.text import Address
 
 PASSWORD = "a long enough password"
@@ -43,7 +43,7 @@ def cell(request, folder, tmp_path_factory):
     env = settings(
         unixsocket=folder / "{name}.sock", unixsocketperm=660, tcp_keepalive_s="30s", sentinel_public="yes",
         sentinel_name="jobs", redirect="standalone")
-    with Cell(tmp_path_factory.mktemp("cell"), core=request.param, password=PASSWORD, env=env) as cell:
+    with Cell(tmp_path_factory.mktemp("cell"), core=request.param, password=PASSWORD, env=env, lease=LONG_LEASE) as cell:
         yield cell
 
 
