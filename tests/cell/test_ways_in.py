@@ -43,7 +43,8 @@ def cell(request, folder, tmp_path_factory):
     env = settings(
         unixsocket=folder / "{name}.sock", unixsocketperm=660, tcp_keepalive_s="30s", sentinel_public="yes",
         sentinel_name="jobs", redirect="standalone")
-    with Cell(tmp_path_factory.mktemp("cell"), core=request.param, password=PASSWORD, env=env, lease=LONG_LEASE) as cell:
+    directory = tmp_path_factory.mktemp("cell")
+    with Cell(directory, core=request.param, password=PASSWORD, env=env, lease=LONG_LEASE) as cell:
         yield cell
 
 
