@@ -125,13 +125,17 @@ def test_a_master_that_was_only_away_prevents_a_cutover_from_its_former_replica(
     assert "beginning anew" in old.cut_over("--replace") and old.here("EXISTS", "kept")
 
 
-def test_sentinels_tell_of_a_replica_that_left_before_the_copy(pair, tmp_path):
+@pytest.mark.parametrize("is_away", [False, True])
+def test_sentinels_tell_of_a_replica_that_left_before_the_copy(pair, tmp_path, is_away):
     old, new = pair
     with sentinels(tmp_path, old.port, 1) as [sentinel]:
         wait_until(lambda: connect(sentinel).sentinel_slaves("old")[0]["master-link-status"] == "ok", "its INFO")
         old.there("ACL", "SETUSER", "default", "-slaveof", "-replicaof")  # so the Sentinel can't end the failover
         connect(sentinel).sentinel_failover("old")
         wait_until(lambda: b"role:master" in new.there("INFO"), "the promotion")
+        if is_away:  # as it is for a moment at the end of each failover
+            old.there("ACL", "SETUSER", "default", "-subscribe")
+            old.there("CLIENT", "KILL", "TYPE", "pubsub")
         assert "takes writes of its own" in old.cut_over(code=1)
 
 
