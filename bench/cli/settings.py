@@ -85,7 +85,7 @@ def _draw(result: dict[str, Any], out: Path) -> None:
         report_run.pictures(result, out)
         drawn = overviews.draw(result, out / report_run.FIGURES)
     except (report_run.ReportError, OSError) as error:
-        print(f"no pictures: {error}", file=sys.stderr)
+        print(f"no pictures: {error}; `bench report` can draw them later", file=sys.stderr)
     else:
         print(*(f"picture: {path}" for path in drawn), sep="\n", file=sys.stderr)
 

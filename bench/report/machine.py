@@ -157,12 +157,13 @@ def lines(result: dict[str, Any]) -> list[str]:
     """Return the lines to print below the table of any result."""
     facts = result["machine"]
     disk = "emulated disk" if "emulated_sync_ms" in facts else facts["file_system"]
+    cython = f", Cython {facts['cython']}" * (facts["cython"] != "unknown")
     return [
         *filter(None, [emulation(result)]),
         f"{facts['processors']} x {facts['processor']}, {facts['memory_bytes'] / 2**30:.0f} GiB, {facts['system']}",
         f"{disk}, fdatasync of a small append: {facts['fdatasync_us_p50']} us (p99 {facts['fdatasync_us_p99']} us)",
-        f"Python {facts['python']}, Cython {facts['cython']}, uvloop {facts['uvloop']}{_beside(result)}",
-        f"fastpaxos_live {facts['fastpaxos_live']}, commit {result['commit'] or 'unknown'}",
+        f"Python {facts['python']}{cython}, uvloop {facts['uvloop']}{_beside(result)}",
+        f"fastpaxos_live {facts['fastpaxos_live']}" + f", commit {result['commit']}" * bool(result["commit"]),
     ]
 
 

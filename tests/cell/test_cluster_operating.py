@@ -257,7 +257,7 @@ def test_up_refuses_what_does_not_fit(tmp_path):
         up.wait_ready()
         assert_one_line(run_process("up", "--data", data / "cell-1"), 1, "another `up`")
         taken = run_process("up", "--cells", 2, "--replicas", 1, "--port", port, "--data", tmp_path / "other")
-        assert_one_line(taken, 1, "local-", "in use")
+        assert_one_line(taken, 1, str(port), "in use")
     assert_one_line(run_process("up", "--cells", 3, "--data", data), 2, "--cells 2, not 3")
     assert_one_line(run_process("up", "--cells", 2, "--data", data / "cell-1"), 1, "has a single cell")
     assert_one_line(run_process("up", "--cells", 2, "--data", tmp_path), 1, "neither empty")
