@@ -35,11 +35,11 @@ PROGRESS = 20  # acknowledged requests that show that a client is served
 class MixedCell(Cell):
     """Three replicas, each of either version, that begin as the old one."""
 
-    def __init__(self, directory: Path, old: str) -> None:
+    def __init__(self, directory: Path, old: str, **options: Any) -> None:
         self.old, self.old_env = old, release_env(COMMITS[old])
         self.envs = dict.fromkeys((1, 2, 3), self.old_env)
         self.learners: set[int] = set()
-        super().__init__(directory, limits=SMALL, env=self.envs)
+        super().__init__(directory, limits=SMALL, env=self.envs, **options)
         self.load = Load(self)
 
     @contextmanager

@@ -91,7 +91,4 @@ MUTANTS = (
     Mutant(
         "a deposed master shows a tool its map", "host/cluster/agent",
         'if not self._replica.status()["lease_us_left"]:', "if False:", "cluster"),
-    Mutant(
-        "moved slots wait for a clock that has jumped", TARGET, "min(answer.time_ms + shift_ms, latest_ms)",
-        "answer.time_ms + shift_ms", "troubled_moves"),
 )

@@ -2,11 +2,15 @@
 
 import os
 import shutil
+from inspect import signature
+from unittest.mock import patch
 
 import pytest
+from tests.cell import test_cluster_identity as identity
 from tests.cell import test_failover as failover
 from tests.cell import test_scrub as scrub
 from tests.cell import test_settings as settings
+from tests.cell import test_slips as slips
 from tests.core.log import test_tokens as tokens
 from tests.core.replica import test_blocking as blocking
 from tests.core.replica import test_boost as boost
@@ -20,16 +24,31 @@ from tests.core.replica import test_resuming as resuming
 from tests.kit import cells, hand
 from tests.pushes import test_pushes as pushes
 
+from fastpaxos_live.host.cluster import calls, source
 from fastpaxos_live.mutants.core_mutant import PACKAGE, load_mutant
 from fastpaxos_live.mutants.spec_mutant import changed_source
+from fastpaxos_live.sim.runs.plans import PLANS
+from fastpaxos_live.sim.runs.simulation import Simulation
 
 BATCH = "reference/replica/batch"
 LATE_READ = reads.test_a_read_behind_a_write_in_flight_is_not_answered_without_a_lease
 RESUMING = "reference/replica/resuming"
 STEPS = "reference/commands/steps"
 
+
+def a_clock_jumps_between_a_gift_and_its_answer(_):
+    with patch.object(source, "Answer", lambda revision, time_ms: calls.Answer(revision, time_ms + 3_600_000)):
+        outcome = Simulation(0, cells.load_core("cython"), 6.0, draw=PLANS["moves"]).run()
+    if outcome.raised:
+        pytest.fail(outcome.violation)
+    assert outcome.violation is None
+
+
 # By name: the file, the right text, the wrong one, and the scenario.
 MISTAKES = {
+    "moved slots wait for a clock that has jumped": (
+        "host/cluster/target", "min(answer.time_ms + shift_ms, latest_ms)", "answer.time_ms + shift_ms",
+        a_clock_jumps_between_a_gift_and_its_answer),
     "a master begins its clock by the offset from before the entries that it inherits": (
         "reference/replica/state", "self.times.begin(walls, quorum)",
         "self.times.wall = self._wall_ms - self.dbs.shared.offset_ms; self.times.begin([self.times.wall], 1)",
@@ -119,6 +138,12 @@ LOOK_AT_PARENT = '''
     __import__("threading").Thread(target=look, daemon=True).start()
 '''
 IN_PROGRAMS = {
+    "only the repaired cells raise their versions": (
+        "host/cluster/repair", ", least_stamp=stamp, epoch=epoch))", "))",
+        identity.test_the_other_cells_get_ahead_of_the_versions_of_a_lost_one),
+    "restore with a configuration that lacks voters": (
+        "disk/tools/restore", "if not other_members and (voters := ", "if False and (voters := ",
+        slips.test_a_restore_names_the_voters_that_an_old_file_lacks),
     "a snapshot heals the log without a record of its new beginning": (
         "host/snapshot_files", "await self._begin_after(handles[kept[-1]], self._retire)", "pass",
         lambda folder: scrub.test_two_damaged_logs_do_not_stop_the_cell(folder, "cython")),
@@ -145,7 +170,7 @@ def test_the_scenario_finds_the_mistake(name, monkeypatch):
 
 @pytest.mark.long
 @pytest.mark.parametrize("name", IN_PROGRAMS)
-def test_real_processes_show_the_mistake(name, tmp_path, monkeypatch):
+def test_real_processes_show_the_mistake(name, tmp_path, monkeypatch, request):
     module, right, wrong, scenario = IN_PROGRAMS[name]
     copy = tmp_path / "src" / PACKAGE.name
     shutil.copytree(PACKAGE, copy, copy_function=os.symlink, ignore=shutil.ignore_patterns("__pycache__"))
@@ -153,5 +178,5 @@ def test_real_processes_show_the_mistake(name, tmp_path, monkeypatch):
     (copy / f"{module}.py").write_text(changed_source(PACKAGE / f"{module}.py", right, wrong))
     monkeypatch.setenv("PYTHONPATH", str(copy.parent))
     with pytest.raises(AssertionError) as failure:
-        scenario(tmp_path / "cell")
+        scenario(tmp_path / "cell", *map(request.getfixturevalue, [*signature(scenario).parameters][1:]))
     assert "/tests/" in str(failure.traceback[-1].path), "the planted text itself is wrong"
