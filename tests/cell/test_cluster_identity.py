@@ -7,7 +7,7 @@ import pytest
 import redis
 from tests.cell.test_cluster import ask as call
 from tests.cell.test_cluster_data import HIGH, KEYS, LOW, ask, backed_up, exported, restore, said, wipe  # noqa: F401
-from tests.kit.clusters import cells, cluster, key_in, slots_of, tool, waiting_cells
+from tests.kit.clusters import cells, cluster, key_in, slots_of, tool
 from tests.kit.programs import run
 
 from fastpaxos_live.client.login import Login
@@ -212,8 +212,7 @@ def test_the_versions_of_a_lost_cell_do_not_go_back(tmp_path, said, was_restored
 def test_the_other_cells_get_ahead_of_the_versions_of_a_lost_one(tmp_path):
     """They may get its slots later."""
     lost, kept = key_in(HIGH), key_in(LOW)
-    with waiting_cells(tmp_path, 2) as (one, two):
-        tool("add", one, two)
+    with cluster(tmp_path, 2) as (one, two):
         for n in range(100):
             ask(two, "SET", lost, n)
         before = ask(two, "FPL.VERSION", lost)

@@ -26,7 +26,7 @@ class Counters:
         self.work = pool.submit(self._count, addresses)
 
     def _count(self, addresses):
-        with Client(*addresses.split(","), timeout=WAIT_S) as client:
+        with Client(*addresses.split(","), retry_timeout=WAIT_S) as client:
             for key in cycle(KEYS):
                 assert client.incr(key) == self.values[key] + 1, key
                 self.values[key] += 1
@@ -53,7 +53,7 @@ class Shard(MixedCell):
 
     def take_slots(self):
         assert 0 not in slots_of(self)
-        tool("move", self, "--slots", "0-2999")
+        tool("move", self, "0-2999")
         assert 0 in slots_of(self)
         self.wait_served()
 

@@ -20,8 +20,5 @@ MUTANTS = (
     _planted(
         "new addresses need a higher epoch", "polls", "for cell in cells if state.map.cell(cell.id))",
         "for cell in cells if (old := state.map.cell(cell.id)) and cell.epoch >= old.epoch)"),
-    _planted(
-        "a lost cell continues the versions of the others", "plans",
-        "stamp_at(epoch, view.stamp, epoch - view.epoch)", "view.stamp"),
     _planted("a repair deletes a rival's keys unasked", "repair", "if view.keys and (slots", "if False and (slots"),
 )

@@ -138,6 +138,9 @@ LOOK_AT_PARENT = '''
     __import__("threading").Thread(target=look, daemon=True).start()
 '''
 IN_PROGRAMS = {
+    "a lost cell continues the versions of the others": (
+        "host/cluster/plans", "stamp_at(epoch, view.stamp, epoch - view.epoch)", "view.stamp",
+        identity.test_the_other_cells_get_ahead_of_the_versions_of_a_lost_one),
     "only the repaired cells raise their versions": (
         "host/cluster/repair", ", least_stamp=stamp, epoch=epoch))", "))",
         identity.test_the_other_cells_get_ahead_of_the_versions_of_a_lost_one),
