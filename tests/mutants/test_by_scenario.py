@@ -46,13 +46,17 @@ def a_clock_jumps_between_a_gift_and_its_answer(_):
 
 # By name: the file, the right text, the wrong one, and the scenario.
 MISTAKES = {
-    "moved slots wait for a clock that has jumped": (
-        "host/cluster/target", "min(answer.time_ms + shift_ms, latest_ms)", "answer.time_ms + shift_ms",
-        a_clock_jumps_between_a_gift_and_its_answer),
     "a master begins its clock by the offset from before the entries that it inherits": (
         "reference/replica/state", "self.times.begin(walls, quorum)",
         "self.times.wall = self._wall_ms - self.dbs.shared.offset_ms; self.times.begin([self.times.wall], 1)",
         clock_offset.test_a_master_that_only_inherits_the_new_offset_keeps_a_lock),
+    "the target removes expired keys by its own clock": (
+        "reference/store/cluster",
+        "min(time_ms, self.record.horizon_ms) if self.record.phase == PHASE_LOADING else time_ms", "time_ms",
+        moves.test_a_write_that_is_yet_to_come_renews_what_has_expired_at_the_target),
+    "moved slots wait for a clock that has jumped": (
+        "host/cluster/target", "min(answer.time_ms + shift_ms, latest_ms)", "answer.time_ms + shift_ms",
+        a_clock_jumps_between_a_gift_and_its_answer),
     "a master boosts without trying the disks": (
         "reference/log/questions", "self.clock.now > self.committed_at + 2 * self.settings.beat_us", "False",
         boost.test_an_idle_master_does_not_boost_into_hanging_disks),
