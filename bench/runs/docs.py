@@ -41,7 +41,7 @@ SHOWS: dict[str, Show] = {
 def chosen(only: Sequence[str]) -> list[list[str]]:
     """Return the arguments of the commands with these names, or of all; commas separate names. Raises ValueError."""
     only = [name.strip() for text in only for name in text.split(",")]
-    lines = [line.split() for line in ((*ON_REQUEST, *COMMANDS) if only else COMMANDS)]
+    lines = [line.split() for line in ((*COMMANDS, *ON_REQUEST) if only else COMMANDS)]
     names = dict.fromkeys(line[0] for line in lines)
     if unknown := [name for name in only if name not in names]:
         raise ValueError(f"{unknown[0]!r}: expected one of {', '.join(names)}")
