@@ -69,6 +69,9 @@ MUTANTS = (
         "the target's stamp is not raised", STEPS, "shared.stamp = max(shared.stamp, step.least_stamp + 1)", "pass"),
     mutant("any hint replaces the last one", STATE, " else later(ours, theirs)", " else theirs"),
     mutant(
+        "the target removes expired keys by its own clock", "reference/store/cluster",
+        "min(time_ms, self.record.horizon_ms) if self.record.phase == PHASE_LOADING else time_ms", "time_ms"),
+    mutant(
         "writes are replayed at the target's time", STEPS,
         "time_ms, stamp, digest, _ = _WRITE.unpack_from(writes, at)",
         "time_ms, (_, stamp, digest, _) = own_ms, _WRITE.unpack_from(writes, at)"),

@@ -21,6 +21,9 @@ MUTANTS = (
         "believe a caller that it was recovered", "peers/handshake",
         " and is_found and has_same_members:", " and has_same_members:"),
     _planted(
+        "restore with a configuration that lacks voters", "disk/tools/restore",
+        "if not other_members and (voters := ", "if False and (voters := "),
+    _planted(
         "dial only the addresses in the log", "host/roster",
         "for each in (seat, *self.configured.values()) if", "for each in (seat,) if"),
     _planted(

@@ -36,7 +36,7 @@ def environment(language: str) -> dict[str, str]:
     elif language in PROBES:
         probe = subprocess.run([require_tool(language), *PROBES[language]], env=env, capture_output=True)
         if probe.returncode:
-            pytest.skip(f"the client for {language} is not installed")
+            pytest.skip(f"the client for {language} is not installed")  # CONTRIBUTING.md names the packages
     return env
 
 
