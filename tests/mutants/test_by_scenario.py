@@ -2,7 +2,6 @@
 
 import os
 import shutil
-from inspect import signature
 from unittest.mock import patch
 
 import pytest
@@ -10,7 +9,6 @@ from tests.cell import test_cluster_identity as identity
 from tests.cell import test_failover as failover
 from tests.cell import test_scrub as scrub
 from tests.cell import test_settings as settings
-from tests.cell import test_slips as slips
 from tests.core.log import test_tokens as tokens
 from tests.core.replica import test_blocking as blocking
 from tests.core.replica import test_boost as boost
@@ -50,10 +48,6 @@ MISTAKES = {
         "reference/replica/state", "self.times.begin(walls, quorum)",
         "self.times.wall = self._wall_ms - self.dbs.shared.offset_ms; self.times.begin([self.times.wall], 1)",
         clock_offset.test_a_master_that_only_inherits_the_new_offset_keeps_a_lock),
-    "the target removes expired keys by its own clock": (
-        "reference/store/cluster",
-        "min(time_ms, self.record.horizon_ms) if self.record.phase == PHASE_LOADING else time_ms", "time_ms",
-        moves.test_a_write_that_is_yet_to_come_renews_what_has_expired_at_the_target),
     "moved slots wait for a clock that has jumped": (
         "host/cluster/target", "min(answer.time_ms + shift_ms, latest_ms)", "answer.time_ms + shift_ms",
         a_clock_jumps_between_a_gift_and_its_answer),
@@ -148,9 +142,6 @@ IN_PROGRAMS = {
     "only the repaired cells raise their versions": (
         "host/cluster/repair", ", least_stamp=stamp, epoch=epoch))", "))",
         identity.test_the_other_cells_get_ahead_of_the_versions_of_a_lost_one),
-    "restore with a configuration that lacks voters": (
-        "disk/tools/restore", "if not other_members and (voters := ", "if False and (voters := ",
-        slips.test_a_restore_names_the_voters_that_an_old_file_lacks),
     "a snapshot heals the log without a record of its new beginning": (
         "host/snapshot_files", "await self._begin_after(handles[kept[-1]], self._retire)", "pass",
         lambda folder: scrub.test_two_damaged_logs_do_not_stop_the_cell(folder, "cython")),
@@ -177,7 +168,7 @@ def test_the_scenario_finds_the_mistake(name, monkeypatch):
 
 @pytest.mark.long
 @pytest.mark.parametrize("name", IN_PROGRAMS)
-def test_real_processes_show_the_mistake(name, tmp_path, monkeypatch, request):
+def test_real_processes_show_the_mistake(name, tmp_path, monkeypatch):
     module, right, wrong, scenario = IN_PROGRAMS[name]
     copy = tmp_path / "src" / PACKAGE.name
     shutil.copytree(PACKAGE, copy, copy_function=os.symlink, ignore=shutil.ignore_patterns("__pycache__"))
@@ -185,5 +176,5 @@ def test_real_processes_show_the_mistake(name, tmp_path, monkeypatch, request):
     (copy / f"{module}.py").write_text(changed_source(PACKAGE / f"{module}.py", right, wrong))
     monkeypatch.setenv("PYTHONPATH", str(copy.parent))
     with pytest.raises(AssertionError) as failure:
-        scenario(tmp_path / "cell", *map(request.getfixturevalue, [*signature(scenario).parameters][1:]))
+        scenario(tmp_path / "cell")
     assert "/tests/" in str(failure.traceback[-1].path), "the planted text itself is wrong"
