@@ -71,7 +71,8 @@ def test_keys_of_the_cell_stay(client, address, capsys, monkeypatch):
     assert client.mget("a", "b", "c") == [b"old", b"old", b"1"]
 
 
-def test_a_dry_run_writes_nothing(client, address, capsys, monkeypatch):
+def test_a_dry_run_writes_nothing(client, address, capsys, monkeypatch, tmp_path):
+    monkeypatch.chdir(tmp_path)  # the checkout may have the cell of `make run`
     for more in ([], [address]):
         give(monkeypatch, b"key,value\na,1\n")
         said = json.loads(asked(capsys, "import", "-", *more, "--dry-run", "--json"))
