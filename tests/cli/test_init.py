@@ -36,7 +36,7 @@ def test_three_machines(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> N
     assert {stat.S_IMODE(os.stat(f"cell/{name}").st_mode) for name in ("secret", "password")} == {0o600}
     out, err = capsys.readouterr()
     assert "fastpaxos-live serve --config cell/cell.toml --name b --new   # on db2\n" in out
-    assert "FASTPAXOS_PASSWORD_FILE=cell/password fastpaxos-live status" in out and "nothing is encrypted" in err
+    assert "`fastpaxos-live status --config cell/cell.toml`" in out and "nothing is encrypted" in err
     secret, password = (Path(f"cell/{name}").read_text().strip() for name in ("secret", "password"))
     assert secret != password and secret not in out + err and password not in out + err
 

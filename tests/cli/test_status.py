@@ -11,13 +11,14 @@ from tests.kit import ROOT
 from fastpaxos_live.cli.doctor import listing
 from fastpaxos_live.cli.output.changes import ENDED, LASTING_S, Changes
 from fastpaxos_live.cli.output.status import cell_table
-from fastpaxos_live.cli.up import Rates
+from fastpaxos_live.cli.up import Rates, Supervisor
 from fastpaxos_live.ops.health.checks import CHECK_OF, CHECKS, NEED_ALL, OF_CLUSTER, diagnosis
 from fastpaxos_live.ops.health.findings import finding_of
 from fastpaxos_live.ops.health.report import report
 from fastpaxos_live.ops.health.summary import AWAY, cell_verdict, findings_of
 from fastpaxos_live.ops.health.survey import look
 from fastpaxos_live.ops.health.verdict import confirmed
+from fastpaxos_live.ops.local.cell import open_cell
 from fastpaxos_live.ops.remote.query import Asker, Info, Member, Survey, info_of, members_of, parse_info
 from fastpaxos_live.ops.words import number_text, size_text
 from fastpaxos_live.text import Address
@@ -546,3 +547,12 @@ def test_up_tells_a_problem_that_lasts_once_however_its_figures_change() -> None
         "problem: r3 does not vote yet", "resolved: r3 lags by 3000 instances"]
     assert news(changes, 20, told()) == ["healthy: all 3 replicas are up, and 1 may fail"]
     assert news(changes, 99, told()) == []
+
+
+@pytest.mark.parametrize(("is_new", "is_ready"), [(True, False), (True, True), (False, False)])
+def test_a_new_cell_that_starts_slowly_gets_no_verdict_before_it_is_ready(tmp_path, capsys, is_new, is_ready):
+    cell = open_cell(tmp_path, 3, None, None, False)
+    with closing(Supervisor(cell, tmp_path, None, restart=False, signals=None, live=False, is_new=is_new)) as up:
+        up.ready = is_ready
+        up.print_changes(sound(voting=0, incarnation=0))
+    assert ("degraded" in capsys.readouterr().out) == (is_ready or not is_new)

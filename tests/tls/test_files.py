@@ -76,7 +76,7 @@ def test_init_and_cert(tmp_path: Path, capsys: Capture) -> None:
     assert run(["init", "a=db1", "b=[2001:db8::1]:7002", "ca=bücher.example", "--tls", "--out", str(tmp_path)]) == 0
     out, err = capsys.readouterr()
     files = tmp_path / "tls"
-    assert f"FASTPAXOS_CA_FILE={files}/ca.crt" in out and "encrypted" not in err
+    assert f"A client needs only {files}/ca.crt" in out and "encrypted" not in err
     with capture_logs() as logs:
         found = [Certificates(load_config(tmp_path / "cell.toml"), name) for name in ("a", "b", "ca")]
     assert not logs and {each.days_left for each in found} == {DAYS - 1}

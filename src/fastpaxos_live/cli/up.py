@@ -184,7 +184,8 @@ class Supervisor(Replicas):
     def print_changes(self, result: dict[str, Any]) -> None:
         """Print what is new: the end of a process, the master, the verdict, hints, and findings that last."""
         masters = {result["cell"]: name} if (name := _followed(result)) else {}
-        self.tell(result["health"], cell_verdict(result), masters, self.findings(result))
+        is_forming = self.is_new and not self.ready  # nothing has failed if it lacks a master or a vote
+        self.tell("" if is_forming else result["health"], cell_verdict(result), masters, self.findings(result))
 
     def tell(self, health: str, verdict: str, masters: dict[str, str], findings: Sequence[Finding]) -> None:
         self._changes.has_table = self.live and self.ready

@@ -34,11 +34,8 @@ def instructions(said: dict[str, Any], places: list[Place], out: Path) -> list[s
         lines.append(f"Copy the directory {out} to each machine (scp -rp), and run there, at every start:")
     width = max(map(len, commands))
     lines += [f"  {line:<{width}}   # on {place.host}" for line, place in zip(commands, places, strict=True)]
-    status = shlex.join(["fastpaxos-live", "status", said["replicas"][0]["client"]])
-    if said["password_file"]:
-        status = f"{PASSWORD}_FILE={shlex.quote(said['password_file'])} {status}"
+    status = shlex.join(["fastpaxos-live", "status", "--config", said["config"]])
     if said["ca_file"]:
-        status = f"{CA_FILE}={shlex.quote(said['ca_file'])} {status}"
         lines += ["", f"A client needs only {said['ca_file']}. Keep {out / TLS_DIR / 'ca.key'} off the replicas' "
                   "machines: it issues certificates."]
     clients = ",".join(replica["client"] for replica in said["replicas"])
