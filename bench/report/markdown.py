@@ -4,11 +4,12 @@ A page marks the place of a table with `<!-- bench: NAME -->` and `<!-- end -->`
 """
 
 import io
+import math
 import re
 import textwrap
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from itertools import takewhile
+from itertools import pairwise, takewhile
 from pathlib import Path
 from typing import Any
 
@@ -48,6 +49,7 @@ _SAID = {
     "BullMQ jobs 50 x 1": "Scripts cost more than in Redis: BullMQ completes **{1} jobs**",
 }
 _NAMED = {"etcd": "etcd", "redis alone": "Redis without replicas"}
+_COSTLY = (2, 3, 5, math.inf)  # multiples of the time that Redis takes for a command
 PICTURES = "docs/measure"  # beside the page of results
 PLACE = re.compile(r"(<!-- bench: ([\w-]+) -->\r?\n).*?(<!-- end -->)", re.S)
 _PICTURED = ("outage", "headline", "throughput", "sweep", "paper", "sentinels")  # their figures are also in a picture
@@ -208,6 +210,8 @@ def _tables(runs: Sequence[Result]) -> dict[str, str]:
         tables |= _marked([run], {"outage": _outage(run), "outage-picture": f"![{ABOUT}]({PICTURES}/{FILE})"})
     if run := _newest(runs, "cost", lambda run: len(run["settings"]["parts"]) > 1 and _is_single(run)):
         tables |= _marked([run], {"operation": _operation(run)})
+    if run := _newest(runs, "commands", lambda run: bool(run["settings"].get("is_all") and run["mean"])):
+        tables |= _marked([run], {"commands": _commands(run)})
     return tables
 
 
@@ -359,10 +363,23 @@ def _bullets(sentences: Iterable[str]) -> str:
 
 
 def _in_words(run: Result) -> Iterator[str]:
-    for row in run["rows"]:
-        if (said := _SAID.get(row["load"])) and OURS in (of := row["results"]):
+    results = {row["load"]: row["results"] for row in run["rows"]}
+    for load, said in _SAID.items():
+        if OURS in (of := results.get(load, {})):
             others = "; ".join(f"{title}: {_rate(of[name])}" for name, title in _NAMED.items() if name in of)
             yield f"{said.format(_title(run, OURS), _rate(of[OURS]))} a second ({others})."
+
+
+def _commands(run: Result) -> str:
+    # A list, since a table would lose rows whenever a command has become cheaper.
+    ratios = {row["name"]: row["ratio"] for row in run["rows"] if row["ratio"]}
+    lines = [
+        f"Beside {run['settings']['redis']}, the cell takes less time in {sum(one < 1 for one in ratios.values())} of "
+        f"{len(ratios)} rows. The geometric mean of the ratios is **{run['mean']:.2f}**."]
+    for low, high in pairwise(_COSTLY):
+        if named := [f"{name} ({ratio:.1f})" for name, ratio in ratios.items() if low <= ratio < high]:
+            lines.append(f"At least {low} times as much: {'; '.join(named)}.")
+    return _bullets(lines)
 
 
 # --- sweep, latency, failover

@@ -152,7 +152,7 @@ def run(wanted: Sequence[Use], rounds: int, redis: str, out: Path, console: Cons
     rows.sort(key=lambda row: row["ratio"] or 0)
     compared = [row for row in rows if row["ratio"]]
     return results.result(
-        "commands", facts, {"rounds": rounds, "redis": str(program)}, rows,
+        "commands", facts, {"rounds": rounds, "redis": str(program), "is_all": [*wanted] == chosen(())}, rows,
         mean=geometric_mean(row["ratio"] for row in compared) if compared else None,
         idle={"cell": ours.idle, "redis": theirs.idle}, pictures=_draw(compared, str(program), out))
 

@@ -13,7 +13,7 @@ COMMANDS = (
     *(f"latency --rounds 3 --seconds 1{more}" for more in ("", " --delay 1", " --delay 10", " --sync 1")),
     "failover --times 10 --beside valkey", "outage",
     *(f"failover --times 5 --fault {fault}" for fault in ("stop", "cut", "hang", "transfer")),
-    "collections", "tls", "reads", "recovery",
+    "commands", "collections", "tls", "reads", "recovery",
     "table1 --quick", "hotpath --seconds 0.05", "stages",
     "cost --seconds 8 --loads SET:50x1,SET:50x64,GET:50x16,SET:16x1:64K,SET:4x1:1M,HSET:50x16,ZADD:50x16", "large",
     "scale --cells 1,2,8,32", "move --times 7 --mib 32",

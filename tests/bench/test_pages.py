@@ -90,7 +90,7 @@ def test_sizes_as_the_tables_print_them():
 def test_the_page_quotes_the_commands_that_make_its_tables():
     page = "".join((ROOT / "docs" / name).read_text() for name in ("measure/results.md", "internals/performance.md"))
     quoted = {" ".join(line.split()) for line in re.findall(r"`fastpaxos-live\s+bench\s([^`]*)`", page)}
-    typed = {"failover --fault FAULT --times N", "commands"}
+    typed = {"failover --fault FAULT --times N"}
     assert quoted - typed <= {*docs.COMMANDS}
 
 
@@ -100,6 +100,16 @@ def test_the_readme_says_each_rate_beside_those_of_the_others():
     assert [*markdown._in_words({"settings": {"replicas": 3}, "rows": [row, row | {"load": "other"}]})] == [
         "With 50 clients, a cell of 3 commits **49,700 writes** a second (etcd: 7,290; Redis without replicas: 48,100)."
     ]
+
+
+def test_only_a_run_of_all_commands_is_summed_up():
+    rows = [{"name": name, "ratio": ratio} for name, ratio in {"NEW": None, "GET": 0.5, "KEYS": 2, "INFO": 8}.items()]
+    some = {"kind": "commands", "machine": {}, "settings": {"redis": "Redis 8"}, "rows": rows, "mean": 2}
+    assert markdown._tables([some]) == {}
+    every = some | {"settings": {"redis": "Redis 8", "is_all": True}}
+    assert markdown._tables([every, some])["commands"].splitlines() == [
+        "* Beside Redis 8, the cell takes less time in 1 of 3 rows. The geometric mean of the ratios is **2.00**.",
+        "* At least 2 times as much: KEYS (2.0).", "* At least 5 times as much: INFO (8.0)."]
 
 
 def test_a_length_may_have_a_unit():
