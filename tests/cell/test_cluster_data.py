@@ -26,7 +26,7 @@ from fastpaxos_live.client import Client
 from fastpaxos_live.disk.snapshots import Entry
 from fastpaxos_live.ops.backup import fetch
 from fastpaxos_live.ops.errors import CommandFailed
-from fastpaxos_live.ops.migrate.follow import copy, fence
+from fastpaxos_live.ops.migrate.follow import copy, cutover, fence
 from fastpaxos_live.ops.migrate.follow.cell import Destination
 from fastpaxos_live.ops.migrate.follow.routing import divided
 from fastpaxos_live.ops.migrate.follow.steps import COMMANDS_MAX, cut, encoded
@@ -74,7 +74,8 @@ def pair(shared):
 
 
 @pytest.fixture
-def source(tmp_path):
+def source(tmp_path, monkeypatch):
+    monkeypatch.setattr(cutover, "HELLO_S", 0)  # it has no Sentinels
     with redis_server(tmp_path, *AT_ONCE, program=server_of("Redis 7")) as port:
         yield asker(port), f"redis://{HOST}:{port}"
 

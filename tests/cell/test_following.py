@@ -59,12 +59,13 @@ class Move:
 
 
 @pytest.fixture
-def moving(port, capsys, tmp_path):  # noqa: F811
+def moving(port, capsys, tmp_path, monkeypatch):  # noqa: F811
     @contextmanager
     def begin(*settings, release="Redis 7"):
         with redis_server(tmp_path, *AT_ONCE, *settings, program=server_of(release)) as source:
             yield Move(source, port, capsys, tmp_path)
 
+    monkeypatch.setattr(cutover, "HELLO_S", 0)  # tests with Sentinels restore it
     yield begin
     run(["import", "--abandon", f"{HOST}:{port}"])
 

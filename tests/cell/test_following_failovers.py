@@ -7,14 +7,16 @@ from contextlib import ExitStack, contextmanager, suppress
 
 import pytest
 import redis
-from tests.cell.test_following import after_the_load, moving  # noqa: F401
+from tests.cell.test_following import AT_ONCE, after_the_load, moving  # noqa: F401
 from tests.cell.test_moving_back import port, running  # noqa: F401
 from tests.compat.queues.test_backlogs import DAYS, program
+from tests.compat.redis_server.witness import redis_server
 from tests.kit.following import CAUGHT_UP
 from tests.kit.sampling import ALL_CASES
 from tests.kit.servers import server_of
 
-from fastpaxos_live.ops.migrate.follow import fence
+from fastpaxos_live.ops.migrate.follow import cutover, fence
+from fastpaxos_live.ops.migrate.follow.cutover import HELLO_S
 from fastpaxos_live.testing import HOST, connect, free_ports, wait_until
 
 pytestmark = pytest.mark.long
@@ -33,7 +35,8 @@ def pair(moving, request):  # noqa: F811
 
 @contextmanager
 def sentinels(folder, master, count):
-    with ExitStack() as stack:
+    with ExitStack() as stack, pytest.MonkeyPatch.context() as patch:
+        patch.setattr(cutover, "HELLO_S", HELLO_S)
         ports = free_ports(count)
         for number in ports:
             (file := folder / f"{number}.conf").write_text(
@@ -136,7 +139,24 @@ def test_sentinels_tell_of_a_replica_that_left_before_the_copy(pair, tmp_path, i
         if is_away:  # as it is for a moment at the end of each failover
             old.there("ACL", "SETUSER", "default", "-subscribe")
             old.there("CLIENT", "KILL", "TYPE", "pubsub")
+            old.there("CONFIG", "RESETSTAT")
         assert "takes writes of its own" in old.cut_over(code=1)
+
+
+@pytest.mark.parametrize("storage", [("--appendonly", "yes"), ("--save", "3600", "1")], ids=["AOF", "dump"])
+def test_there_is_no_cutover_from_a_master_that_restarted_after_a_failover(moving, tmp_path, storage):  # noqa: F811
+    (folder := tmp_path / "old").mkdir()
+    settings = *storage, "--dir", str(folder), "--rename-command", "slaveof", ""  # so it stays a master
+    with moving(*settings) as old, moving("--replicaof", HOST, str(old.port)) as new:
+        old.there("SET", "n", 0)
+        wait_until(lambda: connect(new.port).info().get("db0"), "a copy")
+        with sentinels(tmp_path, old.port, 1):
+            with pytest.raises(redis.ConnectionError):
+                old.there("SHUTDOWN", "NOW")
+            wait_until(lambda: b"role:master" in new.there("INFO"), "the promotion")
+            new.there("INCR", "n")
+            with redis_server(tmp_path, *AT_ONCE, *settings, program=server_of("Redis 7"), port=old.port):
+                assert f"{new.url} takes writes of its own" in old.cut_over(code=1)
 
 
 def test_sentinels_get_no_long_pause(pair, tmp_path):

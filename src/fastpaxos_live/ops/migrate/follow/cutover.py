@@ -81,7 +81,8 @@ def _prepare(copy: Copy, compares: bool, with_users: bool) -> None:
             raise CommandFailed(f"a temporary file (TMPDIR can name another place): {error}") from None
     if with_users and (users := bring_users(copy.source, copy.cells, is_dry=False)):
         feedback.say(f"{len(users)} users were written: {escape(b', '.join(users))}")
-    while time.monotonic() < copy.linked_at + HELLO_S and copy.source.shards[0].may_have_sentinels():
+    # A server shows no sign of its Sentinels while they connect anew, as after a failover or its own restart.
+    while time.monotonic() < copy.linked_at + HELLO_S and not copy.source.shards[0].slots:
         copy.advance()
     copy.catch_up()
 

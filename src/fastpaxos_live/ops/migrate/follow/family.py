@@ -107,8 +107,9 @@ class Family:
         for url in (url_at(self._named, member) for member in self._seen if member not in attached):
             with suppress(redis.RedisError, KeyError):
                 info = _replication_at(impatient(url))
-                is_kin = id_of(info["master_replid2"]) == id or id_of(info["master_replid"]) == self._parent
-                if info["role"] == "master" and is_kin:
+                # The stream that it has left may be any: a master that restarts begins another one.
+                own, was_promoted = id_of(info["master_replid"]), info["second_repl_offset"] >= 0
+                if info["role"] == "master" and own != id and (was_promoted or own == self._parent):
                     return url
         return None
 

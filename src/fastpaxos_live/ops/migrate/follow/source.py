@@ -111,11 +111,6 @@ class Shard(Server):
             stats: Any = self.client.info("stats")
             return bool(self.replicas() and stats.get("pubsub_channels"))
 
-    def may_have_sentinels(self) -> bool:
-        """Return whether Sentinels may return to it, too: at the end of a failover they all connect anew."""
-        calls: Any = self.client.info("commandstats")
-        return not self.slots and "cmdstat_subscribe" in calls or self.has_sentinels()
-
     def knows_command(self, name: bytes) -> bool:
         """Return whether it has a command that needs arguments."""
         return "unknown command" not in str(self.read(0, [[name]]).replies[0])
