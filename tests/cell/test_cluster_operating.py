@@ -3,6 +3,7 @@
 import json
 import os
 import re
+import shlex
 import shutil
 import signal
 import subprocess
@@ -54,7 +55,8 @@ def results(result):
 def test_init_writes_cells_that_share_machines(ask, tmp_path):
     out = tmp_path / "out"
     said = ask("init", "--cells", 4, "--out", out, "--data", "/data", "a=db1", "b=db2", "c=db3", text=True)
-    assert said.count("fastpaxos-live serve") == 12 and "cluster add db1:7001 db1:7002 db1:7003 db1:7004\n" in said
+    assert said.count("fastpaxos-live serve") == 12
+    assert f"cluster add db1:7001 db1:7002 db1:7003 db1:7004 --config {out}/cell-1.toml\n" in said
     assert sorted(os.listdir(out)) == [*(f"cell-{n}.toml" for n in range(1, 5)), "password", "secret"]
     cells = [load_config(out / f"cell-{n}.toml") for n in range(1, 5)]
     assert len({cell.id for cell in cells}) == 4
@@ -99,19 +101,18 @@ def test_the_directory_of_a_cluster_stands_for_no_cell(ask, tmp_path):
 
 
 @pytest.mark.long
-def test_the_commands_of_init_make_a_cluster_with_tls(ask, tmp_path, monkeypatch):
-    port = ports_of_up(2)
-    said = ask("init", "--cells", 2, "--tls", "--out", tmp_path, f"a={HOST}:{port}")
-    monkeypatch.setenv("FASTPAXOS_PASSWORD_FILE", said["password_file"])
-    monkeypatch.setenv("FASTPAXOS_CA_FILE", said["ca_file"])
+def test_the_commands_of_init_make_a_cluster_with_tls(ask, tmp_path):
+    out = tmp_path / "my cluster"
+    said = ask("init", "--cells", 2, "--tls", "--out", out, f"a={HOST}:{ports_of_up(2)}", text=True)
+    *serves, join, status = map(shlex.split, re.findall(r"fastpaxos-live ([^#`\n]+)", said))
     with ExitStack() as stack:
-        for cell in said["cells"]:
-            process = stack.enter_context(subprocess.Popen(command(*cell["replicas"][0]["command"][1:])))
-            stack.callback(process.terminate)
-        for at in range(2):
-            assert kinds(ask("status", "--wait", WAIT_S, f"{HOST}:{port + at}")) == {("no_map", f"fastpaxos-{at + 1}")}
-        ask(*said["command"][1:])
-        cluster = ask("status", f"{HOST}:{port}")["cluster"]
+        for serve in serves:
+            stack.callback(stack.enter_context(subprocess.Popen(command(*serve))).terminate)
+        for number in 1, 2:
+            waiting = ask("status", "--wait", WAIT_S, "--config", out / f"cell-{number}.toml")
+            assert kinds(waiting) == {("no_map", f"fastpaxos-{number}")}
+        ask(*join)
+        cluster = ask(*status)["cluster"]
         assert (cluster["slots_served"], cluster["causes"], cluster["compared"]) == (16384, [], ["functions", "users"])
 
 

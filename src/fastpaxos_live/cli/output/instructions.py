@@ -10,8 +10,6 @@ from ...ops.local.cell import CONFIG
 from ...ops.setup.cell import TLS_DIR
 from ...text import parse_address
 from ...text.hosts import is_loopback
-from ...text.passwords import PASSWORD
-from ...text.tls import CA_FILE
 
 
 def instructions(said: dict[str, Any], places: list[Place], out: Path) -> list[str]:
@@ -71,9 +69,8 @@ def cluster_instructions(said: dict[str, Any], out: Path) -> list[str]:
     if said["ca_file"]:
         lines += ["", f"A client needs only {said['ca_file']}. Keep {out / TLS_DIR / 'ca.key'} off the replicas' "
                   "machines: it issues certificates."]
-    variables = {f"{PASSWORD}_FILE": said["password_file"], CA_FILE: said["ca_file"]}
+    config = shlex.join(["--config", cells[0]["config"]])
     return [
         *lines, "", "The cells serve no keys until you join them, once all replicas run:",
-        *(f"  export {name}={shlex.quote(path)}" for name, path in variables.items() if path),
-        f"  {shlex.join(said['command'])}", "",
-        f"`fastpaxos-live status {said['command'][3]}` shows the cluster. Clients must be in cluster mode."]
+        f"  {shlex.join(said['command'])} {config}", "",
+        f"`fastpaxos-live status {config}` shows the cluster. Clients must be in cluster mode."]
