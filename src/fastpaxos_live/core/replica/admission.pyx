@@ -441,9 +441,19 @@ cdef inline void replica_force_entry(ReplicaState *replica) noexcept nogil:
 
 
 cdef bint replica_refuse_overdue(ReplicaState *replica, Client *c) noexcept nogil:
+    return replica_refuse(replica, c, replica_overdue_error(replica, c))
+
+
+cdef const char *replica_overdue_error(ReplicaState *replica, const Client *c) noexcept nogil:
     if c.request.needs & NEEDS_LONG_STEP:
-        return replica_refuse(replica, c, REPLY_ERR_NO_LONG_STEP)
-    return replica_refuse(replica, c, ERR_NOT_DONE[TIMED_OUT])
+        return REPLY_ERR_NO_LONG_STEP
+    if replica.is_stalled or not log_serving(&replica.log):   # moves and eviction need the log, too
+        return ERR_NOT_DONE[TIMED_OUT]
+    if replica.clustering.is_alert:
+        return REPLY_ERR_STILL_MOVING
+    if replica_is_over_memory(replica) and not replica_is_memory_full(replica):
+        return REPLY_ERR_NOT_FREED
+    return REPLY_ERR_NO_TURN
 
 
 cdef bint replica_is_overdue(ReplicaState *replica, Client *c) noexcept nogil:

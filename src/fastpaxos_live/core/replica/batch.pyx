@@ -415,6 +415,8 @@ cdef void replica_time_out(ReplicaState *replica) noexcept nogil:
     if replica.now < replica.timeouts_at:
         return
     replica.timeouts_at = replica.now + limit // 10
+    replica.is_stalled = log_applied(&replica.log) < replica.awaited
+    replica.awaited = log_proposed(&replica.log)
     for instance in range(log_applied(&replica.log) + 1, log_applied(&replica.log) + 1 + SLOTS):
         b = replica.in_flight[instance % SLOTS]
         if b == NULL or replica.now - b.sealed_us <= limit:

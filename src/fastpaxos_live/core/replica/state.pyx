@@ -76,6 +76,8 @@ cdef struct ReplicaState:
     uint64_t seal_at                       # the open batch waits for the window until then; 0: it does not
     uint64_t expire_at                     # until then no batch is sealed only to expire keys
     uint64_t timeouts_at                   # when to look for requests that wait too long
+    uint64_t awaited                       # the last instance that was proposed at the last such look
+    bint is_stalled                        # an entry was in flight from the look before until that one
     # Admission.
     uint64_t admitted_at                   # when a request last got into the open batch
     uint64_t masterless                    # since when no master is known; 0: one is known

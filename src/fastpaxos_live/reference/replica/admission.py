@@ -22,7 +22,7 @@ from collections.abc import Callable
 from ..._api import CROWDED, UNTAKEN
 from ...codec.ops import gives_value, op_code, op_count, op_has, op_keys, op_parts, op_places, op_size
 from ...codec.slots import slot
-from ...spec.errors import ERR_NO_LONG_STEP, ERR_REPLICA
+from ...spec.errors import ERR_NO_LONG_STEP, ERR_NO_TURN, ERR_NOT_FREED, ERR_REPLICA, ERR_STILL_MOVING
 from ...spec.eviction import EVICT_ROOM_SHARE
 from ...spec.formats import HEADER_BYTES, ITEM_BYTES
 from ...spec.levels import LEVEL_CHANGES, LEVEL_COPIES
@@ -421,7 +421,16 @@ class Admission:
         self.batches.open.force |= not self.batches._holds_time()
 
     def _refuse_overdue(self, client: Client) -> bool:
-        return self.refuse(client, ERR_NO_LONG_STEP if client.needs & _NEEDS_LONG_STEP else ERR_NOT_DONE[TIMED_OUT])
+        return self.refuse(client, self._overdue_error(client))
+
+    def _overdue_error(self, client: Client) -> bytes:
+        if client.needs & _NEEDS_LONG_STEP:
+            return ERR_NO_LONG_STEP
+        if self.batches._is_stalled or not self.log.serving():  # moves and eviction need the log, too
+            return ERR_NOT_DONE[TIMED_OUT]
+        if self._clustering.is_alert():
+            return ERR_STILL_MOVING
+        return ERR_NOT_FREED if self.is_over_memory() and not self.is_memory_full() else ERR_NO_TURN
 
     def is_overdue(self, client: Client) -> bool:
         """Note that a request waits; return whether it has done so for too long.

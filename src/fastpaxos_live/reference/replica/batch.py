@@ -34,6 +34,8 @@ class Batches:
         self.flight_memory = 0  # bytes by which these may enlarge the store
         self.timed_out = Growth()  # of batches that no client waits for any more, but that can still be chosen
         self.timed_out_until = 0  # the last instance of these
+        self._awaited = 0  # the last instance that was proposed at the last look for timeouts
+        self._is_stalled = False  # an entry was in flight from the look before until that one
         self.seal_at = 0  # the open batch waits for the window until then; 0: it does not
         self.expire_at = 0  # until then no batch is sealed only to expire keys
         self.opened = 0  # the sequence number at which the current epoch began
@@ -225,6 +227,7 @@ class Batches:
 
     def time_out(self, limit: int) -> None:
         """Answer the clients of batches older than `limit` us. Those in flight can still be chosen."""
+        self._is_stalled, self._awaited = self.log.applied() < self._awaited, self.log.proposed()
         for instance in sorted(self.in_flight):
             if self.clock.now - self.in_flight[instance].sealed_us > limit:
                 batch = self.in_flight.pop(instance)
