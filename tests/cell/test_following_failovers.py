@@ -49,6 +49,13 @@ def sentinels(folder, master, count):
         yield ports
 
 
+def promote_by(sentinel, old, new):
+    wait_until(lambda: connect(sentinel).sentinel_slaves("old")[0]["master-link-status"] == "ok", "its INFO")
+    old.there("ACL", "SETUSER", "default", "-slaveof", "-replicaof")  # so the Sentinel can't end the failover
+    connect(sentinel).sentinel_failover("old")
+    wait_until(lambda: b"role:master" in new.there("INFO"), "the promotion")
+
+
 def view_of(sentinel):
     with suppress(redis.ConnectionError):
         return connect(sentinel).info()["master0"]
@@ -132,10 +139,7 @@ def test_a_master_that_was_only_away_prevents_a_cutover_from_its_former_replica(
 def test_sentinels_tell_of_a_replica_that_left_before_the_copy(pair, tmp_path, is_away):
     old, new = pair
     with sentinels(tmp_path, old.port, 1) as [sentinel]:
-        wait_until(lambda: connect(sentinel).sentinel_slaves("old")[0]["master-link-status"] == "ok", "its INFO")
-        old.there("ACL", "SETUSER", "default", "-slaveof", "-replicaof")  # so the Sentinel can't end the failover
-        connect(sentinel).sentinel_failover("old")
-        wait_until(lambda: b"role:master" in new.there("INFO"), "the promotion")
+        promote_by(sentinel, old, new)
         if is_away:  # as it is for a moment at the end of each failover
             old.there("ACL", "SETUSER", "default", "-subscribe")
             old.there("CLIENT", "KILL", "TYPE", "pubsub")
@@ -157,6 +161,27 @@ def test_there_is_no_cutover_from_a_master_that_restarted_after_a_failover(movin
             new.there("INCR", "n")
             with redis_server(tmp_path, *AT_ONCE, *settings, program=server_of("Redis 7"), port=old.port):
                 assert f"{new.url} takes writes of its own" in old.cut_over(code=1)
+
+
+def test_a_promoted_replica_that_has_restarted_prevents_a_cutover(pair, tmp_path):
+    old, new = pair
+    with sentinels(tmp_path, old.port, 1) as [sentinel]:
+        promote_by(sentinel, old, new)
+        wait_until(lambda: view_of(sentinel)["address"] == f"{HOST}:{new.port}", "the switch")
+        connect(sentinel).sentinel_set("old", "down-after-milliseconds", 600_000)
+        with pytest.raises(redis.ConnectionError):
+            new.there("SHUTDOWN", "NOW")
+        with redis_server(tmp_path, "--appendonly", "yes", program=server_of("Redis 7"), port=new.port):
+            assert f"{new.url} takes writes of its own" in old.cut_over(code=1)
+
+
+def test_a_server_that_can_not_be_asked_is_named(pair, tmp_path):
+    old, new = pair
+    with sentinels(tmp_path, old.port, 1) as [sentinel]:
+        promote_by(sentinel, old, new)
+        wait_until(lambda: view_of(sentinel)["address"] == f"{HOST}:{new.port}", "the switch")
+        new.there("CONFIG", "SET", "requirepass", "another")
+        assert f"check that {new.url} is no second master" in old.cut_over()
 
 
 def test_sentinels_get_no_long_pause(pair, tmp_path):

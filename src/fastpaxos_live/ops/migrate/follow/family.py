@@ -13,6 +13,7 @@ import redis
 from ....text import Address, InputError, Url, parse_address
 from ... import feedback
 from ..read.server import connect, reachable
+from .steps import HELLO
 
 ANSWER_S = 3  # for a server that may be gone
 FORGET_S = 120.0  # if a master outlasts a replica's leaving by this long, that was no failover
@@ -37,6 +38,10 @@ def replicas_in(info: dict[str, Any]) -> list[Address]:
     """Return the replicas in a master's INFO. A tool like this one has no port."""
     rows = (info.get(f"slave{number}") for number in range(info.get("connected_slaves", 0)))
     return [Address(str(row["ip"]), row["port"]) for row in rows if isinstance(row, dict) and row.get("port")]
+
+
+def has_listening_sentinels(server: redis.Redis) -> bool:
+    return bool(server.execute_command("PUBSUB", "NUMSUB", HELLO)[1])
 
 
 def _replication_at(url: Url) -> dict[str, Any]:
@@ -105,13 +110,23 @@ class Family:
             except redis.RedisError as error:
                 feedback.warn(f"the former master {self._named} must not take writes again; it is not fenced: {error}")
         for url in (url_at(self._named, member) for member in self._seen if member not in attached):
-            with suppress(redis.RedisError, KeyError):
-                info = _replication_at(impatient(url))
-                # The stream that it has left may be any: a master that restarts begins another one.
-                own, was_promoted = id_of(info["master_replid"]), info["second_repl_offset"] >= 0
-                if info["role"] == "master" and own != id and (was_promoted or own == self._parent):
+            try:
+                if self._is_rival(impatient(url), id):
                     return url
+            except redis.RedisError as error:  # it may be gone, or be the source itself behind NAT
+                feedback.warn(f"check that {url} is no second master, since it can't be asked: {error}")
         return None
+
+    def _is_rival(self, url: Url, id: str) -> bool:
+        info = _replication_at(url)
+        own = id_of(info.get("master_replid"))
+        if info.get("role") != "master" or own == id:
+            return False
+        # Behind NAT the address may be a stranger's. Descent can't tell, since a restart begins another stream.
+        if own == self._parent or info.get("second_repl_offset", -1) >= 0:
+            return True
+        with closing(connect(reachable(url))) as server:
+            return has_listening_sentinels(server)
 
     def named_is_master(self) -> bool:
         with suppress(redis.RedisError):

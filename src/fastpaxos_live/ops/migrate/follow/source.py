@@ -11,8 +11,8 @@ from ....text import Address, Url
 from ...errors import CommandFailed
 from ..read.pipeline import exchange
 from ..read.server import Master, check_node, connect, identity_of, is_replica_of_cell, masters_of, reachable
-from .family import Family, id_of, replicas_in, url_at
-from .steps import HELLO, Words, encoded
+from .family import Family, has_listening_sentinels, id_of, replicas_in, url_at
+from .steps import Words, encoded
 
 MAJOR_MIN = 7  # earlier releases send their replicas durations in place of deadlines, and scripts in place of writes
 
@@ -106,7 +106,7 @@ class Shard(Server):
         if self.slots:
             return False
         try:
-            return bool(self.client.execute_command("PUBSUB", "NUMSUB", HELLO)[1])
+            return has_listening_sentinels(self.client)
         except redis.ResponseError:
             stats: Any = self.client.info("stats")
             return bool(self.replicas() and stats.get("pubsub_channels"))
