@@ -22,7 +22,7 @@ spec:
       containers:
         - name: add
           # .invalid is never a registry: put the name of yours here.
-          image: registry.invalid/fastpaxos-live:0.4.0
+          image: registry.invalid/fastpaxos-live:0.5.0
           # The pods' own names work whether or not they are ready.
           args:
             - cluster

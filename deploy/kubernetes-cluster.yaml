@@ -86,7 +86,7 @@ items:
           containers: &containers
             - name: replica
               # .invalid is never a registry: put the name of yours here.
-              image: registry.invalid/fastpaxos-live:0.4.0
+              image: registry.invalid/fastpaxos-live:0.5.0
               args: [serve, --config, "/etc/fastpaxos/$(CELL).toml", --new]
               env:
                 - name: CELL

@@ -85,7 +85,7 @@ spec:
       containers:
         - name: replica
           # .invalid is never a registry: put the name of yours here.
-          image: registry.invalid/fastpaxos-live:0.4.0
+          image: registry.invalid/fastpaxos-live:0.5.0
           env:
             - name: FASTPAXOS_NAME
               valueFrom:

@@ -4,6 +4,7 @@ import pytest
 from tests.cli.test_status import MEMBERS, info
 
 from fastpaxos_live import __version__
+from fastpaxos_live.cli.upgrade import rollback_text
 from fastpaxos_live.ops.health.report import report
 from fastpaxos_live.ops.upgrade import progress_of
 from fastpaxos_live.spec.levels import LEVEL_MAX
@@ -46,6 +47,15 @@ def test_the_next_step(replicas: str, action: str, replica: str | None, may_roll
     result = progress_of(report("test", MEMBERS, infos))
     assert (result["next"]["action"], result["next"]["replica"]) == (action, replica)
     assert result["rollback_possible"] is may_roll_back
+
+
+@pytest.mark.parametrize(("version", "end"), [("0.4.0", "no longer possible"), ("0.5.0", "except to 0.4.0")])
+def test_a_release_of_the_same_level_stays_a_way_back(version: str, end: str) -> None:
+    row = {"name": "a", "client": "h:1", "role": "master", "version": version}
+    row |= {"level": 4, "level_needed": 4, "level_supported": 4}
+    result = progress_of({"cell": "c", "master": "a", "level": 4, "problems": [], "replicas": [row]})
+    assert result["earliest_version"] == "0.4.0"
+    assert rollback_text(result | {"rollback_possible": False}).endswith(end)
 
 
 @pytest.mark.parametrize(("level", "warnings"), [(1, 1), (2, 1), (LEVEL_MAX, 0)])

@@ -278,6 +278,13 @@ def answers(directory):
         (directory / "keys").write_text('{"key": "other", "value": "1"}\n')
         yield from _printed("import", "import", directory / "keys", address)
         yield from _printed("compare", "compare", directory / "backup", address, codes=(1,))
+        yield from _printed("config", "config", "get", address)
+        if "undo" in _COMMANDS:
+            with cell.client(master) as client:
+                client.flushall()
+            (deletion,) = json.loads(called("deletions", address, "--json"))["deletions"]
+            yield from _printed("deletions", "deletions", address)
+            yield from _printed("undo", "undo", address, "--before", deletion["instance"])
         for i in cell.ids:
             cell.stop(i)
     data = cell.data(master)

@@ -27,6 +27,7 @@ IS_FIRST = "embed" not in PARTS  # the first release has one database, and neith
 
 HAS_TYPES = "scripts" in PARTS  # the release of level 2 brought collections, scripts, users and changes of members
 HAS_CLUSTERS = find_spec("fastpaxos_live.cli.cluster") is not None  # that of level 3, with eviction and expiring fields
+HAS_UNDO = find_spec("fastpaxos_live.cli.undo") is not None  # that of level 4, with the clock offset
 
 
 def write(client, round):
@@ -162,6 +163,23 @@ def store_cluster(directory):
     directory.with_suffix(".export").write_text(exported)
 
 
+def store_history(directory, backup, scratch):
+    """Store a restored cell with settings of its own, a clock offset, and a deletion that can be undone."""
+    import full_history
+
+    cell = full_history.cell(directory, full_history.clock_variables(scratch, 0))
+    interface.program("restore", backup, "--config", cell.config, "--name", "r1")
+    with cell:
+        with cell.client(1, single_connection_client=True) as client:
+            full_history.write(client, scratch)
+        found = full_history.described(cell) | {"time": int(time.time()) + full_history.STEP_S}
+        interface.program("backup", cell.addresses(), directory.with_suffix(".backup"))
+    assert any(cell.data(1).glob("undo.*"))
+    cell.config.unlink()
+    cell.log(1).unlink()
+    directory.with_suffix(".json").write_text(json.dumps(found))
+
+
 def store_embedded(directory):
     """Store the values 0 to 29, with snapshots of their list after 9 and 19."""
     from fastpaxos_live.embed import Log
@@ -203,6 +221,8 @@ def main(name, *results):
             store_full_cell(stored / "full")
         if HAS_CLUSTERS:
             store_cluster(stored / "cluster")
+        if HAS_UNDO:
+            store_history(stored / "history", stored / "one.backup", Path(temporary))
         with tarfile.open(out / "stored.tar.xz", "w:xz") as archive:
             for path in sorted(stored.iterdir()):
                 archive.add(path, path.name, filter=anonymous)

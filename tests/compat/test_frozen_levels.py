@@ -1,8 +1,8 @@
 """Nothing that replicas must agree on changes within a level: opcodes, frames, layouts, numbers, and effects.
 
-levels/ has a record of each level; those of levels 1 to 3 are of 11d03f4, bb7e9002 and d5a4933f. If a test here fails,
-make the change depend on a level that no release has had (spec/levels.py). FPL_REWRITE=1 then writes the record of the
-highest level. Never do that for a level that a release has had.
+levels/ has a record of each level, as its release wrote it. If a test here fails, make the change depend on a level
+that no release has had (spec/levels.py). FPL_REWRITE=1 then writes the record of that level; it leaves the records of
+released levels alone.
 """
 
 import json
@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from tests.compat.recorded import RELEASED_LEVELS
 from tests.core.store.probes import KINDS, SEED, T
 from xxhash import xxh64_hexdigest
 
@@ -155,7 +156,7 @@ def tables(level: int) -> dict[str, dict[str, object]]:
 
 def recorded(level: int) -> dict[str, dict[str, Any]]:
     path = RECORDS / f"{level}.json"
-    if level == LEVEL_MAX and os.environ.get("FPL_REWRITE"):
+    if level == LEVEL_MAX and level not in RELEASED_LEVELS and os.environ.get("FPL_REWRITE"):
         effects = {case: effect(at_level("compiled", level), case) for case in CASES}
         path.write_text(json.dumps(tables(level) | {"effects": effects}, indent=0) + "\n")
     return json.loads(path.read_text())

@@ -20,13 +20,14 @@ from fastpaxos_live.host.exits import AGAIN
 from fastpaxos_live.ops.health import verdict as health
 from fastpaxos_live.ops.health.survey import look
 from fastpaxos_live.ops.remote.query import Asker, Survey
-from fastpaxos_live.ops.upgrade import finish
-from fastpaxos_live.spec.levels import LEVEL_MAX
+from fastpaxos_live.ops.upgrade import finish, release_of
+from fastpaxos_live.spec.levels import LEVEL_MAX, RELEASES
 from fastpaxos_live.testing import HOST, WAIT_S, Cell, wait_until
 
 pytestmark = pytest.mark.long
 
-COMMITS = {"0.1.0": "11d03f4", "0.2.0": "bb7e9002", "0.3.0": "d5a4933f"}
+COMMITS = {"0.1.0": "11d03f4", "0.2.0": "bb7e9002", "0.3.0": "d5a4933f", "0.4.0": "9d05bfbe"}
+LOWER = [version for version in COMMITS if release_of(version) < release_of(RELEASES[LEVEL_MAX])]  # of a lower level
 NEW = __version__
 SMALL = {"segment_bytes": 1 << 16, "snapshot_log_bytes": 1 << 18}  # so that the logs are compacted all the time
 PROGRESS = 20  # acknowledged requests that show that a client is served
@@ -194,9 +195,10 @@ def tolerate_failures(cell: MixedCell, version: str) -> None:
     cell.survive(next(i for i in cell.running_version(version) if i != cell.elect(version)))
     cell.wipe(odd)
     cell.survive(cell.elect(version))
-    old = cell.running_version(cell.old)
-    refused = run("upgrade", "finish", cell.addresses())
-    assert_one_line(refused, 1, *(f"r{i} runs version {cell.old}" for i in old), "Nothing")
+    if cell.old in LOWER:
+        old = cell.running_version(cell.old)
+        refused = run("upgrade", "finish", cell.addresses())
+        assert_one_line(refused, 1, *(f"r{i} runs version {cell.old}" for i in old), "Nothing")
 
 
 def test_upgrade_roll_back_upgrade_and_finish(cell: MixedCell, tmp_path: Path) -> None:
@@ -212,7 +214,9 @@ def test_upgrade_roll_back_upgrade_and_finish(cell: MixedCell, tmp_path: Path) -
     cell.survive(cell.master())
     assert cell.info(cell.master())["epoch"] > epoch
     counter = backup(cell, tmp_path / "before")
-    assert cell.upgrade("status")["rollback_possible"] and cell.next_step()["action"] == "finish"
+    status = cell.upgrade("status")
+    assert (status["earliest_version"], status["rollback_possible"]) == (cell.old, cell.old in LOWER)
+    assert cell.next_step()["action"] == ("finish" if cell.old in LOWER else "none")
 
     for i in cell.ids:
         cell.switch(i, cell.old, is_clean=i != 2)
@@ -227,7 +231,10 @@ def test_upgrade_roll_back_upgrade_and_finish(cell: MixedCell, tmp_path: Path) -
     assert cell.next_step()["action"] == "none"
     for i in cell.ids:
         cell.survive(i)
-    the_old_version_is_refused(cell, tmp_path)
+    if cell.old in LOWER:
+        the_old_version_is_refused(cell, tmp_path)
+    else:  # the level is the same, so the way back stays open
+        cell.switch(1, cell.old)
 
 
 def test_a_cell_with_changed_members_is_upgraded(tmp_path: Path) -> None:

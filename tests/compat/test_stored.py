@@ -1,8 +1,6 @@
 """Data that a release stored opens, whole."""
 
 import json
-import struct
-import subprocess
 import threading
 import time
 from base64 import b64decode
@@ -10,12 +8,12 @@ from hashlib import sha1
 
 import pytest
 import redis
-from tests.cell.pauses_machines import CLOCK_SOURCE
-from tests.compat import full_cell, full_cluster
+from tests.compat import full_cell, full_cluster, full_history
 from tests.compat.interface import called
-from tests.compat.recorded import FOLDER, RELEASES, unpack
+from tests.compat.recorded import FOLDER, RELEASED_LEVELS, RELEASES, unpack
 
 from fastpaxos_live.embed import Log
+from fastpaxos_live.spec.levels import LEVEL_MAX
 from fastpaxos_live.testing import Cell, free_ports
 
 
@@ -97,10 +95,7 @@ def full(stored):
 @pytest.fixture
 def back_then(stored, full):
     """Return variables for each replica that set its clock to when the cell was stored: sessions last ten minutes."""
-    subprocess.run(["gcc", "-shared", "-fPIC", "-o", stored / "clock.so", CLOCK_SOURCE, "-ldl"], check=True)
-    (stored / "clock").write_bytes(struct.pack("qq", full["time"] + 30 - int(time.time()), 1_000_000))
-    variables = {"LD_PRELOAD": str(stored / "clock.so"), "FPL_CLOCK": str(stored / "clock")}
-    return dict.fromkeys(full["replicas"], variables)
+    return dict.fromkeys(full["replicas"], full_history.clock_variables(stored, full["time"] + 30 - int(time.time())))
 
 
 def assert_whole(cell, full):
@@ -157,7 +152,7 @@ def test_the_tools_read_directories_with_all_types(stored):
 @pytest.mark.long(but=1)
 @since("d5a4933f")
 @pytest.mark.parametrize("source", ["directories", "backup"])
-def test_a_cluster_with_evictions_and_expiring_fields_opens_whole_and_goes_on(stored, source, capsys):
+def test_a_cluster_with_evictions_and_expiring_fields_opens_whole_and_goes_on(stored, release, source, capsys):
     def exported(what):
         return sorted(called("export", what).splitlines())
 
@@ -175,16 +170,38 @@ def test_a_cluster_with_evictions_and_expiring_fields_opens_whole_and_goes_on(st
         assert found == json.loads((stored / "cluster.json").read_text())
         assert all(one["fields"] and one["settings"] == full_cluster.SETTINGS for one in found)
         called("cluster", "move", first, "0-16383")  # at the release's level
-        with Cell(stored / "new", 1, settings={"name": "c3", "id": 4713}) as new:
-            called("cluster", "add", first, new.addresses(), codes=(1,))
-            assert "upgrade finish" in capsys.readouterr().err and "cluster_id" not in new.info(1)
-        called("upgrade", "finish", first)
-        called("cluster", "move", second, "0-16383", codes=(1,))
-        assert "upgrade finish" in capsys.readouterr().err
-        called("upgrade", "finish", second)
+        if release.name != RELEASED_LEVELS.get(LEVEL_MAX):  # slots move only between cells of the same level
+            with Cell(stored / "new", 1, settings={"name": "c3", "id": 4713}) as new:
+                called("cluster", "add", first, new.addresses(), codes=(1,))
+                assert "upgrade finish" in capsys.readouterr().err and "cluster_id" not in new.info(1)
+            called("upgrade", "finish", first)
+            called("cluster", "move", second, "0-16383", codes=(1,))
+            assert "upgrade finish" in capsys.readouterr().err
+            called("upgrade", "finish", second)
         called("cluster", "move", second, "0-16383")
         assert exported(second) == keys
     assert list(stored.glob("*/c*/r1/lost.*")) == []
+
+
+@pytest.mark.long(but=1)
+@since("9d05bfbe")
+@pytest.mark.parametrize("source", ["directory", "backup"])
+def test_a_cell_keeps_its_settings_its_clock_offset_and_its_files_for_undo(stored, source):
+    expected = json.loads((stored / "history.json").read_text())
+    variables = full_history.clock_variables(stored, expected.pop("time") + 30 - int(time.time()))
+    assert expected["settings"] == full_history.SETTINGS and expected["offset_ms"] > 0
+    cell = full_history.cell(stored / ("history" if source == "directory" else "restored"), variables)
+    if source == "backup":
+        called("restore", stored / "history.backup", "--config", cell.config, "--name", "r1")
+        expected["settings"]["appendfsync"] = "always"  # after a restore, the file's policy applies
+    with cell:
+        assert full_history.described(cell) == expected
+        if source == "directory":
+            (deletion,) = json.loads(called("deletions", cell.addresses(), "--json"))["deletions"]
+            called("undo", cell.addresses(), "--before", deletion["instance"])
+            with cell.client(1, db=full_history.FLUSHED) as client:
+                assert client.dbsize() == deletion["keys"] == 100
+    assert list(stored.glob("*/r1/lost.*")) == []
 
 
 @since("11d03f4")

@@ -14,7 +14,7 @@ from ..ops.health import verdict as health
 from ..ops.health.summary import role_of
 from ..ops.health.survey import surveyed
 from ..ops.remote.query import ADDRESS_HELP, Asker, Survey
-from ..ops.upgrade import SHOWN, finish, progress_of
+from ..ops.upgrade import SHOWN, finish, progress_of, release_of
 from ..text import escape
 from .choices import seconds_option
 from .output.status import ROLE_STYLES, Columns, text
@@ -56,7 +56,12 @@ def upgrade(
 def rollback_text(result: dict[str, Any]) -> str:
     if result["rollback_possible"] is None:
         return "only all replicas can tell whether a rollback is possible"
-    return "a rollback is possible" if result["rollback_possible"] else "a rollback is no longer possible"
+    if result["rollback_possible"]:
+        return "a rollback is possible"
+    earliest = result.get("earliest_version")
+    if earliest and any(release_of(row["version"] or "") > release_of(earliest) for row in result["replicas"]):
+        return f"a rollback is no longer possible, except to {earliest}"  # several releases share the level
+    return "a rollback is no longer possible"
 
 
 def table(result: dict[str, Any]) -> Group:

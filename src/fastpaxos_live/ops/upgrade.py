@@ -27,6 +27,7 @@ def progress_of(cell: Report) -> dict[str, Any]:
         "master": cell["master"],
         "level": cell["level"],
         "rollback_possible": rollback_verdict(cell),
+        "earliest_version": RELEASES.get(highest(cell, "level_needed")) if answering(cell) else None,
         "next": dict(zip(("action", "replica", "text"), next_step(cell), strict=True)),
         "warnings": _warnings(cell),
         "replicas": [{key: row[key] for key in SHOWN} | {"standing": row.get("standing")} for row in cell["replicas"]],
