@@ -79,6 +79,9 @@ def test_a_pipeline_has_the_results_of_redis_py(cell, case, transaction):
             except redis.ResponseError as error:
                 results = str(error)
             found.append((results, done(client.get("n"))))
+    if case == "wrong option" and transaction:  # Redis executes the other commands, and the clients execute none
+        assert found[0][1] == b"2"
+        found[0] = found[0][0], None
     assert found[0] == found[1] == found[2]
 
 

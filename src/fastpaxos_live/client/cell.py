@@ -19,6 +19,7 @@ from redis.exceptions import AuthenticationError, AuthorizationError, BusyLoadin
 
 from .._keys import full_name
 from ..multiop import split
+from ..spec import phrases
 from ..text import InputError, parse_address
 from ..watch import LOST, CursorLost
 from . import routing
@@ -42,6 +43,7 @@ from .requests import (
     is_write,
     name_of,
     needs_time,
+    says,
 )
 from .routing import Args, Steps
 
@@ -51,8 +53,6 @@ SCRIPT_S = 10.0  # a script may wait for its long step, and then use up its budg
 UNREACHED_S = 10.0  # after a failed attempt at the master, other replicas forward requests to it for that long
 LISTED_S = 1.0  # after this time the members are listed again; a new one takes longer to start and catch up
 _SERVED_S = 0.5  # if a cell of a cluster fails a request for this long, the others are asked whether it has left
-# Parts of the errors by which a cell refuses a session, but not the request in it.
-_NO_SESSION = ("too many sessions", "'fpl.session' command", "in a write of FPL.SESSION", "allowed in FPL.SESSION")
 
 
 class Session:
@@ -162,9 +162,9 @@ class Cell:
                 return (yield from self._repeated(request, {**options, "inner": args[0]}, deadline))
             except redis.ResponseError as error:
                 is_own = session and full_name(words) in SCRIPTS and not isinstance(error, NoPermissionError)
-                if not is_own and any(text in str(error) for text in _NO_SESSION):
+                if not is_own and says(error, *phrases.WITHOUT_SESSION):
                     raise _Sessionless from None
-                if not str(error).startswith("NOSESSION nothing was done"):
+                if not str(error).startswith(phrases.SESSION_ENDED):
                     raise
                 session = None
             finally:
@@ -279,7 +279,7 @@ class _Sessionless(Exception):
 
 def _may_be_own(error: redis.RedisError) -> bool:
     # Returns whether a script may have run, and replied with an error that looks like the cell's.
-    return isinstance(error, BusyLoadingError) or code_of(error) == "TRYAGAIN" and "nothing was done" not in str(error)
+    return isinstance(error, BusyLoadingError) or code_of(error) == "TRYAGAIN" and not says(error, phrases.NOTHING_DONE)
 
 
 class InCluster(Cell):

@@ -24,6 +24,7 @@ import redis
 from redis.backoff import NoBackoff
 from redis.retry import Retry
 
+from ..spec import phrases
 from ..text import Address, InputError, parse_addresses
 from ..text.addresses import names_tls
 from ..text.passwords import PASSWORD, REQUIREPASS, USER, password_in
@@ -180,13 +181,13 @@ def refusal_of(error: BaseException) -> str | None:
     for each in (error, error.__context__):
         if isinstance(each, ssl.SSLError):
             return f"TLS: {NO_TLS if isinstance(each, ssl.SSLEOFError) else tls_reason(each)}"
-    if "this port needs TLS" in str(error):
+    if phrases.NEEDS_TLS in str(error):
         return NEEDS_TLS
     if isinstance(error, redis.exceptions.NoPermissionError):
         return str(error)
     if not isinstance(error, redis.AuthenticationError):
         return None
-    is_wrong = "invalid username-password" in str(error)
+    is_wrong = phrases.WRONG_PASSWORD in str(error)
     return f"{'wrong user or password' if is_wrong else 'it needs a password'} ({ADVICE})"
 
 

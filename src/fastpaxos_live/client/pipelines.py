@@ -1,6 +1,7 @@
 """Pipelines: one MultiOp in a session where the cell takes that, and otherwise redis-py's own, sent once."""
 
 from contextlib import suppress
+from functools import partial
 from inspect import isawaitable
 from typing import Any
 
@@ -10,19 +11,18 @@ from redis.client import EMPTY_RESPONSE, NEVER_DECODE
 
 from .._keys import full_name
 from ..multiop import split
+from ..spec import phrases
 from ..spec.limits import REQUEST_KEYS_MAX
 from ..spec.operations import PARTS_MAX
 from .attempts import Attempt
 from .connections import OF_STATE
-from .requests import NOT_DONE, SCRIPTS, bytes_of, code_of, is_in_doubt, is_read, wait_of
+from .requests import NOT_DONE, SCRIPTS, bytes_of, code_of, is_in_doubt, is_read, is_refused, says, wait_of
 from .routing import Args, Steps
 
 Stack = list[Any]
 """The commands of a pipeline, each with its options for redis-py."""
 
-_DONE = "this was done"  # begins the errors of a session that has not kept a reply
-_OUT_OF_TIME = "exceeded its budget"
-_OVER_BUDGET = "nothing was done"  # begins those of a request that has run, and was undone
+_NEVER_INSIDE = (b"FPL.MULTIOP",)  # a MultiOp that ends with this command is parsed, and then refused
 
 
 def sent(stack: Stack) -> list[Any]:
@@ -39,8 +39,19 @@ def _request(commands: list[Args]) -> Args:
     return tuple(words)
 
 
-def _is_cross_slot(error: redis.RedisError) -> bool:
-    return "hash to the same slot" in str(error)
+def _is_final(error: redis.RedisError, is_whole: bool) -> bool:
+    # Returns whether a MultiOp may have been executed, or would fail in any other form, too.
+    if is_in_doubt(error) or code_of(error) in NOT_DONE or str(error).startswith(phrases.DONE):
+        return True
+    return is_whole and str(error).startswith(phrases.NOTHING_DONE)
+
+
+def _parse_each(commands: list[Args], replica: Any) -> Any:
+    # Has a replica parse the commands without executing any. Returns an error for each, or the awaitable of that list.
+    probes = replica.pipeline(transaction=False)
+    for args in commands:
+        probes.execute_command(*_request([args, _NEVER_INSIDE]))
+    return probes.execute(raise_on_error=False)
 
 
 def _called(function: Any, *args: Any, **options: Any) -> Attempt:
@@ -92,7 +103,7 @@ class _Pipelining:
         yield from self._move(pool)
         return (yield _called(self._plain.immediate_execute_command, self, *args))
 
-    def _executed(self, stack: Stack) -> Steps[list[Any]]:
+    def _executed(self, stack: Stack, raise_on_error: bool) -> Steps[list[Any]]:
         # Returns the results, with the errors of single commands among them.
         is_atomic, commands = self._is_atomic or self.explicit_transaction, [*map(split, sent(stack))]
         names = {*map(full_name, commands)}
@@ -108,18 +119,20 @@ class _Pipelining:
             try:
                 return (yield from self._as_multiop(stack, request))
             except redis.ResponseError as error:
-                is_final = (is_atomic or len(stack) == 1) and str(error).startswith(_OVER_BUDGET)
-                if is_final or is_in_doubt(error) or code_of(error) in NOT_DONE or str(error).startswith(_DONE):
+                if _is_final(error, is_whole=is_atomic or len(stack) == 1):
                     raise
                 # An earlier copy may have been executed, unless this is the reply that the session has kept.
-                if isinstance(error.__cause__, redis.RedisError) and _OUT_OF_TIME not in str(error):
+                if isinstance(error.__cause__, redis.RedisError) and not says(error, phrases.OUT_OF_TIME):
                     raise error.__cause__ from None
-                is_apart = _is_cross_slot(error)
+                # A caller who reads the errors among the results gets one for each command, as from redis-py.
+                if raise_on_error and not (yield from self._needs_other_form(stack, request, error, is_atomic)):
+                    raise
+                is_apart = says(error, phrases.CROSS_SLOT) or raise_on_error and says(error, phrases.OVERSHOOT)
         yield from self._load_scripts()
         if self.watching:
             results = yield from self._watched(request, is_atomic)
         elif not is_atomic and not has_state and (is_apart or self._seed.router.is_active):
-            return (yield from self._one_by_one(stack))
+            return (yield from self._one_by_one(stack, raise_on_error))
         else:
             call = self._calling(self._as_plain, stack, is_atomic, names.isdisjoint(SCRIPTS))
             options = {"call": call, "once": not all(map(is_read, commands))}
@@ -128,6 +141,32 @@ class _Pipelining:
             done = (args for (args, _), one in zip(stack, results, strict=True) if not isinstance(one, Exception))
             self._state.note(map(split, done))
         return results
+
+    def _needs_other_form(self, stack: Stack, request: Args, error: redis.RedisError, is_atomic: bool) -> Steps[bool]:
+        # Returns whether the MultiOp was refused for being one. If one of its commands is at fault, another form would
+        # execute the rest, and that is right only for a malformed command outside a transaction.
+        if says(error, *phrases.WITHOUT_MULTIOP):
+            return True
+        if says(error, *phrases.TOO_MUCH):
+            return not is_atomic
+        if is_refused(error):
+            return False
+        is_needed = is_long = says(error, *phrases.TOO_LONG)
+        for number, args, mistake in (yield from self._mistakes(stack, request)):
+            if is_long or str(mistake) == str(error):
+                if is_atomic or says(mistake, phrases.TOO_LARGE):
+                    self.annotate_exception(mistake, number, args)
+                    raise mistake from None
+                is_needed = True
+        return is_needed
+
+    def _mistakes(self, stack: Stack, request: Args) -> Steps[list[tuple[int, Args, redis.RedisError]]]:
+        # Returns the commands that fail whatever the data is, with their numbers and errors. A MultiOp names no number.
+        numbered = [(number, args) for number, (args, options) in enumerate(stack, 1) if EMPTY_RESPONSE not in options]
+        errors = yield from self._seed.asked(request, {"call": partial(_parse_each, sent(stack))})
+        return [
+            (number, args, error) for (number, args), error in zip(numbered, errors, strict=True)
+            if not says(error, phrases.NOT_INSIDE) and code_of(error) not in NOT_DONE]
 
     def _as_multiop(self, stack: Stack, request: Args) -> Steps[list[Any]]:
         if sources := {script.sha: script.script for script in self.scripts}:  # which the cell may not have yet
@@ -155,7 +194,7 @@ class _Pipelining:
                 if not is_known:
                     yield from self._seed.asked(("SCRIPT LOAD", source), {})
 
-    def _one_by_one(self, stack: Stack) -> Steps[list[Any]]:
+    def _one_by_one(self, stack: Stack, raise_on_error: bool) -> Steps[list[Any]]:
         results = []
         for args, options in stack:
             try:
@@ -164,6 +203,8 @@ class _Pipelining:
                 if is_in_doubt(error) or code_of(error) in NOT_DONE:  # or each command would take `retry_timeout`
                     raise
                 results.append(error)
+                if raise_on_error and is_refused(error):  # a DEL behind a refused SET would lose the value
+                    break
         return results
 
     def _as_plain(self, pool: Any, stack: Stack, is_atomic: bool, trusts_errors: bool) -> Steps[list[Any]]:
@@ -210,8 +251,9 @@ class Pipeline(_Pipelining, redis.client.Pipeline):
     def execute(self, raise_on_error: bool = True) -> list[Any]:
         """Execute the commands, and return their results."""
         stack = self.command_stack
+        steps = self._executed(stack, raise_on_error)
         try:
-            results = self._client._run_in_turn(self._executed(stack)) if stack or self.watching else []
+            results = self._client._run_in_turn(steps) if stack or self.watching else []
         finally:
             self.reset()
         return self._parsed(stack, results, raise_on_error)
@@ -229,8 +271,9 @@ class AsyncPipeline(_Pipelining, redis.asyncio.client.Pipeline):  # type: ignore
     async def execute(self, raise_on_error: bool = True) -> list[Any]:
         """Execute the commands, and return their results."""
         stack = self.command_stack
+        steps = self._executed(stack, raise_on_error)
         try:
-            results = await self._client._run_in_turn(self._executed(stack)) if stack or self.watching else []
+            results = await self._client._run_in_turn(steps) if stack or self.watching else []
         finally:
             await self.reset()
         return [await one if isawaitable(one) else one for one in self._parsed(stack, results, raise_on_error)]

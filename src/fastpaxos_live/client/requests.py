@@ -7,10 +7,11 @@ from math import inf
 from typing import Any, NamedTuple
 
 import redis
-from redis.exceptions import ClusterDownError, MovedError, TryAgainError
+from redis.exceptions import ClusterDownError, MovedError, NoPermissionError, OutOfMemoryError, TryAgainError
 
 from .. import _keys
 from .._keys import READ_OPTIONS, full_name
+from ..spec import phrases
 from ..spec.commands import COMMANDS
 from .routing import Args
 
@@ -22,7 +23,7 @@ NOT_DONE_NOW = {"NOSESSION", "request"}
 # and a retry needs no memory once an earlier attempt was executed.
 NO_ROOM = {"disk", "OOM", "command"}
 POOL_FULL = "Too many connections"  # an error of redis-py, without a class in some releases: nothing was sent
-CLIENTS_FULL = "max number of clients reached"  # the replica's answer to a new connection: nothing was read
+CLIENTS_FULL = phrases.CLIENTS_FULL  # the replica's answer to a new connection: nothing was read
 # These would change one connection, in a way that the others can't follow. With each: the alternative.
 OF_CONNECTION = {
     "hello": "make a client with protocol=NUMBER",
@@ -48,6 +49,11 @@ TIMEOUTS = {
 def code_of(error: redis.RedisError) -> str:
     """Return the first word of an error reply. Some releases of redis-py replace it by a class."""
     return CODES.get(type(error)) or str(error).partition(" ")[0]
+
+
+def says(error: BaseException, *any_of: str) -> bool:
+    """Return whether an error has one of these phrases of spec/phrases.py."""
+    return any(phrase in str(error) for phrase in any_of)
 
 
 def name_of(word: str | bytes) -> str:
@@ -82,7 +88,12 @@ def needs_time(words: Sequence[Any]) -> bool:
 
 def is_in_doubt(error: redis.RedisError) -> bool:
     """Return whether this is the cell's word that a request may have been executed, and no script's own error."""
-    return code_of(error) == "UNKNOWN" and "whether this was done" in str(error)
+    return code_of(error) == "UNKNOWN" and says(error, phrases.IN_DOUBT)
+
+
+def is_refused(error: redis.RedisError) -> bool:
+    """Return whether a request has failed for lack of a right, of memory or of disk space."""
+    return isinstance(error, NoPermissionError | OutOfMemoryError) or code_of(error) in NO_ROOM
 
 
 class Wait(NamedTuple):

@@ -12,6 +12,7 @@ from ..client.login import Login
 from ..host.settings import FSYNC_POLICY
 from ..server.commands.cell_settings import setting_named
 from ..server.commands.settings import Row
+from ..spec import phrases
 from ..spec.levels import LEVEL_CELL_SETTINGS
 from ..text import InputError
 from . import feedback
@@ -52,7 +53,7 @@ class Target:
             with self._login.connect(member.client, socket_timeout=TIMEOUT_S) as connection:
                 return connection.execute_command("FPL.CONFIG", *request)
         except redis.ResponseError as error:
-            if str(error).startswith("unknown command"):
+            if str(error).startswith(phrases.UNKNOWN_COMMAND):
                 raise CommandFailed(f"{member.name} runs a release without settings of the cell: upgrade it") from None
             raise (NotYet if code_of(error) in TRANSIENT else CommandFailed)(f"cell {self.name}: {error}") from None
         except redis.RedisError as error:

@@ -7,6 +7,7 @@ import redis
 
 from ...client.login import Login, refusal_of
 from ...host.member_changes import Request
+from ...spec import phrases
 from ...text import Address, parse_address
 from ..errors import CommandFailed
 from ..remote.cell import RemoteCell
@@ -72,7 +73,7 @@ class Remote(RemoteCell):
         except redis.exceptions.NoPermissionError as error:
             raise Denied(str(error)) from None
         except redis.ResponseError as error:
-            if "unknown command" not in str(error):
+            if phrases.UNKNOWN_COMMAND not in str(error):
                 raise CommandFailed(refusal_of(error) or str(error)) from None
             is_replica = self._quick.ask(address) is not None
             old = "its version can't change members; `fastpaxos-live upgrade status` shows what to do"

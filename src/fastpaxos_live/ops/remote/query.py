@@ -12,6 +12,7 @@ import redis
 
 from ...client.login import Login, refusal_of, status_text
 from ...config.layout import PEER_OFFSET
+from ...spec import phrases
 from ...spec.limits import REPLICAS_MAX
 from ...text import Address, parse_address
 from ..errors import CommandFailed
@@ -26,7 +27,7 @@ RECORD = re.compile("(member|cause)[0-9]+")  # INFO fields that consist of key=v
 ADMIN_URL = re.compile(r"\s*https?://([^/]*)(?:/status|/)?\s*", re.IGNORECASE)
 FIRST_VERSION = "0.1.0"  # its /status does not state one
 LEVELS = ("level", "level_needed", "level_supported")
-CLIENTS_FULL = "max number of clients reached"
+CLIENTS_FULL = phrases.CLIENTS_FULL
 _OF_PEER_PORTS = ("connection closed", "Connection reset by peer", "not a fastpaxos-live replica")  # as `trouble_text`
 
 Info = dict[str, Any]
