@@ -406,6 +406,11 @@ def test_only_a_certificate_that_has_expired_fails_the_doctor() -> None:
         assert f"of r1 or its CA {said}" in shown(result, 200)[-1]
 
 
+@pytest.mark.parametrize(("days", "due", "is_ok"), [(1, 1, False), (-1, 1, False), (19, 0, True), (1824, 0, True)])
+def test_a_certificate_that_is_due_by_its_lifetime_fails_the_strict_doctor(days: int, due: int, is_ok: bool) -> None:
+    assert diagnosis(told(tls_certificate_days_left=days, tls_certificate_due=due), is_strict=True)["ok"] is is_ok
+
+
 def test_memory_that_is_nearly_full_fails_the_doctor() -> None:
     limit = {"maxmemory": 100 << 20, "maxmemory_policy": "noeviction", "mem_not_counted_for_evict": 20 << 20}
     full, volatile = limit | {"used_memory": 111 << 20}, {"maxmemory_policy": "volatile-lru"}

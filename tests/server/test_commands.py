@@ -434,6 +434,8 @@ def test_the_cluster_of_one_shard() -> None:
     assert [node["role"] for node in shard["nodes"]] == ["master", "replica", "replica"]
     assert "cluster_state:ok\r\n" in cluster.info(status_of(master=3))
     assert "cluster_state:fail\r\n" in cluster.info(STATUS)
+    for status, ok, failed in (status_of(master=3), 16384, 0), (STATUS, 0, 16384):
+        assert {f"cluster_slots_ok:{ok}", f"cluster_slots_fail:{failed}"} <= {*cluster.info(status).split()}
 
 
 @pytest.mark.parametrize(

@@ -54,7 +54,7 @@ EXAMPLES = {
         "--out cell a=db1 b=db2 c=db3", "--out cell --standalone --tls a=db1 b=db2 c=db3", "--out cell --deploy"),
     "serve": ("--config cell --name a --new",),
     "status": ("", "db1:7001 --wait 1m", "--config cell --json"),
-    "doctor": ("--config cell",),
+    "doctor": ("--config cell", "--strict db1:7001"),
     "profile": ("db1:7001",),
     "config": ("get", "set db1:7001 fsync=interval:100 batch_bytes=64KiB", "reset db1:7001 fsync"),
     "member": ("list", "replace db1:7001 c d=db4", "transfer db1:7001 b"),

@@ -11,7 +11,7 @@ import typer
 from rich.console import Group
 from rich.text import Text
 
-from ..host.tolerance import NOTE
+from ..host.tolerance import NOTE, WARNING
 from ..ops.errors import CommandFailed
 from ..ops.health import verdict as health
 from ..ops.health.checks import FAILED, OF_CLUSTER, OK, UNKNOWN, diagnosis
@@ -30,6 +30,8 @@ INDENT = len(UNKNOWN) + 2
 def doctor(
     address: Annotated[str, ADDRESS] = DEFAULT,
     as_json: Annotated[bool, typer.Option("--json", help="Print JSON.")] = False,
+    is_strict: Annotated[bool, typer.Option(
+        "--strict", help="Also fail for a certificate that is due for renewal. Use this in monitoring.")] = False,
 ) -> None:
     """Check everything that a cell's fault tolerance rests on, and say what to do.
 
@@ -40,11 +42,13 @@ def doctor(
     with closing(Asker()) as asker:
         cell = ClusterSurvey(asker, address)
         report = cell.with_cluster(health.check(partial(look, cell)))
-    result = diagnosis(report)
+    result = diagnosis(report, is_strict=is_strict)
     if as_json:
         print(json.dumps(result, indent=2))
     elif report["replicas"]:
         output().print(listing(result, report), soft_wrap=True)  # a command in a remedy stays on one line
+        if result["ok"] and not diagnosis(report, is_strict=True)["ok"]:
+            output().print(labelled(WARNING, "a certificate is due, which fails only `doctor --strict`"))
     else:
         raise CommandFailed(report["problems"][0])
     raise typer.Exit(0 if result["ok"] else 1)

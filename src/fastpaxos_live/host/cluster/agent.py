@@ -105,8 +105,11 @@ class Agent:
         return self._master.callers() if self._master else ()
 
     def silent(self) -> dict[int, str]:
-        """Return by id why other cells don't answer this replica, if it is the master."""
-        return dict(self._master.polls.silent) if self._master else {}
+        """Return by id why other cells don't answer the master. Another replica knows only those that are down."""
+        if self._master:
+            return dict(self._master.polls.silent)
+        state = self.applied.state()
+        return {cell.id: "the master has the reason" for cell in (state.map.cells if state else ()) if cell.is_down}
 
     def is_moving(self) -> bool:
         """Return whether this replica has a part in a move."""

@@ -18,6 +18,7 @@ _MESSAGE_BYTES = 128  # counted for each, besides its channel and text
 # A reply takes a few turns of the loop, so it must carry what clients can publish in those.
 _REPLY_MESSAGES = 16384
 _REPLY_BYTES = 8 << 20
+_DOWN_POLLS = 3  # a cell is down once it has been silent for the time of so many polls, which outlasts its failover
 
 
 class Outbox:
@@ -111,6 +112,7 @@ class Polls:
     def __init__(self, reign: Reign) -> None:
         self._reign, self._limits = reign, reign.limits
         self.silent: dict[int, str] = {}  # by cell: why it does not answer
+        self._silent_since: dict[int, float] = {}
         self._tasks: dict[int, Task] = {}
         self._visits: dict[int, Task] = {}  # by cell that the map lacks, until it has answered once
         self._positions: dict[int, tuple[int, int]] = {}  # by cell: epoch and serial of its messages
@@ -125,7 +127,7 @@ class Polls:
             state = await reign.settled()
             self._follow(state)
             is_due = state and not state.is_suspended and not reign.is_ending_stream
-            if state and is_due and (after := self._give_way(state) or self._learn(state)) != state:
+            if state and is_due and (after := self._give_way(state) or self._mark(self._learn(state))) != state:
                 await reign.make(step_to(after))
             else:
                 await reign.change()
@@ -162,6 +164,15 @@ class Polls:
                     self._visit(other)
         return state
 
+    def _mark(self, state: State) -> State:
+        # Marks all members of long silent cells as down, so that the followers show them so, too. The news of a cell's
+        # next answer replace the marks.
+        since = self._reign.context.now() - _DOWN_POLLS * self._limits.cluster_poll_s
+        cells = tuple(
+            replace(cell, down=tuple(sorted(member.id for member in cell.members))) for cell in state.map.cells
+            if cell.members and not cell.is_down and self._silent_since.get(cell.id, since) < since)
+        return learned(state, None, cells) if cells and self._has_status() else state
+
     def _as_logged(self, cell: Cell) -> Cell:
         return cell if self._has_status() else replace(cell, down=())
 
@@ -175,7 +186,7 @@ class Polls:
         ids = {cell.id for cell in state.map.cells} if state and not state.is_suspended else set()
         for id in sorted(self._tasks.keys() - ids):
             self._tasks.pop(id).cancel()
-            for table in self.silent, self._positions, self._met, self._news:
+            for table in self.silent, self._silent_since, self._positions, self._met, self._news:
                 table.pop(id, None)
         for id in sorted(ids - self._tasks.keys()):
             self._tasks[id] = self._reign.spawn(self._poll, id)
@@ -296,5 +307,7 @@ class Polls:
                 self._reign.context.log.info("another cell answers again", cell=cell.name)
         if trouble:
             self.silent[id] = trouble
+            self._silent_since.setdefault(id, self._reign.context.now())
         else:
             self.silent.pop(id, None)
+            self._silent_since.pop(id, None)

@@ -38,13 +38,18 @@ class Cell(Struct, frozen=True, omit_defaults=True):
     epoch: int = 0
     members: tuple[Member, ...] = ()  # that master comes first
     repair: int = 0  # see `Map.repair`. Of two cells with one id, the one with the later repair counts
-    down: tuple[int, ...] = ()  # the ids of the members that its master does not hear
+    down: tuple[int, ...] = ()  # the ids of the members that its master does not hear; of all if the cell is silent
     ticket: str = ""  # see `Agent.claim`
 
     @property
     def addresses(self) -> set[str]:
         """The client addresses of its members."""
         return {member.client for member in self.members}
+
+    @property
+    def is_down(self) -> bool:
+        """Whether the cell has stopped answering the master that logged this description."""
+        return bool(self.members) and self.members[0].id in self.down
 
     def is_like(self, other: "Cell") -> bool:
         """Return whether two descriptions of one id, and of about one moment, are of the same cell."""

@@ -10,7 +10,7 @@ from ...host.cluster.census import COPY_ALONE, START_EMPTY
 from ...host.cluster.slots import ALL_SLOTS, count, each, runs, slots_text
 from ...host.tolerance import NOTE, PROBLEM, WARNING
 from ...spec.cluster import SLOTS_OF_CLUSTER
-from ..health import memory, settings
+from ..health import certificates, memory, settings
 from ..health import verdict as health
 from ..remote.query import Info, Member
 from ..words import counted_slots
@@ -148,6 +148,8 @@ def _of_state(reading: Reading, row: Row, repair: str) -> Iterator[Cause]:
         yield _cause("cell_degraded", PROBLEM, [reading], f"cell {reading}: {row['problems'][0]}", doctor)
     if not found and not reading.is_given and (said := memory.nearly_full(reading.master)):
         yield _cause("cell_memory", WARNING, [reading], f"cell {reading}: {said}", memory.REMEDY)
+    for said, _ in () if reading.is_given else certificates.due(reading.answers):
+        yield _cause("cell_certificate", NOTE, [reading], f"cell {reading}: {said}", certificates.REMEDY)
 
 
 def _of_rivals(readings: Sequence[Reading], repair: str) -> Iterator[Cause]:

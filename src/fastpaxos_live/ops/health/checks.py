@@ -39,6 +39,7 @@ OF_CLUSTER = {
     "cells": ("each cell of the cluster answers, and has its full tolerance",
               "cell_silent cell_no_master cell_degraded cell_unreachable"),
     "memories": ("the memory of no other cell is nearly full", "cell_memory"),
+    "renewals": ("no certificate of another cell is due for renewal", "cell_certificate"),
     "slots": ("each slot has exactly one cell that is in service", "rival copy no_map suspended wiped foreign unowned"),
     "functions": ("the cells have the same functions", "functions"),
     "users": ("the cells have the same users", "users"),
@@ -47,11 +48,12 @@ OF_CLUSTER = {
 }  # fmt: skip
 
 
-def diagnosis(report: health.Report) -> dict[str, Any]:
-    """Return the JSON of `doctor`, from that of `status`."""
+def diagnosis(report: health.Report, *, is_strict: bool = False) -> dict[str, Any]:
+    """Return the JSON of `doctor`, from that of `status`. With `is_strict`, a certificate that is due fails."""
     found: dict[str, list[Finding]] = {name: [] for name in CHECKS}
     for finding in findings(report):
-        found[CHECK_OF.get(finding["kind"], "voters")].append(finding)  # a later version may know more kinds
+        name = CHECK_OF.get(finding["kind"], "voters")  # a later version may know more kinds
+        found[name].append(_weighed(finding, is_strict))
     has_facts = (report["level"] or 1) >= LEVEL_FACTS and report["host_failures_tolerated"] is not None
     has_all = all(row["role"] != "down" for row in report["replicas"] if row["standing"] != "learner")
     has_memory = any(row["role"] == "master" and row["used_memory"] is not None for row in report["replicas"])
@@ -71,16 +73,22 @@ def diagnosis(report: health.Report) -> dict[str, Any]:
     same = (
         "cell", "master", "master_not_answering", "failures_tolerated", "failures_configured",
         "host_failures_tolerated", "settings", "cluster")
-    checks += _cluster_checks(report["cluster"]) if "cluster" in report else []
+    checks += _cluster_checks(report["cluster"], is_strict) if "cluster" in report else []
     return {key: report[key] for key in same if key in report} | {
         "ok": all(check["result"] != FAILED for check in checks), "checks": checks}
 
 
-def _cluster_checks(cluster: dict[str, Any]) -> list[dict[str, Any]]:
+def _weighed(finding: Finding, is_strict: bool) -> Finding:
+    # A certificate that is due is only a note by default: scripts of 0.4.0 rely on that exit code.
+    is_raised = is_strict and finding["kind"] in ("certificate", "cell_certificate")
+    return finding | {"severity": WARNING} if is_raised else finding
+
+
+def _cluster_checks(cluster: dict[str, Any], is_strict: bool) -> list[dict[str, Any]]:
     checks = []
     has_all = cluster["id"] and all(cell["master"] for cell in cluster["cells"])
     for name, (asks, kinds) in OF_CLUSTER.items():
-        found = [cause for cause in cluster["causes"] if cause["kind"] in kinds.split()]
+        found = [_weighed(cause, is_strict) for cause in cluster["causes"] if cause["kind"] in kinds.split()]
         is_known = name in cluster["compared"] if name in ("functions", "users") else has_all
         has_failed = any(cause["severity"] != NOTE for cause in found)
         result = FAILED if has_failed else NOTE if found else OK if is_known else UNKNOWN

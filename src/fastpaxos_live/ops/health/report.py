@@ -4,13 +4,12 @@ from collections.abc import Iterator, Sequence
 from itertools import combinations
 from typing import Any
 
-from ...host.tolerance import _CERTIFICATE_DAYS, PROBLEM, survived
+from ...host.tolerance import PROBLEM, survived
 from ...server.readiness import WAITS
 from ...spec.levels import LEVEL_FACTS
 from ..cluster.survey import databases_of
 from ..remote.query import FIRST_VERSION, LEVELS, Info, Member, causes_of, find_master
-from ..words import counted
-from . import memory, settings
+from . import certificates, memory, settings
 from . import verdict as health
 from .findings import NO_SERVICE, REPLICA, SILENCE, WEAKENED, Finding, finding_of
 
@@ -200,13 +199,8 @@ def secret_hints(infos: Sequence[Info]) -> list[str]:
 
 
 def _of_certificates(infos: Sequence[Info]) -> Iterator[Finding]:
-    for info in infos:
-        days = info.get("tls_certificate_days_left")
-        if isinstance(days, int) and info.get("tls_certificate_due", days < _CERTIFICATE_DAYS):  # 0.3.0 does not say
-            left = f"in {counted(days, 'day')}" if days else "within a day"
-            kind, when = ("certificate", "has expired") if days < 0 else ("renewal", f"expires {left}")
-            said = f"the certificate of {info['replica']} or its CA {when}: renew it, see `fastpaxos-live cert --help`"
-            yield finding_of(kind, health.HINT, said)
+    for said, has_expired in certificates.due(infos):
+        yield finding_of("certificate" if has_expired else "renewal", health.HINT, f"{said}: {certificates.REMEDY}")
 
 
 def loss_hints(infos: Sequence[Info | None], master: Info | None) -> list[str]:

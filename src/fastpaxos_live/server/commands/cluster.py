@@ -45,6 +45,7 @@ class _Shard(NamedTuple):
     nodes: list[_Node]  # the master comes first
     epoch: int
     applied: int  # known only of this cell
+    is_down: bool = False  # another cell that does not answer
 
 
 class Cluster:
@@ -93,16 +94,14 @@ class Cluster:
         own = owned(map.ranges, map.own) if map else () if self._needs_map else ALL_SLOTS
         moves = last_revision(map.ranges) if map else 0  # by a new epoch, a client's scan knows that slots have come
         others = (
-            _Shard(owned(map.ranges, cell.id), [*_nodes_of(cell)], cell.epoch + moves, 0)
+            _Shard(owned(map.ranges, cell.id), [*_nodes_of(cell)], cell.epoch + moves, 0, cell.is_down)
             for cell in (map.cells if map else ()) if map and cell.members)
         return [_Shard(own, nodes, status["epoch"] + moves, status["instance_applied"]), *others]
 
     def slots(self, status: Status) -> list[object]:
         """Return the reply to CLUSTER SLOTS."""
-        found = sorted((run, shard.nodes) for shard in self._shards(status) for run in shard.slots)
-        return [
-            [*run, *([*node.client, node.id, {}] for node in nodes if node.is_master or not node.has_failed)]
-            for run, nodes in found]
+        found = sorted((run, _listed(shard)) for shard in self._shards(status) for run in shard.slots)
+        return [[*run, *([*node.client, node.id, {}] for node in nodes)] for run, nodes in found]
 
     def shards(self, status: Status) -> list[object]:
         """Return the reply to CLUSTER SHARDS."""
@@ -140,12 +139,13 @@ class Cluster:
         shards = self._shards(status)
         assigned = sum(count(shard.slots) for shard in shards)
         serves = status["master"] and assigned and not (self._state and self._state.is_suspended)
+        failed = sum(count(shard.slots) for shard in shards if shard.is_down or shard is shards[0] and not serves)
         fields = {
             "cluster_state": "ok" if serves else "fail",
             "cluster_slots_assigned": assigned,
-            "cluster_slots_ok": assigned,
+            "cluster_slots_ok": assigned - failed,
             "cluster_slots_pfail": 0,
-            "cluster_slots_fail": 0,
+            "cluster_slots_fail": failed,
             "cluster_known_nodes": sum(len(shard.nodes) for shard in shards),
             "cluster_size": sum(bool(shard.slots) for shard in shards),
             "cluster_current_epoch": max(shard.epoch for shard in shards),
@@ -155,6 +155,11 @@ class Cluster:
             "total_cluster_links_buffer_limit_exceeded": 0,
         }
         return "".join(f"{name}:{value}\r\n" for name, value in fields.items())
+
+
+def _listed(shard: _Shard) -> list[_Node]:
+    # CLUSTER SLOTS has no marks. Any member of a cell that is down may be its next master, so clients need them all.
+    return [node for node in shard.nodes if shard.is_down or node.is_master or not node.has_failed]
 
 
 def _nodes_of(cell: Cell) -> Iterator[_Node]:

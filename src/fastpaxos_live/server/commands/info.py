@@ -693,14 +693,15 @@ cluster_section = Section(
     Field("cluster_cells", lambda v: v._cluster and 1 + len(v._cluster.map.cells),
           "How many cells this one knows, itself included.", metric="fastpaxos_cluster_cells"),
     Field("cluster_cells_silent", lambda v: v._cluster and len(v._silent_cells or ()),
-          "At the master, how many other cells don't answer.", metric="fastpaxos_cluster_cells_silent"),
+          "How many other cells don't answer the master.", metric="fastpaxos_cluster_cells_silent"),
     Field("cluster_slots_owned", lambda v: v._cluster and count(v._slots[v._cluster.map.own]),
           "How many slots this cell owns.", metric="fastpaxos_cluster_slots"),
     Field("cluster_slot_ranges", lambda v: v._cluster and _spaced(v._slots[v._cluster.map.own]),
           "The ranges of slots that this cell owns, with spaces between them."),
     Field("cluster_cellN", _other_cells,
           "One field for each other cell, with its `id`, `name`, `slots`, and the addresses for `clients`, of which "
-          "the first is its last known master. The master also shows whether that cell is `silent`."),
+          "the first is its last known master. `silent` is 1 if it does not answer; a follower shows that a few "
+          "seconds later."),
     Field("cluster_phase", lambda v: v._cluster and PHASES[v._cluster.phase],
           "The cell's part in a move of slots. The target is `loading`, then `ready`. A cell is `sweeping` while it "
           "deletes the keys of slots that it does not own. Otherwise it is `idle`."),
