@@ -15,10 +15,11 @@ from .smc.ir import SpecError, Unit
 from .smc.tables import Table, emit_tables
 from .spec import CONNECTION, MOVE, SPECS, TABLES, errors, events, operations, powers, types
 from .spec.absent import REFUSED
-from .spec.commands import COMMANDS, HINTS
+from .spec.commands import COMMANDS, HINTS, twins_in
 from .spec.drops import DROPS
 from .spec.limits import UNCOUNTED
 from .spec.numbering import NUMBERS
+from .spec.rights import TWINS, VALUE_TWINS
 from .spec.sound import troubles
 
 GENERATED = Path(__file__).parent / "generated"
@@ -55,6 +56,9 @@ def _commands() -> str:
         keys = ("KEYS_MOVABLE", 0, 0) if own.has_movable_keys() else own.keys
         needs = (own.category_bits() | command.category_bits(), *keys, *own.key_uses(), bool(command.subcommands))
         lines.append(f'    resp_rights(b"{name.upper()}", {", ".join(map(str, needs))})')
+        if name in TWINS:
+            lines += _twins(f'resp_twins_of(b"{name.upper()}")', TWINS[name])
+    lines += _twins("&resp_value_twins", VALUE_TWINS)
     lines += ["", "", "resp_table()"]
     lines += [f"db_level_of[{opcode}] = {level}" for opcode, level in operations.LEVELS.items()]
     setuser = next(sub for sub in COMMANDS["acl"].subcommands if sub.name == "acl|setuser")
@@ -63,6 +67,15 @@ def _commands() -> str:
         lines += [f"db_{role}_of[{opcode}] = db_{role}_{name}" for opcode, name in names.items()]
     lines += [f"db_takes_words({opcode}, {keys}, {words})" for opcode, (keys, words) in operations.LEAST.items()]
     return "\n".join(lines) + "\n"
+
+
+def _twins(target: str, twins: str) -> list[str]:
+    # The compiled core checks no command that needs several twins at once: Python answers those.
+    lines = []
+    for [twin] in twins_in(twins):
+        name, _, word = twin.name.upper().partition("|")
+        lines.append(f'    resp_add_twin({target}, b"{name}", b"{word}", {twin.category_bits()})')
+    return lines
 
 
 def _errors() -> str:

@@ -5,7 +5,7 @@ from functools import cache, cached_property
 from typing import NamedTuple
 
 from ..spec import rights as spec
-from ..spec.commands import COMMANDS, Command
+from ..spec.commands import COMMANDS, Command, twins_in
 from ..spec.formats import packing
 from ..spec.limits import NUMBER_BYTES, PATTERN_BYTES_MAX, PATTERN_WORK_MAX, UNCOUNTED
 from ..spec.operations import MULTIOP_PLAIN, ON_OTHER_KEYS, OP_USERS, PUBLISHES
@@ -133,6 +133,7 @@ class Demand(NamedTuple):
     command: Command  # a subcommand, if there is one
     word: bytes | None = b""  # its first argument; None: it is not known any more
     keys: Sequence[tuple[bytes, int]] = ()  # each with its uses
+    twins: str = ""  # in place of the command's own, in the form of `spec.rights.TWINS`
 
 
 def demand_of(command: Command, args: Sequence[bytes]) -> Demand:
@@ -192,7 +193,8 @@ def demands_in(
         if _option(args[at]) == b"IF":
             subject = _option(args[at + 1])
             if subject != b"EPOCH":
-                yield Demand(command, b"", [(args[at + 2], spec.KEY_READ * (subject == b"VALUE"))])
+                uses, twins = (spec.KEY_READ, spec.VALUE_TWINS) if subject == b"VALUE" else (0, "")
+                yield Demand(command, b"", [(args[at + 2], uses)], twins)
             at += 1 + _TEST_WORDS.get(subject, 2)
         else:
             count = max(parse_integer(args[at + 1]) or 0, 1)
@@ -206,7 +208,12 @@ def _option(arg: bytes) -> bytes:
 
 @cache
 def _bits_of(command: Command) -> int:
-    return command.category_bits() | COMMANDS[command.name.partition("|")[0]].category_bits()
+    return command.category_bits() | COMMANDS.get(command.name.partition("|")[0], command).category_bits()
+
+
+@cache
+def _twin_demands(twins: str) -> list[list[Demand]]:
+    return [[Demand(twin, twin.name.partition("|")[2].encode()) for twin in each] for each in twins_in(twins)]
 
 
 class Check:
@@ -259,6 +266,7 @@ class Check:
 
 def _allows_command(selector: Sequence[Rule], demand: Demand) -> bool:
     name = demand.command.name.partition("|")[0].upper().encode()
+    lacks_twins = False
     for kind, bits, text in reversed(selector):
         if kind not in (spec.RULE_ALLOW, spec.RULE_DENY):
             continue
@@ -267,6 +275,18 @@ def _allows_command(selector: Sequence[Rule], demand: Demand) -> bool:
             fits = True
         else:
             fits = kind == spec.RULE_ALLOW if demand.word is None else word == demand.word.upper()
-        if bits & _bits_of(demand.command) or named == name and fits:
+        if named == name and fits:
             return kind == spec.RULE_ALLOW
+        if not bits & _bits_of(demand.command):
+            continue
+        if kind == spec.RULE_DENY:
+            return False
+        if not lacks_twins and _allows_twins(selector, demand):
+            return True
+        lacks_twins = True  # an earlier rule may still name the command
     return False
+
+
+def _allows_twins(selector: Sequence[Rule], demand: Demand) -> bool:
+    twins = demand.twins or spec.TWINS.get(demand.command.name)
+    return not twins or any(all(_allows_command(selector, twin) for twin in each) for each in _twin_demands(twins))

@@ -647,6 +647,19 @@ COMMANDS = {
     for group, command in sorted(((g, c) for g, rows in GROUPS.items() for c in rows), key=lambda pair: pair[1].name)
 }
 
+
+def twins_in(twins: str) -> list[list[Command]]:
+    """Return the alternatives in a value of `rights.TWINS`, each with its commands."""
+    return [[_twin(name) for name in names.split()] for names in twins.split(" or ")]
+
+
+def _twin(name: str) -> Command:
+    command = COMMANDS.get(name.partition("|")[0])
+    rows = (command, *command.subcommands) if command else ()
+    absent = Command(name, "", ADMIN, "", "")  # the twins that a cell lacks are all administrative in Redis
+    return next((row for row in rows if row.name == name), absent)
+
+
 # Missing commands of Redis, with a hint for the log: one line for each client.
 HINTS = {
     "PSYNC": "no redis-server can be a replica of a cell: `redis-cli --rdb` or `fastpaxos-live export` copies all keys",

@@ -18,6 +18,27 @@ CATEGORIES = (
 
 CATEGORY_WRITE = 1 << CATEGORIES.index("write")
 
+TWINS = {
+    "fpl.changes": "scan",
+    "fpl.cluster|call": "replicaof sync cluster|meet cluster|forget cluster|setslot cluster|reset",
+    "fpl.config|get": "config|get",
+    "fpl.config|reset": "config|set",
+    "fpl.config|set": "config|set",
+    "fpl.cursor": "scan",
+    "fpl.follow": "replicaof",
+    "fpl.member|cell": "config|get",
+    "fpl.member|change": "replicaof sync failover cluster|meet cluster|forget",
+    "fpl.member|list": "cluster|nodes or role",
+    "fpl.stopchanges": "config|set",
+    "fpl.upgrade": "config|set",
+}
+"""For an own command, its twins: the commands that give the same power in Redis.
+
+Rules that were written for Redis can't name an own command. So a category grants one only if the same selector allows
+all of its twins, or all on one side of an "or". A rule that names the command needs no twin.
+"""
+VALUE_TWINS = "get or set"  # of the test IF VALUE in FPL.MULTIOP, by which a user can find out a value
+
 LOGIN_UNNAMED = 0  # of a connection at a replica that does not know of level 2 yet
 LOGIN_ANONYMOUS = 1  # of a connection without AUTH, and of the default user while it has `nopass`
 LOGIN_CELL = 2  # of another cell of the cluster. It has no user, and no right that a rule could give

@@ -20,11 +20,21 @@ cdef struct Use:     # of a key
     uint32_t size    # of the key
     uint32_t uses    # KEY_READ, KEY_WRITE, both or none
 
+cdef struct Twin:        # a command of Redis with the same power as an own one: see TWINS in spec/rights.py
+    uint64_t name[3]     # as a RespName
+    uint32_t categories  # as bits
+    const char *word     # its subcommand, or the empty string
+
+cdef struct Twins:    # a category grants the own command only together with one of these
+    uint32_t count    # 0: the command needs no twin
+    Twin each[2]      # the alternatives
+
 cdef struct Demand:      # what one command needs; a single selector must allow all of it
     uint64_t name[3]     # of the command
     uint32_t categories  # as bits
     const char *word     # its first argument; NULL: it is not known any more
     size_t word_size     # of that
+    const Twins *twins   # of the command; NULL in the demand of a twin
     Buf keys             # of Use
     int64_t work         # comparisons that are left for the whole request
     Use denied           # after DENIED_KEY or DENIED_CHANNEL: which
@@ -159,15 +169,36 @@ cdef int users_denial(Users *users, const LoginRecord *grant, Demand *demand) no
 
 cdef bint rules_allow_command(const Rule *rules, size_t count, const Demand *demand) noexcept nogil:
     cdef const Rule *rule
-    while count:
-        count -= 1
-        rule = &rules[count]
+    cdef size_t left = count
+    cdef bint lacks_twins = False
+    while left:
+        left -= 1
+        rule = &rules[left]
         if rule.kind != RULE_ALLOW and rule.kind != RULE_DENY:
             continue
-        if rule.bits & demand.categories or (
-            memcmp(rule.name, demand.name, sizeof(rule.name)) == 0 and rule_fits_word(rule, demand)
-        ):
+        if rule.bits & demand.categories:
+            if rule.kind == RULE_DENY:
+                return False
+            if demand.twins == NULL or not demand.twins.count:
+                return True
+            if not lacks_twins and rules_allow_twin(rules, count, demand.twins):
+                return True
+            lacks_twins = True   # an earlier rule may still name the command
+        if memcmp(rule.name, demand.name, sizeof(rule.name)) == 0 and rule_fits_word(rule, demand):
             return rule.kind == RULE_ALLOW
+    return False
+
+
+cdef bint rules_allow_twin(const Rule *rules, size_t count, const Twins *twins) noexcept nogil:
+    cdef Demand demand
+    cdef uint32_t i
+    memset(&demand, 0, sizeof(Demand))
+    for i in range(twins.count):
+        memcpy(demand.name, twins.each[i].name, sizeof(demand.name))
+        demand.categories = twins.each[i].categories
+        demand.word, demand.word_size = twins.each[i].word, strlen(twins.each[i].word)
+        if rules_allow_command(rules, count, &demand):
+            return True
     return False
 
 

@@ -11,9 +11,11 @@ cdef struct RespRights:  # what a command needs
     int step             # between two keys
     uint32_t uses[2]     # of the first key, and of the others
     bint is_container    # its first argument is a subcommand
+    Twins twins          # of an own command
 
 cdef RespRights resp_rights_of[RESP_ROWS]  # by the row of the command
 cdef uint32_t resp_users_categories        # of ACL SETUSER, ACL DELUSER and CONFIG SET
+cdef Twins resp_value_twins                # of the test IF VALUE in FPL.MULTIOP
 cdef const char *USERS_KEY = b"users"
 
 
@@ -26,6 +28,19 @@ cdef void resp_rights(
     rights.categories, rights.is_container = categories, is_container
     rights.first, rights.last, rights.step = first, last, step
     rights.uses[0], rights.uses[1] = uses, other_uses
+
+
+cdef Twins *resp_twins_of(const char *text) noexcept nogil:
+    return &resp_rights_of[resp_named(text) - resp_commands].twins
+
+
+cdef void resp_add_twin(Twins *twins, const char *text, const char *word, uint32_t categories) noexcept nogil:
+    # Add a row of generated/commands.pxi.
+    expect(twins.count < sizeof(twins.each) // sizeof(Twin), b"the twins of a command must fit into its row")
+    cdef Twin *twin = &twins.each[twins.count]
+    memcpy(twin.name, text, strlen(text))
+    twin.categories, twin.word = categories, word
+    twins.count += 1
 
 
 cdef const RespCommand *resp_named(const char *text) noexcept nogil:

@@ -216,6 +216,7 @@ cdef const RespRights *access_demand(
     memcpy(access.demand.name, &row.name, sizeof(RespName))
     access.demand.categories, access.is_container = rights.categories, rights.is_container
     access.demand.word, access.demand.word_size = word, word_size
+    access.demand.twins = &rights.twins
     buf_clear(&access.demand.keys)
     return rights
 
@@ -325,6 +326,8 @@ cdef int access_multiop(
             at += 4
             continue
         access_demand(access, row, b"", 0)
+        if resp_is(&name, b"VALUE"):
+            access.demand.twins = &resp_value_twins
         demand_key(
             &access.demand, resp_text(q, at + 2), resp_size(q, at + 2), KEY_READ if resp_is(&name, b"VALUE") else 0)
         reason = users_denial(&access.users, grant, &access.demand)

@@ -58,6 +58,8 @@ def _may_copy(grant: Grant, requests: list[list[bytes]]) -> bool:
     # A copy has every key, so only patterns that match any key count for the requests that it stands for.
     rules = tuple(rule for rule in grant.rules if rule.kind != spec.RULE_KEYS or _matches_all(rule))
     demands = [demand_of(command, args) for args in requests if (command := command_of(args))]
+    # Redis hands out a copy only by SYNC. A user without that right gets one if a rule names ACL LIST.
+    demands = [demand._replace(twins="sync") if demand.command.name == "acl|list" else demand for demand in demands]
     return denial_of(grant._replace(rules=rules), demands) is None
 
 
