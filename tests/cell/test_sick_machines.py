@@ -173,6 +173,48 @@ def test_growth_beyond_the_ceiling_costs_as_much_data_and_no_more():
     assert capacity.bytes == 472 * MIB
 
 
+def fragmented() -> Capacity:
+    """Return the capacity of a process at its ceiling of 960 MiB, after half of its 500 MiB of data were deleted."""
+    capacity = Capacity(1024 * MIB)
+    for store in 500, 250:
+        capacity.note(960 * MIB, store * MIB)
+    return capacity
+
+
+def test_growth_without_writes_costs_only_as_much_as_lasts():
+    capacity = fragmented()
+    for resident in (964, 968, 962) * 20:  # snapshots, of which the first has left 2 MiB
+        capacity.note(resident * MIB, 250 * MIB)
+        assert capacity.bytes >= (500 - (resident - 960)) * MIB
+    assert capacity.bytes == 498 * MIB
+
+
+@pytest.mark.parametrize("growth", [3, 40])
+def test_growth_beside_small_writes_costs_nothing_once_it_has_passed(growth):
+    capacity, store = fragmented(), 250
+    for resident in (960 + growth, 960) * 20:
+        store += 2
+        capacity.note(resident * MIB, store * MIB)
+    assert capacity.bytes == 500 * MIB
+
+
+def test_writes_that_miss_the_holes_are_stopped_until_more_is_deleted():
+    capacity = fragmented()
+    capacity.note(962 * MIB, 252 * MIB)
+    assert capacity.bytes == 250 * MIB
+    for resident, store in (962, 200), (965, 200), (965, 220), (967, 240):  # small writes fit
+        capacity.note(resident * MIB, store * MIB)
+        assert capacity.bytes > store * MIB
+
+
+def test_deletions_can_hide_writes_that_miss_the_holes_only_within_the_leeway():
+    capacity, resident, store = fragmented(), 960, 250
+    while capacity.bytes > store * MIB:
+        resident, store = resident + 2, store - 1
+        capacity.note(resident * MIB, store * MIB)
+    assert resident == 994
+
+
 def test_a_script_stays_within_a_small_container(tmp_path):
     copy = "local all = {} for i = 1, 80 do all[i] = redis.call('GET', i) redis.call('COPY', i, -i) end"
     with Cell(tmp_path / "cell", 1, env={1: small_machine(tmp_path, 256 * MIB)}) as cell:

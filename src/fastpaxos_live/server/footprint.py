@@ -8,7 +8,9 @@ import asyncio
 import ctypes
 import mmap
 import os
+from collections import deque
 from collections.abc import Callable, Iterator
+from typing import NamedTuple
 
 from .._api import ReplicaDriver
 from ..config.memory import PROCESS_BYTES, memory_bytes
@@ -22,6 +24,8 @@ MARGIN_SHARE = 16  # this part of the memory stays free, for the kernel and for 
 MARGIN_BYTES = 32 << 20  # in a small container up to an eighth: a request with the largest value takes half of it
 RESIZE_S = 10.0  # between two looks at the size of the container
 GROWTH_BYTES = 1 << 20  # less is noise
+MISSED_SHARE = 4  # new data has missed the holes if the process has grown by this part of it, or more
+LOSSES_MAX = 4096  # that a process can win back by shrinking
 UNUSED_BYTES_MIN = 32 << 20  # less is not worth giving back
 UNUSED_SHARE = 16  # and this part of the resident memory
 BLOCK_SIZES = 512 << 10, 64 << 10, 16 << 10  # below MMAP_BYTES, so that they come from the heap
@@ -54,24 +58,59 @@ def give_back_in_steps() -> Iterator[None]:
             yield
 
 
+class _Loss(NamedTuple):
+    """A growth of the process that has lowered the capacity."""
+
+    resident: int  # before it
+    growth: int
+    capacity: int  # before it
+
+
 class Capacity:
-    """How much data fits into a container, going by what the process takes."""
+    """How much data fits into a container, going by what the process takes.
+
+    Deleted entries leave holes that new ones may fill. So a deletion never lowers the capacity, and growth of the
+    process lowers it only by as much, while that growth lasts. The holes stop counting only when writes miss them.
+    """
 
     def __init__(self, memory: int) -> None:
         margin = max(memory // MARGIN_SHARE, min(MARGIN_BYTES, memory // 8))
         self._ceiling, self._leeway = memory - margin, margin // 2
-        self._resident = 0
-        self.bytes = memory
+        self._resident = 0  # the least since the process last grew
+        self._least_store = 0  # likewise
+        self._store = 0  # at the last note
+        self._losses: deque[_Loss] = deque(maxlen=LOSSES_MAX)  # the newest last
+        self.bytes = self._ceiling
 
     def note(self, resident: int, store: int) -> None:
-        # Deleted entries leave holes that new ones may fill, so only growth of the process lowers the capacity, and at
-        # first only by as much. Otherwise no deletion would make room, and eviction would never end.
+        """Take the present bytes of the process, and of the data in it."""
+        if resident - self._resident > GROWTH_BYTES:
+            self._lower(resident, store)
+            self._resident, self._least_store = resident, store
+        elif resident < self._resident:
+            self._regain(resident)
+        self.bytes = max(1, self.bytes, store + self._ceiling - resident)
+        self._resident, self._least_store = min(self._resident, resident), min(self._least_store, store)
+        self._store = store
+
+    def _lower(self, resident: int, store: int) -> None:
         room, growth = self._ceiling - resident, resident - self._resident
-        if growth > GROWTH_BYTES:
-            self.bytes = max(1, store + max(room, -growth + min(0, room + self._leeway)))
-            self._resident = resident
-        else:
-            self.bytes, self._resident = max(self.bytes, store + room), min(self._resident, resident)
+        lowered = self.bytes - growth
+        has_missed_holes = growth <= 2 * (store - self._least_store) <= 2 * MISSED_SHARE * growth
+        # Writes may also miss them unnoticed, while deletions hide how much is written. The leeway bounds that.
+        if has_missed_holes or room < -self._leeway and store != self._store:
+            lowered = min(lowered, store - growth + min(0, room + self._leeway))
+        self._losses.append(_Loss(self._resident, growth, self.bytes))
+        self.bytes = lowered
+
+    def _regain(self, resident: int) -> None:
+        raised = self.bytes + self._resident - resident
+        while self._losses and resident < (loss := self._losses[-1]).resident + loss.growth // 2:
+            # Most of that growth has passed, as after a snapshot. So the holes count again.
+            self.bytes = max(self.bytes, loss.capacity - max(0, resident - loss.resident))
+            self._losses.pop()
+        if self._losses:
+            self.bytes = max(self.bytes, min(raised, self._losses[-1].capacity))
 
 
 class Footprint:
