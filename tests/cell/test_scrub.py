@@ -108,6 +108,30 @@ def test_deleted_files_are_replaced(tmp_path, files):
         assert cell.client(cell.wait_ready()).dbsize() == 2
 
 
+def test_small_writes_count_by_their_bytes(tmp_path):
+    with Cell(tmp_path, 1, fsync="never") as cell:
+        client = cell.client(1)
+        for number in range(400):
+            client.set("k", number)
+        end = cell.info(1)["log_position"]
+        cell.stop(1)
+    with closing(OsDirectory(cell.data(1))) as directory:
+        directory.enter(make=False)
+        steps = list(check_log(directory, read_meta(directory), 0, end))
+    assert len(steps) > 4, "each step is short"
+    assert end // 2 < sum(steps) <= end
+
+
+@pytest.mark.long
+def test_damage_behind_many_small_writes_is_found_soon(tmp_path):
+    with Cell(tmp_path, 1) as cell:
+        client, value = cell.client(1), os.urandom(20)
+        for number in range(20_100):
+            client.set(number % 100, value if number == 20_000 else number)
+        damage(cell, 1, "log.*[0-9]", value)
+        wait_until(lambda: "is damaged" in cell.log(1).read_text(), "the damage in 5 MiB", 30)
+
+
 def test_any_flipped_bit_of_the_log_is_found(tmp_path):
     with Cell(tmp_path / "cell", 1, limits={"segment_bytes": 1 << 17}) as cell:
         for size in 10, 1000, 300_000:

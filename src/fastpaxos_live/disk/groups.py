@@ -67,28 +67,30 @@ def group_header(data: bytes, at: int, cell_id: int) -> Group | None:
 
 def is_whole(read: Read, position: int, end: int, cell_id: int, replica_id: int) -> bool:
     """Return whether there is a complete and undamaged group, so that only its content can be wrong."""
+    return _whole_group(read, position, end, cell_id, replica_id) is not None
+
+
+def _whole_group(read: Read, position: int, end: int, cell_id: int, replica_id: int) -> Group | None:
     group = group_header(read(position, min(HEADER_BYTES, end - position)), 0, cell_id)
     if group is None or group.position != position or group.replica != replica_id or position + group.length > end:
-        return False
+        return None
     data = read(position, group.length)
     at, last = HEADER_BYTES, HEADER_BYTES + group.frames
     try:
         while at < last:
             length = frame_length(cell_id, data, at)
             if not length or at + length > last:
-                return False
+                return None
             frame_decode(cell_id, data, at, length)
             at += length
     except BadFrame:
-        return False
-    return group.length - last < GROUP_ALIGN_MAX and is_padding(data[last:])
+        return None
+    return group if group.length - last < GROUP_ALIGN_MAX and is_padding(data[last:]) else None
 
 
 def whole_groups(read: Read, position: int, end: int, meta: Meta) -> Iterator[Group]:
     """Yield the headers of the groups from that position on, up to the first one that is not whole."""
-    while position < end and is_whole(read, position, end, meta.cell_id, meta.replica_id):
-        group = group_header(read(position, HEADER_BYTES), 0, meta.cell_id)
-        assert group is not None
+    while position < end and (group := _whole_group(read, position, end, meta.cell_id, meta.replica_id)):
         yield group
         position += group.length
 

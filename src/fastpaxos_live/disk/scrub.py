@@ -1,6 +1,6 @@
 """Reads the files of a running replica in small steps, from the device and not from the page cache.
 
-Each check is a generator that yields the work of its last step, and raises Damaged. No file stays open between steps,
+Each check is a generator that yields the bytes of its last step, and raises Damaged. No file stays open between steps,
 since it would keep its space. So a file that is removed meanwhile looks damaged, and the caller must rule that out.
 """
 
@@ -16,7 +16,7 @@ from .segments import SEGMENT_HEADER_BYTES, encode_header, file_name, pieces
 from .snapshots import BadSnapshot, _chunks, _handle
 
 STEP_BYTES = 256 << 10
-GROUP_BYTES = 4 << 10  # counted for each write group, too: Python takes some microseconds for the smallest one
+GROUP_BYTES = 4 << 10  # towards STEP_BYTES for each write group, so that a step of small ones is short, too
 
 
 class Damaged(Exception):
@@ -61,7 +61,8 @@ def check_files(directory: Directory, meta: Meta, end: int) -> Iterator[int]:
 
 def check_log(directory: Directory, meta: Meta, position: int, end: int) -> Iterator[int]:
     """Check the write groups from that one on. They must be written up to `end`."""
-    first, ahead, work = position, b"", 0
+    first, ahead = position, b""
+    step_began, groups = position, 0
 
     def read(at: int, size: int) -> bytes:
         nonlocal first, ahead
@@ -73,12 +74,13 @@ def check_log(directory: Directory, meta: Meta, position: int, end: int) -> Iter
         return ahead[at - first : at - first + size]
 
     for group in whole_groups(read, position, end, meta):
-        position, work = position + group.length, work + group.length + GROUP_BYTES
+        position += group.length
+        groups += 1
         if position >= first + len(ahead):
             first, ahead = position, b""  # it may be large
-        if work >= STEP_BYTES:
-            yield work
-            work = 0
+        if position - step_began + groups * GROUP_BYTES >= STEP_BYTES:
+            yield position - step_began
+            step_began, groups = position, 0
     if position < end:
         [piece] = pieces(position, 1, meta.segment_bytes)
         raise Damaged(file_name(piece.number), piece.offset, position=position)

@@ -35,6 +35,7 @@ class Job(Generic[T]):
         self.error: Exception | None = None
         self.is_wanted = True  # False: skip it, unless it has begun
         self.is_done = False
+        self.processor_s = 0.0  # that the work has taken, if the runtime measures it
         self.handle: Any = None  # for the runtime
         self.reported = Event()  # the runtime sets this on the loop, some time after `run`
 

@@ -18,10 +18,13 @@ from .runtime import sleep
 from .snapshots import Snapshots
 
 THREAD = "scrub"  # of its own, since a bad sector may hold a read for a minute
+# The least sleep after a step, in multiples of its processor time. A log of small writes needs much of that.
+BUSY_SLEEP = 49  # while the replica has requests
+IDLE_SLEEP = 9
 
 
 class Scrubber:
-    """That of one process."""
+    """Reads the files of one replica again and again, as fast as its budgets for bytes and processor time allow."""
 
     def __init__(self, context: Context, health: Health, snapshots: Snapshots) -> None:
         self._context, self._health, self._snapshots = context, health, snapshots
@@ -63,11 +66,17 @@ class Scrubber:
         self._context.log.warning("a file was damaged, and is healed", file=name)
         self._health.healed += 1
 
+    def _served(self) -> int:
+        status = self._replica.status()
+        return status["operations"] + status["reads"]
+
     async def _check(self, steps: Iterator[int]) -> None:
-        context = self._context
+        context, served = self._context, self._served()
         try:
-            while work := await context.run(lambda: next(steps, 0), thread=THREAD):
-                await sleep(work / self._limits.scrub_bytes_per_s)
+            while size := await (step := context.submit(THREAD, next, steps, 0)).result():
+                served_before, served = served, self._served()
+                times = BUSY_SLEEP if served != served_before else IDLE_SLEEP
+                await sleep(max(size / self._limits.scrub_bytes_per_s, times * step.processor_s))
         except Damaged as damage:
             kept = await context.run(snapshots, self._data_dir.directory, thread=THREAD)
             begins = self._data_dir.meta.begins

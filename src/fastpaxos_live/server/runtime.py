@@ -47,7 +47,7 @@ class AsyncioRuntime:
         job.handle = self._threads[thread].submit(self._run, job)
 
     def _run(self, job: Job[Any]) -> None:
-        job.run()
+        _, job.processor_s = self.timed(job.run)
         with suppress(RuntimeError):  # the loop is closed
             self._loop.call_soon_threadsafe(job.reported.set, context=self._variables)
 
