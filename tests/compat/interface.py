@@ -27,7 +27,7 @@ import typer
 import fastpaxos_live
 from fastpaxos_live.testing import LONG_LEASE, Cell, wait_until
 
-BY_DATA = {"databases", "faults", "followers", "parts", "rows"}  # objects whose keys are data
+BY_DATA = {"databases", "excuses", "faults", "followers", "parts", "rows"}  # objects whose keys are data
 ROUTES = ("/", "/healthz", "/livez", "/metrics", "/page", "/page.json", "/profile", "/readyz", "/snapshot", "/status")
 
 

@@ -8,9 +8,9 @@ Nothing changes within a level that a release has had. A rule of a later level i
 compares with the level in force; an operation names its level in its row.
 """
 
-LEVEL_MAX = 4
+LEVEL_MAX = 5
 
-RELEASES = {1: "0.1.0", 2: "0.2.0", 3: "0.3.0", 4: "0.4.0"}
+RELEASES = {1: "0.1.0", 2: "0.2.0", 3: "0.3.0", 4: "0.4.0", 5: "0.5.0"}
 """The first release that supports each level."""
 
 # --- the rules that each level brought. Operations, such as those of clusters and FPL.FOLLOW, are in operations.py
@@ -106,3 +106,7 @@ LEVEL_WAIT = 4
 """a follower asks the master how far each replica has the log, by CLIENT_CONTROL"""
 LEVEL_IDLE_SESSIONS = 4
 """at the limit of sessions, a new one ends the one that has been idle longest"""
+LEVEL_RELEASED = 5
+"""an entry that XNACK has released has no consumer that a command sees, and counts as idle for any time"""
+LEVEL_ENTRIES_READ = 5
+"""ENTRIESREAD of XGROUP is at most the number of entries that the stream has ever had"""

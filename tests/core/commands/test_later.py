@@ -45,6 +45,7 @@ CASES = [  # the requests before, those whose replies count, and these
     (GROUPS, "XADD s ACKED MAXLEN 1 6 f v; XLEN s; XADD s KEEPREF MAXLEN 1 7 f v; XACK s g 1", ["6-0", 5, "7-0", 1]),
     (GROUPS, "XNACK s g SILENT IDS 2 1 2; XPENDING s g - 1 9", [1, [["1-0", b"", -1, 0]]]),
     (GROUPS, "XNACK s g FATAL IDS 2 5 6 FORCE; XAUTOCLAIM s g d 9999 0 JUSTID", [1, ["0-0", ["5-0"], []]]),
+    (GROUPS + "; XNACK s g FAIL IDS 1 1", f"XAUTOCLAIM s g d {MAX} 0 JUSTID", [["0-0", ["1-0"], []]]),
     (GROUPS + "; XCLAIM s g c 0 3 IDLE 70 JUSTID; XCLAIM s g c 0 1 IDLE 60 JUSTID",
      "XREADGROUP GROUP g d CLAIM 65 COUNT 2 STREAMS s >; XREADGROUP GROUP g d CLAIM 9 COUNT 1 NOACK STREAMS s >; "
      "XREADGROUP GROUP g d CLAIM 0 COUNT 1 STREAMS s 0; XPENDING s g 1 1 1", [

@@ -48,7 +48,7 @@ class Both:
         return one
 
     def __call__(self, line: str):
-        sent = request(*line.encode().split())
+        sent = request(*(word.replace(b'""', b"") for word in line.encode().split()))
         return plain(Reader(self.agreed(lambda probe: probe.feed(sent, self.now))).next())
 
     def tried(self, line: str, attempt: int) -> bytes:

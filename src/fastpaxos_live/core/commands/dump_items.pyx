@@ -132,6 +132,8 @@ cdef bint restore_of_group(
             return False
         pending.consumer, pending.deliveries = consumer.number, numbers[3]
         pending.delivered_ms = db_to_log(call, numbers[2])
+        if not name.size and not pending.delivered_ms and call.all.level >= LEVEL_RELEASED:
+            pending.consumer = stream_released_owner(&consumer)
         stream_put_pending(c, group.number, restore_id(numbers), &pending)
     return True
 
@@ -288,11 +290,32 @@ cdef void dump_pending(const DbCall *call, Buf *to, Collection *c, uint64_t grou
         cursor_next(&cur)
 
 
+cdef void dump_nameless(Buf *to, Collection *c, uint64_t group, uint64_t consumer) noexcept nogil:
+    # Add the ids that the consumer with the empty name has, with the released ones among them: in the format of Redis
+    # 7.0 each pending entry needs a consumer.
+    cdef uint64_t other = stream_other_owner(consumer), _
+    cdef StreamSpan span = stream_pendings(c, group, 0)
+    cdef StreamPending pending
+    cdef Cursor cur
+    rdb_put_number(
+        to, stream_count(stream_pendings(c, group, consumer)) + stream_count(stream_pendings(c, group, other)))
+    ordered_at(c, TREE_EXTRA, span.first, &cur)
+    for _ in range(span.first, span.end):
+        stream_unpack(cur.value, &pending, sizeof(pending))
+        if pending.consumer == consumer or pending.consumer == other:
+            dump_raw_id(to, stream_id_of(cur.member))
+        cursor_next(&cur)
+
+
 cdef void dump_group(const DbCall *call, Buf *to, Collection *c, uint64_t group) noexcept nogil:
     cdef StreamSpan consumers = stream_consumers(c, group)
     cdef StreamConsumer consumer
     cdef Text name
     cdef uint64_t rank
+    if stream_count(consumers):
+        name = stream_consumer_at(c, consumers.first, &consumer)
+        if stream_is_hidden(call, name, &consumer) and not stream_count(stream_pendings(c, group, consumer.number)):
+            consumers.first += 1
     dump_pending(call, to, c, group, 0)
     rdb_put_number(to, consumers.end - consumers.first)
     for rank in range(consumers.first, consumers.end):
@@ -300,4 +323,7 @@ cdef void dump_group(const DbCall *call, Buf *to, Collection *c, uint64_t group)
         rdb_put_string(to, name.at, name.size)
         consumer.seen_ms = db_to_wall(call, consumer.seen_ms)
         buf_add(to, &consumer.seen_ms, 8)
-        dump_pending(call, to, c, group, consumer.number)
+        if name.size:
+            dump_pending(call, to, c, group, consumer.number)
+        else:
+            dump_nameless(to, c, group, consumer.number)

@@ -49,14 +49,38 @@ cdef Collection *stream_subcommand_group(DbCall *call, const char *missing, Stre
     return NULL
 
 
+cdef inline bint stream_is_hidden(const DbCall *call, Text name, const StreamConsumer *consumer) noexcept nogil:
+    return stream_is_inner(name, consumer) and call.all.level >= LEVEL_RELEASED
+
+
+cdef bint stream_visible_consumer(
+    const DbCall *call, const Collection *c, uint64_t group, Text name, StreamConsumer *consumer
+) noexcept nogil:
+    # Read the consumer that a client means by this name, and return whether there is one. That is never the inner one.
+    return stream_consumer(c, group, name, consumer) and not stream_is_hidden(call, name, consumer)
+
+
+cdef StreamSpan stream_visible_consumers(const DbCall *call, const Collection *c, uint64_t group) noexcept nogil:
+    # Return the ranks of a group's consumers without the inner one, whose name is the first.
+    cdef StreamSpan span = stream_consumers(c, group)
+    cdef StreamConsumer consumer
+    cdef Text name
+    if stream_count(span):
+        name = stream_consumer_at(c, span.first, &consumer)
+        span.first += stream_is_hidden(call, name, &consumer)
+    return span
+
+
 cdef bint stream_attend(
     DbCall *call, Collection *c, uint64_t group, Text name, StreamConsumer *consumer
 ) noexcept nogil:
     # Read a consumer that is seen now, and return whether it was created. The caller stores the times.
-    cdef bint is_new = not stream_consumer(c, group, name, consumer)
+    cdef bint has_record = stream_consumer(c, group, name, consumer)
+    cdef bint is_new = not has_record or stream_is_hidden(call, name, consumer)
     consumer.seen_ms = call.time_ms
     if is_new:
-        consumer.number, consumer.active_ms = stream_new_number(c), -1
+        consumer.number = stream_other_owner(consumer.number) if has_record else stream_new_number(c)
+        consumer.active_ms = -1
         stream_add_consumer(c, group, name, consumer)
         db_changed(call, 1)
     return is_new
@@ -98,6 +122,12 @@ cdef bint stream_group_options(DbCall *call, int64_t *read, bint *makes) noexcep
     return not o.is_refused
 
 
+cdef int64_t stream_within_added(const DbCall *call, const Collection *c, int64_t read) noexcept nogil:
+    # A group can't have read more entries than there have been: its lag would be negative.
+    cdef int64_t added = stream_head(c).added
+    return added if read > added and call.all.level >= LEVEL_ENTRIES_READ else read
+
+
 cdef void db_run_xgroup_create(DbCall *call) noexcept nogil:
     cdef StreamGroup group, old
     cdef bint makes = False
@@ -117,6 +147,7 @@ cdef void db_run_xgroup_create(DbCall *call) noexcept nogil:
         reply_text(call.out, REPLY_ERR_XGROUP_BUSY)
     else:
         group.number = stream_new_number(c)
+        group.read = stream_within_added(call, c, group.read)
         stream_put_group(c, db_word(call, 1), &group)
         stream_done(call, c, EVENT_XGROUP_CREATE)
 
@@ -129,7 +160,7 @@ cdef void db_run_xgroup_setid(DbCall *call) noexcept nogil:
         c = stream_subcommand_group(call, REPLY_ERR_XGROUP_KEY, &group)
     if c == NULL:
         return
-    group.last, group.read = stream_head(c).last, read
+    group.last, group.read = stream_head(c).last, stream_within_added(call, c, read)
     if call.words > 5:
         stream_refuse_word(call, REPLY_ERR_XGROUP_SYNTAX, 0)
     elif db_word_is(call, 2, b"$") or stream_loose_id(call, 2, 0, &group.last):
@@ -164,7 +195,7 @@ cdef uint64_t db_visits_xgroup_delconsumer(DbCall *call) noexcept nogil:
     cdef StreamGroup group
     cdef StreamConsumer consumer
     cdef Collection *c = stream_subcommand_group(call, REPLY_ERR_XGROUP_KEY, &group)
-    if c == NULL or not stream_consumer(c, group.number, db_word(call, 2), &consumer):
+    if c == NULL or not stream_visible_consumer(call, c, group.number, db_word(call, 2), &consumer):
         return 0
     return stream_count(stream_pendings(c, group.number, consumer.number)) * STREAM_ROW_VISITS
 
@@ -176,7 +207,7 @@ cdef void db_run_xgroup_delconsumer(DbCall *call) noexcept nogil:
     cdef uint64_t owned = 0
     if c == NULL:
         return
-    if stream_consumer(c, group.number, db_word(call, 2), &consumer):
+    if stream_visible_consumer(call, c, group.number, db_word(call, 2), &consumer):
         owned = stream_count(stream_pendings(c, group.number, consumer.number))
         if not db_affords(call, 0, owned, 0):
             return
@@ -212,6 +243,11 @@ cdef void db_run_xack(DbCall *call) noexcept nogil:
 cdef inline bint stream_is_idle(const DbCall *call, const StreamPending *pending, int64_t idle_ms) noexcept nogil:
     # Whether an entry was last delivered at least so long ago.
     return idle_ms <= 0 or pending.delivered_ms <= call.time_ms - idle_ms
+
+
+cdef inline bint stream_is_claimable(const DbCall *call, const StreamPending *pending, int64_t idle_ms) noexcept nogil:
+    # Whether an entry is idle for so long, or released: XNACK sets its time to 0.
+    return stream_is_idle(call, pending, idle_ms) or (not pending.delivered_ms and call.all.level >= LEVEL_RELEASED)
 
 
 cdef bint stream_begin_claim(DbCall *call, StreamClaim *claim, const char *error) noexcept nogil:
@@ -311,7 +347,7 @@ cdef void db_run_xclaim(DbCall *call) noexcept nogil:
             if is_pending:
                 stream_delete_pending(c, claim.group.number, id, pending.consumer)
                 db_changed(call, 1)
-        elif stream_is_idle(call, &pending, claim.idle_ms) if is_pending else claim.is_forced:
+        elif stream_is_claimable(call, &pending, claim.idle_ms) if is_pending else claim.is_forced:
             stream_take(call, c, &claim, id, fields, pending.deliveries if is_pending else 1)
             taken += 1
     stream_insert_head(call.out, mark, c'*', taken)
@@ -360,7 +396,7 @@ cdef StreamFound stream_search(
     while found.tries < most and found.idle + found.gone < <uint64_t>claim.count:
         if not stream_entry(c, stream_pending_at(c, span.first + found.tries, claim.group.number, &pending), &fields):
             found.gone += 1
-        elif stream_is_idle(call, &pending, claim.idle_ms):
+        elif stream_is_claimable(call, &pending, claim.idle_ms):
             if found.bytes + fields.size > REPLY_BYTES_MAX and not claim.just_ids and call.all.level >= LEVEL_PAGES:
                 break   # the cursor leads to the rest
             found.idle += 1
@@ -393,7 +429,7 @@ cdef void db_run_xautoclaim(DbCall *call) noexcept nogil:
     reply_array(call.out, found.idle)
     for rank in range(first, first + found.tries if found.idle else first):
         id = stream_pending_at(c, rank, claim.group.number, &pending)
-        if stream_is_idle(call, &pending, claim.idle_ms) and stream_entry(c, id, &fields):
+        if stream_is_claimable(call, &pending, claim.idle_ms) and stream_entry(c, id, &fields):
             stream_take(call, c, &claim, id, fields, pending.deliveries)
     reply_array(call.out, found.gone)
     db_changed(call, <int64_t>found.gone)

@@ -86,7 +86,7 @@ cdef void db_run_xpending(DbCall *call) noexcept nogil:
     cdef StreamSpan span, consumers
     if c == NULL:
         return
-    span, consumers = stream_pendings(c, group.number, 0), stream_consumers(c, group.number)
+    span, consumers = stream_pendings(c, group.number, 0), stream_visible_consumers(call, c, group.number)
     if stream_count(span) and not stream_affords_rows(call, c, consumers):
         return
     reply_array(call.out, 4)
@@ -123,7 +123,7 @@ cdef StreamSpan stream_candidates(
     cdef StreamSpan span
     consumer.number = 0
     if not wanted.rows or (
-        wanted.consumer and not stream_consumer(c, group, db_word(call, wanted.consumer), &consumer)
+        wanted.consumer and not stream_visible_consumer(call, c, group, db_word(call, wanted.consumer), &consumer)
     ):
         return stream_span(0, 0)
     span = stream_pendings_within(c, group, consumer.number, wanted.low, wanted.high)
@@ -164,7 +164,7 @@ cdef void db_run_xpending_range(DbCall *call) noexcept nogil:
     while seen.end < span.end and found < <uint64_t>wanted.rows and stream_row_visits(seen) <= VISITED_MAX:
         stream_pending_at(c, seen.end, group.number, &pending)
         seen.end += 1
-        if stream_is_idle(call, &pending, wanted.idle_ms):
+        if stream_is_claimable(call, &pending, wanted.idle_ms):
             found += 1
             size += stream_consumer_name(c, group.number, pending.consumer).size
     if not db_affords(call, stream_row_visits(seen), 0, size):
@@ -172,7 +172,7 @@ cdef void db_run_xpending_range(DbCall *call) noexcept nogil:
     reply_array(call.out, found)
     for rank in range(seen.first, seen.end if found else seen.first):
         id = stream_pending_at(c, rank, group.number, &pending)
-        if stream_is_idle(call, &pending, wanted.idle_ms):
+        if stream_is_claimable(call, &pending, wanted.idle_ms):
             reply_array(call.out, 4)
             stream_reply_id(call.out, id)
             stream_reply_owner(call, stream_consumer_name(c, group.number, pending.consumer), &pending)
@@ -204,7 +204,7 @@ cdef void db_run_xinfo_consumers(DbCall *call) noexcept nogil:
     cdef uint64_t rank
     if c == NULL:
         return
-    span = stream_consumers(c, group.number)
+    span = stream_visible_consumers(call, c, group.number)
     if not stream_affords_rows(call, c, span):
         return
     reply_array(call.out, stream_count(span))
@@ -243,7 +243,7 @@ cdef void db_run_xinfo_groups(DbCall *call) noexcept nogil:
     reply_array(call.out, stream_count(span))
     for rank in range(span.first, span.end):
         stream_begin_map(call, 6, stream_group_at(c, rank, &group))
-        stream_show_count(call.out, b"consumers", stream_consumers(c, group.number))
+        stream_show_count(call.out, b"consumers", stream_visible_consumers(call, c, group.number))
         stream_show_count(call.out, b"pending", stream_pendings(c, group.number, 0))
         stream_show_progress(call, &extent, &group)
 
@@ -321,7 +321,7 @@ cdef void stream_show_full(DbCall *call, const Collection *c, const StreamExtent
         stream_begin_map(call, 7, stream_group_at(c, at, &group))
         stream_show_progress(call, extent, &group)
         stream_show_pending(call, c, group.number, 0, count)
-        consumers = stream_consumers(c, group.number)
+        consumers = stream_visible_consumers(call, c, group.number)
         stream_label(call.out, b"consumers")
         reply_array(call.out, stream_count(consumers))
         for rank in range(consumers.first, consumers.end):

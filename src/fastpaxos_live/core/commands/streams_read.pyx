@@ -129,7 +129,7 @@ cdef bint stream_part(DbCall *call, uint32_t i, const StreamReading *how, Stream
     part.span, part.is_history = stream_span(0, 0), how.is_group and not stream_is_max(part.after)
     if part.c != NULL and not part.is_history:
         part.span = stream_entries_after(part.c, part.group.last if how.is_group else part.after)
-    elif part.is_history and stream_consumer(part.c, part.group.number, how.consumer, &consumer):
+    elif part.is_history and stream_visible_consumer(call, part.c, part.group.number, how.consumer, &consumer):
         part.span = stream_pendings_within(
             part.c, part.group.number, consumer.number, stream_next_id(part.after), stream_id_max())
     part.span = stream_limited(part.span, how.count)

@@ -307,10 +307,28 @@ cdef inline Text stream_consumer_at(const Collection *c, uint64_t rank, StreamCo
     return stream_named_at(c, rank, 9, consumer, sizeof(StreamConsumer))
 
 
+cdef inline bint stream_is_inner(Text name, const StreamConsumer *consumer) noexcept nogil:
+    # Whether this record is that of the inner consumer, which has the entries that XNACK has released.
+    return not name.size and not consumer.seen_ms
+
+
+cdef inline uint64_t stream_other_owner(uint64_t consumer) noexcept nogil:
+    return consumer ^ <uint64_t>STREAM_OTHER_OWNER
+
+
+cdef inline uint64_t stream_released_owner(const StreamConsumer *nameless) noexcept nogil:
+    # Return the number under which a group has its released entries, given the record with the empty name.
+    return stream_other_owner(nameless.number) if nameless.seen_ms else nameless.number
+
+
+cdef inline Text stream_name_key(char *key, uint64_t group, uint64_t consumer) noexcept nogil:
+    return stream_key(key, STREAM_NAME, 2, group, consumer & ~<uint64_t>STREAM_OTHER_OWNER)
+
+
 cdef Text stream_consumer_name(const Collection *c, uint64_t group, uint64_t consumer) noexcept nogil:
     cdef char key[STREAM_KEY_BYTES]
     cdef Text name = text_of(b"", 0)
-    ordered_get(c, TREE_EXTRA, stream_key(key, STREAM_NAME, 2, group, consumer), &name)
+    ordered_get(c, TREE_EXTRA, stream_name_key(key, group, consumer), &name)
     return name
 
 
@@ -324,18 +342,22 @@ cdef inline void stream_put_consumer(
 cdef void stream_add_consumer(Collection *c, uint64_t group, Text name, const StreamConsumer *consumer) noexcept nogil:
     cdef char key[STREAM_KEY_BYTES]
     stream_put_consumer(c, group, name, consumer)
-    ordered_put(c, TREE_EXTRA, stream_key(key, STREAM_NAME, 2, group, consumer.number), name)
+    ordered_put(c, TREE_EXTRA, stream_name_key(key, group, consumer.number), name)
 
 
 cdef void stream_delete_consumer(Collection *c, uint64_t group, Text name, uint64_t consumer) noexcept nogil:
-    # With its pending entries.
+    # With its pending entries. Released entries stay, with the inner consumer.
     cdef char key[STREAM_KEY_BYTES]
+    cdef StreamConsumer inner
     cdef StreamSpan owned = stream_pendings(c, group, consumer)
     cdef uint64_t done
     for done in range(stream_count(owned)):   # each takes a record of the group's away, and those come first
         stream_delete_pending(c, group, stream_id_at(c, TREE_EXTRA, owned.first - done), consumer)
-    ordered_delete(c, TREE_EXTRA, stream_key(key, STREAM_NAME, 2, group, consumer))
+    ordered_delete(c, TREE_EXTRA, stream_name_key(key, group, consumer))
     stream_delete_named(c, STREAM_CONSUMER, group, name)
+    inner.number, inner.seen_ms, inner.active_ms = stream_other_owner(consumer), 0, -1
+    if not name.size and stream_count(stream_pendings(c, group, inner.number)):
+        stream_add_consumer(c, group, name, &inner)
 
 
 # Pending entries.

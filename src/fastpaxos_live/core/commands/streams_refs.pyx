@@ -142,7 +142,7 @@ cdef uint64_t db_visits_xdelex(DbCall *call) noexcept nogil:
     return 0 if c == NULL else call.words * (1 + stream_count(stream_groups(c)))
 
 
-# XNACK. A released entry belongs to the consumer with the empty name, and was delivered at the time 0.
+# XNACK. A released entry belongs to the inner consumer, and was delivered at the time 0.
 cdef bint stream_nack_options(DbCall *call, StreamNack *nack) noexcept nogil:
     cdef Options o = options_of_call(call, 2)
     cdef bint is_fatal = db_word_is(call, 1, b"FATAL")
@@ -162,12 +162,12 @@ cdef bint stream_nack_options(DbCall *call, StreamNack *nack) noexcept nogil:
     return options_require(&o, stream_count(nack.ids) > 0, REPLY_ERR_XNACK_NO_IDS)
 
 
-cdef uint64_t stream_nobody(Collection *c, uint64_t group) noexcept nogil:
+cdef uint64_t stream_nobody(const DbCall *call, Collection *c, uint64_t group) noexcept nogil:
     cdef StreamConsumer consumer
     if not stream_consumer(c, group, text_of(b"", 0), &consumer):
         consumer.number, consumer.seen_ms, consumer.active_ms = stream_new_number(c), 0, -1
         stream_add_consumer(c, group, text_of(b"", 0), &consumer)
-    return consumer.number
+    return stream_released_owner(&consumer) if call.all.level >= LEVEL_RELEASED else consumer.number
 
 
 cdef void db_run_xnack(DbCall *call) noexcept nogil:
@@ -187,7 +187,7 @@ cdef void db_run_xnack(DbCall *call) noexcept nogil:
         stream_strict_id(call, <uint32_t>i, &id)
         if stream_pending(c, group.number, id, &pending) or (nack.is_forced and stream_entry(c, id, &fields)):
             left = max(pending.deliveries - db_word_is(call, 1, b"SILENT"), 0)
-            pending.consumer, pending.delivered_ms = stream_nobody(c, group.number), 0
+            pending.consumer, pending.delivered_ms = stream_nobody(call, c, group.number), 0
             pending.deliveries = left if nack.count < 0 else nack.count
             stream_put_pending(c, group.number, id, &pending)
             done += 1

@@ -66,7 +66,7 @@ def run_dump(call: Call) -> bytes:
     c = _visible(call, c)
     extra = c.ordered_count(TREE_EXTRA) if c.type == TYPE_STREAM else 0
     call.afford(c.count + extra, 0, c.total_bytes if extra else c.bytes_of(0, c.count))
-    return bulk(pack_collection(NAMES[c.type], items_of(c, call.all.shared.offset_ms)))
+    return bulk(pack_collection(NAMES[c.type], items_of(c, call.all.shared.offset_ms, call.all.level)))
 
 
 def _options(request: Request) -> set[bytes]:
@@ -147,7 +147,7 @@ def run_restore_words(call: Call) -> bytes:
     is_timed, offset_ms = call.opcode == OP_RESTORE_FIELDS, call.all.shared.offset_ms
     try:
         items = _fields_of_words(call.words, offset_ms) if is_timed else items_of_words(c.type, call.words)
-        fill(c, (shifted_item(item, -offset_ms) for item in items))
+        fill(c, (shifted_item(item, -offset_ms) for item in items), call.all.level)
     except Malformed:
         return ERR_DATA
     deadline = call.deadline()

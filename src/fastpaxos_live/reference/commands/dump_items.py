@@ -21,6 +21,7 @@ from ...spec.collections import (
     TYPE_STREAM,
     TYPE_ZSET,
 )
+from ...spec.levels import LEVEL_MAX, LEVEL_RELEASED
 from ...spec.types.dump import (
     RESTORE_CONSUMER,
     RESTORE_GROUP,
@@ -126,10 +127,10 @@ def _id(ms: int, sequence: int) -> int:
 
 
 # --- the store's form
-def fill(c: Collection, source: Iterable[Item]) -> None:
+def fill(c: Collection, source: Iterable[Item], level: int = LEVEL_MAX) -> None:
     """Add items to an empty collection. Raises Malformed, also for a member that is there twice."""
     if c.type == TYPE_STREAM:
-        _fill_stream(c, sound_stream(source))
+        _fill_stream(c, sound_stream(source), level)
         return
     for item in source:
         if c.type == TYPE_LIST:
@@ -142,11 +143,11 @@ def fill(c: Collection, source: Iterable[Item]) -> None:
         raise Malformed("a collection is empty")
 
 
-def items_of(c: Collection, offset_ms: int = 0) -> Iterator[Item]:
+def items_of(c: Collection, offset_ms: int = 0, level: int = LEVEL_MAX) -> Iterator[Item]:
     """Yield the items of a collection, with times that are so much later."""
     if c.type == TYPE_STREAM:
         yield from (items.Message(records.id_of(key), _fields(value)) for key, value, _ in c.walk())
-        yield from (shifted_item(item, offset_ms) for item in _groups(c))
+        yield from (shifted_item(item, offset_ms) for item in _groups(c, level))
         return
     for member, value, score in c.walk():
         if c.type == TYPE_HASH:
@@ -170,7 +171,7 @@ def items_in(kind: int, main: list[tuple[bytes, bytes]], extra: list[tuple[bytes
         for tree, found in (TREE_MAIN, main), (TREE_EXTRA, extra):  # the head is relative to the entries
             for key, value in found:
                 c.ordered_put(tree, key, value)
-        yield from _groups(c)
+        yield from _groups(c, LEVEL_MAX)
 
 
 def _fields(array: bytes) -> list[bytes]:
@@ -182,9 +183,9 @@ def _fields(array: bytes) -> list[bytes]:
     return fields
 
 
-def _fill_stream(c: Collection, source: Iterable[Item]) -> None:
+def _fill_stream(c: Collection, source: Iterable[Item], level: int) -> None:
     groups: dict[bytes, int] = {}  # their numbers
-    consumers: dict[Item, int] = {}
+    consumers: dict[Item, records.Consumer] = {}
     for item in source:
         match item:
             case items.Message(id, fields):
@@ -195,21 +196,29 @@ def _fill_stream(c: Collection, source: Iterable[Item]) -> None:
                 groups[name] = records.new_number(c)
                 records.put_group(c, name, records.Group(groups[name], last, read))
             case items.Consumer(group, name, seen_ms, active_ms):
-                number = consumers[group, name] = records.new_number(c)
-                records.add_consumer(c, groups[group], name, records.Consumer(number, seen_ms, active_ms))
+                consumers[group, name] = records.Consumer(records.new_number(c), seen_ms, active_ms)
+                records.add_consumer(c, groups[group], name, consumers[group, name])
             case items.Pending(group, name, id, delivered_ms, deliveries):
-                pending = records.Pending(consumers[group, name], delivered_ms, deliveries)
-                records.put_pending(c, groups[group], id, pending)
+                consumer = consumers[group, name]
+                is_released = not name and not delivered_ms and level >= LEVEL_RELEASED
+                owner = records.released_owner(consumer) if is_released else consumer.number
+                records.put_pending(c, groups[group], id, records.Pending(owner, delivered_ms, deliveries))
 
 
-def _groups(c: Collection) -> Iterator[Item]:
-    # Yields all items of a stream but its messages.
+def _groups(c: Collection, level: int) -> Iterator[Item]:
+    # Yields all items of a stream but its messages. In the format of Redis 7.0 each pending entry needs a consumer, so
+    # the one with the empty name stands for released entries, too.
     head = records.head_of(c)
     yield items.State(head.last, head.max_deleted, head.added)
     for name, group in (records.group_at(c, rank) for rank in records.groups(c)):
         yield items.Group(name, group.last, group.read)
         for owner, consumer in (records.consumer_at(c, rank) for rank in records.consumers(c, group.number)):
+            ranks = [*records.pendings(c, group.number, consumer.number)]
+            if not owner and consumer.seen_ms:
+                ranks += records.pendings(c, group.number, records.released_owner(consumer))
+            if not ranks and records.is_inner(owner, consumer) and level >= LEVEL_RELEASED:
+                continue
             yield items.Consumer(name, owner, consumer.seen_ms, consumer.active_ms)
-            for rank in records.pendings(c, group.number, consumer.number):
+            for rank in ranks if owner else sorted(ranks, key=lambda rank: records.pending_id(c, rank)):
                 id, pending = records.pending_at(c, rank, group.number)
                 yield items.Pending(name, owner, id, pending.delivered_ms, pending.deliveries)

@@ -7,7 +7,7 @@ from ...codec.reply import OK, array, integer
 from ...spec import events
 from ...spec.collections import TYPE_STREAM
 from ...spec.errors import ERR_SYNTAX
-from ...spec.levels import LEVEL_PAGES, LEVEL_REPLICA
+from ...spec.levels import LEVEL_ENTRIES_READ, LEVEL_PAGES, LEVEL_RELEASED, LEVEL_REPLICA
 from ...spec.limits import TIME_MS_MAX
 from ...spec.operations import REPLY_BYTES_MAX
 from ...spec.types import streams as spec
@@ -63,13 +63,30 @@ def subcommand_group(call: Call, missing: bytes) -> tuple[Collection, Group]:
     return c, group
 
 
+def _is_hidden(call: Call, name: bytes, consumer: Consumer) -> bool:
+    return records.is_inner(name, consumer) and call.all.level >= LEVEL_RELEASED
+
+
+def visible_consumer(call: Call, c: Collection, group: int, name: bytes) -> Consumer | None:
+    """Return the consumer that a client means by this name, or None. That is never the inner one."""
+    consumer = records.consumer_of(c, group, name)
+    return None if consumer is None or _is_hidden(call, name, consumer) else consumer
+
+
+def visible_consumers(call: Call, c: Collection, group: int) -> range:
+    """Return the ranks of a group's consumers without the inner one, whose name is the first."""
+    ranks = records.consumers(c, group)
+    return ranks[1:] if ranks and _is_hidden(call, *records.consumer_at(c, ranks[0])) else ranks
+
+
 def attend(call: Call, c: Collection, group: Group, name: bytes) -> tuple[Consumer, bool]:
     """Return a consumer that is seen now, and whether it was created. The caller stores the times."""
     consumer = records.consumer_of(c, group.number, name)
-    if consumer is not None:
+    if consumer is not None and not _is_hidden(call, name, consumer):
         consumer.seen_ms = call.time_ms
         return consumer, False
-    consumer = Consumer(records.new_number(c), call.time_ms)
+    number = records.new_number(c) if consumer is None else consumer.number ^ spec.STREAM_OTHER_OWNER
+    consumer = Consumer(number, call.time_ms)
     records.add_consumer(c, group.number, name, consumer)
     call.changed()
     return consumer, True
@@ -94,6 +111,11 @@ def _group_options(call: Call, may_make: bool) -> tuple[int, bool]:
     return read, makes
 
 
+def _within_added(call: Call, c: Collection, read: int) -> int:
+    # A group can't have read more entries than there have been: its lag would be negative.
+    return min(read, records.head_of(c).added) if call.all.level >= LEVEL_ENTRIES_READ else read
+
+
 def run_xgroup_create(call: Call) -> bytes:
     read, makes = _group_options(call, True)
     c = collection(call, 0, TYPE_STREAM)
@@ -104,7 +126,7 @@ def run_xgroup_create(call: Call) -> bytes:
     last = records.head_of(c).last if call.word_is(2, b"$") else strict_id(call.words[2])
     if records.group_of(c, call.words[1]):
         return spec.ERR_XGROUP_BUSY
-    records.put_group(c, call.words[1], Group(records.new_number(c), last, read))
+    records.put_group(c, call.words[1], Group(records.new_number(c), last, _within_added(call, c, read)))
     commit(call, c, events.EVENT_XGROUP_CREATE)
     call.changed()
     return OK
@@ -116,7 +138,7 @@ def run_xgroup_setid(call: Call) -> bytes:
     if len(call.words) > 5:
         raise naming(spec.ERR_XGROUP_SYNTAX, call.words[0])
     last = records.head_of(c).last if call.word_is(2, b"$") else loose_id(call.words[2])
-    records.put_group(c, call.words[1], Group(group.number, last, read))
+    records.put_group(c, call.words[1], Group(group.number, last, _within_added(call, c, read)))
     commit(call, c, events.EVENT_XGROUP_SETID)
     call.changed()
     return OK
@@ -142,13 +164,13 @@ def run_xgroup_createconsumer(call: Call) -> bytes:
 
 def visits_xgroup_delconsumer(call: Call) -> int:
     c, group = subcommand_group(call, spec.ERR_XGROUP_KEY)
-    consumer = records.consumer_of(c, group.number, call.words[2])
+    consumer = visible_consumer(call, c, group.number, call.words[2])
     return spec.STREAM_ROW_VISITS * len(records.pendings(c, group.number, consumer.number)) if consumer else 0
 
 
 def run_xgroup_delconsumer(call: Call) -> bytes:
     c, group = subcommand_group(call, spec.ERR_XGROUP_KEY)
-    consumer = records.consumer_of(c, group.number, call.words[2])
+    consumer = visible_consumer(call, c, group.number, call.words[2])
     if consumer is None:
         return integer(0)
     owned = len(records.pendings(c, group.number, consumer.number))
@@ -198,6 +220,11 @@ def _number(call: Call, at: int, error: bytes) -> int:
 def is_idle(call: Call, pending: Pending, idle_ms: int) -> bool:
     """Return whether an entry was last delivered at least so long ago."""
     return idle_ms <= 0 or pending.delivered_ms <= call.time_ms - idle_ms
+
+
+def is_claimable(call: Call, pending: Pending, idle_ms: int) -> bool:
+    """Return whether an entry is idle for so long, or released: XNACK sets its time to 0."""
+    return is_idle(call, pending, idle_ms) or not pending.delivered_ms and call.all.level >= LEVEL_RELEASED
 
 
 def _take(call: Call, c: Collection, group: Group, consumer: Consumer, claim: _Claim, id: int, count: int) -> bytes:
@@ -263,7 +290,7 @@ def run_xclaim(call: Call) -> bytes:
             if pending:
                 records.delete_pending(c, group.number, id, pending.consumer)
                 call.changed()
-        elif is_idle(call, pending, claim.idle_ms) if pending else claim.is_forced:
+        elif is_claimable(call, pending, claim.idle_ms) if pending else claim.is_forced:
             taken.append(_take(call, c, group, consumer, claim, id, pending.deliveries if pending else 1))
     _end_claim(call, c, group, consumer, is_new)
     return array(taken)
@@ -303,7 +330,7 @@ def run_xautoclaim(call: Call) -> bytes:
         id, pending = records.pending_at(c, ranks[tries], group.number)
         if (fields := records.entry(c, id)) is None:
             gone.append((id, pending))
-        elif is_idle(call, pending, claim.idle_ms):
+        elif is_claimable(call, pending, claim.idle_ms):
             if size + len(fields) > REPLY_BYTES_MAX and not claim.just_ids and call.all.level >= LEVEL_PAGES:
                 break  # the cursor leads to the rest
             idle.append((id, pending))

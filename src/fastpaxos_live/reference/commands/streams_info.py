@@ -14,7 +14,7 @@ from .call import Call
 from .collections import collection
 from .request import Encoded, Refused, Request
 from .streams_args import edge_id, entry_bytes, entry_replies, id_reply, limited, naming
-from .streams_groups import is_idle, named_group, subcommand, subcommand_group
+from .streams_groups import is_claimable, named_group, subcommand, subcommand_group, visible_consumer, visible_consumers
 from .streams_lag import Extent, extent_of
 from .streams_records import Group
 
@@ -61,7 +61,7 @@ def visits_xpending(call: Call) -> int:
 
 def run_xpending(call: Call) -> bytes:
     c, group = named_group(call)
-    ranks, consumers = records.pendings(c, group.number), records.consumers(c, group.number)
+    ranks, consumers = records.pendings(c, group.number), visible_consumers(call, c, group.number)
     if not ranks:
         return array([integer(0), call.null, call.null, null_array(call.resp)])
     _afford_rows(call, c, consumers)
@@ -87,8 +87,8 @@ def _filter(call: Call) -> _Filter:
     return _Filter(idle_ms, low, high, rows, words[at + 3] if at + 3 < len(words) else None)
 
 
-def _candidates(c: Collection, group: Group, wanted: _Filter) -> range:
-    consumer = None if wanted.consumer is None else records.consumer_of(c, group.number, wanted.consumer)
+def _candidates(call: Call, c: Collection, group: Group, wanted: _Filter) -> range:
+    consumer = None if wanted.consumer is None else visible_consumer(call, c, group.number, wanted.consumer)
     if not wanted.rows or (wanted.consumer is not None and consumer is None):
         return range(0)
     ranks = records.pendings(c, group.number, consumer.number if consumer else 0, wanted.low, wanted.high)
@@ -104,17 +104,17 @@ def visits_xpending_range(call: Call) -> int:
     wanted = _filter(call)
     if wanted.idle_ms <= 0 and wanted.rows <= spec.STREAM_FEW:
         return _ROW * wanted.rows
-    return _ROW * len(_candidates(*named_group(call), wanted))
+    return _ROW * len(_candidates(call, *named_group(call), wanted))
 
 
 def run_xpending_range(call: Call) -> bytes:
     wanted = _filter(call)
     c, group = named_group(call)
     found, visited, size = [], 0, 0
-    for rank in _candidates(c, group, wanted):
+    for rank in _candidates(call, c, group, wanted):
         id, pending = records.pending_at(c, rank, group.number)
         visited += _ROW
-        if is_idle(call, pending, wanted.idle_ms):
+        if is_claimable(call, pending, wanted.idle_ms):
             name = records.consumer_name(c, group.number, pending.consumer)
             found.append((id, name, pending))
             size += len(name)
@@ -146,7 +146,7 @@ def visits_xinfo_consumers(call: Call) -> int:
 
 def run_xinfo_consumers(call: Call) -> bytes:
     c, group = subcommand_group(call, spec.ERR_STREAM_MISSING)
-    ranks = records.consumers(c, group.number)
+    ranks = visible_consumers(call, c, group.number)
     _afford_rows(call, c, ranks)
     return array([
         _map(call, {
@@ -176,7 +176,7 @@ def run_xinfo_groups(call: Call) -> bytes:
     _afford_rows(call, c, ranks)
     return array([
         _map(call, {
-            "name": bulk(name), "consumers": integer(len(records.consumers(c, group.number))),
+            "name": bulk(name), "consumers": integer(len(visible_consumers(call, c, group.number))),
             "pending": integer(len(records.pendings(c, group.number))), **_progress(call, extent, group),
         })
         for name, group in (records.group_at(c, rank) for rank in ranks)
@@ -229,7 +229,7 @@ def _full_group(call: Call, c: Collection, rank: int, extent: Extent, count: int
             "active-time": integer(call.to_wall(consumer.active_ms)),
             **_pending_fields(call, c, group.number, consumer.number, count),
         })
-        for name, consumer in (records.consumer_at(c, at) for at in records.consumers(c, group.number))
+        for name, consumer in (records.consumer_at(c, at) for at in visible_consumers(call, c, group.number))
     ]  # fmt: skip
     return _map(call, {
         "name": bulk(group_name), **_progress(call, extent, group), **_pending_fields(call, c, group.number, 0, count),

@@ -29,7 +29,7 @@ from .streams_args import (
     one_more,
     strict_id,
 )
-from .streams_groups import attend
+from .streams_groups import attend, visible_consumer
 from .streams_idle import find_idle, reclaim, searched
 from .streams_lag import extent_of
 from .streams_records import ID_MAX, Consumer, Group, Pending
@@ -172,7 +172,7 @@ def _part(call: Call, at: int, options: _Options) -> _Part:
     if group is None or after == ID_MAX:
         ranks = limited(records.entries_after(c, group.last if group else after), options.most)
         return _Part(ranks, entry_bytes(c, ranks))
-    consumer = records.consumer_of(c, group.number, options.consumer)
+    consumer = visible_consumer(call, c, group.number, options.consumer)
     ranks = records.pendings(c, group.number, consumer.number, after + 1) if consumer else range(0)
     return _Part(limited(ranks, options.most), 0, True)
 

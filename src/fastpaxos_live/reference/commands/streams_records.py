@@ -16,6 +16,10 @@ Adding an entry leaves the head's record as it is, which saves XADD a fifth of i
 only if the last entry's is not higher, and in place of the entries ever added it has those that are gone. To remove
 entries, read the head before, and put it afterwards.
 
+The entries that XNACK has released belong to the *inner consumer*. Its record has the empty name, and was never seen. A
+client's consumer with the empty name takes that record over. From LEVEL_RELEASED on the two keep their entries apart:
+their numbers differ in the bit STREAM_OTHER_OWNER.
+
 An ID is one integer here: its milliseconds times 2^64, plus its sequence number.
 """
 
@@ -24,7 +28,15 @@ from dataclasses import dataclass
 
 from ...codec.integer import INTEGER_MAX
 from ...spec.collections import TREE_EXTRA, TREE_MAIN
-from ...spec.types.streams import STREAM_CONSUMER, STREAM_GROUP, STREAM_HEAD, STREAM_NAME, STREAM_OWNED, STREAM_PENDING
+from ...spec.types.streams import (
+    STREAM_CONSUMER,
+    STREAM_GROUP,
+    STREAM_HEAD,
+    STREAM_NAME,
+    STREAM_OTHER_OWNER,
+    STREAM_OWNED,
+    STREAM_PENDING,
+)
 from ..store.collection import Collection
 
 SEQUENCES = 1 << 64
@@ -204,9 +216,23 @@ def consumer_at(c: Collection, rank: int) -> tuple[bytes, Consumer]:
     return record.member[9:], Consumer(*_unpack(_THREE, record.value))
 
 
+def is_inner(name: bytes, consumer: Consumer) -> bool:
+    """Return whether this record is that of the inner consumer."""
+    return not name and not consumer.seen_ms
+
+
+def released_owner(nameless: Consumer) -> int:
+    """Return the number under which a group has its released entries, given the record with the empty name."""
+    return nameless.number ^ STREAM_OTHER_OWNER if nameless.seen_ms else nameless.number
+
+
+def _name_key(group: int, consumer: int) -> bytes:
+    return _key(STREAM_NAME, group, consumer & ~STREAM_OTHER_OWNER)
+
+
 def consumer_name(c: Collection, group: int, consumer: int) -> bytes:
     """Return the name of a consumer."""
-    return c.ordered_get(TREE_EXTRA, _key(STREAM_NAME, group, consumer)) or b""
+    return c.ordered_get(TREE_EXTRA, _name_key(group, consumer)) or b""
 
 
 def put_consumer(c: Collection, group: int, name: bytes, consumer: Consumer) -> None:
@@ -218,15 +244,17 @@ def put_consumer(c: Collection, group: int, name: bytes, consumer: Consumer) -> 
 def add_consumer(c: Collection, group: int, name: bytes, consumer: Consumer) -> None:
     """Add a consumer."""
     put_consumer(c, group, name, consumer)
-    c.ordered_put(TREE_EXTRA, _key(STREAM_NAME, group, consumer.number), name)
+    c.ordered_put(TREE_EXTRA, _name_key(group, consumer.number), name)
 
 
 def delete_consumer(c: Collection, group: int, name: bytes, consumer: int) -> None:
-    """Delete a consumer with its pending entries."""
+    """Delete a consumer with its pending entries. Released entries stay, with the inner consumer."""
     for id in [pending_id(c, rank) for rank in pendings(c, group, consumer)]:
         delete_pending(c, group, id, consumer)
-    c.ordered_delete(TREE_EXTRA, _key(STREAM_NAME, group, consumer))
+    c.ordered_delete(TREE_EXTRA, _name_key(group, consumer))
     c.ordered_delete(TREE_EXTRA, _key(STREAM_CONSUMER, group) + name)
+    if not name and pendings(c, group, consumer ^ STREAM_OTHER_OWNER):
+        add_consumer(c, group, name, Consumer(consumer ^ STREAM_OTHER_OWNER, 0))
 
 
 # --- pending entries

@@ -9,6 +9,7 @@ from ...codec.reply import array, integer
 from ...spec.collections import TREE_MAIN, TYPE_STREAM
 from ...spec.errors import ERR_SYNTAX
 from ...spec.events import EVENT_XACK, EVENT_XCLAIM, EVENT_XDEL
+from ...spec.levels import LEVEL_RELEASED
 from ...spec.types import streams as spec
 from ..store.collection import Collection
 from . import streams_records as records
@@ -101,7 +102,7 @@ def visits_xdelex(call: Call) -> int:
     return len(call.words) * (1 + len(records.groups(collection(call, 0, TYPE_STREAM))))
 
 
-# --- XNACK. A released entry belongs to the consumer with the empty name, and was delivered at the time 0.
+# --- XNACK. A released entry belongs to the inner consumer (streams_records.py), and was delivered at the time 0.
 def _nack_options(call: Call) -> tuple[range, int, bool]:
     # The places of the IDs, the count that the entries get or -1, and FORCE.
     if not any(call.word_is(1, mode) for mode in (b"SILENT", b"FAIL", b"FATAL")):
@@ -122,12 +123,12 @@ def _nack_options(call: Call) -> tuple[range, int, bool]:
     return places, count, is_forced
 
 
-def _nobody(c: Collection, group: Group) -> int:
+def _nobody(call: Call, c: Collection, group: Group) -> int:
     consumer = records.consumer_of(c, group.number, b"")
     if consumer is None:
         consumer = Consumer(records.new_number(c), 0)
         records.add_consumer(c, group.number, b"", consumer)
-    return consumer.number
+    return records.released_owner(consumer) if call.all.level >= LEVEL_RELEASED else consumer.number
 
 
 def run_xnack(call: Call) -> bytes:
@@ -139,7 +140,8 @@ def run_xnack(call: Call) -> bytes:
         pending = records.pending_of(c, group.number, id)
         if pending or is_forced and records.entry(c, id) is not None:
             left = max(pending.deliveries - call.word_is(1, b"SILENT"), 0) if pending else 0
-            records.put_pending(c, group.number, id, Pending(_nobody(c, group), 0, left if count < 0 else count))
+            released = Pending(_nobody(call, c, group), 0, left if count < 0 else count)
+            records.put_pending(c, group.number, id, released)
             done += 1
     commit(call, c, EVENT_XCLAIM)
     call.changed(done)

@@ -50,6 +50,8 @@ STREAM_NAME = 3
 STREAM_PENDING = 4
 STREAM_OWNED = 5
 
+STREAM_OTHER_OWNER = 1 << 62  # the bit between the numbers of the consumer "" and of the owner of released entries
+
 STREAM_ID_BYTES_MAX = 127  # as a client writes it
 
 # Redis trims with `~` by whole nodes. Here a node is only a number of entries.

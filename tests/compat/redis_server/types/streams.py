@@ -210,14 +210,14 @@ def _timeless(rows):
     return [[*row[:-2], LONG_MS <= int(row[-2].text[1:]) < 10 * LONG_MS, row[-1]] for row in rows]
 
 
-def _info(reply):
+def _info(reply, hidden=HIDDEN):
     items = reply.items if isinstance(reply, Map) else reply
     if not isinstance(items, list) or not items or items[0] not in (b"name", b"length"):
-        return [_info(item) for item in reply] if isinstance(reply, list) else reply
-    fields = {name: value for name, value in zip(items[::2], items[1::2], strict=True) if name not in HIDDEN}
+        return [_info(item, hidden) for item in reply] if isinstance(reply, list) else reply
+    fields = {name: value for name, value in zip(items[::2], items[1::2], strict=True) if name not in hidden}
     if isinstance(fields.get(b"pending"), list):
         fields[b"pending"] = _timeless(fields[b"pending"])
-    return type(reply), [(name, _info(value)) for name, value in fields.items()]
+    return type(reply), [(name, _info(value, hidden)) for name, value in fields.items()]
 
 
 def alike(args: list[bytes], ours, theirs) -> bool:

@@ -114,7 +114,8 @@ def _of_group(ask: Ask, key: bytes, group: bytes) -> Iterator[Item]:
     for item in _by_id(lambda *bounds: ask("XPENDING", key, group, *bounds), pending):
         if item[1] not in names:
             names.add(item[1])
-            yield Consumer(group, item[1], now_ms(), -1)
+            is_released = not item[1] and not item[3]  # then a consumer that was never seen stands for none
+            yield Consumer(group, item[1], 0 if is_released else now_ms(), -1)
         yield item
 
 

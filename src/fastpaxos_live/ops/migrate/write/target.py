@@ -13,6 +13,7 @@ from ....disk.snapshots import Entry
 from ....spec.limits import VALUE_BYTES_MAX
 from ....spec.operations import LEVELS
 from ....spec.types.dump import OP_RESTORE_FIELDS, OP_RESTORE_WORDS
+from ....spec.types.streams import OP_XNACK
 from ....text import Address
 from ... import feedback
 from ...errors import CommandFailed
@@ -54,6 +55,7 @@ class Target(RemoteCell):
         self.note_members([address, *_master_first(info)])
         self.takes_collections = int(info.get("level", 1)) >= LEVELS[OP_RESTORE_WORDS]
         self.takes_timed = int(info.get("level", 1)) >= LEVELS[OP_RESTORE_FIELDS]
+        self.has_xnack = int(info.get("level", 1)) >= LEVELS[OP_XNACK]
 
     @property
     def client(self) -> redis.Redis:
