@@ -198,6 +198,21 @@ def test_growth_beside_small_writes_costs_nothing_once_it_has_passed(growth):
     assert capacity.bytes == 500 * MIB
 
 
+def test_pages_that_were_given_back_are_taken_again_for_free():
+    capacity = fragmented()
+    for resident in range(940, 961, 2):
+        capacity.note(resident * MIB, (resident - 690) * MIB)
+    assert capacity.bytes == 500 * MIB
+
+
+def test_slow_growth_of_a_full_cache_costs_as_much():
+    capacity = Capacity(1024 * MIB)
+    capacity.note(960 * MIB, 500 * MIB)
+    for resident in range(960 * MIB, 980 * MIB, MIB // 8):
+        capacity.note(resident, capacity.bytes)
+    assert capacity.bytes // MIB == 480
+
+
 def test_writes_that_miss_the_holes_are_stopped_until_more_is_deleted():
     capacity = fragmented()
     capacity.note(962 * MIB, 252 * MIB)

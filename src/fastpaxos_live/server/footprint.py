@@ -80,6 +80,7 @@ class Capacity:
         self._least_store = 0  # likewise
         self._store = 0  # at the last note
         self._losses: deque[_Loss] = deque(maxlen=LOSSES_MAX)  # the newest last
+        self._full_resident = self._full_bytes = 0  # the process and the capacity, when the data last filled that
         self.bytes = self._ceiling
 
     def note(self, resident: int, store: int) -> None:
@@ -90,8 +91,12 @@ class Capacity:
         elif resident < self._resident:
             self._regain(resident)
         self.bytes = max(1, self.bytes, store + self._ceiling - resident)
+        if resident <= self._full_resident + GROWTH_BYTES:  # writes may take pages that were given back before any holes
+            self.bytes = max(self.bytes, self._full_bytes)
         self._resident, self._least_store = min(self._resident, resident), min(self._least_store, store)
         self._store = store
+        if store >= self.bytes - GROWTH_BYTES and resident <= self._ceiling + self._leeway:
+            self._full_resident, self._full_bytes = self._resident, self.bytes
 
     def _lower(self, resident: int, store: int) -> None:
         room, growth = self._ceiling - resident, resident - self._resident
