@@ -1,5 +1,6 @@
 """A running replica finds damage on its disk, and heals it."""
 
+import json
 import os
 import shutil
 from contextlib import closing
@@ -106,6 +107,26 @@ def test_deleted_files_are_replaced(tmp_path, files):
         wait_healed(cell, 1)
         cell.restart(1)
         assert cell.client(cell.wait_ready()).dbsize() == 2
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("what", ["log", "older snapshot"])
+def test_a_mistake_before_the_damage_can_still_be_undone(tmp_path, what):
+    with Cell(tmp_path, 1, limits={"segment_bytes": 1 << 17}) as cell:
+        client, value = cell.client(1), os.urandom(20)
+        client.mset(dict.fromkeys(range(500), 1))
+        client.flushall()
+        [deletion] = json.loads(run("deletions", cell.addresses(), "--json").stdout)["deletions"]
+        for key in "older snapshot", "newer snapshot":
+            client.set(key, bytes(300_000))
+            client.save()
+        wait_until(lambda: not (cell.data(1) / "log.00000001").exists(), "the compaction")
+        client.set("damaged", value)
+        client.set("last", bytes(300_000))
+        damage(cell, 1, *(("log.*[0-9]", value) if what == "log" else ("snap*", what.encode())))
+        wait_healed(cell, 1)
+        assert run("undo", cell.addresses(), "--before", deletion["instance"]).returncode == 0
+        assert client.exists(*range(500)) == 500
 
 
 def test_small_writes_count_by_their_bytes(tmp_path):

@@ -97,5 +97,5 @@ class Scrubber:
         if log_end(replica) > damage.position and await self._snapshots.replace(damage):
             self._health.damage, self._health.healed = "", self._health.healed + 1
             context.log.warning(
-                "the damage is healed; `replay` no longer reaches a state before this instance",
+                "the damage is healed; `replay` may not reach the states between the damage and this instance",
                 instance=self._data_dir.meta.begins.instance)

@@ -295,7 +295,8 @@ class SnapshotFiles:
     async def drop_damaged(self, damage: Damaged) -> bool:
         """Keep only the files that need nothing of that place; return whether that has worked.
 
-        The newest snapshot was just read back. If it has the name of a damaged one, it has replaced that.
+        The newest snapshot was just read back. If it has the name of a damaged one, it has replaced that. The other
+        files become undo files, as in any compaction: they still lead to the states before the damage.
         """
         data_dir, replica, directory = self._data_dir, self._replica, self._data_dir.directory
         cell_id = data_dir.meta.cell_id
@@ -307,9 +308,10 @@ class SnapshotFiles:
                 and replica.needs_from(at) > damage.position and (at != damage.snapshot or at == known[0])]
             if not kept or kept[0] != known[0]:
                 return False
-            await self._begin_after(handles[kept[-1]], self._retire)
-            for instance in sorted({*known} - {*kept}):
-                await self.run(remove_replaced, directory, snapshot_name(instance), self._retire)
+            for instance in sorted({*known} - {*kept}):  # first: an undo file's name says where its log begins
+                remove = self._retire if instance == damage.snapshot else self._undo.keep
+                await self.run(remove_replaced, directory, snapshot_name(instance), remove)
+            await self._begin_after(handles[kept[-1]], self._undo.keep)
         except (OSError, RuntimeError, BadSnapshot) as error:
             self._context.log.warning("the damaged file stays", reason=reason_of(error))
             return False
