@@ -91,7 +91,7 @@ class Capacity:
         elif resident < self._resident:
             self._regain(resident)
         self.bytes = max(1, self.bytes, store + self._ceiling - resident)
-        if resident <= self._full_resident + GROWTH_BYTES:  # writes may take pages that were given back before any holes
+        if resident <= self._full_resident + GROWTH_BYTES:  # writes may take returned pages before any holes
             self.bytes = max(self.bytes, self._full_bytes)
         self._resident, self._least_store = min(self._resident, resident), min(self._least_store, store)
         self._store = store
