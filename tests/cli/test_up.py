@@ -12,6 +12,7 @@ from pathlib import Path
 import pytest
 from xxhash import xxh64_hexdigest
 
+import fastpaxos_live.cli  # noqa: F401 -- it has the lines of operations printed
 from fastpaxos_live.config.cell import CellConfig, FsyncPolicy, load_config
 from fastpaxos_live.config.secret import read_secret
 from fastpaxos_live.host.exits import STAY_DOWN

@@ -20,7 +20,7 @@ def test_each_directory_is_in_make_test_and_make_test_long() -> None:
     quick = tomllib.loads((ROOT / "pyproject.toml").read_text())["tool"]["pytest"]["ini_options"]["testpaths"]
     words = [word for part in long.PARTS.values() for word in part.command]
     assert directories - set(quick) == {"tests/lint"}  # `make lint` runs that
-    assert sorted(directories) == sorted(word for word in words if word.startswith("tests/"))
+    assert sorted(directories) == sorted(word for word in words if word.startswith("tests/") and ".py" not in word)
 
 
 def python(text, kind=long.Kind.WAITS):
