@@ -4,6 +4,9 @@ The replica with the lower id dials, once for each channel. After the handshake 
 reports here when the connection is lost. While a lower id does not call, the replica inquires there now and then: one
 of the two may have missed a change of members. Whom to dial, where, and which connections to close follows the roster.
 
+A connection may also end without a sign, behind a proxy. So the lower id dials again if it gets no answers
+(liveness.py), or if the peer inquires. The old connection stays until the new one has passed its handshake.
+
 Any host may connect to the peer port, and occupy one of GREETINGS_MAX places there until its handshake ends. When all
 are taken, a new connection replaces an unproved one: the oldest from the address that has most of them. So no host can
 keep a peer out: a peer that is not slower than 64 others always gets in.
@@ -29,6 +32,7 @@ from ..peers.handshake import CHANNELS, NONCE_BYTES, Greeter, Handshake, Hello, 
 from ..peers.notes import Forgotten
 from ..peers.tokens import MESSAGE_BYTES, token_in
 from ..text import InputError, parse_address
+from .liveness import Liveness
 from .resolver import Resolver
 from .sockets import Binding, Endpoint, Listener, address_text, error_text, tune
 from .tls.certificates import Certificates
@@ -50,6 +54,13 @@ BAD_FRAMES = "it sent damaged bytes, or frames that no replica of this version s
 STEADY_S = 1.0  # after a connection that lived this long, dial again at once
 USER_TIMEOUT_MS = 3000  # a connection with unacknowledged bytes this old is dead
 KEEPALIVE_S = 1  # an idle channel is probed this often, and dead after the same timeout
+LIVENESS_POLL_S = 1.0
+SUSPECT_S = 1.5  # a channel that has brought bytes within this time is never replaced: facts come each second
+DOUBLINGS_MAX = 4  # of the wait for answers, while replacing a connection does not help
+
+
+class _Revived(Exception):
+    """The connection that a new one was to replace has brought bytes again."""
 
 
 class Greeting:
@@ -101,6 +112,7 @@ class Links:
         self._adopt = adopt
         self._forgotten = forgotten
         self._lost: dict[tuple[int, int], asyncio.Event] = {}
+        self._liveness: dict[tuple[int, int], Liveness] = {}  # of the open connections that this replica has dialled
         self._doubts: defaultdict[int, asyncio.Event] = defaultdict(asyncio.Event)  # by peer: inquire at once
         self._tasks: set[asyncio.Task[None]] = set()
         self._greetings: list[Greeting] = []  # the oldest first
@@ -158,6 +170,7 @@ class Links:
     def lost(self, peer: int, channel: int, refused: bool) -> None:
         """Note that the edge lost this connection; `refused`: it ended it because of invalid data from the peer."""
         self._open.pop((peer, channel), None)
+        self._liveness.pop((peer, channel), None)
         place = self._address_of(peer)
         if self._loop.time() - self._since.get((peer, channel), 0) > STEADY_S:
             self._warned.discard((place, BAD_FRAMES))  # it worked for a while: log the next failure, but not each one
@@ -213,15 +226,15 @@ class Links:
         return task
 
     async def _stay_connected(self, peer: int, channel: int) -> None:
-        # Dials until there is a connection, waits until it is lost, and starts over.
-        delay = REDIAL_MIN_S
+        # Dials until there is a connection, waits until it is lost or suspected, and starts over.
+        link, delay, doublings = (peer, channel), REDIAL_MIN_S, 0
         while True:
             began = self._loop.time()
             place = self._address_of(peer)
             try:
                 stream, hello = await self._dial(peer, channel)
-            except Inquiry:
-                pass  # one of the two is no member any more, and the roster follows
+            except (Inquiry, _Revived):
+                pass  # after an inquiry, one of the two is no member any more, and the roster follows
             except OSError as error:
                 self._warn_once(place, error_text(error))
             except Forgotten as error:
@@ -230,14 +243,41 @@ class Links:
             except Exception as error:  # such as a lack of threads or memory: keep trying
                 self._warn_once(place, repr(error))
             else:
+                doublings = min(doublings + 1, DOUBLINGS_MAX) if self._is_futile(link) else 0
+                if link in self._liveness:
+                    log.info("replaced a silent connection to a peer", peer=peer, channel=channel)
                 self._connected(peer, channel, hello)
-                event = self._lost[peer, channel] = asyncio.Event()
+                self._liveness[link] = Liveness(stream.sock.fileno(), (self._timeout_ms << doublings) / 1000)
                 self._hand_on(stream, peer, channel)
-                await event.wait()
+            if not self._is_suspect(link):
+                await self._watch(link)
             if self._loop.time() - began > STEADY_S:
                 delay = REDIAL_MIN_S
             await asyncio.sleep(delay * (0.5 + random() / 2))
             delay = min(delay * 2, REDIAL_MAX_S)
+
+    def _is_futile(self, link: tuple[int, int]) -> bool:
+        # Whether the connection that is being replaced went silent soon after it began, as if the peer were just slow.
+        return link in self._liveness and self._loop.time() - self._since[link] < self._timeout_ms * 20 / 1000
+
+    def _is_suspect(self, link: tuple[int, int]) -> bool:
+        return link in self._liveness and self._liveness[link].silent_s() >= SUSPECT_S
+
+    def _suspect(self, peer: int) -> None:
+        # An idle channel shows nothing, and has probably gone the same way as the other one.
+        for link in ((peer, channel) for channel in range(CHANNELS)):
+            if self._is_suspect(link) and link in self._lost:
+                self._lost[link].set()
+
+    async def _watch(self, link: tuple[int, int]) -> None:
+        # Returns when there is no connection, or it should be replaced.
+        event = self._lost[link] = asyncio.Event()
+        while (liveness := self._liveness.get(link)) is not None and not event.is_set():
+            if liveness.is_unanswered(self._loop.time()):
+                self._suspect(link[0])
+            with suppress(TimeoutError):
+                async with asyncio.timeout(LIVENESS_POLL_S):
+                    await event.wait()
 
     def _hand_on(self, stream: Stream, peer: int, channel: int) -> None:
         self._adopt(stream.sock, peer, channel, *filter(None, [stream.session]))
@@ -322,7 +362,7 @@ class Links:
             self._counter += 1
             handshake = self._greeter.call(peer, channel, self._counter, token_bytes(NONCE_BYTES))
             await stream.sendall(handshake.begin())
-            hello = await self._handshake(stream, handshake, place)
+            hello = await self._handshake(stream, handshake, place, (peer, channel))
             self._greeter.accept(hello, peer, place)
             if channel == 0:
                 self._meet(peer, hello.disk_id, hello.begun)
@@ -369,7 +409,11 @@ class Links:
             self._greeter.refusals.add("", 0, greeting.host, str(error))
             self._warn_once(greeting.host, str(error))
             return
-        except (OSError, Inquiry):
+        except Inquiry:
+            if (caller := greeting.handshake.peer) is not None:
+                self._suspect(caller.replica)  # only a peer without a connection inquires
+            return
+        except OSError:
             return
         except Refused as error:
             self._warn_once(greeting.host, str(error))
@@ -392,7 +436,9 @@ class Links:
         if greeting.sock is not None:
             greeting.sock.close()
 
-    async def _handshake(self, stream: Stream, handshake: Handshake, place: str) -> Hello:
+    async def _handshake(
+        self, stream: Stream, handshake: Handshake, place: str, dialled: tuple[int, int] | None = None
+    ) -> Hello:
         while handshake.wanted:
             try:
                 data = await stream.recv(handshake.wanted)
@@ -407,6 +453,8 @@ class Links:
             except Refused as error:
                 self._greeter.refusals.add("", 0, place, str(error))
                 raise
+            if said and dialled in self._liveness and not self._is_suspect(dialled):
+                raise _Revived  # in time, since the peer lets the old connection go only after this replica's HELLO
             if said:
                 await stream.sendall(said)
         assert handshake.peer is not None

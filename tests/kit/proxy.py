@@ -1,0 +1,51 @@
+"""A proxy that can lose the far side of its connections without closing the near side, as a sidecar may."""
+
+import socket
+import threading
+from contextlib import suppress
+
+from fastpaxos_live.testing import HOST
+
+
+class Proxy:
+    """Passes the connections to `port` on to `target`, in threads."""
+
+    def __init__(self, port, target):
+        self._listener, self._target = socket.create_server((HOST, port)), target
+        self._sockets, self._forgotten = [], set()
+        threading.Thread(target=self._accept, daemon=True).start()
+
+    def forget(self):
+        """Swallow all that the present connections bring, their ends too. New connections work."""
+        self._forgotten.update(self._sockets)
+
+    def _accept(self):
+        with suppress(OSError):
+            while near := self._listener.accept()[0]:
+                try:
+                    far = socket.create_connection((HOST, self._target))
+                except OSError:
+                    near.close()
+                    continue
+                self._sockets += near, far
+                for ends in (near, far), (far, near):
+                    threading.Thread(target=self._carry, args=ends, daemon=True).start()
+
+    def _carry(self, source, sink):
+        sink.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        with suppress(OSError):
+            while data := source.recv(1 << 16):
+                if source not in self._forgotten:
+                    sink.sendall(data)
+        with suppress(OSError):
+            if source not in self._forgotten:
+                sink.shutdown(socket.SHUT_RDWR)
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        for sock in self._listener, *self._sockets:
+            with suppress(OSError):
+                sock.shutdown(socket.SHUT_RDWR)
+            sock.close()
