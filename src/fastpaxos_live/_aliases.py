@@ -221,6 +221,7 @@ MOVED = {
     "server.commands.topology": "server.commands.cluster",
     "server.complaints": "server.logging",
     "server.config": "config.cell",
+    "server.dismissal": "host.dismissal",
     "server.edges": "server.edge.interface",
     "server.environment": "config.environment",
     "server.faults": "host.faults host.exits",
@@ -455,6 +456,7 @@ RENAMED: dict[str, dict[str, object]] = {
     "server.commands.settings": {"Setting(first)": "initial", "Setting.first": "initial"},
     "server.complaints": {"Complaints": "DisconnectLog", "Few": "RateLimit", "Few.may_tell": "allows"},
     "server.config": {"DIGITS_MAX": 20},
+    "server.dismissal": {"Dismissal": "_former:Dismissal", "WITH_SENTINELS": "SENTINEL_SHARE", "OTHERWISE_S": 30.0},
     "server.edge._edge": {"SpanKeeper": "MetaWriter"},
     "server.edge.interface": {
         "SpanKeeper": "MetaWriter", "SpanKeeper.look": "poll", "Hooks(keep_span)": "store_lease_duration",

@@ -604,6 +604,12 @@ class LogInterface(Protocol):
     def needs_from(self, instance: int) -> int:
         """Return the position up to which the log may be compacted once a snapshot of `instance` is durable."""
 
+    def commit_us(self) -> int:
+        """Return how long the next commit or promise may take, judged by recent commits and the slowest syncs."""
+
+    def relax_syncs(self, is_relaxed: bool) -> None:
+        """Tell the replica whether the driver syncs only the groups that ask for it; at first it syncs each."""
+
     def cut_log(self) -> None:
         """Write a group at which the log may begin, although it is not the first of a file. A turn must follow."""
 
@@ -841,6 +847,9 @@ class _ReplicaCluster(Protocol):
     def copy_clock(self, base_ms: int, base_us: int) -> bool:
         """Take a reading of the master's clock, for the next election. Return False if this replica leads."""
 
+    def advance_clock(self, ms: int) -> None:
+        """As master, set the master's clock forward, so that keys expire that much sooner. Raises ValueError."""
+
     def propose_offset(self, offset_ms: int) -> None:
         """As master, end a batch with a change of the clock offset, unless steps are waiting. Raises ValueError."""
 
@@ -900,7 +909,16 @@ class ReplicaDriver(LogInterface, ReplicaTools, _ReplicaCluster, Protocol):
         """Forget a connection that is gone; its id may be reused at once."""
 
     def cut_client(self, conn: int) -> None:
-        """End a connection at once: the client gets no more replies, and `is_closing` returns True."""
+        """End a connection at once, so that `is_closing` returns True.
+
+        The client gets no more replies. If its pipeline has writes, it gets -UNKNOWN in place of each.
+        """
+
+    def dismiss_clients(self, is_on: bool) -> None:
+        """Close each present connection as soon as its client could repeat its pipeline without harm; or stop that.
+
+        Subscribers stay. A request that has begun gets the reply that it would have got anyway.
+        """
 
     # --- drains
     def drain_clients(self) -> list[int]:
@@ -1065,6 +1083,9 @@ class ReplicaDriver(LogInterface, ReplicaTools, _ReplicaCluster, Protocol):
 
     def refuse_requests(self) -> None:
         """Answer each request about data with TRYAGAIN from now on, unless it is admitted or forwarded already."""
+
+    def abandon_requests(self) -> None:
+        """End the connections that wait for an outcome, since the process ends. Writes get -UNKNOWN."""
 
     def backlog(self) -> Backlog: ...
 

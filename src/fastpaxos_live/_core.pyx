@@ -125,6 +125,9 @@ cdef class Replica(LogInterface):
     def cut_client(self, uint32_t conn):
         replica_cut(&self.state, self.client(conn))
 
+    def dismiss_clients(self, bint is_on):
+        replica_dismiss(&self.state, is_on)
+
     def wants_client(self, uint32_t conn) -> bool:
         return replica_client_wants(&self.state, self.client(conn).id)
 
@@ -346,6 +349,9 @@ cdef class Replica(LogInterface):
         client_pause_begin(&self.state, PAUSE_NONE)
         log_retire(&self.state.log)
 
+    def abandon_requests(self):
+        replica_abandon(&self.state)
+
     def tap_all(self, bint on):
         self.state.tap.shows_all = on
         tap_arm(&self.state.tap)
@@ -554,6 +560,14 @@ cdef class Replica(LogInterface):
         self.state.clock.base_ms, self.state.clock.base_us = base_ms, base_us
         replica_clock(&self.state, base_us, self.state.clock.wall_ms)
         return True
+
+    def advance_clock(self, int64_t ms):
+        if not 0 <= ms < <int64_t>FAR_MS - <int64_t>self.state.clock.base_ms:
+            raise ValueError("no clock reaches that time")
+        if replica_serving(&self.state):
+            self.state.clock.base_ms += ms
+            replica_clock(&self.state, self.state.now, self.state.clock.wall_ms)
+            replica_note_master_clock(&self.state)
 
     def propose_offset(self, int64_t offset_ms):
         if not time_is_offset(offset_ms):

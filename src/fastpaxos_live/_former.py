@@ -287,3 +287,13 @@ def repeated(target: RemoteCell, attempt: Callable[[], Any]) -> Any:
 
 def repeat(self: RemoteCell, attempt: Callable[[], Any], wait_s: float = 20.0) -> Any:
     return self.at_master(attempt, wait_s)
+
+
+class Dismissal:
+    """Tells a replica's `Health`, which lets the clients go, whether the cell has clients in Sentinel mode."""
+
+    def __init__(self, context: Any, health: Any) -> None:
+        self._context, self._health = context, health
+
+    def poll(self, has_master: bool) -> None:
+        self._health.has_sentinels |= self._context.has_sentinels or self._context.cell.sentinel_public

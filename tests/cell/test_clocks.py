@@ -36,6 +36,24 @@ def test_a_lock_outlives_corrected_clocks(tmp_path):
 
 
 @pytest.mark.long
+@pytest.mark.parametrize("is_third_down", [False, True])
+def test_a_slow_clock_at_a_start_moves_no_deadline(tmp_path, is_third_down):
+    clocks = {id: Clocks(tmp_path / f"clock{id}", 0) for id in (1, 2, 3)}
+    with Cell(tmp_path / "cell", env={id: each.variables for id, each in clocks.items()}) as cell:
+        client, at = cell.client(cell.wait_ready()), int(time.time()) + 2 * HOUR_S
+        assert client.set("token", "1", ex=600) and client.set("later", "1", exat=at)
+        cell.wait_equal()
+        cell.kill()
+        for id, ahead_s in (1, HOUR_S), (2, -24 * HOUR_S), (3, HOUR_S):  # the cell was down for an hour
+            clocks[id].set(ahead_s)
+        cell.start(1, 2)
+        assert cell.client(cell.wait_ready()).exists("token"), "one clock alone can't end a time to live"
+        clocks[2].set(HOUR_S) if is_third_down else cell.start(3)
+        wait_until(lambda: not cell.client(1).exists("token"), "the time of a majority")
+        assert cell.client(1).expiretime("later") == at and cell.info(1)["clock_offset_ms"] == 0
+
+
+@pytest.mark.long
 def test_one_wrong_clock_changes_nothing(tmp_path):
     clocks = Clocks(tmp_path / "clock", 0)
     with Cell(tmp_path / "cell", env={1: clocks.variables}) as cell:

@@ -4,20 +4,24 @@ import errno
 import json
 import os
 import subprocess
-from contextlib import suppress
+from collections import Counter
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, suppress
 from functools import partial
 from pathlib import Path
+from threading import Event
 
 import pytest
 import redis
 from bench.systems.disks import Call, Disks, Fault
 from tests.cell.test_disk_space import small_disk
-from tests.kit import CORES
+from tests.kit import CORES, clusters
 from tests.kit.programs import require_tool, run
 from tests.kit.sampling import MORE
 from tests.kit.sickness import causes, lead, lose_packets, small_machine, starved
 
 from fastpaxos_live.client import Client
+from fastpaxos_live.codec.slots import key_slot
 from fastpaxos_live.server.footprint import Capacity
 from fastpaxos_live.testing import HOST, Cell, Connection, request, wait_until
 
@@ -53,6 +57,17 @@ def test_a_starved_master_hands_over(tmp_path):
 
 
 @pytest.mark.long
+def test_the_preferred_replica_rests_after_it_has_given_way(tmp_path):
+    with Cell(tmp_path, lease={"replica_ms": 2000}, settings={"prefer": "r1"}) as cell:
+        with starved(cell, lead(cell, 1)):
+            wait_until(lambda: cell.master() != 1, "another master")
+        client = cell.client(2)
+        client.set("timer", 1, ex=45)
+        wait_until(lambda: cell.master() == 1 or not client.exists("timer"), "the time after which it would return", 60)
+        assert cell.master() != 1
+
+
+@pytest.mark.long
 def test_a_master_with_lossy_links_hands_over(tmp_path):
     with Cell(tmp_path, lease={"replica_ms": 1000}) as cell:
         lead(cell, 3)
@@ -73,6 +88,75 @@ def test_a_master_that_is_cut_off_lets_sentinel_clients_go(tmp_path):
         with Connection(cell.ports[3]) as node:
             node.ask(b"CLIENT", b"SETINFO", b"LIB-NAME", b"node-redis")
             assert node.ask(b"SENTINEL", b"MASTER", b"mymaster").startswith(b"-CLUSTERDOWN")
+
+
+@pytest.mark.long
+def test_a_library_that_retries_repeats_no_write_in_a_stall(tmp_path):
+    def count(key, at, size):
+        client = redis.Redis(HOST, cell.ports[at], socket_timeout=None)  # with its default retries
+        while not is_over.is_set():
+            pipeline = client.pipeline(transaction=False)
+            for _ in range(size):
+                pipeline.incr(key)
+            for reply in pipeline.execute(raise_on_error=False):
+                most[key] += "nothing was done" not in str(reply) and "CLUSTERDOWN" not in str(reply)
+
+    most, is_over = Counter(), Event()
+    with Cell(tmp_path, limits={"wait_master_ms": 2000, "write_timeout_ms": 4000}) as cell:
+        cell.client(lead(cell, 3)).sentinel_masters()
+        with ThreadPoolExecutor(8) as pool:
+            counting = [pool.submit(count, n, 3, 1 + n % 2 * 4) for n in range(8)]
+            wait_until(lambda: len(+most) == 8, "writes of all")
+            cell.pause(1), cell.pause(2)
+            wait_until(lambda: "closing the connections" in cell.log(3).read_text(), "the dismissal")
+            cell.resume(1), cell.resume(2)
+            cell.wait_ready()
+            is_over.set()
+            [each.result() for each in counting]
+        assert all(int(cell.client(1).get(key)) <= count for key, count in most.items())
+
+
+@pytest.mark.long
+def test_sentinel_clients_leave_a_starved_replica(tmp_path):
+    with Cell(tmp_path, lease={"replica_ms": 2000}) as cell:
+        master = cell.wait_ready()
+        client = redis.Sentinel([(HOST, cell.ports[master % 3 + 1])]).master_for("mymaster")
+        counts = [client.incr("n")]
+        with starved(cell, master):
+            wait_until(lambda: counts.append(client.incr("n")) or client.info()["tcp_port"] != cell.ports[master],
+                       "a client at the successor")
+        assert counts == [*range(1, len(counts) + 1)]
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("fsync", ["always", "interval:100", "never"])
+def test_slow_syncs_cause_no_election(tmp_path, fsync):
+    disks = Disks(tmp_path)
+    with Cell(tmp_path / "cell", env=disks.env, settings={"fsync": fsync}, lease={"boost_ms": 1000}) as cell:
+        cell.wait_counting()
+        master = cell.master()
+        client, epoch = cell.client(master), cell.info(master)["epoch"]
+        for delay_ms in 150, 1200:  # a boost that has begun when the disks slow down can't be taken back
+            disks.strike(Fault("*", Call.SYNC, delay_ms=delay_ms))
+            client.set("timer", 1, px=3000)
+            wait_until(lambda: client.incr("n") and not client.exists("timer"), "the time of some boosts")
+        assert cell.info(cell.master())["epoch"] == epoch
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("slow", [0, 1], ids=["source", "target"])
+def test_slots_move_between_slow_disks(tmp_path, slow):
+    disks = Disks(tmp_path, 1)
+    with ExitStack() as stack:
+        cells = [
+            stack.enter_context(Cell(tmp_path / f"c{n}", 1, settings={"name": f"c{n}", "id": n + 1},
+                                     env=disks.env if n == slow else {})) for n in (0, 1)]
+        clusters.tool("add", *cells)
+        key = clusters.key_in(clusters.slots_of(cells[0]))
+        disks.strike(Fault("*", Call.SYNC, delay_ms=700))
+        cells[0].client(1).set(key, 1)
+        clusters.tool("move", cells[1], key_slot(key.encode()), "--wait", "30s")
+        assert cells[1].client(1).get(key) == b"1"
 
 
 @pytest.mark.long

@@ -51,8 +51,7 @@ MUTANTS = (
         "                self.progress = Progress(move.id)", "troubled_moves"),
     mutant(
         "a part that was lost is skipped", TARGET,
-        "            part = await reign.ask_at(address, Next(move.source, stream, number), Part, "
-        "self._limits.move_silence_s)\n",
+        "            part = await reign.ask_at(address, request, Part, self._limits.move_silence_s)\n",
         "            try:\n"
         "                part = await reign.ask_at(address, Next(move.source, stream, number), Part, 0.1)\n"
         "            except Refusal:\n"

@@ -40,8 +40,25 @@ MUTANTS = (
     ),
     Mutant(
         "keep the latest time that each peer has shown", "host/timekeeper",
-        "= _Reading(now, facts.wall_ms)",
-        "= _Reading(now, max(facts.wall_ms, self._walls.get(facts.id, (0, 0))[1]))", "stepping",
+        "_Wall(facts.process, first, reading)",
+        "_Wall(facts.process, first, max(reading, known.last if known else reading, key=lambda one: one.wall_ms))",
+        "stepping",
+    ),
+    Mutant(
+        "take the lag after a start for a step", "host/timekeeper",
+        "if 0 < offset_ms - present <= self.lag_ms + NEAR_MS and is_vouched:", "if False:", "blackout",
+    ),
+    Mutant(
+        "boost although no write is synced", "reference/log/questions",
+        "self.disk.is_relaxed or ", "", "remedies",
+    ),
+    Mutant(
+        "close a connection with open writes in silence", "reference/replica/replies",
+        "has_writes = client.writes and machine.connection_hears(client)", "has_writes = False", "remedies",
+    ),
+    Mutant(
+        "call only the first open request unknown", "reference/replica/replies",
+        "min(unknown, UNKNOWNS_MAX)", "min(unknown, 1)", "remedies",
     ),
     Mutant(
         "give slow disks no more time for an election", "spec/coordinator",

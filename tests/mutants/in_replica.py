@@ -167,8 +167,8 @@ MUTANTS = (
     ),
     Mutant(
         "report forwarded requests as not done", "reference/replica/forward",
-        "            self.replies.fail_unknown(client, reason)\n        elif was_away:\n",
-        "            unsent, client.stream.unanswered = unsent + client.stream.unanswered, 0\n        if unsent:\n",
+        "            self.replies.fail_unknown(client, reason)\n",
+        "            client.stream.unsent, client.stream.unanswered = client.open_requests(), 0\n",
         "open_loop",
     ),
     Mutant(

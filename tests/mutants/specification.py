@@ -328,10 +328,10 @@ CONNECTION_MUTANTS = (
     ),
     SpecMutant(
         "replies without a lease leave at the end", "replies",
-        "m: Lost | Close):\n"
+        "when(otherwise)\n"
         '        become("free")\n'
         "        drop()",
-        "m: Lost | Close):\n"
+        "when(otherwise)\n"
         '        become("free")',
     ),
     SpecMutant(

@@ -81,7 +81,7 @@ def test_what_can_be_the_reply_to_a_request(request_: Request, good: list, bad: 
         (b"+OK\r\n", "reply to another request"),
         (b"-WRONGTYPE no\r\n", "was answered"),
         (b"$-1\r\n$-1\r\n$-1\r\n", "did not ask for"),
-        (b"-UNKNOWN why\r\n$-1\r\n", "together with an unknown outcome"),
+        (b"-UNKNOWN why\r\n$-1\r\n", "after an unknown outcome"),
         (b"?\r\n", "a reply in RESP2 is "),
     ],
 )

@@ -141,7 +141,7 @@ class World:
     def end(self, what: int) -> None:
         if self.does(what, "DROP"):
             self.kept = self.omitted = self.doubtful = False
-            self.silent = True
+            self.silent = self.silent or not self.does(what, "TELL")  # the errors begin at the first dropped reply
         if self.does(what, "TELL"):
             if self.silent or self.part:
                 raise Violation("an unknown outcome is reported where the client takes it for something else")

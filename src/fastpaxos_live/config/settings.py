@@ -129,7 +129,8 @@ class Lease(Struct, frozen=True):
     )] = field(name="election_jitter_ms", default=200)
     boost_ms: Annotated[int, _within(
         1_000, 86_400_000, "How often the master takes a higher Paxos sequence number, so that a replica which has "
-        "promised a higher number while it was cut off does not depose it (Paxos Made Live, section 5.2).")] = 300_000
+        "promised a higher number while it was cut off does not depose it (Paxos Made Live, section 5.2). "
+        'It does so only under `fsync = "always"`; otherwise it waits until such a replica returns.')] = 300_000
     probe: Annotated[bool, Meta(
         description="If true, the replicas replace a master after only `replica_ms` when its machine acknowledges no "
         "packet, as after a power loss. The price is that a network or a virtual machine that stalls for that long "

@@ -42,6 +42,10 @@ class Context:
         """Return the monotonic time in seconds."""
         return self.runtime.now()
 
+    def commits_s(self, count: int) -> float:
+        """Return how long that many commits may take now. A deadline that spans commits adds this."""
+        return count * self.replica.commit_us() / 1e6
+
     def spawn(self, work: Callable[..., Coroutine[Any, Any, None]], *args: object) -> Task:
         """Start a task."""
         return Task(self.runtime, partial(work, *args))

@@ -7,6 +7,7 @@ A master first hands over (handover.py), and then stops like any follower. Step 
    refused. If it closed its connections instead, the requests under way would end in UNKNOWN. The followers could not
    have voted during their grants anyway. They begin the election when the connections close.
 3. The replica refuses what its clients still send, until they pause. So a busy client is told before it is cut off.
+4. Writes that still have no outcome get UNKNOWN.
 
 The driver accepts no new connections meanwhile, and closes the others afterwards.
 """
@@ -14,9 +15,10 @@ The driver accepts no new connections meanwhile, and closes the others afterward
 from collections.abc import Callable
 
 from ..spec.levels import LEVEL_HANDOVER
+from ..spec.limits import HANDOVER_COMMITS
 from .context import Context
 from .handover import hand_over_before_stop
-from .runtime import Event
+from .runtime import Event, sleep
 
 
 class Drain:
@@ -35,11 +37,13 @@ class Drain:
         self._is_cut_short.set()
 
     async def run(self) -> None:
-        """Drain the replica, within `drain_s`. The driver must go on with its turns."""
+        """Drain the replica, within `drain_s` and the time of some commits. The driver must go on with its turns."""
         context, replica, limits = self._context, self._replica, self._limits
-        self._deadline = context.now() + limits.drain_s
+        commits_s = context.commits_s(HANDOVER_COMMITS)
+        self._deadline = context.now() + limits.drain_s + commits_s
         if replica.status()["serving"] and replica.levels().current >= LEVEL_HANDOVER:
-            handing_over, until = context.spawn(hand_over_before_stop, context), context.now() + limits.hand_over_s
+            handing_over = context.spawn(hand_over_before_stop, context)
+            until = context.now() + limits.hand_over_s + commits_s
             await self._wait(lambda: handing_over.ended.is_set or context.now() >= until)
             handing_over.cancel()
         replica.refuse_requests()
@@ -52,6 +56,10 @@ class Drain:
         taken, unsent = replica.backlog()
         if taken or unsent:
             context.log.warning("some requests get no reply", connections=taken + unsent)
+        if taken:
+            replica.abandon_requests()
+            context.touch()
+            await sleep(limits.drain_poll_s)  # for the turn that sends the errors
 
     async def _wait(self, is_done: Callable[[], bool]) -> None:
         while not is_done() and self._context.now() < self._deadline:

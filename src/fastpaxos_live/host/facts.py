@@ -13,6 +13,7 @@ from ..spec.limits import REPLICAS_MAX
 
 TEXT_MAX = 300  # characters
 REFUSED_MAX = REPLICAS_MAX
+RESTS_MAX = 8
 
 Id = Annotated[int, Meta(ge=0, le=REPLICAS_MAX)]
 Ids = Annotated[tuple[Id, ...], Meta(max_length=REPLICAS_MAX)]
@@ -47,6 +48,14 @@ class Reign(Struct, frozen=True):
     lagging: Ids = ()  # those of them that lack entries which were chosen seconds ago
 
 
+class Rest(Struct, frozen=True):
+    """A time in which no peer should hand over for the reason for which this replica has (sickness.py)."""
+
+    reason: Text
+    seconds: Annotated[float, Meta(ge=0, le=1e6)]
+    is_over: bool
+
+
 class Facts(Struct, frozen=True, omit_defaults=True):
     """One replica's own account."""
 
@@ -78,6 +87,8 @@ class Facts(Struct, frozen=True, omit_defaults=True):
     damage: Text = ""  # a file that is damaged, and not healed yet
     healed: Count = 0  # damages, by this process
     has_sentinels: bool = False  # a client in Sentinel mode has asked one of the cell's replicas
+    rests: Annotated[tuple[Rest, ...], Meta(max_length=RESTS_MAX)] = ()
+    clock_lag_ms: Count = 0  # by so much at most, the master's clock may have begun too early (timekeeper.py)
 
     @property
     def is_fit(self) -> bool:

@@ -3,11 +3,14 @@
 from math import inf
 
 from ..spec import handover_codes as H
+from ..spec.limits import HANDOVER_COMMITS
 from .context import Context
 from .runtime import Cancelled, Task, sleep
 
 # These may be gone a moment later, as just after a replica's start. An attempt that fails so hardly delays a request.
 PASSING = frozenset({H.HAND_UNREACHABLE, H.HAND_LAGS, H.HAND_UNABLE, H.HAND_NO_MAJORITY})
+
+ELECTION_COMMITS = 6  # two promises and the first entry, each perhaps behind another sync
 
 REASONS = {
     H.HAND_RELEASED: "the master has stepped down, but no successor has taken over yet",
@@ -49,7 +52,8 @@ async def hand_over(context: Context, to: int = 0, timeout_s: float | None = Non
 async def _complete(context: Context, outcome: int, to: int, timeout_s: float | None) -> int:
     # Goes on after a first call of the replica's `hand_over` with this result.
     limits = context.limits
-    end = context.now() + (limits.hand_over_s if timeout_s is None else timeout_s)
+    usual_s = limits.hand_over_s + context.commits_s(HANDOVER_COMMITS)
+    end = context.now() + (usual_s if timeout_s is None else timeout_s)
     while (outcome := await _attempt(context, outcome, end if timeout_s else inf)) != H.HAND_RELEASED:
         if outcome not in PASSING or context.now() + limits.hand_over_retry_s >= end:
             raise HandOverFailed(outcome)
@@ -79,9 +83,9 @@ def _abort(context: Context) -> None:
 
 
 async def _successor(context: Context) -> int:
-    end = context.now() + context.limits.hand_over_s
+    began = context.now()
     while not (master := context.replica.hand_over_state().master):
-        if context.now() >= end:
+        if context.now() >= began + context.limits.hand_over_s + context.commits_s(ELECTION_COMMITS):
             raise HandOverFailed(H.HAND_RELEASED)
         await sleep(context.limits.hand_over_poll_s)
     context.log.info("the mastership was handed over", master=master)

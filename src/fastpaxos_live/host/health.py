@@ -16,6 +16,7 @@ from ..spec.formats import FACTS, VOTER
 from ..spec.levels import LEVEL_FACTS
 from ..spec.limits import OUTAGE_BYTES_MAX
 from .context import Context
+from .dismissal import Dismissal
 from .facts import REFUSED_MAX, TEXT_MAX, Facts, Refused, Reign, Site, decode_facts, encode_facts
 from .peer_clock import PeerClock
 from .sickness import Sickness
@@ -68,6 +69,7 @@ class Health:
         self.store_bytes_max = 0
         self.has_sentinels = False
         self._starvation, self._timekeeper = Starvation(context.limits), Timekeeper(context)
+        self._sickness = Sickness(context)
         self._context = context
         self._replica = context.replica
         self._notes = notes
@@ -106,7 +108,10 @@ class Health:
     def is_sick(self, id: int) -> bool:
         """Return whether a peer would make a bad master."""
         facts = self.peer_facts().get(id)
-        return facts is not None and (not facts.is_fit or id in self.lossy or self._id in facts.lossy)
+        if facts is None:
+            return False
+        has_given_way = any(not rest.is_over for rest in facts.rests)  # it may be well only as a follower
+        return has_given_way or not facts.is_fit or id in self.lossy or self._id in facts.lossy
 
     def _lacks_space(self) -> bool:
         """Return whether full disks stop the cell's writes, or soon will: this replica's, or too many of the others."""
@@ -118,14 +123,15 @@ class Health:
         return bool(status["disk_full"] or full and len(with_space) <= len(voters) // 2)
 
     async def _watch(self) -> None:
-        context, sickness = self._context, Sickness(self._context)
+        context, dismissal = self._context, Dismissal(self._context)
         while not await context.stopping.wait(self._starvation.wait_s(context.now())):
             self._starvation.note(context.now(), self.processor_s())
             status, now = self._replica.status(), context.runtime.boot_us()
             self._observe(status, now)
             self._timekeeper.look(status, now)
-            facts = self._facts(status, now)
-            sickness.look(facts, self._fresh(status, now))
+            facts, fresh = self._facts(status, now), self._fresh(status, now)
+            self._sickness.look(facts, fresh)
+            dismissal.look(status, facts, fresh)
             if (news := (facts.steady(), status["linked"])) == self._told and now < self._told_at + self._period_us:
                 continue
             self._told, self._told_at = news, now
@@ -172,7 +178,8 @@ class Health:
             sync_us=status["disk_sync_us"], wall_ms=self._context.runtime.wall_ms(),
             clock_ms=self._timekeeper.clock_ms(now), clock_number=self._timekeeper.number,
             is_starved=self._starvation.is_starved, lossy=self.lossy, damage=self.damage, healed=self.healed,
-            store_bytes_max=self.store_bytes_max, has_sentinels=self.has_sentinels)
+            store_bytes_max=self.store_bytes_max, has_sentinels=self.has_sentinels, rests=self._sickness.rests(),
+            clock_lag_ms=self._timekeeper.lag_ms)
 
     def _refused(self) -> tuple[Refused, ...]:
         # Any host may knock at the port. Only one with the secret, or at a member's address, says anything of the cell.

@@ -36,7 +36,7 @@ from .roster import Roster, _configured_before, _former_addresses, _is_at, _newe
 from .runtime import ANY_THREAD, Runtime, Task, join
 from .saving import Saving
 from .scrub import Scrubber
-from .settings import LogTuning, LogWriter
+from .settings import ALWAYS, LogTuning, LogWriter
 from .snapshot_files import SnapshotFiles
 from .snapshots import Snapshots, Turns
 from .throttle import CatchUpThrottle
@@ -190,6 +190,7 @@ class Host:
         """Record the start in the directory, and start the replica, which grants that lease. Raises OSError."""
         context, runtime = self.context, self.runtime
         self.data_dir.begin(self._fsync, runtime.boot_id(), lease_us, context.replica.highest())
+        context.replica.relax_syncs(self._fsync != ALWAYS)
         self._application = application
         self._recording = [context.spawn(keep_notes, context, self.notes), context.spawn(self.following.run)]
         if not self.data_dir.meta.incarnation or context.peers and not context.replica.highest():

@@ -9,7 +9,7 @@ from ..spec.limits import FETCH_BYTES, SNAPSHOT_PART_BYTES
 
 @dataclass(frozen=True, slots=True)
 class HostLimits:
-    """The defaults are those of production. The first three and the last two come from the configuration."""
+    """The defaults are those of production. The configuration sets the first three, and those of the undo files."""
 
     # --- when a snapshot is taken
     snapshot_log_bytes: int = 0  # after this much log, or as much work; 0: the size of the log does not count
@@ -107,3 +107,12 @@ class HostLimits:
     # --- the undo files (undo.py)
     undo_s: float = 0  # how far back they lead; 0: there are none
     undo_bytes: int = 0  # their budget; 0: the default of `disk/undo.py`
+
+    # --- the rest of the peers after a hand-over for losses or starvation (sickness.py)
+    rest_s: float = 120.0  # it doubles while the successors get the same fault
+    rest_s_max: float = 1800.0
+
+    # --- letting clients go in an outage (dismissal.py). The first two come from the configuration
+    wait_master_s: float = 5.0  # from the loss of the master until requests get errors
+    step_down_s: float = 0.95  # the same at a master, from the loss of its majority
+    dismissal_s: float = 30.0  # for which they get errors, if no client has used the cell as a Sentinel

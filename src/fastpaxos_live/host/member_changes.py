@@ -20,6 +20,8 @@ from .context import Context
 from .handover import HandOverFailed, hand_over
 from .runtime import sleep
 
+FIT_COMMITS = 3  # for a replica to store what was committed when the request came
+CHANGE_COMMITS = 12  # for the entries in flight, and the entries and promises of a change
 _ROLES = ("client", "peer", "admin")
 
 
@@ -228,6 +230,7 @@ async def _prepare(context: Context, request: Request) -> tuple[list[Member], li
     replica, own = context.replica, context.data_dir.meta.replica_id
     status, since_us = replica.status(), context.runtime.boot_us()
     deadline = context.now() + max(context.limits.fit_s, status["lease_us_left"] / 1e6)  # more than a heartbeat
+    deadline += context.commits_s(FIT_COMMITS)
     while True:
         context.roster.poll()
         _check_master(context)
@@ -280,7 +283,7 @@ async def _propose(context: Context, members: list[Member]) -> None:
     if reason := replica.change_members(members_encode(0, 0, members, LEVEL_MEMBERS, managed=True)):
         raise NotYet("a new voter has just disconnected" if reason == CHANGE_ABSENT else "another change is under way")
     context.touch()
-    deadline = context.now() + context.limits.change_s
+    deadline = context.now() + context.limits.change_s + context.commits_s(CHANGE_COMMITS)
     while replica.is_changing():
         if context.now() >= deadline:
             raise Undecided("the change is not confirmed: a majority has not acknowledged it yet")

@@ -92,6 +92,7 @@ class LogTuning:
         logged, self._revision = settings_in(table), table_revision(table)
         policy = logged_fsync(logged, self._configured, self.generation)
         self._wanted, self.is_fsync_logged = policy or self._configured, policy is not None
+        self._replica.relax_syncs(self._wanted != ALWAYS)
         self._replica.limit_batches(
             int(logged.get(BATCH_BYTES, self._batch_bytes)), int(logged.get(WINDOW, self._window)))
 

@@ -1,10 +1,23 @@
-"""A master that is sick hands over, if the other voters are known to be fit to go on without it."""
+"""A master that is sick hands over, if the other voters are known to be fit to go on without it.
 
-from collections.abc import Mapping
+Losses and starvation may follow the mastership, since a master has the most work. So a replica that gives way for one
+of them tells its peers to *rest*: for a while, none of them hands over for the same reason, or back to it
+as the preferred replica.
+"""
+
+from collections.abc import Mapping, Sequence
+from typing import NamedTuple
 
 from .context import Context
-from .facts import Facts
+from .facts import Facts, Rest
 from .handover import HandOverFailed, hand_over
+
+DISK_FULL, STARVED, LOSSY = "its disk is full", "it hardly gets a processor", "its links lose packets"
+
+
+class _Attempt(NamedTuple):
+    at: float
+    rest_s: float
 
 
 class Sickness:
@@ -13,13 +26,23 @@ class Sickness:
     def __init__(self, context: Context) -> None:
         self._context = context
         self._due_at: float | None = None  # of the next attempt, while there is a reason for one
-        # An attempt delays requests, and a fault may follow the mastership, so attempts get rarer.
+        # An attempt delays requests, so those that fail get rarer.
         self._wait_s, self._tried_at = context.limits.sick_s, context.now()
+        self._attempts: dict[str, _Attempt] = {}  # the last one for each reason that asks for a rest
+
+    def rests(self) -> tuple[Rest, ...]:
+        """Return what the peers should know of this replica's attempts. A rest is remembered for as long again."""
+        now = self._context.now()
+        return tuple(
+            Rest(reason, rest_s, is_over=now >= at + rest_s)
+            for reason, (at, rest_s) in self._attempts.items() if now < at + 2 * rest_s)
 
     def look(self, own: Facts, peers: Mapping[int, Facts]) -> None:
         """Take the facts of this replica, and the fresh ones of its peers."""
-        limits, now = self._context.limits, self._context.now()
-        if not (reason := _reason(own, peers)) or not (successor := _successor(own, peers)):
+        limits, now, reason = self._context.limits, self._context.now(), _reason(own, peers)
+        rests = [rest for facts in peers.values() for rest in facts.rests if rest.reason == reason]
+        is_resting = any(not rest.is_over for rest in rests)
+        if not reason or is_resting or not (successor := _successor(own, peers)):
             self._due_at = None
         elif self._due_at is None:
             if now > self._tried_at + 2 * limits.sick_s_max:
@@ -27,6 +50,9 @@ class Sickness:
             self._due_at = now + self._wait_s
         elif now >= self._due_at:
             self._due_at, self._tried_at, self._wait_s = None, now, min(2 * self._wait_s, limits.sick_s_max)
+            if reason != DISK_FULL:
+                rest_s = _next_rest_s([*rests, *(rest for rest in own.rests if rest.reason == reason)], limits.rest_s)
+                self._attempts[reason] = _Attempt(now, min(rest_s, limits.rest_s_max))
             self._context.spawn(self._give_way, successor, reason)
 
     async def _give_way(self, successor: int, reason: str) -> None:
@@ -38,18 +64,28 @@ class Sickness:
             log.warning("the hand-over failed", reason=str(error))
 
 
-def _lossy(facts: Facts, peers: Mapping[int, Facts]) -> set[int]:
-    # Returns the peers whose link to that replica loses packets, in either direction.
+def lossy_peers(facts: Facts, peers: Mapping[int, Facts]) -> set[int]:
+    """Return the peers whose link to the replica with these facts loses packets, in either direction."""
     return {*facts.lossy, *(id for id, other in peers.items() if facts.id in other.lossy)}
 
 
-def _reason(own: Facts, peers: Mapping[int, Facts]) -> str:
-    if own.reign is None:
+def slowness(master: Facts, peers: Mapping[int, Facts]) -> str:
+    """Return why a master serves slowly: STARVED or LOSSY. Return nothing if it does not, or is no master."""
+    if master.reign is None:
         return ""
-    if own.is_disk_full or own.is_starved:
-        return "its disk is full" if own.is_disk_full else "it hardly gets a processor"
-    voters = {*own.reign.voters}
-    return "its links lose packets" if len(voters - _lossy(own, peers)) <= len(voters) // 2 else ""
+    if master.is_starved:
+        return STARVED
+    voters = {*master.reign.voters}
+    return LOSSY if len(voters - lossy_peers(master, peers)) <= len(voters) // 2 else ""
+
+
+def _next_rest_s(earlier: Sequence[Rest], first_s: float) -> float:
+    # A rest doubles if its fault has outlasted it.
+    return max((2 * rest.seconds if rest.is_over else rest.seconds for rest in earlier), default=first_s)
+
+
+def _reason(own: Facts, peers: Mapping[int, Facts]) -> str:
+    return DISK_FULL if own.reign is not None and own.is_disk_full else slowness(own, peers)
 
 
 def _successor(own: Facts, peers: Mapping[int, Facts]) -> int:
@@ -58,5 +94,5 @@ def _successor(own: Facts, peers: Mapping[int, Facts]) -> int:
         return 0
     voters = own.reign.voters
     fit = {id for id in own.fit if id in voters and id not in own.reign.lagging and not peers[id].is_rebuilding}
-    reached = {id: fit & {id, *peers[id].hears} - _lossy(peers[id], peers) for id in fit}
+    reached = {id: fit & {id, *peers[id].hears} - lossy_peers(peers[id], peers) for id in fit}
     return min((id for id in fit if len(reached[id]) > len(voters) // 2), default=0)

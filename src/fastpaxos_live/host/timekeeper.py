@@ -2,34 +2,50 @@
 
 Each replica copies the master's clock, so that a successor can go on with it. The master logs the clock offset, by
 which clients see the time of a majority's wall clocks. Both take their readings from the facts about health.
+
+After all replicas have stopped, nobody has a copy, and a slow wall clock can make the master's clock begin too early.
+That lag is no step: the master makes it up as soon as it knows that a majority's clocks are further.
 """
 
-from collections.abc import Collection
+from collections.abc import Sequence
 from typing import NamedTuple
 
 from .._api import Status
 from ..spec.levels import LEVEL_CLOCK_OFFSET
-from ..spec.limits import FAR_MS
+from ..spec.limits import CLOCK_NEAR_MS, FAR_MS
 from .context import Context
 from .facts import Facts
 from .tolerance import CLOCK_APART_MS
 
 ROUND_TRIP_US_MAX = 500 * CLOCK_APART_MS  # a reading that took longer could pass for a step
-NEAR_MS = CLOCK_APART_MS // 10  # offsets that differ by less are the same, as far as readings can tell
+NEAR_MS = CLOCK_NEAR_MS
 
 
 class _Reading(NamedTuple):
+    """At `at_us`, a wall clock showed `wall_ms`, or up to `error_ms` more."""
+
     at_us: int
     wall_ms: int
+    error_ms: int = 0
+
+
+class _Wall(NamedTuple):
+    """The readings of the wall clock of one process. Only the last one counts, or separate glitches would add up."""
+
+    process: int
+    first: _Reading  # this shows what the clock would say if it had never stepped
+    last: _Reading
 
 
 class Timekeeper:
-    """That of one process."""
+    """Tracks the master's clock, and at the master makes the cell's time follow a majority of the wall clocks."""
 
     def __init__(self, context: Context) -> None:
         self._context, self._replica = context, context.replica
         self.number = 0  # of the master whose clock this replica has
-        self._walls: dict[int, _Reading] = {}  # only the last one of each peer, or separate glitches would add up
+        self.lag_ms = 0  # by which that clock may lag: it began without a copy, and no majority has confirmed it
+        self._first = _Reading(context.runtime.boot_us(), context.runtime.wall_ms())  # of this replica's wall clock
+        self._walls: dict[int, _Wall] = {}  # by peer
         self._off_since: int | None = None
 
     def clock_ms(self, now: int) -> int:
@@ -41,46 +57,71 @@ class Timekeeper:
         """Take the facts of a peer as they arrive."""
         if round_trip_us > ROUND_TRIP_US_MAX:
             return
-        self._walls[facts.id] = _Reading(now, facts.wall_ms)
+        reading, known = _Reading(now, facts.wall_ms, max(round_trip_us, 0) // 1000), self._walls.get(facts.id)
+        first = known.first if known and known.process == facts.process else reading
+        self._walls[facts.id] = _Wall(facts.process, first, reading)
         # A copy lags by its way here, so replicas must not keep copying each other's.
-        is_better = facts.clock_number > self.number or facts.clock_number == self.number and facts.reign is not None
-        if is_better and 0 < facts.clock_ms < FAR_MS and self._replica.copy_clock(facts.clock_ms, now):
-            self.number = facts.clock_number
+        is_same = facts.clock_number == self.number and facts.reign is not None
+        if not (is_same or facts.clock_number > self.number) or not 0 < facts.clock_ms < FAR_MS - CLOCK_APART_MS:
+            return
+        # A frame that was held up must not spoil a better copy.
+        is_outdone = is_same and 0 < self.clock_ms(now) - facts.clock_ms <= reading.error_ms
+        if is_outdone or self._replica.copy_clock(facts.clock_ms, now):
+            self.number, self.lag_ms = facts.clock_number, facts.clock_lag_ms
 
     def look(self, status: Status, now: int) -> None:
-        """As the master, change the offset once it has been wrong for a while."""
+        """As the master, correct the cell's time once it has been wrong for a while."""
         if status["serving"]:
+            if not self.number:  # up to the latest time that a promise has shown
+                self.lag_ms = status["clock_refused_ms"] + CLOCK_APART_MS
             self.number = status["sequence_number"]
-        if (offset_ms := self._wanted(status, now)) is None:
+        if not status["serving"] or self._replica.levels().current < LEVEL_CLOCK_OFFSET:
+            self._off_since = None
+            return
+        walls, present = self._fresh_walls(status, now), status["clock_offset_ms"]
+        if sum(self._offset(wall.last) <= present + NEAR_MS for wall in walls) >= status["quorum"]:
+            self.lag_ms = 0
+        if (offset_ms := self._wanted(walls, status["quorum"], present)) is None:
             self._off_since = None
         elif self._off_since is None:
             self._off_since = now
         elif now >= self._off_since + self._context.limits.clock_s * 1e6 and not status["disk_full"]:
             self._off_since = None
-            self._context.log.warning(
+            self._correct(walls, offset_ms, present)
+
+    def _correct(self, walls: Sequence[_Wall], offset_ms: int, present: int) -> None:
+        log, seconds = self._context.log, (offset_ms - present) / 1000
+        # A clock that has never stepped must vouch for the later time, or a step would shorten times to live.
+        is_vouched = any(-NEAR_MS <= self._offset(wall.first) - offset_ms <= CLOCK_APART_MS for wall in walls)
+        if 0 < offset_ms - present <= self.lag_ms + NEAR_MS and is_vouched:
+            log.warning("the cell began with a slow clock: its time catches up, and so do its keys", seconds=seconds)
+            self._replica.advance_clock(offset_ms - present)
+        else:
+            log.warning(
                 "the clocks have stepped: the cell's time follows them, and keys keep the time that they have left",
-                seconds=(offset_ms - status["clock_offset_ms"]) / 1000)
+                seconds=seconds)
             self._replica.propose_offset(offset_ms)
-            self._context.touch()
+        self._context.touch()
 
-    def _wanted(self, status: Status, now: int) -> int | None:
-        if not status["serving"] or self._replica.levels().current < LEVEL_CLOCK_OFFSET:
+    def _fresh_walls(self, status: Status, now: int) -> list[_Wall]:
+        # Returns the clocks of the voters that the master hears, its own first.
+        since = now - self._context.limits.facts_age_s * 1e6
+        own = _Wall(0, self._first, _Reading(now, self._context.runtime.wall_ms()))
+        return [own, *(wall for id, wall in self._walls.items() if id in status["heard"] and wall.last.at_us > since)]
+
+    def _offset(self, reading: _Reading) -> int:
+        # Returns the least clock offset by which the cell's time would be that of this wall clock.
+        return reading.wall_ms - self.clock_ms(reading.at_us)
+
+    def _wanted(self, walls: Sequence[_Wall], quorum: int, present: int) -> int | None:
+        # Returns how far a majority is surely off to one side of the present offset; None if none is.
+        if len(walls) < quorum:
             return None
-        context, since = self._context, now - self._context.limits.facts_age_s * 1e6
-        own = context.runtime.wall_ms() - self.clock_ms(now)
-        fresh = (wall for id, wall in self._walls.items() if id in status["heard"] and wall.at_us > since)
-        offsets = [own, *(wall.wall_ms - self.clock_ms(wall.at_us) for wall in fresh)]
-        agreed = _agreed(offsets, status["quorum"], status["clock_offset_ms"])
-        if agreed is None or abs(agreed) >= FAR_MS - NEAR_MS:
+        least = sorted(self._offset(wall.last) for wall in walls)[-quorum]
+        most = sorted(self._offset(wall.last) + wall.last.error_ms for wall in walls)[quorum - 1]
+        if least <= present + NEAR_MS and most >= present - NEAR_MS:
             return None
-        return next((exact for exact in (0, own) if abs(agreed - exact) < NEAR_MS), agreed)
-
-
-def _agreed(offsets: Collection[int], quorum: int, present: int) -> int | None:
-    # Returns how far a majority has moved to one side of the present offset; None if none has.
-    if len(offsets) < quorum:
-        return None
-    ordered = sorted(offsets)
-    if ordered[-quorum] > present + CLOCK_APART_MS:
-        return ordered[-quorum]
-    return ordered[quorum - 1] if ordered[quorum - 1] < present - CLOCK_APART_MS else None
+        agreed = least if least > present + NEAR_MS else most
+        if max(abs(agreed), self.clock_ms(walls[0].last.at_us) + agreed - present) >= FAR_MS - NEAR_MS:
+            return None
+        return next((exact for exact in (0, self._offset(walls[0].last)) if abs(agreed - exact) < NEAR_MS // 2), agreed)

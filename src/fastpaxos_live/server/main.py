@@ -53,7 +53,6 @@ from .commands.info import view_of
 from .commands.remote_clients import on_client_control
 from .commands.sentinel import poll_master
 from .commands.settings import _evicts
-from .dismissal import Dismissal
 from .dumps import Dumps
 from .edge.interface import Hooks, load_edge
 from .files import OsDirectory, warn_of_copy_on_write
@@ -161,7 +160,7 @@ async def serve(
     secret = cell_secret(config, new=new)
     known = _prepare_start(config, name, handshake_key(config.id, secret), core) or known
     cell = at_start(config, name, known)
-    me, limits = cell.replica(name), config.limits
+    me, limits, lease = cell.replica(name), config.limits, config.lease
     if (certificates := certificates_of(cell, name)) is not None:
         _keep_fresh(certificates)
     _name_in_log(cell)
@@ -173,7 +172,8 @@ async def serve(
     runtime = AsyncioRuntime(str(me.data))
     host_limits = HostLimits(
         limits.snapshot_log_bytes, limits.snapshot_s, Retention(limits.past_s * 1000, limits.past_log_bytes),
-        undo_s=limits.undo_s, undo_bytes=limits.undo_bytes)
+        undo_s=limits.undo_s, undo_bytes=limits.undo_bytes, wait_master_s=limits.wait_master_ms / 1000,
+        step_down_s=(2 * max(lease.patience_ms, lease.replica_ms) - lease.replica_ms) / 1000)
     host = Host(
         runtime, host_limits, OsDirectory(me.data), Identity(config.id, config.name, me.id, me.name), new=new,
         replicas=len(config.replicas), fsync=str(config.fsync), segment_bytes=limits.segment_bytes,
@@ -278,7 +278,7 @@ class Process:
             RowLog(self.loop, replica), SlowDisk(self.loop, replica, config.lease.replica_ms),
             FullMemory(self.loop, replica, lambda: _evicts(self.commands.context.settings.values)),
             Footprint(self.loop, replica, host.health, lambda: int(self.commands.context.settings.values["maxmemory"])))
-        self._losses, self._dismissal = losses.Losses(), Dismissal(self.commands.context, host.health)
+        self._losses = losses.Losses()
         greeter = host.greeter(cell_terms(config, secret))
         token = secrets.token_bytes(TOKEN_BYTES)
         greeter._tokens.announce(token, replica._sub_lease_wait())
@@ -431,9 +431,10 @@ class Process:
         signals = stop.poll()
         self.host.roster.poll()
         self.notifier.alive()
-        has_master = poll_master(self.commands.context) is not None
+        context = self.commands.context
+        poll_master(context)
+        self.host.health.has_sentinels |= context.has_sentinels or context.cell.sentinel_public
         if self._drain is None:
-            self._dismissal.poll(has_master)
             self.changes.poll()
             self.notifier.status(self.changes.summary)
         elif signals > 1:

@@ -23,7 +23,14 @@ class Sending:
         when(o.heard(), not passed())
         tell()
 
+    def withdraw(o: "held", m: Lost):  # errors take the place of the replies that no lease covers
+        when(o.heard(), not passed())
+        become("free")
+        drop()
+        tell()
+
     def spoil(o: "held", m: Lost | Close):
+        when(otherwise)
         become("free")
         drop()
 

@@ -180,7 +180,7 @@ def test_a_client_that_never_reads_is_told_and_closed(cell: Cell, me: int) -> No
     replies = take(cell, me)
     count = replies.count(REPLY)
     last = replies.removeprefix(REPLY * count)
-    assert re.fullmatch(rb"-(TRYAGAIN|UNKNOWN) the replies were not taken, .*\r\n", last), last[:100]
+    assert re.fullmatch(rb"(-(TRYAGAIN|UNKNOWN) the replies were not taken, .*\r\n)+", last), last[:100]
     cell.replicas[me].close_client(CLIENT)
 
 

@@ -37,3 +37,15 @@ def test_what_an_older_master_left_open_ends_no_mastership(core):
 def test_an_idle_master_does_not_boost_into_hanging_disks(core):
     lines = "cell 3 boost_us=1000000", "run 300ms", "hold r1", "hold r2", "hold r3", "run 5s", "a@r1 EXISTS k"
     assert "a: 0" in play("".join(f"$ {line}\n" for line in lines), core)
+
+
+def test_no_periodic_boost_syncs_a_log_that_is_not_synced_otherwise(core):
+    cell = Cell(core, boost_us=3 * BEAT_US).ready()
+    master = cell.master()
+    cell.replicas[master].relax_syncs(True)
+    cell.run(BEAT_US)
+    boosts = cell.rows(master, "reign.boosted")
+    cell.run(10 * BEAT_US)
+    assert cell.rows(master, "reign.boosted") == boosts
+    cell.replicas[master].relax_syncs(False)
+    cell.until(lambda: cell.rows(master, "reign.boosted") > boosts)

@@ -98,3 +98,25 @@ def test_a_master_that_only_inherits_the_new_offset_keeps_a_lock(core):
     cell.do_wait("r2")
     cell.request("b", 2, "EXISTS lock")
     assert cell.replicas[2].cell_clock().offset_ms == DAY_MS and cell.lines[-1] == "b: 1"
+
+
+def test_a_successor_with_a_fast_clock_shortens_no_time_to_live(core):
+    cell = start(core, "3", "level=4")
+    cell.request("a", 1, "SET lock 1 PX 60000")
+    assert cell.replicas[2].copy_clock(cell.wall_ms(1), cell.now_us)
+    cell.do_clock("r2", "+800ms")
+    cell.do_hand_over("r1", "r2")
+    cell.do_wait("r2")
+    cell.request("b", 2, "PTTL lock")
+    assert int(cell.lines[-1].removeprefix("b: ")) > 59_800
+
+
+def test_only_a_master_advances_its_clock(core):
+    cell = start(core, "3", "level=4")
+    cell.request("a", 1, "SET lock 1 EX 600")
+    for id, found in (2, "a: 1"), (1, "a: 0"):
+        cell.replicas[id].advance_clock(DAY_MS)
+        cell.request("a", 1, "EXISTS lock")
+        assert cell.lines[-1] == found
+    with pytest.raises(ValueError, match="no clock reaches"):
+        cell.replicas[1].advance_clock(FAR_MS)

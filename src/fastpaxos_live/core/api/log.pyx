@@ -104,6 +104,12 @@ cdef class LogInterface:
     def needs_from(self, uint64_t instance) -> int:
         return log_needs_from(self.log, instance)
 
+    def commit_us(self) -> int:
+        return log_commit_time(self.log)
+
+    def relax_syncs(self, bint is_relaxed):
+        log_relax_syncs(self.log, is_relaxed)
+
     def cut_log(self):
         log_cut(self.log)
 

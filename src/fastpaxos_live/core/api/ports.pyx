@@ -31,6 +31,7 @@ cdef inline void replica_fed(ReplicaState *replica, Client *c, size_t size) noex
     expect(c.input.end <= c.input.capacity, b"received bytes must fit the input buffer")
     c.active_at = replica.now
     c.unindexed += size
+    c.pipeline_bytes += size
     replica.counts.bytes_in += size
     replica_charge(replica, size)
     replica_run_fed(replica, c)
@@ -149,6 +150,8 @@ cdef void replica_client_sent(ReplicaState *replica, uint32_t conn, size_t size)
         expect(size <= c.unmuted, b"a muted reply must not be sent")
         c.unmuted -= size
     c.active_at = replica.now
+    if size:
+        c.is_within_reply = buf_size(&c.output) > 0 or c.sending == SENDING_CUT
     replica.counts.bytes_out += size
     client_account(replica, c)
     if not buf_size(&c.output):

@@ -29,7 +29,11 @@ cdef struct LogDisk:
     uint64_t writing           # index of the group being written; 0: none
     uint64_t writing_end       # position at which that group ends
     uint64_t writing_since     # when the last group was handed to the disk
-    uint64_t slow_us           # the longest of the last writes; each further one halves it
+    uint64_t slow_us           # the longest of the last writes; each further sync halves it
+    uint64_t slow_at           # when `slow_us` was last set
+    uint64_t promise_us        # how long a promise takes to become durable
+    bint is_relaxed            # the driver syncs only the groups that ask for it
+    bint is_syncing            # the driver syncs the group being written
     uint64_t sync_us           # how long a group takes to become durable, smoothed
     uint64_t replaced          # first record that one in the open group replaces; 0: none
     uint64_t replacing         # first record that one in the group being written replaces; 0: none
@@ -150,6 +154,10 @@ cdef uint64_t disk_start(LogDisk *d, uint64_t position) noexcept nogil:
     return starts[count - 1] if count else d.first
 
 
+cdef inline void log_relax_syncs(Log *log, bint is_relaxed) noexcept nogil:
+    log.disk.is_relaxed = is_relaxed
+
+
 cdef void log_cut(Log *log) noexcept nogil:
     # Make the open group one of these starts.
     if not disk_is_full(&log.disk, 0):
@@ -243,6 +251,7 @@ cdef size_t disk_drain(
     d.replacing = d.replaced
     d.replaced = 0
     d.group += 1
+    d.is_syncing = d.sync or not d.is_relaxed
     d.sync = False
     return h.length
 
@@ -261,12 +270,15 @@ cdef bint disk_durable(LogDisk *d, uint64_t position) noexcept nogil:
 
 
 cdef void disk_measure(LogDisk *d, uint64_t now) noexcept nogil:
-    # Update `sync_us` with the write that has just ended. One slow write, as on a machine that was suspended, says
-    # little about the next ones.
+    # Update the estimates with the write that has just ended. One without a sync says nothing about syncs.
     cdef uint64_t took = now - d.writing_since
     expect(now >= d.writing_since, b"a write can't end before it began")
-    d.slow_us = u64_min(u64_max(took, d.slow_us // 2), SYNC_US_MAX)
+    if d.is_syncing or took > d.slow_us or now > d.slow_at + SLOW_KEPT_US:
+        d.slow_us, d.slow_at = u64_min(u64_max(took, d.slow_us // 2), SYNC_US_MAX), now
+    # One slow write, as on a machine that was suspended, says little about the next ones.
     d.sync_us = (3 * d.sync_us + u64_min(took, 2 * d.sync_us + 1000)) // 4 if d.sync_us else took
+    if d.is_syncing:
+        d.promise_us = took if d.is_relaxed else d.sync_us
 
 
 cdef void disk_replayed(LogDisk *d, const GroupHead *g) noexcept nogil:

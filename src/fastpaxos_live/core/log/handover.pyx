@@ -104,6 +104,7 @@ cdef uint32_t log_hand_over(Log *log, uint32_t to) noexcept nogil:
     if obstacle:
         return obstacle
     o.outcome, o.until = HAND_BEGUN, log.now + (HANDOVER_LEASES << o.doublings) * log.settings.lease_us
+    o.until += HANDOVER_COMMITS * log_commit_time(log)
     paxos_raise(log, M_LEAVE)
     return HAND_BEGUN
 
@@ -133,7 +134,8 @@ cdef uint32_t handover_obstacle(Log *log, uint32_t id) noexcept nogil:
         return HAND_NO_VOTER
     if not (peer.links[0].up and peer.links[1].up) or log.now >= peer.voter_heard_at + lease_us:
         return HAND_UNREACHABLE
-    if not handover_has_all(log, id) and log.now >= u64_max(peer.caught_up_at, log.machines.reign.since) + lease_us:
+    cdef uint64_t caught_up_at = u64_max(peer.caught_up_at, log.machines.reign.since)
+    if not handover_has_all(log, id) and log.now >= caught_up_at + lease_us + log_commit_time(log):
         return HAND_LAGS
     return HAND_UNABLE if (log.pause.quiet & ~log.pause.able) >> id & 1 else 0
 

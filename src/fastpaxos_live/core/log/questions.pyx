@@ -79,14 +79,14 @@ cdef inline uint64_t host_left(Machines *s, uint64_t end) noexcept nogil:
 
 
 cdef inline uint64_t host_stagger(Machines *s, uint32_t source) noexcept nogil:
-    cdef uint64_t step = u64_min(TURN_SYNCS * (<Log *>s.host).disk.sync_us, s.lease_grant // 2)
+    cdef uint64_t step = u64_min(TURN_SYNCS * (<Log *>s.host).disk.promise_us, s.lease_grant // 2)
     cdef uint32_t above = ~<uint32_t>1 << source, below = (<uint32_t>1 << s.me) - 1
     cdef uint32_t between = above & below if source < s.me else above | below   # their turn comes first
     return replicas_count((<Log *>s.host).members.voters & between) * u64_max(TURN_US_MIN, step)
 
 
 cdef inline uint64_t host_grace_period(Machines *s) noexcept nogil:
-    return u64_max(s.lease_grant // 2, u64_min(COURTESY_SYNCS * (<Log *>s.host).disk.sync_us, 2 * s.lease_grant))
+    return u64_max(s.lease_grant // 2, u64_min(COURTESY_SYNCS * (<Log *>s.host).disk.promise_us, 2 * s.lease_grant))
 
 
 cdef inline uint64_t host_sync_time(Machines *s) noexcept nogil:
@@ -94,7 +94,15 @@ cdef inline uint64_t host_sync_time(Machines *s) noexcept nogil:
 
 
 cdef inline bint host_sluggish(Machines *s) noexcept nogil:
-    return (<Log *>s.host).disk.slow_us + (<Log *>s.host).commit_us > s.lease_grant
+    # Under a relaxed policy no commit shows how long the syncs of a boost would take, with all that is unsynced.
+    cdef Log *log = <Log *>s.host
+    return log.disk.is_relaxed or log.disk.slow_us + log.commit_us > s.lease_grant
+
+
+cdef inline uint64_t log_commit_time(const Log *log) noexcept nogil:
+    # Return how long the next commit or promise may take, in us.
+    cdef bint is_recent = log.now < log.committed_at + SLOW_KEPT_US
+    return u64_max(log.disk.slow_us, u64_min(log.commit_us, SYNC_US_MAX) if is_recent else 0)
 
 
 cdef inline bint host_untried(Machines *s) noexcept nogil:

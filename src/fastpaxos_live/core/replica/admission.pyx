@@ -481,16 +481,16 @@ cdef bint replica_wait_for_expiry(ReplicaState *replica, Client *c) noexcept nog
     return replica_wait(replica, c)
 
 
-# Connections that buffer too much, or are idle. Many clients write a whole pipeline before they read a reply, and would
-# wait forever if the replica stopped reading. So it buffers their requests, up to client_bytes_max, but stops executing
-# them once their replies exceed OUTPUT_BYTES_MAX.
+# Connections that buffer too much, are idle, or are dismissed. Many clients write a whole pipeline before they read a
+# reply, and would wait forever if the replica stopped reading. So it buffers their requests, up to client_bytes_max,
+# but stops executing them once their replies exceed OUTPUT_BYTES_MAX.
 cdef void replica_end_unread(ReplicaState *replica, Client *c) noexcept nogil:
     # End the connection of a client that neither reads its replies nor stops sending requests.
     if not connection_hears(c):
         return
     replica_complain(replica, c, COMPLAINT_UNTAKEN)
     forward_hang_up(replica, c)
-    if c.pending or c.stream.unanswered:
+    if client_open_requests(c):
         client_fail_unknown(replica, c, NOT_READ)
     else:
         if c.sending == SENDING_FREE:
@@ -513,6 +513,8 @@ cdef void replica_evict(ReplicaState *replica) noexcept nogil:
         if c == NULL:
             return
         replica_complain(replica, c, COMPLAINT_CROWDED)
+        if not connection_hears(c):
+            client_drop_replies(c)   # it does not read even its last ones
         replica_cut(replica, c)
 
 
@@ -530,11 +532,36 @@ cdef Client *clients_largest(Clients *clients, Client *largest) noexcept nogil:
 
 cdef void replica_cut(ReplicaState *replica, Client *c) noexcept nogil:
     # End a connection at once, whatever its client waits for.
+    cdef int drop = DO_DROP if connection_hears(c) else 0
     forward_hang_up(replica, c)
-    client_drop_replies(c)
-    replica_close(replica, c, CUT_OFF)
+    replica_ended(replica, c, client_closing_effects(c) | drop, CLOSED)
     client_drop_requests(c)
     client_account(replica, c)
+
+
+cdef void replica_dismiss(ReplicaState *replica, bint is_on) noexcept nogil:
+    # See _api.ReplicaDriver.dismiss_clients.
+    cdef Client *c
+    cdef uint32_t i
+    replica.is_dismissing = is_on
+    for i in range(replica.clients.capacity):
+        c = replica.clients.items[i]
+        if c != NULL:
+            c.is_dismissed = is_on and not c.packs
+    replica_end_dismissed(replica)
+
+
+cdef void replica_end_dismissed(ReplicaState *replica) noexcept nogil:
+    # Close the dismissed clients that wait or are idle. The others go when they have taken their replies.
+    cdef Client *c
+    cdef uint32_t i
+    for i in range(replica.clients.capacity if replica.is_dismissing else 0):
+        c = replica.clients.items[i]
+        if c == NULL:
+            continue
+        if client_is_idle(c) and replica.now > c.active_at + PIPELINE_PAUSE_US:
+            c.may_continue = False
+        replica_let_go(replica, c)
 
 
 cdef void replica_end_idle(ReplicaState *replica) noexcept nogil:

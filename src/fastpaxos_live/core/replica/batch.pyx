@@ -379,6 +379,9 @@ cdef void replica_fail_open(ReplicaState *replica, int reason) noexcept nogil:
     for i in range(count):
         expect(hooks[i].client.pending > 0, b"a hook's client must have a pending reply")
         hooks[i].client.pending -= 1
+        if (hooks[i].kind == WRITE_HOOK or hooks[i].kind == SCRIPT_HOOK) and hooks[i].client.writes:
+            hooks[i].client.writes -= 1
+        replica_let_go(replica, hooks[i].client)   # in place of an error, at which many clients give up
     for i in range(count):
         reply = hook_error(b, &hooks[i], reason, &size)
         if reason == DISK_FULL and hooks[i].kind == READ_HOOK:
@@ -434,4 +437,5 @@ cdef void replica_time_out(ReplicaState *replica) noexcept nogil:
     if buf_size(&replica.open.hooks) and replica.now - replica.open.opened_us > limit:
         replica_fail_open(replica, TIMED_OUT)
     scripts_release(replica)
+    replica_end_dismissed(replica)
     forward_time_out(replica, limit + limit // 8)   # later than the master, whose answer is more precise

@@ -192,6 +192,8 @@ cdef bint blocking_take_reply(
         c.waiter_bytes += size
     if is_whole:
         waiters_park(replica, w)
+        if c.request.kind == RESP_WRITE and c.writes:
+            c.writes -= 1   # the try has taken nothing
     return True
 
 

@@ -193,6 +193,12 @@ cdef struct Client:         # a connection to this replica, or one that a peer f
     uint64_t hooked_bytes   # upper bound of the hooks' replies, without those of writes that return no value
     Batch *batch            # the one with its last hook
     uint64_t held_since     # when the lease check of a held reply first failed; 0: it has not
+    # Its pipeline: all that it has sent since it last had a reply to each request (replies.pyx).
+    uint64_t writes         # requests of the pipeline that have an effect, or may still have one
+    uint64_t pipeline_bytes  # received since the pipeline began
+    uint8_t may_continue    # the last pipeline was long, and more of it may follow
+    uint8_t is_within_reply  # the bytes that have left may end inside a reply
+    uint8_t is_dismissed    # the connection ends as soon as that does no harm
     # For replica_check.
     uint32_t hooked         # its hooks
     uint32_t places         # its entries in lists

@@ -43,10 +43,15 @@ cdef void replica_clock(ReplicaState *replica, uint64_t boot_us, uint64_t wall_m
     replica.now, replica.clock.wall_ms = u64_max(replica.now, boot_us), wall_ms
     replica.wall = time_shifted(wall_ms, -replica.dbs.shared.offset_ms)
     replica.clock.steady_ms = steady_ms = mclock_at(&replica.clock, replica.now)
-    if u64_max(replica.wall, steady_ms) - u64_min(replica.wall, steady_ms) > CLOCK_BOUND_MS:
+    if u64_max(replica.wall, steady_ms) - u64_min(replica.wall, steady_ms) > CLOCK_NEAR_MS:
         if replica.clock.base_ms and log_level(&replica.log) >= LEVEL_CLOCK_OFFSET:
             replica.wall = steady_ms
     log_clock(&replica.log, replica.now, replica.wall)
+
+
+cdef void replica_note_master_clock(ReplicaState *replica) noexcept nogil:
+    # Tell the log how far the master's clock is at most ahead of the time since boot, for the horizons of sub-leases.
+    log_note_master_clock(&replica.log, <int64_t>replica.clock.base_ms - <int64_t>(replica.clock.base_us // 1000) + 1)
 
 
 cdef inline uint64_t replica_master_ms(ReplicaState *replica) noexcept nogil:

@@ -397,11 +397,11 @@ cdef void forward_end(ReplicaState *replica, Client *c, int reason) noexcept nog
     expect(reason < DISK_FULL, b"a stream's end reason must have an error text")
     forward_hang_up(replica, c)
     resuming_give_up(replica, c)
-    unsent, c.stream.unsent = c.stream.unsent, 0
-    buf_leave(&c.stream.outbox)
     if c.stream.unanswered:
         client_fail_unknown(replica, c, reason)
-    elif was_away:
+    unsent, c.stream.unsent = c.stream.unsent, 0
+    buf_leave(&c.stream.outbox)
+    if was_away and not c.stream.unanswered:
         for _ in range(unsent):
             reply = unanswered_echo(&c.stream)
             if reply.size:

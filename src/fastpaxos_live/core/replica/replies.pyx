@@ -1,12 +1,15 @@
-# Replies, in the order of their requests, and the end of connections that still wait for one. If the outcome of a
-# request is unknown, the client gets an error that says so, if possible, and the connection ends: nothing follows a
-# missing reply.
+# Replies, in the order of their requests, and the end of connections that still wait for one.
+#
+# Many client libraries send a request again if its connection ends without a reply, and some send its whole pipeline
+# again. So a connection ends in silence only if that repeats no write. Otherwise each request that has begun gets an
+# error that calls its outcome unknown. Nothing else follows a missing reply.
 
 cdef enum:     # why a request has no result
     MASTER_CHANGED
     TIMED_OUT
     CUT_OFF
     NOT_READ   # the origin of a stream sees this as CUT_OFF
+    CLOSED     # likewise
     DISK_FULL  # the outcome is always known
 
 cdef extern from *:
@@ -15,7 +18,8 @@ cdef extern from *:
     #define UNKNOWN(reason) "-UNKNOWN " reason ", it is not known whether this was done\\r\\n"
     #define ERRORS(text) { \\
         text("the master changed"), text("no majority answered within write_timeout_ms"), \\
-        text("the connection to the master broke"), text("the replies were not taken")}
+        text("the connection to the master broke"), text("the replies were not taken"), \\
+        text("the replica has closed this connection")}
     static const char *const ERR_NOT_DONE[] = ERRORS(NOT_DONE);
     static const char *const ERR_UNKNOWN[] = ERRORS(UNKNOWN);
     """
@@ -185,6 +189,11 @@ cdef void replica_on_drained(ReplicaState *replica, Client *c) noexcept nogil:
     c.replies = 0
     if c.connection == CONNECTION_FULL or forward_must_report(c):
         replica_queue(replica, c)
+    if c.pipeline_bytes and client_is_idle(c):
+        c.may_continue = c.writes > 1 and c.pipeline_bytes >= PIPELINE_BYTES
+        c.writes = c.pipeline_bytes = 0
+    if db_unlikely(c.is_dismissed):
+        replica_let_go(replica, c)
 
 
 cdef void replica_omit(ReplicaState *replica, Client *c) noexcept nogil:
@@ -211,23 +220,53 @@ cdef void replica_mute(ReplicaState *replica, Client *c, int how) noexcept nogil
 
 
 # The end of a connection.
+cdef inline uint64_t client_open_requests(const Client *c) noexcept nogil:
+    # Return the number of requests that have begun, and have no reply in the output yet.
+    cdef bint is_popped = c.waiter != NULL and buf_size(&c.waiter.held) > 0
+    return <uint64_t>c.pending + c.stream.unanswered + c.stream.unsent + is_popped
+
+
+cdef inline bint client_is_idle(const Client *c) noexcept nogil:
+    # Whether each request that has arrived has its reply. A waiter's request is the current one.
+    if c.request.kind != RESP_NOTHING or c.connection == CONNECTION_CALLING or host_owed(c) or host_away(c):
+        return False
+    return buf_size(&c.input) == c.request.consume and not c.parser.left
+
+
 cdef void client_fail_unknown(ReplicaState *replica, Client *c, int reason) noexcept nogil:
-    # The outcome of this client's requests is unknown. After a reply that says so the connection ends.
-    cdef int what = connection_lost(c)
-    if what & DO_TELL:
-        client_write_last(c, ERR_UNKNOWN[reason], strlen(ERR_UNKNOWN[reason]))
-    replica_ended(replica, c, what, reason)
+    # End a connection whose requests have an unknown outcome. The last replies say so, also to reads.
+    replica_ended(replica, c, connection_lost(c), reason)
 
 
 cdef void replica_close(ReplicaState *replica, Client *c, int reason) noexcept nogil:
-    # End the connection. Replies of reads that no lease covered are never sent.
-    replica_ended(replica, c, connection_close(c), reason)
+    # End a connection, in silence unless its pipeline has writes. Replies that no lease covers are never sent.
+    replica_ended(replica, c, client_closing_effects(c), reason)
 
 
-cdef inline void replica_ended(ReplicaState *replica, Client *c, int what, int reason) noexcept nogil:
+cdef inline int client_closing_effects(Client *c) noexcept nogil:
+    return connection_lost(c) if c.writes and connection_hears(c) else connection_close(c)
+
+
+cdef void replica_let_go(ReplicaState *replica, Client *c) noexcept nogil:
+    # Close the connection of a dismissed client, if it could send its whole pipeline again without harm.
+    if not c.is_dismissed or c.writes or c.may_continue or buf_size(&c.output) or buf_size(&c.pushes):
+        return
+    debug_expect(not c.peer, b"only a local client is dismissed")
+    if c.marks & MARK_LISTENS or c.hearing != HEARING_ALL:
+        return   # a subscriber would lose messages, and a client without replies its next writes
+    if c.connection != CONNECTION_CALLING and connection_hears(c):
+        replica_close(replica, c, CLOSED)
+
+
+cdef void replica_ended(ReplicaState *replica, Client *c, int what, int reason) noexcept nogil:
+    cdef uint64_t unknown = client_open_requests(c)
     expect(reason < DISK_FULL, b"a connection's end reason must have an error text")
     if what & DO_DROP:
+        unknown = 0 if c.is_within_reply else unknown + c.replies   # an error would pass for data there
         client_drop_replies(c)
+    if what & DO_TELL:
+        for _ in range(u64_min(unknown, UNKNOWNS_MAX)):
+            client_write_last(c, ERR_UNKNOWN[reason], strlen(ERR_UNKNOWN[reason]))
     if what & DO_LOOK:
         blocking_drop(replica, c)
         c.stream.end_reason = reason

@@ -204,7 +204,7 @@ cdef inline bint request_execute(ReplicaState *replica, Client *c) noexcept nogi
         if replica.postponing.mode and client_pause_takes(replica, c):
             return False
     if c.request.kind <= RESP_WRITE and not c.request.needs:
-        return request_dispatch(replica, c)   # the short way of SET and GET
+        return request_begin(replica, c)   # the short way of SET and GET
     if c.request.kind > RESP_WRITE and c.request.kind != RESP_WATCH:
         return request_execute_without_data(replica, c)
     if c.request.needs & NEEDS_TRIES:
@@ -242,7 +242,17 @@ cdef bint request_submit(ReplicaState *replica, Client *c) noexcept nogil:
             verdict = admit_level(replica, c, db_op_level(request_op(c)))
     if verdict != LEVEL_PASSED_ON:
         return replica_wait(replica, c) if verdict == LEVEL_AWAITED else request_refuse_level(replica, c)
-    return request_dispatch(replica, c)
+    return request_begin(replica, c)
+
+
+cdef inline bint request_begin(ReplicaState *replica, Client *c) noexcept nogil:
+    if not request_dispatch(replica, c):
+        return False
+    if c.request.kind == RESP_WRITE:
+        c.writes += not connection_quiet(c)   # a write that has its reply at once was refused, or has only read
+    elif db_unlikely(db_op_has(request_op(c), PUBLISHES)):
+        c.writes += 1
+    return True
 
 
 cdef bint request_refuse_level(ReplicaState *replica, Client *c) noexcept nogil:

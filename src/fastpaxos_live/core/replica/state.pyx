@@ -84,6 +84,7 @@ cdef struct ReplicaState:
     char outage[OUTAGE_BYTES_MAX]          # the driver's error in place of ERR_NO_MASTER; empty: none
     uint64_t idle_us                       # how long a client may be idle; 0: forever
     uint64_t idle_at                       # when to check that next
+    bint is_dismissing                     # some clients may be dismissed
     bint stopping                          # requests about data are refused
     Clustering clustering                  # its stage and its steps
     Eviction eviction                      # its policy, and where the sampling goes on
@@ -358,4 +359,4 @@ cdef void replica_on_opening(void *self, const uint64_t *walls, uint32_t count, 
     replica_clock(replica, replica.now, replica.clock.wall_ms)   # it may have fetched a new offset a moment ago
     mclock_begin(&replica.clock, replica.time_ms, replica.wall, walls, count, quorum, replica.now)
     replica.sealed_ms = 0
-    log_note_master_clock(&replica.log, <int64_t>replica.clock.base_ms - <int64_t>(replica.now // 1000) + 1)
+    replica_note_master_clock(replica)

@@ -14,6 +14,16 @@ cdef bint replica_refuse_stopping(ReplicaState *replica, Client *c) noexcept nog
     return replica_refuse(replica, c, ERR_NOT_DONE[MASTER_CHANGED] if c.peer else ERR_STOPPING)
 
 
+cdef void replica_abandon(ReplicaState *replica) noexcept nogil:
+    # See _api.ReplicaDriver.abandon_requests.
+    cdef Client *c
+    cdef uint32_t i
+    for i in range(replica.clients.capacity):
+        c = replica.clients.items[i]
+        if c != NULL and connection_hears(c) and (client_open_requests(c) or c.sending == SENDING_HELD):
+            replica_close(replica, c, CLOSED)
+
+
 cdef void backlog_add(Backlog *backlog, const Clients *clients) noexcept nogil:
     cdef Client *c
     cdef uint32_t i

@@ -85,6 +85,7 @@ class Next(Request, frozen=True):
 
     stream: int
     number: int  # from 0
+    commit_us: int = 0  # how long a commit may take at the target
 
 
 class Part(Struct, frozen=True):

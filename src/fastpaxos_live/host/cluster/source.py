@@ -2,6 +2,7 @@
 
 from ...spec import cluster as spec
 from ...spec.formats import SNAPSHOT_GIVEN_UP, SNAPSHOT_MORE
+from ...spec.limits import SYNC_US_MAX
 from ..runtime import sleep
 from .calls import FOLLOWING, Answer, Begin, Give, Next, Part, Refusal
 from .gifts import last_gift_ms
@@ -10,9 +11,10 @@ from .slots import are_runs, owners
 from .state import given
 
 TOO_BUSY = "ERR the slots are written faster than they can be copied"
-TOO_SLOW = "TRYAGAIN the last writes and the hand-over took longer than two leases"
+TOO_SLOW = "TRYAGAIN the last writes and the hand-over took too long"
 _FULL = "TRYAGAIN the source's disk is full"
 _LAST_SHARE = 16  # the pause begins when the queue is this much smaller than a part, since it includes their replay
+_PAUSE_COMMITS = 3  # of each cell, within the pause at the end of a stream
 _HOLDS = {0.5: 2, 0.75: 8}  # above this share of the budget, writers get one round of the copy in so many
 
 
@@ -29,16 +31,18 @@ class _Stream:
         self._is_copying = True
         self._allowed = 0  # bytes of the queue up to which writers go on. It falls with each part
         self._asked_at = reign.context.now()
+        self.target_commit_s = 0.0  # as the target has last said
         self.held_at: float | None = None  # since when writes wait
 
     async def watch(self) -> None:
         while not self.error:
             core, now = self._replica._cluster_state(), self._reign.context.now()
+            commits_s = self._reign.context.commits_s(_PAUSE_COMMITS) + _PAUSE_COMMITS * self.target_commit_s
             if core.queued_bytes + core.kept_bytes > self._budget:
                 self.end(TOO_BUSY)
-            elif now > self._asked_at + self._limits.move_silence_s:
+            elif now > self._asked_at + self._limits.move_silence_s + commits_s:
                 self.end("TRYAGAIN the target has not asked for the next part")
-            elif self.held_at is not None and now > self.held_at + self._pause_s:
+            elif self.held_at is not None and now > self.held_at + self._pause_s + commits_s:
                 self._give_way()
             await sleep(min(self._limits.poll_s, self._pause_s / 2))
 
@@ -156,6 +160,7 @@ class Source:
     async def next(self, request: Next) -> Part:
         if self._stream is None or self._stream.id != request.stream:
             raise Refusal("TRYAGAIN the source has no such stream: its master has changed")
+        self._stream.target_commit_s = min(max(request.commit_us, 0), SYNC_US_MAX) / 1e6
         return await self._stream.next(request.number)
 
     async def give(self, request: Give) -> Answer:

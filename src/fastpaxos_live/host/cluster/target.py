@@ -17,6 +17,7 @@ from .state import Move, abandoned, answered, ended, opened, swept
 RUNS_MAX = 1024  # of slots in one move: its requests must be short
 STAMPS = 1 << 52  # an entry has that many versions
 _LOADS = spec.STEP_KEYS, spec.STEP_WRITES
+_EVICTION_COMMITS = 4
 _INVALID = "ERR the source has sent an invalid part"
 
 
@@ -89,7 +90,8 @@ class Target:
         reign, number = self._reign, 0
         while True:
             asked_ms = self._replica._cluster_state().clock_ms
-            part = await reign.ask_at(address, Next(move.source, stream, number), Part, self._limits.move_silence_s)
+            request = Next(move.source, stream, number, self._replica.commit_us())
+            part = await reign.ask_at(address, request, Part, self._limits.move_silence_s)
             shift_ms = part.offset_ms - self._replica.cell_clock().offset_ms
             part = _shifted(part, shift_ms)
             await self._check(part, asked_ms)
@@ -127,6 +129,7 @@ class Target:
         if apart_ms > self._limits.move_clocks_ms:
             raise Refusal(f"TRYAGAIN the clocks of the two masters differ by {apart_ms} ms")
         until = self._reign.context.now() + self._limits.cluster_call_s  # eviction may make room
+        until += self._reign.context.commits_s(_EVICTION_COMMITS)
         while part.steps and 0 < (memory := self._replica.memory())["limit"] < memory["store"]:
             if self._reign.context.now() > until:
                 raise Refusal("OOM the target has reached its memory limit")

@@ -34,6 +34,14 @@ class ReplicaCluster(ReplicaState):
         self.clock(base_us, self._wall_ms)
         return True
 
+    def advance_clock(self, ms: int) -> None:
+        if not 0 <= ms < FAR_MS - self.times.base_ms:
+            raise ValueError("no clock reaches that time")
+        if self.log.serving():
+            self.times.base_ms += ms
+            self.clock(self.times.now, self._wall_ms)
+            self.log.note_master_clock(self.times.ahead_ms())
+
     def propose_offset(self, offset_ms: int) -> None:
         if abs(offset_ms) >= FAR_MS:
             raise ValueError("this is no clock offset")

@@ -38,6 +38,12 @@ class LogInterface:
     def needs_from(self, instance: int) -> int:
         return self.log.needs_from(instance)
 
+    def commit_us(self) -> int:
+        return self.log.commit_time()
+
+    def relax_syncs(self, is_relaxed: bool) -> None:
+        self.log.relax_syncs(is_relaxed)
+
     def cut_log(self) -> None:
         self.log.cut()
 

@@ -19,7 +19,7 @@ from ..commands.encodings import limit_encodings
 from ..replica import connection as machine
 from ..replica.client import IN_READY, IN_TOUCHED, Client
 from ..replica.state import ReplicaState
-from ..replica.stopping import backlog
+from ..replica.stopping import abandon, backlog
 from ..store.scrub import flip, flip_fact
 from .cluster import ReplicaCluster
 from .log import LogInterface
@@ -42,6 +42,7 @@ class Replica(LogInterface, ReplicaTools, ReplicaCluster):
         client = self.clients.local[conn]
         client.input += data
         client.unindexed += len(data)
+        client.pipeline_bytes += len(data)
         client.active_at = self.times.now
         self.counters.bytes_in += len(data)
         self.scheduler.charge(len(data))
@@ -71,6 +72,9 @@ class Replica(LogInterface, ReplicaTools, ReplicaCluster):
 
     def cut_client(self, conn: int) -> None:
         self.limits.cut(self.clients.local[conn])
+
+    def dismiss_clients(self, is_on: bool) -> None:
+        self.limits.dismiss(is_on)
 
     def wants_client(self, conn: int) -> bool:
         client = self.clients.local[conn]
@@ -109,6 +113,8 @@ class Replica(LogInterface, ReplicaTools, ReplicaCluster):
         if client.hearing != machine.HEARING_ALL:
             client.unmuted -= size
         client.active_at = self.times.now
+        if size:
+            client.is_within_reply = bool(client.output) or client.sending == machine.SENDING_CUT
         self.counters.bytes_out += size
         self.clients.account(client)
         if not client.output:
@@ -246,6 +252,9 @@ class Replica(LogInterface, ReplicaTools, ReplicaCluster):
         self.requests.is_stopping = self.blocking._is_stopping = True
         self.pause_clients(PAUSE_NONE)
         self.log.retire()
+
+    def abandon_requests(self) -> None:
+        abandon(self.replies)
 
     def backlog(self) -> _api.Backlog:
         return backlog(self.clients)

@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from ..._api import DiskWrite
 from ...codec.frames import WriteGroup, frame_encode, group_encode
 from ...spec.formats import HEADER_BYTES, PROMISED
-from ...spec.limits import DISK_BYTES_HIGH, GROUP_ALIGN, SEAL_US, SECTOR_BYTES, SEGMENT_BYTES, SYNC_US_MAX
+from ...spec.limits import DISK_BYTES_HIGH, GROUP_ALIGN, SEAL_US, SECTOR_BYTES, SEGMENT_BYTES, SLOW_KEPT_US, SYNC_US_MAX
 from .settings import LogSettings
 
 STALL_US_MIN = 1_000_000  # the disk is stalled if a write takes longer than this, and than STALL_LEASES
@@ -51,8 +51,12 @@ class LogDisk:
     out_of_space: bool = False  # the next entry did not fit
     is_held: bool = False  # no group leaves until the directory has recorded a level (levels.py)
     was_nonvoting: bool = False  # the replica wrote one of the replayed groups while it was non-voting
-    slow_us: int = 0  # the longest of the last writes; each further one halves it
+    slow_us: int = 0  # the longest of the last writes; each further sync halves it
     awaits_policy: bool = False  # no group leaves until the driver follows a new fsync policy
+    is_relaxed: bool = False  # the driver syncs only the groups that ask for it
+    is_syncing: bool = False  # the driver syncs the group being written
+    slow_at: int = 0  # when `slow_us` was last set
+    promise_us: int = 0  # how long a promise takes to become durable
 
     def _note_start(self) -> None:
         if not self.starts or self.starts[-1] // self.segment != self.base // self.segment:
@@ -178,6 +182,7 @@ class LogDisk:
         self.writing_end = self.base = self.base + len(data)
         self.writing, self.group = self.group, self.group + 1
         self.replacing, self.replaced = self.replaced, 0
+        self.is_syncing = self.sync or not self.is_relaxed
         self.frames, self.size, self.sync = [], 0, False
         return write
 
@@ -192,11 +197,14 @@ class LogDisk:
         return True
 
     def measure(self, now: int) -> None:
-        """Update `sync_us` with the write that has just ended."""
+        """Update the estimates with the write that has just ended. One without a sync says nothing about syncs."""
         took = now - self.writing_since
-        self.slow_us = min(max(took, self.slow_us // 2), SYNC_US_MAX)
+        if self.is_syncing or took > self.slow_us or now > self.slow_at + SLOW_KEPT_US:
+            self.slow_us, self.slow_at = min(max(took, self.slow_us // 2), SYNC_US_MAX), now
         # One slow write, as on a machine that was suspended, says little about the next ones.
         self.sync_us = (3 * self.sync_us + min(took, 2 * self.sync_us + 1000)) // 4 if self.sync_us else took
+        if self.is_syncing:
+            self.promise_us = took if self.is_relaxed else self.sync_us
 
     def replayed(self, group: WriteGroup) -> None:
         """Add a group that the replay found at `base`."""

@@ -12,7 +12,7 @@ from ...codec.frames import Frame
 from ...spec import handover_codes as H
 from ...spec.formats import PAUSE, PAUSE_ABLE, PAUSE_BEGIN, PAUSE_END, PAUSE_QUIET
 from ...spec.levels import LEVEL_HANDOVER
-from ...spec.limits import HANDOVER_DOUBLINGS, HANDOVER_LEASES, SPAN_US_MAX
+from ...spec.limits import HANDOVER_COMMITS, HANDOVER_DOUBLINGS, HANDOVER_LEASES, SPAN_US_MAX
 from . import machines as M
 from .disk import LogDisk
 from .events import Events
@@ -110,6 +110,7 @@ class HandOverPause:
             return obstacle
         self.outcome = H.HAND_BEGUN
         self.until = self.clock.now + (HANDOVER_LEASES << self.doublings) * self.settings.lease_us
+        self.until += HANDOVER_COMMITS * self.events.questions.commit_time()
         self.events.raise_event(M.M_LEAVE)
         return H.HAND_BEGUN
 
@@ -133,7 +134,8 @@ class HandOverPause:
             return H.HAND_NO_VOTER
         if not (peer.links[0].up and peer.links[1].up) or now >= peer.voter_heard_at + lease_us:
             return H.HAND_UNREACHABLE
-        if not self._has_all(id) and now >= max(peer.caught_up_at, self.machines.reign.since) + lease_us:
+        caught_up_at = max(peer.caught_up_at, self.machines.reign.since)
+        if not self._has_all(id) and now >= caught_up_at + lease_us + self.events.questions.commit_time():
             return H.HAND_LAGS
         return H.HAND_UNABLE if (self.quiet & ~self.able) >> id & 1 else 0
 

@@ -644,6 +644,12 @@ class PaxosLog:
     def needs_from(self, instance: int) -> int:
         return self.entries.needs_from(instance)
 
+    def commit_time(self) -> int:
+        return self.questions.commit_time()
+
+    def relax_syncs(self, is_relaxed: bool) -> None:
+        self.disk.is_relaxed = is_relaxed
+
     def cut(self) -> None:
         self.disk.cut(self.acceptor.promised)
 

@@ -4,7 +4,7 @@ from dataclasses import dataclass, field
 
 from ...codec.frames import value_header
 from ...spec.formats import MEMBERS
-from ...spec.limits import COURTESY_SYNCS, TIMER_SLACK_US, TURN_SYNCS, TURN_US_MIN
+from ...spec.limits import COURTESY_SYNCS, SLOW_KEPT_US, SYNC_US_MAX, TIMER_SLACK_US, TURN_SYNCS, TURN_US_MIN
 from .disk import LogDisk
 from .entries import Entries
 from .members import Members
@@ -89,20 +89,26 @@ class Questions:
 
     def stagger(self, source: int) -> int:
         s = self.settings
-        step = max(TURN_US_MIN, min(TURN_SYNCS * self.disk.sync_us, s.lease_us // 2))
+        step = max(TURN_US_MIN, min(TURN_SYNCS * self.disk.promise_us, s.lease_us // 2))
         above, below = -2 << source, (1 << s.replica) - 1
         between = above & below if source < s.replica else above | below  # their turn comes first
         return (self.members.voters & between).bit_count() * step
 
     def grace_period(self) -> int:
         lease_us = self.settings.lease_us
-        return max(lease_us // 2, min(COURTESY_SYNCS * self.disk.sync_us, 2 * lease_us))
+        return max(lease_us // 2, min(COURTESY_SYNCS * self.disk.promise_us, 2 * lease_us))
 
     def sync_time(self) -> int:
         return COURTESY_SYNCS * self.disk.slow_us
 
     def sluggish(self) -> bool:
-        return self.disk.slow_us + self.commit_us > self.settings.lease_us
+        # Under a relaxed policy no commit shows how long the syncs of a boost would take, with all that is unsynced.
+        return self.disk.is_relaxed or self.disk.slow_us + self.commit_us > self.settings.lease_us
+
+    def commit_time(self) -> int:
+        """Return how long the next commit or promise may take, in us."""
+        is_recent = self.clock.now < self.committed_at + SLOW_KEPT_US
+        return max(self.disk.slow_us, min(self.commit_us, SYNC_US_MAX) if is_recent else 0)
 
     def untried(self) -> bool:
         return self.clock.now > self.committed_at + 2 * self.settings.beat_us

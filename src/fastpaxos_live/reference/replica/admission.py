@@ -38,6 +38,7 @@ from ...spec.limits import (
     LEFT_BY_FLUSHES,
     LEFT_BY_READS,
     LEFT_BY_WRITES,
+    PIPELINE_PAUSE_US,
     REQUEST_KEYS_MAX,
 )
 from ...spec.operations import (
@@ -86,7 +87,7 @@ from .client import (
 from .clock import Clock
 from .forward import Forwarding
 from .marks import mark_write
-from .replies import CUT_OFF, ERR_DISK_FULL, ERR_NOT_DONE, MASTER_CHANGED, NOT_READ, TIMED_OUT, Replies
+from .replies import CLOSED, ERR_DISK_FULL, ERR_NOT_DONE, MASTER_CHANGED, NOT_READ, TIMED_OUT, Replies
 from .room import RoomQueue
 from .watched_keys import renew
 
@@ -457,7 +458,7 @@ class Admission:
 
 
 class ClientLimits:
-    """Ends the connections that buffer too much, or are idle.
+    """Ends the connections that buffer too much, are idle, or are dismissed.
 
     Many clients write a whole pipeline before they read a reply, and would wait forever if the replica stopped reading.
     So the replica buffers their requests, up to client_bytes_max, but stops executing them once their replies exceed
@@ -470,6 +471,7 @@ class ClientLimits:
         self.clients_bytes_max = config.get("clients_bytes_max", INSTANCE_MAX)
         self.idle_us = 0  # how long a client may be idle; 0: forever
         self.idle_at = 0  # when to check that next
+        self.is_dismissing = False
 
     def limit_input(self, client: Client) -> None:
         """End the connection of a client that neither reads its replies nor stops sending requests."""
@@ -479,7 +481,7 @@ class ClientLimits:
             return
         self.clients.complain(client, UNTAKEN)
         self.forwarding.hang_up(client)
-        if client.pending or client.stream.unanswered:
+        if client.open_requests():
             self.replies.fail_unknown(client, NOT_READ)
         else:
             if client.sending == machine.SENDING_FREE:
@@ -496,15 +498,30 @@ class ClientLimits:
             every = (table[id] for table in (self.clients.local, *self.clients.forwarded) for id in sorted(table))
             largest = max(every, key=lambda client: client.accounted)
             self.clients.complain(largest, CROWDED)
+            if not machine.connection_hears(largest):
+                largest.drop_replies()  # it does not read even its last ones
             self.cut(largest)
 
     def cut(self, client: Client) -> None:
         """End a connection at once, whatever its client waits for."""
         self.forwarding.hang_up(client)
-        client.drop_replies()
-        self.replies.close(client, CUT_OFF)
+        self.replies.close(client, CLOSED, drops_replies=machine.connection_hears(client))
         client.drop_requests()
         self.clients.account(client)
+
+    def dismiss(self, is_on: bool) -> None:
+        """See `_api.ReplicaDriver.dismiss_clients`."""
+        self.is_dismissing = is_on
+        for client in self.clients.local.values():
+            client.is_dismissed = is_on and not client.packs
+        self.end_dismissed()
+
+    def end_dismissed(self) -> None:
+        """Close the dismissed clients that wait or are idle. The others go when they have taken their replies."""
+        for client in self.clients.by_id() if self.is_dismissing else ():
+            if client.is_idle() and self.clock.now > client.active_at + PIPELINE_PAUSE_US:
+                client.may_continue = False
+            self.replies.let_go(client)
 
     def end_idle(self) -> None:
         """Close clients that neither send nor read anything, and wait for nothing, like Redis's `timeout`."""

@@ -204,8 +204,11 @@ class Batches:
         """
         last = self.in_flight[max(self.in_flight)] if self.in_flight else None
         batch, self.open = self.open, Batch()
-        for _, client, _, _ in batch.hooks:
+        for kind, client, _, _ in batch.hooks:
             client.pending -= 1
+            if kind in (WRITE_HOOK, SCRIPT_HOOK) and client.writes:
+                client.writes -= 1
+            self.replies.let_go(client)  # in place of an error, at which many clients give up
         for kind, client, command, data in batch.hooks:
             reply = data if kind == LITERAL_HOOK else ERR_NOT_DONE[reason]
             if reason == DISK_FULL and kind == READ_HOOK:

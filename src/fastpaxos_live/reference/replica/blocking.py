@@ -194,6 +194,8 @@ class Blocking:
             client.waiter_bytes += len(reply)
         if is_whole:
             self.waiters.park(waiter)
+            if client.kind == WRITE and client.writes:
+                client.writes -= 1  # the try has taken nothing
         return True
 
     def _hold(self, client: Client, waiter: Waiter, reply: bytes, instance: int) -> bool:

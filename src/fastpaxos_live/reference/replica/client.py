@@ -331,6 +331,12 @@ class Client:
     batch: "Batch | None" = None  # the batch with its last hook; None without hooks
     held_since: int = 0  # when the lease check of a held reply first failed; 0: it has not
     last_reply: bytes = b""  # a protocol error, to be sent after the replies to all earlier requests
+    # Its pipeline: all that it has sent since it last had a reply to each request (replies.py).
+    writes: int = field(default=0, kw_only=True)  # requests of the pipeline that have an effect, or may still have one
+    pipeline_bytes: int = field(default=0, kw_only=True)
+    may_continue: bool = field(default=False, kw_only=True)  # the last pipeline was long, and more of it may follow
+    is_within_reply: bool = field(default=False, kw_only=True)  # the bytes that have left may end inside a reply
+    is_dismissed: bool = field(default=False, kw_only=True)  # the connection ends as soon as that does no harm
 
     # --- questions of the machines
     def owed(self) -> bool:
@@ -341,6 +347,16 @@ class Client:
 
     def passed(self) -> bool:
         return self.peer > 0
+
+    def open_requests(self) -> int:
+        """Return the number of requests that have begun, and have no reply in `output` yet."""
+        is_popped = self.waiter is not None and bool(self.waiter._held)
+        return self.pending + self.stream.unanswered + self.stream.unsent + is_popped
+
+    def is_idle(self) -> bool:
+        """Return whether each request that has arrived has its reply."""
+        is_open = self.open_requests() or self.connection == machine.CONNECTION_CALLING
+        return not (is_open or self.kind != NOTHING or self.input or self.parser.under_way())
 
     # --- the current request
     def answer(self, reply: bytes, kind: int = REPLY) -> None:

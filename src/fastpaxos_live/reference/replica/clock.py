@@ -2,7 +2,7 @@
 
 from collections.abc import Callable
 
-from ...spec.limits import SHOWN_AHEAD_MS
+from ...spec.limits import CLOCK_NEAR_MS, SHOWN_AHEAD_MS
 
 CLOCK_BOUND_MS = 1000  # clocks that differ by less agree
 
@@ -31,7 +31,7 @@ class Clock:
 
     def read_wall(self, wall_ms: int, ignores_steps: bool) -> None:
         """Take the wall clock, less the clock offset. Against the clock of the last master, a step shows."""
-        has_stepped = ignores_steps and self.base_ms and abs(wall_ms - self.steady_ms()) > CLOCK_BOUND_MS
+        has_stepped = ignores_steps and self.base_ms and abs(wall_ms - self.steady_ms()) > CLOCK_NEAR_MS
         self.wall = self.steady_ms() if has_stepped else wall_ms
 
     def steady_ms(self) -> int:

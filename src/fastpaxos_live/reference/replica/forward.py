@@ -366,11 +366,11 @@ class Forwarding:
         self.hang_up(client)
         was_away = client.away()
         self._resuming.give_up(client)
-        unsent, client.stream.unsent = client.stream.unsent, 0
-        client.stream.outbox.clear()
         if client.stream.unanswered:
             self.replies.fail_unknown(client, reason)
-        elif was_away:
+        unsent, client.stream.unsent = client.stream.unsent, 0
+        client.stream.outbox.clear()
+        if was_away and not client.stream.unanswered:
             for _ in range(unsent):
                 client.write(client.stream.echo() or ERR_NOT_DONE[reason])
                 client.stream._release(1)

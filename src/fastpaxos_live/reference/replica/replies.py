@@ -1,13 +1,15 @@
 """Replies, in the order of their requests, and the end of connections that still wait for one.
 
-If the outcome of a request is unknown, the client gets an error that says so, if possible, and the connection ends:
-nothing follows a missing reply.
+Many client libraries send a request again if its connection ends without a reply, and some send its whole pipeline
+again. So a connection ends in silence only if that repeats no write. Otherwise each request that has begun gets an
+error that calls its outcome unknown. Nothing else follows a missing reply.
 """
 
 from collections.abc import Callable
 
 from ...codec.ops import op_size
-from ...spec.limits import HOOKED_BYTES_MAX
+from ...spec.limits import HOOKED_BYTES_MAX, PIPELINE_BYTES, UNKNOWNS_MAX
+from ...spec.pushes import MARK_LISTENS
 from ..commands.apply import run
 from ..commands.follow import is_replica
 from ..store.databases import Databases
@@ -19,10 +21,11 @@ from .pushes import Pushes
 HOOK_BYTES = 32  # size of a hook, without its reply
 
 # Why a request has no result. Only requests that no other replica can have received were certainly not executed.
-MASTER_CHANGED, TIMED_OUT, CUT_OFF, NOT_READ, DISK_FULL = range(5)  # the origin of a stream sees NOT_READ as CUT_OFF
+# The origin of a stream sees NOT_READ and CLOSED as CUT_OFF.
+MASTER_CHANGED, TIMED_OUT, CUT_OFF, NOT_READ, CLOSED, DISK_FULL = range(6)
 REASONS = (
     b"the master changed", b"no majority answered within write_timeout_ms", b"the connection to the master broke",
-    b"the replies were not taken",
+    b"the replies were not taken", b"the replica has closed this connection",
 )  # fmt: skip
 ERR_DISK_FULL = b"-ERR disk full, nothing was done\r\n"
 ERR_NOT_DONE = (*(b"-TRYAGAIN %b, nothing was done\r\n" % reason for reason in REASONS), ERR_DISK_FULL)
@@ -154,6 +157,10 @@ class Replies:
         client.replies = 0
         if client.connection == machine.CONNECTION_FULL or client.must_report():
             self.scheduler.queue(client)
+        if client.pipeline_bytes and client.is_idle():
+            client.may_continue = client.writes > 1 and client.pipeline_bytes >= PIPELINE_BYTES
+            client.writes = client.pipeline_bytes = 0
+        self.let_go(client)
 
     def omit(self, client: Client) -> None:
         """Discard the replies that the client has turned off."""
@@ -172,19 +179,32 @@ class Replies:
 
     # --- the end of a connection
     def fail_unknown(self, client: Client, reason: int) -> None:
-        """End a connection whose requests have an unknown outcome; the last reply says so."""
-        what = machine.connection_lost(client)
-        if what & machine.DO_TELL:
-            client.write_last(ERR_UNKNOWN[reason])
-        self._ended(client, what, reason)
+        """End a connection whose requests have an unknown outcome; the last replies say so, also to reads."""
+        self._ended(client, machine.connection_lost(client), reason)
 
-    def close(self, client: Client, reason: int) -> None:
-        """End a connection; replies to reads that no lease covered are never sent."""
-        self._ended(client, machine.connection_close(client), reason)
+    def close(self, client: Client, reason: int, drops_replies: bool = False) -> None:
+        """End a connection, in silence unless its pipeline has writes. Replies that no lease covers are never sent."""
+        has_writes = client.writes and machine.connection_hears(client)
+        what = machine.connection_lost(client) if has_writes else machine.connection_close(client)
+        self._ended(client, what | machine.DO_DROP if drops_replies else what, reason)
+
+    def let_go(self, client: Client) -> None:
+        """Close the connection of a dismissed client, if it could send its whole pipeline again without harm."""
+        if not client.is_dismissed or client.writes or client.may_continue or client.output or client.pushes:
+            return
+        if client.marks & MARK_LISTENS or client.hearing != machine.HEARING_ALL:
+            return  # a subscriber would lose messages, and a client without replies its next writes
+        if client.connection != machine.CONNECTION_CALLING and machine.connection_hears(client):
+            self.close(client, CLOSED)
 
     def _ended(self, client: Client, what: int, reason: int) -> None:
+        unknown = client.open_requests()
         if what & machine.DO_DROP:
+            unknown = 0 if client.is_within_reply else unknown + client.replies  # an error would pass for data there
             client.drop_replies()
+        if what & machine.DO_TELL:
+            for _ in range(min(unknown, UNKNOWNS_MAX)):
+                client.write_last(ERR_UNKNOWN[reason])
         if what & machine.DO_LOOK:
             self.clients.drop_waiter(client)
             client.stream.end_reason = reason

@@ -16,7 +16,7 @@ from ...codec.reply import OK
 from ...spec.errors import ERR_EXEC_LEVEL, ERR_LEVEL
 from ...spec.levels import LEVEL_MARKS
 from ...spec.limits import OUTPUT_BYTES_MAX, WORK_ARGUMENT, WORK_CALL, WORK_HEAVY, WORK_REFUSED, WORK_REQUEST, WORK_TRY
-from ...spec.operations import SCRIPTS
+from ...spec.operations import PUBLISHES, SCRIPTS
 from ..commands.dispatch import COMMANDS, encode
 from ..commands.parse import BROKEN, MORE, TOO_LARGE
 from ..commands.reply_bounds import reply_bound, takes_long
@@ -225,7 +225,13 @@ class Requests:
     def _submit(self, client: Client) -> bool:
         if client.needs & _NEEDS_LEVEL and (done := self._check_level(client)) is not None:
             return done
-        return self._dispatch(client)
+        if not self._dispatch(client):
+            return False
+        if client.kind == WRITE:
+            client.writes += not machine.connection_quiet(client)  # one with its reply was refused, or has only read
+        elif op_has(client.data, PUBLISHES):
+            client.writes += 1
+        return True
 
     def _check_level(self, client: Client) -> bool | None:
         # Returns None if the request goes on. Each try decides again, since the master may change meanwhile.

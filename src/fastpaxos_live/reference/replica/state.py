@@ -173,6 +173,7 @@ class ReplicaState:
             self.timeouts_at = self.times.now + limit // 10
             self.batches.time_out(limit)
             self.scripts.release()
+            self.limits.end_dismissed()
             self.forwarding.time_out(limit + limit // 8)  # later than the master, whose answer is more precise
 
     def _track_master(self) -> None:

@@ -6,7 +6,7 @@
 from ..._api import Backlog
 from . import connection as machine
 from .client import IN_READY, Client, Clients
-from .replies import ERR_NOT_DONE, MASTER_CHANGED
+from .replies import CLOSED, ERR_NOT_DONE, MASTER_CHANGED, Replies
 
 ERR_STOPPING = b"-TRYAGAIN this replica is stopping, nothing was done\r\n"
 
@@ -14,6 +14,13 @@ ERR_STOPPING = b"-TRYAGAIN this replica is stopping, nothing was done\r\n"
 def stopping_error(client: Client) -> bytes:
     """Return the refusal. The client of another replica keeps its connection, and will reach the next master."""
     return ERR_NOT_DONE[MASTER_CHANGED] if client.peer else ERR_STOPPING
+
+
+def abandon(replies: Replies) -> None:
+    """See `_api.ReplicaDriver.abandon_requests`."""
+    for client in replies.clients.by_id():
+        if machine.connection_hears(client) and (client.open_requests() or client.sending == machine.SENDING_HELD):
+            replies.close(client, CLOSED)
 
 
 def backlog(clients: Clients) -> Backlog:

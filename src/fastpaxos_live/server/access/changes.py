@@ -19,6 +19,7 @@ from .users import BadRule, Book
 
 POLL_S = 0.005
 POLLS_MAX = 400  # while this replica applies a table that the master has
+APPLY_COMMITS = 3  # and for as long as this many commits take
 TRIES_MAX = 32
 WAITING_MAX = 256  # changes; those of clients that have left stay, too
 
@@ -79,7 +80,8 @@ class UserChanges:
 
         def answered(reply: bytes) -> None:
             if reply in (STORED, OUTDATED):
-                self._await(users.revision + 1, lambda has_it: applied(reply, has_it))
+                polls = POLLS_MAX + int(APPLY_COMMITS * self._gate.commit_s() / POLL_S)
+                self._await(users.revision + 1, lambda has_it: applied(reply, has_it), polls)
             else:
                 self._end(reply[1:].decode().rstrip().removeprefix(ABORTED) or LOST)
 

@@ -54,6 +54,10 @@ class Gate:
         self._denied: Counter[str] = Counter()  # refusals by reason, for INFO
         self._guesses = RateLimit("more wrong passwords were not logged")
 
+    def commit_s(self) -> float:
+        """Return how long the replica may need to store an entry."""
+        return self._replica.commit_us() / 1e6
+
     def users(self) -> Users:
         """Return the table in force."""
         if self._replica.users_revision() != self._users.revision:

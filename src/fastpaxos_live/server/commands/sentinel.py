@@ -1,7 +1,7 @@
 """SENTINEL: each replica tells clients in Sentinel mode where the master is (docs/develop/connect.md).
 
 Nothing depends on the answer being current: a former master forwards the requests of those who stay with it,
-or lets them go (`server/dismissal.py`).
+or lets them go (`host/dismissal.py`).
 """
 
 import time
@@ -12,6 +12,8 @@ import structlog
 from ..._api import Status
 from ...codec.reply import null_array
 from ...config.cell import ReplicaConfig
+from ...host.dismissal import usable_master
+from ...host.handover import ELECTION_COMMITS
 from .arguments import text
 from .cluster import Cluster
 from .context import POLL_S, Args, Client, Context
@@ -19,17 +21,14 @@ from .reply import LATER, CommandError, Encoded
 
 log = structlog.get_logger()
 
-_SLACK_S = 0.5  # for the messages and syncs of an election
+_SLACK_S = 0.5  # for the messages of an election
 _NO_SUCH_MASTER = "ERR No such master with that name"
 _PRIVATE = {"runid": "", "config-epoch": 0}  # no client needs these to find the master
 
 
 def _master_id(context: Context, status: Status) -> int:
-    # A follower keeps its grant for a moment after the master has died.
-    master = status["master"]
-    has_majority = len(status["heard"]) >= status["quorum"] or status.get("long_step")
-    is_usable = status["serving"] and has_majority if master == context.me.id else master in status["linked"]
-    return master if is_usable and context.cell.by_id(master) else 0
+    master = usable_master(status, context.me.id)
+    return master if master and context.cell.by_id(master) else 0
 
 
 def poll_master(context: Context) -> ReplicaConfig | None:
@@ -55,6 +54,7 @@ def _once_elected(context: Context, client: Client, make: Callable[[ReplicaConfi
     # of an outage: another replica may know better.
     lease, context.has_sentinels = context.cell.lease, True
     until = context._named_at + (max(lease.replica_ms, lease.patience_ms) + 2 * lease.election_ms) / 1000 + _SLACK_S
+    until += ELECTION_COMMITS * context.replica.commit_us() / 1e6
 
     def reply() -> object:
         master = poll_master(context)

@@ -70,6 +70,11 @@ class ClientSide:
             node.replica.close_client(link.id)
             node.pushes.hub.forget(link.id)
 
+    def on_kill(self, link: Link) -> None:
+        """End a connection as CLIENT KILL does."""
+        if self.links.get(link.id) is link and not link.ended and link.id not in self.undrained:
+            self._node.replica.cut_client(link.id)
+
     def on_room(self, link: Link) -> None:
         """Note that a client has read, so that its replies can be sent again."""
         if self.undrained.get(link.id) is link:

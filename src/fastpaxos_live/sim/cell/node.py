@@ -311,6 +311,7 @@ class Node:
         self.pushes.hub.on_users = host.tune(self.writer, self.settings.batch_bytes, self.settings.window).follow
         started.replica.trace_rows(world.trace.with_rows)
         host.health.processor_s = float  # work takes no time here, so late timers are the only sign
+        host.health.has_sentinels = world.seed % 2 == 0  # then replicas let their clients go in each outage
         host.start(host.store(self.saving, keep_free), self.lease_us)
         return started
 
@@ -767,6 +768,7 @@ HANDLERS: dict[str, Callable[..., None]] = {
     "open_client": lambda node, *item: node._client_side.on_open(*item),
     "feed_client": lambda node, *item: node._client_side.on_data(*item),
     "close_client": lambda node, *item: node._client_side.on_close(*item),
+    "kill_client": lambda node, *item: node._client_side.on_kill(*item),
     "client_reads": lambda node, *item: node._client_side.on_room(*item),
     "durable": Node._on_durable,
     "read_done": Node._on_read_done,

@@ -48,6 +48,8 @@ def small_limits(plan: Plan, fetch_bytes: int) -> HostLimits:
         facts_check_s=lease_s, facts_s=lease_s / 2, facts_age_s=FACTS_AGE_LEASES * lease_s,
         starved_s=6 * lease_s, clock_s=2 * lease_s, scrub_bytes_per_s=plan.scrub_bytes_per_s, scrub_pause_s=2 * lease_s,
         fit_s=2 * lease_s, fit_poll_s=lease_s / 20, change_s=6 * lease_s,
+        rest_s=8 * lease_s, wait_master_s=plan.wait_master_us / 1e6, dismissal_s=2 * lease_s,
+        step_down_s=2 * max(plan.patience_us / 1e6, lease_s) - lease_s,
         drain_s=4 * lease_s, drain_grace_s=lease_s / 2, drain_quiet_s=lease_s / 10, drain_poll_s=lease_s / 20)
     return replace(limits, **plan.limits)
 

@@ -12,7 +12,7 @@ from .clock import Clock
 from .environment import Environment, Process
 from .runtime import VirtualRuntime
 
-CLIENT_ITEMS = ("open_client", "feed_client", "close_client", "client_reads")
+CLIENT_ITEMS = ("open_client", "feed_client", "close_client", "client_reads", "kill_client")
 SPINS_MAX = 200  # turns that a replica may ask for without any time passing
 
 

@@ -29,7 +29,7 @@ class Writer:
         self.world = world
         self.writing: tuple[int, bytes, bool] | None = None  # the current group: position, bytes, must be synced
         self.writing_since = 0  # true time
-        self.sync_us = 0  # that each write takes besides
+        self.sync_us = 0  # that each write with a sync takes besides
         self.slow_us = 0  # the longest of the last writes; each further one halves it
         self.patient_until = 0  # as a candidate, the replica may wait for promises until then
         self.writes = 0  # groups begun so far
@@ -90,7 +90,7 @@ class Writer:
         self.writing = position, data, must_sync
         self.writing_since = world.now
         self.writes += 1
-        world.after(self._disk_takes(), self._written, self.node.boots, self.writes)
+        world.after(self._disk_takes(must_sync or self.fsync == "always"), self._written, self.node.boots, self.writes)
 
     def hurry(self) -> None:
         """Let the writes under way, of the log and of meta.json, take no longer than usual from now on."""
@@ -100,14 +100,14 @@ class Writer:
         for write in self._recording:
             self.world.after(usual_us, self._record, write)
 
-    def _disk_takes(self) -> int:
+    def _disk_takes(self, syncs: bool = True) -> int:
         # Returns the time of one write (us).
         world = self.world
         low, high = world.plan.disk_us
         time = self.node.slow * (low + int(world.random.random() * (high - low)))
         if world.now < self.node.disk_slow_until:
             time += int(world.random.random() * 1_000_000)
-        return time + self.sync_us
+        return time + self.sync_us if syncs else time
 
     def _written(self, boots: int, write: int) -> None:
         if boots != self.node.boots or self.writing is None or write != self.writes:

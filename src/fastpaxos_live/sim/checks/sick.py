@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from ...host.tolerance import CLOCK_APART_MS
 from ...spec.levels import LEVEL_CLOCK_OFFSET
+from ...spec.limits import CLOCK_NEAR_MS
 from ..cell.clock import PPM
 from .invariants import Violation
 
@@ -14,6 +15,7 @@ if TYPE_CHECKING:
     from ..cell.world import World
 
 ELECTION_SYNCS = 30  # and as many leases, within which a slow majority has a master
+BOOST_LEASES_MAX = 5  # if boosts are rarer, no check waits for one
 STAY_SYNCS = 5  # for which that must then stay
 
 
@@ -59,11 +61,22 @@ class TimeCheck:
             return None
         if lacking := [node.id for node in voters if not node.replica.cell_clock().base_ms]:
             return f"replicas {lacking} have not copied the master's clock"
-        time_ms = _clock_ms(master) + master.replica.cell_clock().offset_ms
+        offset_ms = master.replica.cell_clock().offset_ms
+        drift_ms = 2 * world.now * world.drift_ppm_max // PPM // 1000
+        if abs(offset_ms) > 2 * CLOCK_APART_MS + drift_ms and self._was_majority_right():
+            raise Violation(f"all deadlines have moved by {offset_ms} ms, though a majority of the clocks was right")
+        time_ms = _clock_ms(master) + offset_ms
         for side, sign in ("ahead of", 1), ("behind", -1):
             if 2 * sum(sign * (time_ms - node.wall_ms()) > 2 * CLOCK_APART_MS for node in voters) > len(voters):
                 return f"the cell's time is {side} a majority of the clocks"
         return None
+
+    def _was_majority_right(self) -> bool:
+        # Whether most wall clocks have never been wrong, in a cell that has always had these members and its own log.
+        world = self._world
+        clocks = [world.nodes[id]._clock for id in world.members.voters]
+        right = sum(max(clock.wall_ahead_ms, clock.wall_behind_ms) < CLOCK_NEAR_MS for clock in clocks)
+        return 2 * right > len(clocks) and not world.members.changes and not world.check.chosen.is_blind
 
 
 def check_slow_majority(world: "World", advance: Callable[[int], None]) -> None:
@@ -74,6 +87,8 @@ def check_slow_majority(world: "World", advance: Callable[[int], None]) -> None:
         return
     for node in random.sample(voters, random.randint(len(voters) // 2 + 1, len(voters))):
         node.writer.sync_us = int(plan.slow_sync_us * random.uniform(0.7, 1))
+    if all(node.writer.fsync == "never" for node in voters) and plan.boost_us <= BOOST_LEASES_MAX * plan.lease_us:
+        _check_unaffected(world, voters, advance)
     for node in voters:
         if node.serving:
             node.crash()
@@ -84,3 +99,13 @@ def check_slow_majority(world: "World", advance: Callable[[int], None]) -> None:
         if world.now > until:
             raise Violation(f"with syncs of {plan.slow_sync_us} us the cell gets no master that stays")
         advance(world.now + plan.lease_us)
+
+
+def _check_unaffected(world: "World", voters: list["Node"], advance: Callable[[int], None]) -> None:
+    # Writes that are never synced don't suffer from slow syncs, so nothing else may.
+    if world.plan.loss or not (masters := [node for node in voters if node.serving]):
+        return
+    elections = len(world.elected)
+    advance(world.now + 2 * world.plan.boost_us + world.plan.slow_sync_us)
+    if len(world.elected) != elections or not masters[0].serving:
+        raise Violation('slow syncs have ended a mastership under fsync = "never"')

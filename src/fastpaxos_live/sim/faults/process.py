@@ -179,6 +179,31 @@ def throttle(ctx: FaultContext) -> str:
     return f"replica {node.id} for {periods} periods of {period} us"
 
 
+def blackout(ctx: FaultContext) -> str | None:
+    """Kill all replicas for seconds. One comes back with a clock that is a day behind for a while, and one late."""
+    world, nodes = ctx.world, ctx.voters()
+    if len(nodes) != 3 or any(node.offline or node.replica is None for node in nodes):
+        return None
+    slow, _, late = ctx.random.sample(nodes, 3)
+    time, offset_ms = ctx.random.randint(2_500_000, 3_500_000), slow._clock.wall_offset_ms
+    for node in nodes:
+        node.crash()
+        world.after(time + ctx.leases(6, 10) if node is late else time, node.start)
+    slow._clock.set_wall(offset_ms - DAY_MS)
+    world.after(time + ctx.leases(6, 14), slow._clock.set_wall, offset_ms)
+    return f"for {time} us; replica {slow.id} has a slow clock, and {late.id} is late"
+
+
+def kill_client(ctx: FaultContext) -> str | None:
+    """End a connection as CLIENT KILL does, best one with requests under way."""
+    links = [link for node in ctx.nodes() for link in node.links.values() if link.client.asked]
+    if not links:
+        return None
+    link = ctx.random.choice(links)
+    link.node.post(("kill_client", link))
+    return f"client {link.client.id} at replica {link.node.id}"
+
+
 def drift(ctx: FaultContext) -> str:
     """Change the rate of a clock; it is as wrong as the leases allow, or less."""
     node, bound = ctx.target(), ctx.world.plan.drift_bound_ppm
@@ -189,5 +214,5 @@ def drift(ctx: FaultContext) -> str:
 
 KINDS: tuple[Fault, ...] = (
     crash, sigterm, outage, crash_sending, crash_all, quick_restart, pause, vm_pause, stall, slow_disk, wall_jump,
-    wall_wrong, drift, stall_holder, walls_set, throttle,
+    wall_wrong, drift, stall_holder, walls_set, throttle, blackout, kill_client,
 )  # fmt: skip

@@ -8,8 +8,11 @@ distinguished from all others, in the log and in answers.
 Some requests are transactions (`transactions.py`), and some are those of a session (`sessions.py`).
 
 The n-th reply belongs to the n-th request, or the connection ends. Each client checks that at once: a reply has the
-form of an answer to its request, a value begins with the name of its key, and nothing follows an unknown outcome. The
-clients of `open_loop.py` never wait, which tests this harder.
+form of an answer to its request, a value begins with the name of its key, and only unknown outcomes follow an unknown
+outcome. The clients of `open_loop.py` never wait, which tests this harder.
+
+If a replica that runs closes a connection in silence, a library would send the unanswered requests again. So these
+count as not done, and the check of the history fails if the log has one of them.
 """
 
 from bisect import bisect
@@ -230,18 +233,19 @@ class Client:
         """Take bytes from the replica."""
         if link is not self.link:
             return
-        if link.lost:
-            raise Violation(f"client {self.id} got {data[:60]!r} after an unknown outcome, on the same connection")
         self.buffer += data
         at = 0
-        while not link.lost and (reply := decode(self.buffer, at, link.resp)) is not None:
+        while (reply := decode(self.buffer, at, link.resp)) is not None:
             value, at = reply
             if not self.asked:
                 raise Violation(f"client {self.id} got a reply that it did not ask for: {value!r:.200}")
-            self._answered(self.asked.popleft(), value)
+            if not link.lost:
+                self._answered(self.asked.popleft(), value)
+            elif isinstance(value, Error) and value.startswith(b"UNKNOWN "):
+                self.asked.popleft()
+            else:
+                raise Violation(f"client {self.id} got {value!r:.60} after an unknown outcome, on the same connection")
         del self.buffer[:at]
-        if link.lost and self.buffer:
-            raise Violation(f"client {self.id} got {bytes(self.buffer[:60])!r} together with an unknown outcome")
         self._replies_taken()
 
     def _replies_taken(self) -> None:
@@ -348,6 +352,9 @@ class Client:
         """Handle the end of a connection: the replica closed it, died or was not there."""
         if link is self.link:
             check_unnoticed(self.world, link, "a closed connection")
+            if link.ended and not link.dead and not self.buffer:  # no error can follow a part of a reply
+                for request in self.asked:
+                    request.failed = True
             self._next_node()
             self._leave(closed=True)
 

@@ -33,7 +33,7 @@ NOT_IN_SWARM = frozenset((
     "rot_snapshot", "power_in_takeover", "flip", "flip_sum", "outage", "sigterm", "recover", "backup",
     "zero_end", "upgrade", "downgrade", "finish", "first_start", "wipe_majority", "change_members", "disturb_change",
     "oversleep", "removed_returns", "cut_followers", "hang_follower", "stall_holder", "hidden_rollback", "late_nack",
-    "walls_set", "throttle", "retune", "power_retuned",
+    "walls_set", "throttle", "retune", "power_retuned", "blackout", "kill_client",
 ))  # fmt: skip
 NOT_IN_BASIC = frozenset(("disk_hang", "wall_wrong"))
 DRAWN = tuple(kind for kind in FAULTS if kind not in NOT_IN_SWARM)
@@ -98,6 +98,8 @@ def _with_sickness(random: Random, plan: Plan) -> Plan:
         plan = replace(plan, slow_sync_us=random.choice((400_000, 1_000_000, 2_000_000)))
     if random.random() < 2 * SICK_SHARE:
         plan = replace(plan, scrub_bytes_per_s=8 << 20, relief_bytes=plan.segment_bytes // 8)
+    if random.random() < 2 * SICK_SHARE:
+        plan = replace(plan, faults=plan.faults | {"kill_client": 200_000})
     return plan
 
 
@@ -107,6 +109,19 @@ def stepping_plan(random: Random) -> Plan:
     return replace(
         _with_collections(random, plan, 150_000), faults={"walls_set": 1_000_000, "failover": 5 * plan.lease_us},
         slow_sync_us=random.choice((400_000, 1_000_000, 2_000_000)))
+
+
+def blackout_plan(random: Random) -> Plan:
+    """Draw a plan in which the whole cell is down for seconds, and begins again with one slow clock."""
+    plan = replace(basic_plan(random), replicas=3, drift_ppm=(0,) * 3, wall_offset_ms=(0,) * 3)
+    return replace(plan, faults={"blackout": 500_000})
+
+
+def remedies_plan(random: Random) -> Plan:
+    """Draw a plan in which replicas end the connections of writers: when cut off, starved, or told to."""
+    plan = replace(open_loop_plan(random), fsync=random.choice(("always", "never")), slow_sync_us=1_000_000)
+    faults = {"isolate_master": 1_500_000, "partition": 1_500_000, "throttle": 3_000_000, "kill_client": 300_000}
+    return replace(plan, faults=faults, boost_us=5 * plan.lease_us, limits={"sick_s": 0.2, **plan.limits})
 
 
 def _with_changes(random: Random, plan: Plan) -> Plan:
@@ -982,5 +997,6 @@ PLANS.update((draw.__name__.removesuffix("_plan"), draw) for draw in (
     members_plan, changes_plan, sub_leases_plan, masked_plan, lost_snapshot_plan, outdated_plan, scripts_plan,
     pushes_plan, feed_plan, collections_plan, queues_plan, slips_plan, late_nack_plan,
     long_steps_plan, troubled_long_steps_plan, script_reads_plan, eviction_plan, cluster_plan, moves_plan,
-    stepping_plan, troubled_moves_plan, uncopied_clocks_plan, repairs_plan, settings_plan,
+    stepping_plan, troubled_moves_plan, uncopied_clocks_plan, repairs_plan, settings_plan, blackout_plan,
+    remedies_plan,
 ))  # fmt: skip

@@ -1,0 +1,79 @@
+"""What a master makes of the readings of the wall clocks, in virtual time."""
+
+from types import SimpleNamespace
+
+import pytest
+from tests.host.bed import WALL_MS, Bed
+
+from fastpaxos_live.host.facts import Facts
+from fastpaxos_live.host.timekeeper import Timekeeper
+from fastpaxos_live.reference.replica.clock import CLOCK_BOUND_MS
+
+HOUR_MS, DAY_MS = 3_600_000, 86_400_000
+
+
+class Master(Bed):
+    """Replica 1 of three, whose clock has begun without a copy. `walls` has the error of each wall clock."""
+
+    def __init__(self, walls, lag_ms=0):
+        self.walls, self.lag_ms, self.offset_ms = walls, lag_ms, 0
+        self._refused_ms = max(0, max(walls.values()) + lag_ms - CLOCK_BOUND_MS)
+        replica = SimpleNamespace(
+            cell_clock=lambda: SimpleNamespace(base_ms=WALL_MS - self.lag_ms, base_us=0), copy_clock=lambda *_: False,
+            levels=lambda: SimpleNamespace(current=4), advance_clock=self._advance, propose_offset=self._propose)
+        super().__init__(replica, SimpleNamespace(directory=None))
+        self._timekeeper = Timekeeper(self.context)
+
+    def wall_ms(self):
+        return super().wall_ms() + self.walls[1]
+
+    def _advance(self, ms):
+        self.lag_ms -= ms
+
+    def _propose(self, offset_ms):
+        self.offset_ms = offset_ms
+
+    def run(self, walls=(), delay_ms=0):
+        """Set these clocks, and let seconds pass. Return how far the log time lags, and the offset."""
+        self.walls |= walls
+        for _ in range(40):
+            self.advance(0.1)
+            for id in self.walls.keys() - {1}:
+                wall_ms = super().wall_ms() + self.walls[id] - delay_ms
+                self._timekeeper.on_facts(Facts(id, wall_ms=wall_ms), self.now, 2000 * delay_ms)
+            status = {"serving": True, "sequence_number": 7, "quorum": 2, "heard": [*self.walls], "disk_full": False}
+            clocks = {"clock_offset_ms": self.offset_ms, "clock_refused_ms": self._refused_ms}
+            self._timekeeper.look(status | clocks, self.now)
+        return self.lag_ms, self.offset_ms
+
+
+@pytest.mark.parametrize("then", [{3: 0}, {2: 0}], ids=["the third comes", "the slow one is set"])
+def test_a_lag_is_made_up_once_a_majority_shows_it(then):
+    master = Master({1: 0, 2: -DAY_MS}, lag_ms=20_000)
+    assert master.run() == (20_000, 0)
+    assert master.run(then) == (0, 0)
+
+
+@pytest.mark.parametrize(("walls", "step_ms"), [
+    ({1: 0, 2: 0, 3: 0}, HOUR_MS), ({1: DAY_MS, 2: 0}, HOUR_MS), ({1: DAY_MS, 2: 0, 3: 0}, DAY_MS)])
+def test_no_step_shortens_a_time_to_live(walls, step_ms):
+    master = Master({**walls})
+    master.run()
+    assert master.run({id: max(ms, step_ms) for id, ms in walls.items()}) == (0, step_ms)
+
+
+def test_a_step_before_the_first_readings_is_no_lag():
+    assert Master({1: 0, 2: 0, 3: 0}).run(dict.fromkeys((1, 2, 3), HOUR_MS)) == (0, HOUR_MS)
+
+
+@pytest.mark.parametrize("step_ms", [-700, 150, 700])
+def test_a_small_step_changes_the_offset(step_ms):
+    master = Master({1: 0, 2: 0, 3: 0})
+    master.run()
+    assert master.run(dict.fromkeys((1, 2, 3), step_ms)) == (0, step_ms)
+    assert master.run(dict.fromkeys((1, 2, 3), 0)) == (0, 0)
+
+
+def test_neither_a_long_way_nor_one_clock_changes_the_offset():
+    assert Master({1: 0, 2: 0, 3: 0}).run(delay_ms=240) == (0, 0)
+    assert Master({1: 700, 2: 0, 3: -700}).run() == (0, 0)
