@@ -28,11 +28,11 @@ def test_only_syncs_or_time_lower_the_estimate(core, is_relaxed):
 
 def test_a_hand_over_waits_for_slow_commits(core):
     cell = start(core, "3", "level=4")
-    slow_write(cell, "900ms")
+    slow_write(cell, "2s")
     cell.do_hold("r1", "r2", "r3")
     cell.request("a", 1, "INCR n &")
     cell.do_hand_over("r1", "r2")
-    cell.do_run("900ms")
+    cell.do_run("2s")
     cell.do_release("r1", "r2", "r3")
     cell.do_run("50ms")
     assert cell.serving() == [2]
