@@ -131,6 +131,7 @@ class Status(TypedDict):
     long_steps: int  # how often it has run a request in an announced step
     long_step: NotRequired[bool]  # its master has announced a long step, and may not answer meanwhile
     clock_offset_ms: NotRequired[int]  # wall time less log time
+    timed_epoch: int  # the last epoch in which a write has given a key or a field a time to live
     clock_refused_ms: int  # how far ahead a clock was that this replica did not trust when it last became master
     disk_stalled_ms: int  # how long the disk has not answered, if that is too long; else 0
     disk_sync_us: int  # how long a write takes until it is durable, smoothed
@@ -847,8 +848,11 @@ class _ReplicaCluster(Protocol):
     def copy_clock(self, base_ms: int, base_us: int) -> bool:
         """Take a reading of the master's clock, for the next election. Return False if this replica leads."""
 
-    def advance_clock(self, ms: int) -> None:
-        """As master, set the master's clock forward, so that keys expire that much sooner. Raises ValueError."""
+    def advance_clock(self, ms: int) -> bool:
+        """As master, set the master's clock forward, so that keys expire that much sooner. Raises ValueError.
+
+        Return False, and do nothing, while entries with the earlier time are in flight.
+        """
 
     def propose_offset(self, offset_ms: int) -> None:
         """As master, end a batch with a change of the clock offset, unless steps are waiting. Raises ValueError."""
@@ -914,10 +918,10 @@ class ReplicaDriver(LogInterface, ReplicaTools, _ReplicaCluster, Protocol):
         The client gets no more replies. If its pipeline has writes, it gets -UNKNOWN in place of each.
         """
 
-    def dismiss_clients(self, is_on: bool) -> None:
+    def dismiss_clients(self, is_on: bool, keeps_subscribers: bool = False) -> None:
         """Close each present connection as soon as its client could repeat its pipeline without harm; or stop that.
 
-        Subscribers stay. A request that has begun gets the reply that it would have got anyway.
+        A request that has begun gets the reply that it would have got anyway.
         """
 
     # --- drains

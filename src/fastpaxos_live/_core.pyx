@@ -125,8 +125,8 @@ cdef class Replica(LogInterface):
     def cut_client(self, uint32_t conn):
         replica_cut(&self.state, self.client(conn))
 
-    def dismiss_clients(self, bint is_on):
-        replica_dismiss(&self.state, is_on)
+    def dismiss_clients(self, bint is_on, bint keeps_subscribers=False):
+        replica_dismiss(&self.state, is_on, keeps_subscribers)
 
     def wants_client(self, uint32_t conn) -> bool:
         return replica_client_wants(&self.state, self.client(conn).id)
@@ -512,6 +512,7 @@ cdef class Replica(LogInterface):
             "long_steps": replica.long_steps.count,
             "long_step": replica.now < log_excused_until(&replica.log),
             "clock_offset_ms": replica.dbs.shared.offset_ms,
+            "timed_epoch": replica.dbs.shared.timed_epoch,
             "clock_refused_ms": replica.clock.refused_ms,
             "disk_stalled_ms": seen.disk_stalled_us // 1000,
             "disk_sync_us": seen.disk_sync_us,
@@ -561,13 +562,15 @@ cdef class Replica(LogInterface):
         replica_clock(&self.state, base_us, self.state.clock.wall_ms)
         return True
 
-    def advance_clock(self, int64_t ms):
+    def advance_clock(self, int64_t ms) -> bool:
         if not 0 <= ms < <int64_t>FAR_MS - <int64_t>self.state.clock.base_ms:
             raise ValueError("no clock reaches that time")
-        if replica_serving(&self.state):
-            self.state.clock.base_ms += ms
-            replica_clock(&self.state, self.state.now, self.state.clock.wall_ms)
-            replica_note_master_clock(&self.state)
+        if not replica_serving(&self.state) or log_applied(&self.state.log) < log_proposed(&self.state.log):
+            return False
+        self.state.clock.base_ms += ms
+        replica_clock(&self.state, self.state.now, self.state.clock.wall_ms)
+        replica_note_master_clock(&self.state)
+        return True
 
     def propose_offset(self, int64_t offset_ms):
         if not time_is_offset(offset_ms):

@@ -36,8 +36,8 @@ def test_a_lock_outlives_corrected_clocks(tmp_path):
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("is_third_down", [False, True])
-def test_a_slow_clock_at_a_start_moves_no_deadline(tmp_path, is_third_down):
+@pytest.mark.parametrize("then", ["the third starts", "the slow one is set", "a lock is taken"])
+def test_a_slow_clock_at_a_start_moves_no_deadline(tmp_path, then):
     clocks = {id: Clocks(tmp_path / f"clock{id}", 0) for id in (1, 2, 3)}
     with Cell(tmp_path / "cell", env={id: each.variables for id, each in clocks.items()}) as cell:
         client, at = cell.client(cell.wait_ready()), int(time.time()) + 2 * HOUR_S
@@ -48,7 +48,13 @@ def test_a_slow_clock_at_a_start_moves_no_deadline(tmp_path, is_third_down):
             clocks[id].set(ahead_s)
         cell.start(1, 2)
         assert cell.client(cell.wait_ready()).exists("token"), "one clock alone can't end a time to live"
-        clocks[2].set(HOUR_S) if is_third_down else cell.start(3)
+        if then == "a lock is taken":
+            assert cell.client(1).set("lock", "a", nx=True, ex=600)
+            cell.start(3)
+            wait_until(lambda: cell.info(1)["clock_offset_ms"] > 0, "the offset")
+            assert cell.client(1).ttl("lock") > 500
+            return
+        clocks[2].set(HOUR_S) if then == "the slow one is set" else cell.start(3)
         wait_until(lambda: not cell.client(1).exists("token"), "the time of a majority")
         assert cell.client(1).expiretime("later") == at and cell.info(1)["clock_offset_ms"] == 0
 

@@ -88,6 +88,13 @@ def test_a_caller_who_reads_the_errors_gets_a_result_for_each_command(admin, app
     assert sorted(isinstance(one, redis.ResponseError) for one in results) == [False, True]
 
 
+def test_nothing_runs_behind_a_refused_command_beside_a_malformed_one(admin, app):
+    fill_memory(admin)
+    with app() as (client, _), pytest.raises(redis.ResponseError, match="^Command # 1 "):
+        client.pipeline(transaction=False).set("bob", 100).incrby("bob", 1.0).delete("alice").execute()
+    assert accounts(admin) == OPENING
+
+
 def set_many(pipeline):
     for number in range(33):
         pipeline.set(f"big:{number}", LONG)

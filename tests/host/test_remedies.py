@@ -9,7 +9,7 @@ from tests.host.bed import Bed
 from fastpaxos_live.host.dismissal import Dismissal
 from fastpaxos_live.host.facts import Facts, Reign
 from fastpaxos_live.host.sickness import Sickness
-from fastpaxos_live.spec.handover_codes import HAND_NO_VOTER
+from fastpaxos_live.spec.handover_codes import HAND_NO_VOTER, HAND_RELEASED
 
 IDS = (1, 2, 3)
 STEP_S = 0.5
@@ -26,15 +26,16 @@ class Trio:
     """Three replicas, each with its own `Sickness`, whose hand-overs succeed at once."""
 
     def __init__(self):
-        self.master, self.times = 1, []
-        replica = SimpleNamespace(hand_over=self._hand_over, commit_us=int)
+        self.master, self.times, self.commit_us, self.fails = 1, [], 0, False
+        replica = SimpleNamespace(
+            hand_over=self._hand_over, commit_us=lambda: self.commit_us, hand_over_state=lambda: self)
         self._bed = Bed(replica, SimpleNamespace(directory=None))
         self._all = {id: Sickness(self._bed.context) for id in IDS}
 
     def _hand_over(self, to):
-        self.master = to
+        self.master = self.master if self.fails else to
         self.times.append(self._bed.now / 1e6)
-        return HAND_NO_VOTER  # so that nothing waits for the outcome
+        return HAND_NO_VOTER if self.fails else HAND_RELEASED
 
     def rests(self, id):
         return self._all[id].rests()
@@ -81,12 +82,28 @@ def test_a_replica_that_is_sick_only_as_master_asks_for_longer_rests():
     assert rest.seconds == 480
 
 
+def test_a_failed_hand_over_asks_for_no_rest():
+    trio = Trio()
+    trio.fails = True
+    trio.run(4, "starved")
+    assert trio.times and not trio.rests(1)
+
+
+@pytest.mark.parametrize(("fault", "hands_over"), [("starved", False), ("full", True)])
+def test_on_slow_disks_only_a_full_one_is_worth_a_hand_over(fault, hands_over):
+    trio = Trio()
+    trio.commit_us = 1_200_000
+    trio.run(10, fault)
+    assert bool(trio.times) == hands_over
+
+
 class Former:
     """Replica 1, which was the master, and the calls that its `Dismissal` makes."""
 
     def __init__(self, has_sentinels=True):
         self.calls, self._has_sentinels = [], has_sentinels
-        replica = SimpleNamespace(dismiss_clients=self.calls.append, status=lambda: {"clients": 1})
+        replica = SimpleNamespace(
+            dismiss_clients=lambda is_on, _: self.calls.append(is_on), status=lambda: {"clients": 1})
         self._bed = Bed(replica, SimpleNamespace(directory=None))
         self._dismissal = Dismissal(self._bed.context)
         self.run(1, master=1)
@@ -113,6 +130,9 @@ def test_an_outage_lets_clients_go_once_and_only_while_it_lasts(has_sentinels, p
 def test_a_sick_replica_lets_clients_go_to_a_better_master(fault):
     assert Former().run(5, master=2, own=fault, others=fault) == [], "all are sick"
     assert Former(has_sentinels=False).run(5, master=2, own=fault) == [], "no client would move"
+    former = Former()
+    former.run(130, master=2)
+    assert former.run(5, master=2, own=fault) == [], "its mastership is long ago"
     former = Former()
     assert former.run(5, master=2, own=fault) == [True]
     assert former.run(5, master=2) == [True, False]

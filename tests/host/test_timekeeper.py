@@ -7,6 +7,7 @@ from tests.host.bed import WALL_MS, Bed
 
 from fastpaxos_live.host.facts import Facts
 from fastpaxos_live.host.timekeeper import Timekeeper
+from fastpaxos_live.peers.seats import Seat
 from fastpaxos_live.reference.replica.clock import CLOCK_BOUND_MS
 
 HOUR_MS, DAY_MS = 3_600_000, 86_400_000
@@ -17,18 +18,28 @@ class Master(Bed):
 
     def __init__(self, walls, lag_ms=0):
         self.walls, self.lag_ms, self.offset_ms = walls, lag_ms, 0
+        self.timed_epoch, self.is_busy, self.is_held, self.borrowed = 0, False, False, []
         self._refused_ms = max(0, max(walls.values()) + lag_ms - CLOCK_BOUND_MS)
         replica = SimpleNamespace(
-            cell_clock=lambda: SimpleNamespace(base_ms=WALL_MS - self.lag_ms, base_us=0), copy_clock=lambda *_: False,
+            cell_clock=lambda: SimpleNamespace(base_ms=WALL_MS - self.lag_ms, base_us=0, offset_ms=self.offset_ms),
+            copy_clock=self._copy, _hold_writes=self._hold,
             levels=lambda: SimpleNamespace(current=4), advance_clock=self._advance, propose_offset=self._propose)
         super().__init__(replica, SimpleNamespace(directory=None))
+        self.context.roster = SimpleNamespace(seats={id: Seat(id, f"r{id}") for id in (1, 2, 3)})
         self._timekeeper = Timekeeper(self.context)
 
     def wall_ms(self):
         return super().wall_ms() + self.walls[1]
 
     def _advance(self, ms):
-        self.lag_ms -= ms
+        self.lag_ms -= 0 if self.is_busy else ms
+        return not self.is_busy
+
+    def _hold(self, is_on):
+        self.is_busy, self.is_held = self.is_busy and not is_on, is_on
+
+    def _copy(self, time_ms, now):
+        self.borrowed.append(time_ms - WALL_MS - now // 1000)
 
     def _propose(self, offset_ms):
         self.offset_ms = offset_ms
@@ -43,7 +54,8 @@ class Master(Bed):
                 self._timekeeper.on_facts(Facts(id, wall_ms=wall_ms), self.now, 2000 * delay_ms)
             status = {"serving": True, "sequence_number": 7, "quorum": 2, "heard": [*self.walls], "disk_full": False}
             clocks = {"clock_offset_ms": self.offset_ms, "clock_refused_ms": self._refused_ms}
-            self._timekeeper.look(status | clocks, self.now)
+            epochs = {"epoch": 5, "timed_epoch": self.timed_epoch}
+            self._timekeeper.look(status | clocks | epochs, self.now)
         return self.lag_ms, self.offset_ms
 
 
@@ -52,6 +64,28 @@ def test_a_lag_is_made_up_once_a_majority_shows_it(then):
     master = Master({1: 0, 2: -DAY_MS}, lag_ms=20_000)
     assert master.run() == (20_000, 0)
     assert master.run(then) == (0, 0)
+
+
+def test_writes_wait_until_the_clock_has_advanced():
+    master = Master({1: 0, 2: -DAY_MS}, lag_ms=20_000)
+    master.run()
+    master.is_busy = True
+    assert master.run({3: 0}) == (0, 0) and not master.is_held
+
+
+@pytest.mark.parametrize(("timed_epoch", "result"), [(4, (0, 0)), (5, (20_000, 20_000))])
+def test_a_time_to_live_by_the_lagging_clock_keeps_the_lag(timed_epoch, result):
+    master = Master({1: 0, 2: -DAY_MS}, lag_ms=20_000)
+    master.timed_epoch = timed_epoch
+    assert master.run({3: 0}) == result
+
+
+@pytest.mark.parametrize(("walls", "borrowed"), [
+    ({1: -DAY_MS, 2: 0, 3: HOUR_MS}, [0]), ({1: -DAY_MS, 2: 0}, []), ({1: 0, 2: 0, 3: HOUR_MS}, [])])
+def test_a_slow_clock_borrows_the_time_of_a_majority_before_the_first_election(walls, borrowed):
+    master = Master(walls)
+    master.run()
+    assert master.borrowed == borrowed
 
 
 @pytest.mark.parametrize(("walls", "step_ms"), [

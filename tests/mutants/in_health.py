@@ -46,7 +46,7 @@ MUTANTS = (
     ),
     Mutant(
         "take the lag after a start for a step", "host/timekeeper",
-        "if 0 < offset_ms - present <= self.lag_ms + NEAR_MS and is_vouched:", "if False:", "blackout",
+        "if offset_ms is not None and self._is_lag(walls, offset_ms, present):", "if False:", "blackout",
     ),
     Mutant(
         "boost although no write is synced", "reference/log/questions",
@@ -54,11 +54,11 @@ MUTANTS = (
     ),
     Mutant(
         "close a connection with open writes in silence", "reference/replica/replies",
-        "has_writes = client.writes and machine.connection_hears(client)", "has_writes = False", "remedies",
+        "has_writes = client.writes > 0 and machine.connection_hears(client)", "has_writes = False", "remedies",
     ),
     Mutant(
         "call only the first open request unknown", "reference/replica/replies",
-        "min(unknown, UNKNOWNS_MAX)", "min(unknown, 1)", "remedies",
+        "range(min(unknown, UNKNOWNS_MAX))", "range(min(unknown, 1))", "remedies",
     ),
     Mutant(
         "give slow disks no more time for an election", "spec/coordinator",

@@ -85,7 +85,8 @@ MISTAKES = {
     "a stream goes on after a part of a reply": (
         RESUMING, " and not has_part)", ")", resuming.test_nothing_follows_a_part_of_a_reply),
     "the connection closes in place of -UNKNOWN": (
-        "reference/replica/forward", "self.replies.fail_unknown(client, reason)", "self.replies.close(client, reason)",
+        "reference/replica/forward", "self.replies.fail_unknown(client, reason)",
+        "self.replies.end(client, False, reason)",
         resuming.test_the_same_master_on_a_new_connection_decides_nothing),
     "the marks of an earlier process count": (
         RESUMING, "(settings.seed + self.clock.now) << 8 | settings.replica", "settings.replica",
@@ -143,7 +144,7 @@ IN_PROGRAMS = {
         "host/cluster/repair", ", least_stamp=stamp, epoch=epoch))", "))",
         identity.test_the_other_cells_get_ahead_of_the_versions_of_a_lost_one),
     "a snapshot heals the log without a record of its new beginning": (
-        "host/snapshot_files", "await self._begin_after(handles[kept[-1]], self._retire)", "pass",
+        "host/snapshot_files", "await self._begin_after(handles[kept[-1]], self._undo.keep)", "pass",
         lambda folder: scrub.test_two_damaged_logs_do_not_stop_the_cell(folder, "cython")),
     "the watcher takes a stopped master for dead": (
         "server/watcher_program", LOCK, LOOK_AT_PARENT + LOCK, failover.test_nothing_else_proves_a_death),

@@ -127,7 +127,10 @@ class _Pipelining:
                 # A caller who reads the errors among the results gets one for each command, as from redis-py.
                 if raise_on_error and not (yield from self._needs_other_form(stack, request, error, is_atomic)):
                     raise
-                is_apart = says(error, phrases.CROSS_SLOT) or raise_on_error and says(error, phrases.OVERSHOOT)
+                # One by one, nothing runs behind a refused command. A pipeline that is too long would take ages so.
+                is_malformed = not says(error, *phrases.WITHOUT_MULTIOP, *phrases.TOO_MUCH, *phrases.TOO_LONG)
+                is_apart = says(error, phrases.CROSS_SLOT)
+                is_apart |= raise_on_error and (is_malformed or says(error, phrases.OVERSHOOT))
         yield from self._load_scripts()
         if self.watching:
             results = yield from self._watched(request, is_atomic)

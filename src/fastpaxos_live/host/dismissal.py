@@ -9,6 +9,7 @@ lost mastership, ends a connection once: a client that comes back has no choice.
 """
 
 from collections.abc import Mapping
+from math import inf
 
 from .._api import Status
 from .context import Context
@@ -34,7 +35,7 @@ class Dismissal:
         self._context = context
         self._reason = ""  # why the clients are being let go
         self._has_had_master = False  # since the start, or the last dismissal in an outage
-        self._has_led = False  # since the start, or the last dismissal as a sick replica
+        self._led_at = -inf  # when this replica was last the master, unless it has dismissed its clients since
         self._lost_at: float | None = None  # when the present outage began
 
     def look(self, status: Status, own: Facts, peers: Mapping[int, Facts]) -> None:
@@ -43,7 +44,7 @@ class Dismissal:
             self._set("")
         elif master := usable_master(status, own.id):
             self._has_had_master, self._lost_at = True, None
-            self._has_led |= master == own.id
+            self._led_at = self._context.now() if master == own.id else self._led_at
             self._look_at_master(own, peers.get(master), peers)
         else:
             self._look_in_outage(status, own)
@@ -51,8 +52,8 @@ class Dismissal:
     def _look_at_master(self, own: Facts, master: Facts | None, peers: Mapping[int, Facts]) -> None:
         if master is None or not own.has_sentinels or not _is_slower(own, master, peers):
             self._set("")
-        elif self._has_led:
-            self._has_led = False
+        elif self._context.now() < self._led_at + self._context.limits.rest_s:
+            self._led_at = -inf
             self._set(SICK)
         elif self._reason == NO_MASTER:
             self._set("")
@@ -76,7 +77,8 @@ class Dismissal:
         self._reason = reason
         if reason and (count := context.replica.status()["clients"]):
             context.log.warning(f"{reason}: closing the connections of clients", connections=count)
-        context.replica.dismiss_clients(bool(reason))
+        # A subscriber loses the messages until it is back. Without a master it loses them anyway.
+        context.replica.dismiss_clients(bool(reason), reason == SICK)
         context.touch()
 
 

@@ -56,6 +56,13 @@ class Rest(Struct, frozen=True):
     is_over: bool
 
 
+class Lag(Struct, frozen=True):
+    """The master's clock has begun without a copy, perhaps at too early a time (timekeeper.py)."""
+
+    most_ms: Count
+    epoch: Count  # in which it began
+
+
 class Facts(Struct, frozen=True, omit_defaults=True):
     """One replica's own account."""
 
@@ -88,7 +95,7 @@ class Facts(Struct, frozen=True, omit_defaults=True):
     healed: Count = 0  # damages, by this process
     has_sentinels: bool = False  # a client in Sentinel mode has asked one of the cell's replicas
     rests: Annotated[tuple[Rest, ...], Meta(max_length=RESTS_MAX)] = ()
-    clock_lag_ms: Count = 0  # by so much at most, the master's clock may have begun too early (timekeeper.py)
+    clock_lag: Lag | None = None  # of the master's clock, as long as one is possible
 
     @property
     def is_fit(self) -> bool:

@@ -39,6 +39,11 @@ class HandOverFailed(Exception):
         self.reason = reason
 
 
+def is_brief(context: Context) -> bool:
+    """Return whether a successor would serve before requests get errors. On slow disks it would not."""
+    return context.commits_s(ELECTION_COMMITS) < context.limits.wait_master_s
+
+
 async def hand_over(context: Context, to: int = 0, timeout_s: float | None = None) -> int:
     """Make that replica the master, or the best one for 0; return the new master. Raises HandOverFailed.
 

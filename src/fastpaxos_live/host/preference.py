@@ -4,7 +4,7 @@ from collections.abc import Callable
 from contextlib import suppress
 
 from .context import Context
-from .handover import HandOverFailed, hand_over
+from .handover import HandOverFailed, hand_over, is_brief
 
 
 async def prefer(
@@ -17,7 +17,7 @@ async def prefer(
         id = next((seat.id for seat in context.roster.seats.values() if seat.name == name), 0)
         if id not in status["followers"] or id not in status["heard"] or id in status["lagging"] or is_sick(id):
             since = context.now()
-        elif context.now() >= since + limits.preferred_s and not is_busy():
+        elif context.now() >= since + limits.preferred_s and not is_busy() and is_brief(context):
             since = context.now()
             with suppress(HandOverFailed):
                 await hand_over(context, id)

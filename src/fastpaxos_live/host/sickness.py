@@ -8,9 +8,10 @@ as the preferred replica.
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
+from ..spec.handover_codes import HAND_RELEASED
 from .context import Context
 from .facts import Facts, Rest
-from .handover import HandOverFailed, hand_over
+from .handover import HandOverFailed, hand_over, is_brief
 
 DISK_FULL, STARVED, LOSSY = "its disk is full", "it hardly gets a processor", "its links lose packets"
 
@@ -48,19 +49,22 @@ class Sickness:
             if now > self._tried_at + 2 * limits.sick_s_max:
                 self._wait_s = limits.sick_s
             self._due_at = now + self._wait_s
-        elif now >= self._due_at:
+        elif now >= self._due_at and (reason == DISK_FULL or is_brief(self._context)):
             self._due_at, self._tried_at, self._wait_s = None, now, min(2 * self._wait_s, limits.sick_s_max)
-            if reason != DISK_FULL:
+            earlier = dict(self._attempts)
+            if reason != DISK_FULL:  # the successor must know of the rest when it begins
                 rest_s = _next_rest_s([*rests, *(rest for rest in own.rests if rest.reason == reason)], limits.rest_s)
                 self._attempts[reason] = _Attempt(now, min(rest_s, limits.rest_s_max))
-            self._context.spawn(self._give_way, successor, reason)
+            self._context.spawn(self._give_way, successor, reason, earlier)
 
-    async def _give_way(self, successor: int, reason: str) -> None:
+    async def _give_way(self, successor: int, reason: str, earlier: dict[str, _Attempt]) -> None:
         log = self._context.log
         log.warning(f"the master hands over, since {reason}")
         try:
             await hand_over(self._context, successor)
         except HandOverFailed as error:
+            if error.reason != HAND_RELEASED:
+                self._attempts = earlier
             log.warning("the hand-over failed", reason=str(error))
 
 

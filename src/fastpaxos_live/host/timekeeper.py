@@ -4,7 +4,8 @@ Each replica copies the master's clock, so that a successor can go on with it. T
 which clients see the time of a majority's wall clocks. Both take their readings from the facts about health.
 
 After all replicas have stopped, nobody has a copy, and a slow wall clock can make the master's clock begin too early.
-That lag is no step: the master makes it up as soon as it knows that a majority's clocks are further.
+That lag is no step: the master makes it up as soon as it knows that a majority's clocks are further. But once a client
+has set a time to live by the lagging clock, the lag becomes an offset: a lock must never end early.
 """
 
 from collections.abc import Sequence
@@ -14,7 +15,7 @@ from .._api import Status
 from ..spec.levels import LEVEL_CLOCK_OFFSET
 from ..spec.limits import CLOCK_NEAR_MS, FAR_MS
 from .context import Context
-from .facts import Facts
+from .facts import Facts, Lag
 from .tolerance import CLOCK_APART_MS
 
 ROUND_TRIP_US_MAX = 500 * CLOCK_APART_MS  # a reading that took longer could pass for a step
@@ -43,7 +44,8 @@ class Timekeeper:
     def __init__(self, context: Context) -> None:
         self._context, self._replica = context, context.replica
         self.number = 0  # of the master whose clock this replica has
-        self.lag_ms = 0  # by which that clock may lag: it began without a copy, and no majority has confirmed it
+        self.lag: Lag | None = None  # that this clock may have, until a majority confirms it
+        self._holds_writes = False  # so that the clock can advance
         self._first = _Reading(context.runtime.boot_us(), context.runtime.wall_ms())  # of this replica's wall clock
         self._walls: dict[int, _Wall] = {}  # by peer
         self._off_since: int | None = None
@@ -60,6 +62,8 @@ class Timekeeper:
         reading, known = _Reading(now, facts.wall_ms, max(round_trip_us, 0) // 1000), self._walls.get(facts.id)
         first = known.first if known and known.process == facts.process else reading
         self._walls[facts.id] = _Wall(facts.process, first, reading)
+        if not self.number and not facts.clock_number:
+            self._borrow_time(now)
         # A copy lags by its way here, so replicas must not keep copying each other's.
         is_same = facts.clock_number == self.number and facts.reign is not None
         if not (is_same or facts.clock_number > self.number) or not 0 < facts.clock_ms < FAR_MS - CLOCK_APART_MS:
@@ -67,41 +71,67 @@ class Timekeeper:
         # A frame that was held up must not spoil a better copy.
         is_outdone = is_same and 0 < self.clock_ms(now) - facts.clock_ms <= reading.error_ms
         if is_outdone or self._replica.copy_clock(facts.clock_ms, now):
-            self.number, self.lag_ms = facts.clock_number, facts.clock_lag_ms
+            self.number, self.lag = facts.clock_number, facts.clock_lag
+
+    def _borrow_time(self, now: int) -> None:
+        # Before the first election, a replica whose clock is slow goes by a majority of the others, so no lag arises.
+        voters = {id for id, seat in self._context.roster.seats.items() if seat.is_voter}
+        since, quorum = now - self._context.limits.facts_age_s * 1e6, len(voters) // 2 + 1
+        readings = (wall.last for id, wall in self._walls.items() if id in voters and wall.last.at_us > since)
+        times = sorted(reading.wall_ms + (now - reading.at_us) // 1000 for reading in readings)
+        if len(times) >= quorum and times[-quorum] > self._context.runtime.wall_ms() + NEAR_MS:
+            if 0 < (time_ms := times[-quorum] - self._replica.cell_clock().offset_ms) < FAR_MS - CLOCK_APART_MS:
+                self._replica.copy_clock(time_ms, now)
 
     def look(self, status: Status, now: int) -> None:
-        """As the master, correct the cell's time once it has been wrong for a while."""
+        """As the master, make up a lag at once, and change the offset once it has been wrong for a while."""
         if status["serving"]:
-            if not self.number:  # up to the latest time that a promise has shown
-                self.lag_ms = status["clock_refused_ms"] + CLOCK_APART_MS
+            if not self.number:  # up to the latest time that a promise has shown, which was old when it came
+                self.lag = Lag(status["clock_refused_ms"] + 2 * CLOCK_APART_MS, status["epoch"])
             self.number = status["sequence_number"]
         if not status["serving"] or self._replica.levels().current < LEVEL_CLOCK_OFFSET:
-            self._off_since = None
+            self._off_since, self._holds_writes = None, False
             return
         walls, present = self._fresh_walls(status, now), status["clock_offset_ms"]
-        if sum(self._offset(wall.last) <= present + NEAR_MS for wall in walls) >= status["quorum"]:
-            self.lag_ms = 0
-        if (offset_ms := self._wanted(walls, status["quorum"], present)) is None:
+        is_confirmed = sum(self._offset(wall.last) <= present + NEAR_MS for wall in walls) >= status["quorum"]
+        if is_confirmed or self.lag and status["timed_epoch"] >= self.lag.epoch:
+            self.lag = None
+        offset_ms = self._wanted(walls, status["quorum"], present)
+        if offset_ms is not None and self._is_lag(walls, offset_ms, present):
+            self._advance(offset_ms - present)
+            return
+        self._hold_writes(False)
+        if offset_ms is None:
             self._off_since = None
         elif self._off_since is None:
             self._off_since = now
         elif now >= self._off_since + self._context.limits.clock_s * 1e6 and not status["disk_full"]:
-            self._off_since = None
-            self._correct(walls, offset_ms, present)
+            self._off_since, self.lag = None, None
+            self._context.log.warning(
+                "the clocks have stepped: the cell's time follows them, and keys keep the time that they have left",
+                seconds=(offset_ms - present) / 1000)
+            self._replica.propose_offset(offset_ms)
+            self._context.touch()
 
-    def _correct(self, walls: Sequence[_Wall], offset_ms: int, present: int) -> None:
-        log, seconds = self._context.log, (offset_ms - present) / 1000
+    def _is_lag(self, walls: Sequence[_Wall], offset_ms: int, present: int) -> bool:
         # A clock that has never stepped must vouch for the later time, or a step would shorten times to live.
         is_vouched = any(-NEAR_MS <= self._offset(wall.first) - offset_ms <= CLOCK_APART_MS for wall in walls)
-        if 0 < offset_ms - present <= self.lag_ms + NEAR_MS and is_vouched:
-            log.warning("the cell began with a slow clock: its time catches up, and so do its keys", seconds=seconds)
-            self._replica.advance_clock(offset_ms - present)
-        else:
-            log.warning(
-                "the clocks have stepped: the cell's time follows them, and keys keep the time that they have left",
-                seconds=seconds)
-            self._replica.propose_offset(offset_ms)
-        self._context.touch()
+        return self.lag is not None and is_vouched and 0 < offset_ms - present <= self.lag.most_ms
+
+    def _advance(self, ms: int) -> None:
+        # An entry in flight may have a time to live, so writes wait until the next look finds none.
+        is_done = self._replica.advance_clock(ms)
+        self._hold_writes(not is_done)
+        if is_done:
+            self._off_since = None
+            self._context.log.warning("the cell began with a slow clock: its time catches up", seconds=ms / 1000)
+            self._context.touch()
+
+    def _hold_writes(self, is_on: bool) -> None:
+        if is_on != self._holds_writes:
+            self._holds_writes = is_on
+            self._replica._hold_writes(is_on)
+            self._context.touch()
 
     def _fresh_walls(self, status: Status, now: int) -> list[_Wall]:
         # Returns the clocks of the voters that the master hears, its own first.

@@ -110,3 +110,5 @@ LEVEL_RELEASED = 5
 """an entry that XNACK has released has no consumer that a command sees, and counts as idle for any time"""
 LEVEL_ENTRIES_READ = 5
 """ENTRIESREAD of XGROUP is at most the number of entries that the stream has ever had"""
+LEVEL_CELL_DOWN = 5
+"""the map of a cluster lists all members of a silent cell as down, its master too"""

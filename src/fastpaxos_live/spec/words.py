@@ -95,7 +95,7 @@ jitter = pure(result=Time)  # a random wait, drawn anew for each attempt
 stagger = pure(source=Replica, result=Time)  # wait before it runs to succeed that master, so that ties are rare
 grace_period = pure(result=Time)  # time that a candidate needs to win after a promise
 sync_time = pure(result=Time)  # that the syncs of an election take, if all disks are as slow as this one was lately
-sluggish = pure(result=Bool)  # would the syncs of a boost outlast the lease?
+sluggish = pure(result=Bool)  # may the syncs of a boost outlast the lease?
 untried = pure(result=Bool)  # has no entry shown just now that the disks of a majority work?
 # The value of an Accept: the offer kept, a new epoch, the submitted batch, the value in the log, or the members.
 OFFER, EPOCH, VALUE, LOGGED, MEMBERS = spans(5)

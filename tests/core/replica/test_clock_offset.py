@@ -115,8 +115,23 @@ def test_only_a_master_advances_its_clock(core):
     cell = start(core, "3", "level=4")
     cell.request("a", 1, "SET lock 1 EX 600")
     for id, found in (2, "a: 1"), (1, "a: 0"):
-        cell.replicas[id].advance_clock(DAY_MS)
+        assert cell.replicas[id].advance_clock(DAY_MS) == (id == 1)
         cell.request("a", 1, "EXISTS lock")
         assert cell.lines[-1] == found
+    cell.do_hold("r1", "r2", "r3")
+    cell.request("a", 1, "SET lock 1 EX 600 &")
+    assert not cell.replicas[1].advance_clock(DAY_MS), "that lock would end at once"
     with pytest.raises(ValueError, match="no clock reaches"):
         cell.replicas[1].advance_clock(FAR_MS)
+
+
+@pytest.mark.parametrize(("line", "counts"), [
+    *((line, True) for line in (
+        "SET k 1 EX 9", "PSETEX k 9000 1", "EXPIRE k 9", "GETEX k EX 9", "MSETEX 1 k 1 EX 9", "HEXPIRE h 9 FIELDS 1 f",
+        "HSETEX h EX 9 FIELDS 1 f 1", "HGETEX h EX 9 FIELDS 1 f", "EVAL redis.call('SET','k',1,'EX',9) 0")),
+    *((line, False) for line in ("SET k 1", f"EXPIREAT k {1 << 33}", f"HEXPIREAT h {1 << 33} FIELDS 1 f"))])
+def test_each_time_to_live_is_noted(core, line, counts):
+    cell = Owner(core, None)
+    cell.say("SET k 1", "HSET h f 1", line)
+    status = cell.replica.status()
+    assert status["timed_epoch"] == (status["epoch"] if counts else 0)

@@ -41,6 +41,27 @@ def test_a_timeout_answers_the_whole_pipeline(core, at):
     assert [reply.split()[1] for reply in heard(cell)[:-1]] == 3 * ["UNKNOWN"]
 
 
+@PLACES
+@pytest.mark.parametrize("rest", ["BLPOP jobs 0", "CLIENT GETNAME; INCR n", ";".join(100 * ["GET n"])])
+def test_the_rest_of_a_pipeline_with_writes_is_refused(core, at, rest):
+    cell, _ = with_open_requests(core, at, f"INCR n; {rest}", "write_timeout_us=100000")
+    cell.do_run("300ms")
+    codes = [reply.split()[1] for reply in heard(cell)[:-1]]
+    assert len(codes) == 2 + rest.count(";") and codes[0] == "UNKNOWN" and codes == sorted(codes, reverse=True)
+
+
+@PLACES
+@pytest.mark.parametrize("how", ["killed", "stopped"])
+def test_a_waiter_behind_a_write_is_refused(core, at, how):
+    cell = start(core, "3", "level=4")
+    cell.request("a", at, "INCR n; BLPOP jobs 0; PING &")
+    cell.do_run("20ms")
+    cell.replicas[at].cut_client(cell.clients["a"][1]) if how == "killed" else cell.replicas[at].refuse_requests()
+    cell.do_run("20ms")
+    refusal = "(error) TRYAGAIN the replica has closed this connection, nothing was done"
+    assert heard(cell) == ["1", refusal, refusal, "disconnected"]
+
+
 def test_errors_replace_the_replies_that_no_lease_covers(core):
     cell = start(core, "3", "level=4", "quorum_reads=1")
     cell.do_cut("r1")
@@ -49,6 +70,14 @@ def test_errors_replace_the_replies_that_no_lease_covers(core):
     cell.until(lambda: not cell.clients)
     assert [reply.split()[1] for reply in heard(cell)[:-1]] == 2 * ["UNKNOWN"]
     assert heard(cell, "b") == ["disconnected"], "a read can be sent again"
+
+
+def test_a_read_waits_for_its_lease_check_no_longer_than_a_write_for_its_commit(core):
+    cell = start(core, "3", "level=4", "quorum_reads=1", "write_timeout_us=50000")
+    cell.do_cut("r1")
+    cell.request("a", 1, "GET n &")
+    cell.do_run("100ms")
+    assert "no majority answered" in heard(cell)[0] and cell.serving() == [1]
 
 
 def test_no_error_is_written_into_a_reply(core):
@@ -94,11 +123,14 @@ def test_clients_that_have_begun_nothing_go_at_once(core):
     cell.do_stop("r1", "r3")
     cell.do_run("1s")
     cell.request("waiting", 2, "MULTI; INCR n; EXEC &")
-    cell.replicas[2].dismiss_clients(True)
+    cell.replicas[2].dismiss_clients(True, keeps_subscribers=True)
     cell.request("later", 2, "PING")
     cell.do_run("10ms")
     assert heard(cell, "waiting") == ["OK", "QUEUED", "disconnected"]
     assert sorted(cell.clients) == ["later", "listening"]
+    cell.replicas[2].dismiss_clients(True)
+    cell.do_run("10ms")
+    assert not cell.clients
 
 
 def test_a_write_that_never_left_gets_no_error_in_place_of_the_dismissal(core):
@@ -121,13 +153,15 @@ def test_a_pipeline_that_is_partly_done_is_answered_to_its_end(core):
 
 
 def test_a_long_pipeline_may_come_in_parts(core):
-    cell, _ = with_open_requests(core, 1, ";".join(300 * ["INCR n"]))
+    reads = ";".join(300 * ["GET n"])
+    cell, _ = with_open_requests(core, 1, f"INCR n; {reads}")
     cell.replicas[1].dismiss_clients(True)
     cell.do_release("r1", "r2", "r3")
     cell.do_run("20ms")
+    cell.request("a", 1, reads)
     cell.request("a", 1, "INCR n")
     cell.do_run("10ms")
-    assert heard(cell)[-3:] == ["300", "301", "disconnected"]
+    assert heard(cell)[-3:] == ['"1"', "2", "disconnected"]
 
 
 def test_a_long_pipeline_ends_with_a_pause(core):

@@ -105,6 +105,7 @@ cdef inline int64_t db_deadline(DbCall *call) noexcept nogil:
     # Return the deadline that the flags and `arg` ask for; it may have passed already.
     if not call.flags & FLAG_RELATIVE:
         return db_to_log(call, call.arg)
+    call.all.shared.timed_epoch = call.all.shared.epoch
     if call.arg > INTEGER_MAX - call.time_ms:
         return INTEGER_MAX
     return call.time_ms + call.arg

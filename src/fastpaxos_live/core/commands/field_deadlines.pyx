@@ -17,6 +17,8 @@ cdef uint64_t fields_read_time(DbCall *call, Options *o, uint8_t form, const cha
     cdef int64_t number = options_integer(o, REPLY_ERR_INTEGER)
     cdef uint64_t deadline = u64_min(<uint64_t>number, FIELD_DEADLINE_MAX + 1) * (1000 if form & FIELDS_SECONDS else 1)
     deadline += 0 if form & FIELDS_ABSOLUTE else <uint64_t>call.time_ms
+    if not form & FIELDS_ABSOLUTE:
+        call.all.shared.timed_epoch = call.all.shared.epoch
     options_require(o, number >= 0, REPLY_ERR_FIELDS_NEGATIVE)
     options_require(o, deadline <= <uint64_t>FIELD_DEADLINE_MAX, too_late)
     return u64_max(<uint64_t>db_to_log(call, deadline) if form & FIELDS_ABSOLUTE else deadline, 1)

@@ -490,7 +490,7 @@ cdef void replica_end_unread(ReplicaState *replica, Client *c) noexcept nogil:
         return
     replica_complain(replica, c, COMPLAINT_UNTAKEN)
     forward_hang_up(replica, c)
-    if client_open_requests(c):
+    if client_open_requests(c) or c.writes:
         client_fail_unknown(replica, c, NOT_READ)
     else:
         if c.sending == SENDING_FREE:
@@ -532,14 +532,14 @@ cdef Client *clients_largest(Clients *clients, Client *largest) noexcept nogil:
 
 cdef void replica_cut(ReplicaState *replica, Client *c) noexcept nogil:
     # End a connection at once, whatever its client waits for.
-    cdef int drop = DO_DROP if connection_hears(c) else 0
+    cdef bint hears = connection_hears(c)
     forward_hang_up(replica, c)
-    replica_ended(replica, c, client_closing_effects(c) | drop, CLOSED)
+    replica_end(replica, c, hears and c.writes > 0, CLOSED, hears)
     client_drop_requests(c)
     client_account(replica, c)
 
 
-cdef void replica_dismiss(ReplicaState *replica, bint is_on) noexcept nogil:
+cdef void replica_dismiss(ReplicaState *replica, bint is_on, bint keeps_subscribers) noexcept nogil:
     # See _api.ReplicaDriver.dismiss_clients.
     cdef Client *c
     cdef uint32_t i
@@ -547,7 +547,7 @@ cdef void replica_dismiss(ReplicaState *replica, bint is_on) noexcept nogil:
     for i in range(replica.clients.capacity):
         c = replica.clients.items[i]
         if c != NULL:
-            c.is_dismissed = is_on and not c.packs
+            c.is_dismissed = is_on and not c.packs and not (keeps_subscribers and c.marks & MARK_LISTENS)
     replica_end_dismissed(replica)
 
 

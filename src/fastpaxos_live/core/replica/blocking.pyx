@@ -73,6 +73,9 @@ cdef bint blocking_step(ReplicaState *replica, Client *c, Waiter *w) noexcept no
         return blocking_release(replica, c, w)
     if w.state == WAITER_TRYING or w.state == WAITER_ANSWERED:
         return True   # nothing is outstanding, so the try has had a reply, or an error in its place
+    if w.ending == UNBLOCK_CLOSE and c.writes:   # in silence, its pipeline would be sent again
+        replica_close(replica, c, CLOSED)
+        return False
     if w.ending == UNBLOCK_CLOSE or (w.is_blocked and c.receiving == RECEIVING_ENDED):
         blocking_drop(replica, c)
         connection_finish(c)   # later requests might take elements for a client that is gone, too

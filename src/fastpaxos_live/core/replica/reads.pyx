@@ -172,6 +172,8 @@ cdef void replica_release_reads(ReplicaState *replica) noexcept nogil:
                 client_touch(replica, c)
                 if c.connection == CONNECTION_WAITING:
                     replica_queue(replica, c)
+            elif replica.now - c.held_since > replica.settings.write_timeout_us:   # as in a boost on slow disks
+                replica_end(replica, c, connection_hears(c), TIMED_OUT, False)
             else:
                 client_push(&replica.held, c)
         client_unref(c)

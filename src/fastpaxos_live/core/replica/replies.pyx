@@ -1,8 +1,8 @@
 # Replies, in the order of their requests, and the end of connections that still wait for one.
 #
 # Many client libraries send a request again if its connection ends without a reply, and some send its whole pipeline
-# again. So a connection ends in silence only if that repeats no write. Otherwise each request that has begun gets an
-# error that calls its outcome unknown. Nothing else follows a missing reply.
+# again. So a connection ends in silence only if that repeats no write. Otherwise each request that has arrived gets
+# an error: UNKNOWN if it has begun, else TRYAGAIN. Nothing else follows a missing reply.
 
 cdef enum:     # why a request has no result
     MASTER_CHANGED
@@ -190,7 +190,7 @@ cdef void replica_on_drained(ReplicaState *replica, Client *c) noexcept nogil:
     if c.connection == CONNECTION_FULL or forward_must_report(c):
         replica_queue(replica, c)
     if c.pipeline_bytes and client_is_idle(c):
-        c.may_continue = c.writes > 1 and c.pipeline_bytes >= PIPELINE_BYTES
+        c.may_continue = (c.writes > 0 or c.may_continue) and c.pipeline_bytes >= PIPELINE_BYTES
         c.writes = c.pipeline_bytes = 0
     if db_unlikely(c.is_dismissed):
         replica_let_go(replica, c)
@@ -226,6 +226,26 @@ cdef inline uint64_t client_open_requests(const Client *c) noexcept nogil:
     return <uint64_t>c.pending + c.stream.unanswered + c.stream.unsent + is_popped
 
 
+cdef uint64_t client_waiting_requests(const Client *c, uint64_t most) noexcept nogil:
+    # Return how many complete requests have arrived and not begun, up to about `most`.
+    cdef bint has_begun = c.transaction == TRANSACTION_AWAITED or c.transaction == TRANSACTION_EXECUTED
+    cdef size_t at = c.request.consume
+    cdef uint64_t count
+    cdef RespParser parser
+    cdef int status
+    has_begun |= c.waiter != NULL and (c.waiter.state == WAITER_TRYING or c.waiter.state == WAITER_ANSWERED)
+    count = c.request.kind != RESP_NOTHING and not has_begun
+    resp_init(&parser, c.parser.value_bytes_max, c.parser.request_bytes_max)
+    while count < most and not c.parser.left and at < buf_size(&c.input):
+        status = resp_next(&parser, c.input.data + c.input.start + at, buf_size(&c.input) - at)
+        if status != RESP_REQUEST and status != RESP_TOO_LARGE:
+            break
+        count += 1
+        at += parser.consumed
+    resp_free(&parser)
+    return count
+
+
 cdef inline bint client_is_idle(const Client *c) noexcept nogil:
     # Whether each request that has arrived has its reply. A waiter's request is the current one.
     if c.request.kind != RESP_NOTHING or c.connection == CONNECTION_CALLING or host_owed(c) or host_away(c):
@@ -235,16 +255,12 @@ cdef inline bint client_is_idle(const Client *c) noexcept nogil:
 
 cdef void client_fail_unknown(ReplicaState *replica, Client *c, int reason) noexcept nogil:
     # End a connection whose requests have an unknown outcome. The last replies say so, also to reads.
-    replica_ended(replica, c, connection_lost(c), reason)
+    replica_end(replica, c, True, reason, False)
 
 
 cdef void replica_close(ReplicaState *replica, Client *c, int reason) noexcept nogil:
     # End a connection, in silence unless its pipeline has writes. Replies that no lease covers are never sent.
-    replica_ended(replica, c, client_closing_effects(c), reason)
-
-
-cdef inline int client_closing_effects(Client *c) noexcept nogil:
-    return connection_lost(c) if c.writes and connection_hears(c) else connection_close(c)
+    replica_end(replica, c, c.writes > 0 and connection_hears(c), reason, False)
 
 
 cdef void replica_let_go(ReplicaState *replica, Client *c) noexcept nogil:
@@ -252,21 +268,27 @@ cdef void replica_let_go(ReplicaState *replica, Client *c) noexcept nogil:
     if not c.is_dismissed or c.writes or c.may_continue or buf_size(&c.output) or buf_size(&c.pushes):
         return
     debug_expect(not c.peer, b"only a local client is dismissed")
-    if c.marks & MARK_LISTENS or c.hearing != HEARING_ALL:
-        return   # a subscriber would lose messages, and a client without replies its next writes
+    if c.hearing != HEARING_ALL:
+        return   # a client without replies would lose its next writes unawares
     if c.connection != CONNECTION_CALLING and connection_hears(c):
         replica_close(replica, c, CLOSED)
 
 
-cdef void replica_ended(ReplicaState *replica, Client *c, int what, int reason) noexcept nogil:
-    cdef uint64_t unknown = client_open_requests(c)
+cdef void replica_end(ReplicaState *replica, Client *c, bint is_lost, int reason, bint drops_replies) noexcept nogil:
+    # End a connection. `is_lost`: its unanswered requests get errors first.
+    cdef uint64_t unknown = client_open_requests(c) + (c.connection == CONNECTION_CALLING)
+    cdef int what = connection_lost(c) if is_lost else connection_close(c)
+    cdef bint tells = what & DO_TELL != 0
     expect(reason < DISK_FULL, b"a connection's end reason must have an error text")
-    if what & DO_DROP:
-        unknown = 0 if c.is_within_reply else unknown + c.replies   # an error would pass for data there
+    if what & DO_DROP or drops_replies:
+        unknown += c.replies
+        tells = tells and not c.is_within_reply   # an error would pass for data there
         client_drop_replies(c)
-    if what & DO_TELL:
+    if tells:
         for _ in range(u64_min(unknown, UNKNOWNS_MAX)):
             client_write_last(c, ERR_UNKNOWN[reason], strlen(ERR_UNKNOWN[reason]))
+        for _ in range(client_waiting_requests(c, UNKNOWNS_MAX) if c.writes and unknown <= UNKNOWNS_MAX else 0):
+            client_write_last(c, ERR_NOT_DONE[reason], strlen(ERR_NOT_DONE[reason]))
     if what & DO_LOOK:
         blocking_drop(replica, c)
         c.stream.end_reason = reason

@@ -248,7 +248,7 @@ cdef bint request_submit(ReplicaState *replica, Client *c) noexcept nogil:
 cdef inline bint request_begin(ReplicaState *replica, Client *c) noexcept nogil:
     if not request_dispatch(replica, c):
         return False
-    if c.request.kind == RESP_WRITE:
+    if c.request.kind == RESP_WRITE or c.request.needs & NEEDS_COPIES:
         c.writes += not connection_quiet(c)   # a write that has its reply at once was refused, or has only read
     elif db_unlikely(db_op_has(request_op(c), PUBLISHES)):
         c.writes += 1

@@ -7,7 +7,7 @@ from msgspec.structs import replace
 from xxhash import xxh3_64_intdigest
 
 from ...spec.cluster import CELLS_MAX
-from ...spec.levels import LEVEL_CELL_STATUS
+from ...spec.levels import LEVEL_CELL_DOWN, LEVEL_CELL_STATUS
 from ..runtime import Event, Task, sleep
 from .calls import News, Poll, Polled, Refusal, encode
 from .reign import Reign, step_to
@@ -171,7 +171,8 @@ class Polls:
         cells = tuple(
             replace(cell, down=tuple(sorted(member.id for member in cell.members))) for cell in state.map.cells
             if cell.members and not cell.is_down and self._silent_since.get(cell.id, since) < since)
-        return learned(state, None, cells) if cells and self._has_status() else state
+        has_level = self._reign.replica.levels().current >= LEVEL_CELL_DOWN
+        return learned(state, None, cells) if cells and has_level else state
 
     def _as_logged(self, cell: Cell) -> Cell:
         return cell if self._has_status() else replace(cell, down=())

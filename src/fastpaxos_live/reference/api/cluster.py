@@ -34,13 +34,15 @@ class ReplicaCluster(ReplicaState):
         self.clock(base_us, self._wall_ms)
         return True
 
-    def advance_clock(self, ms: int) -> None:
+    def advance_clock(self, ms: int) -> bool:
         if not 0 <= ms < FAR_MS - self.times.base_ms:
             raise ValueError("no clock reaches that time")
-        if self.log.serving():
-            self.times.base_ms += ms
-            self.clock(self.times.now, self._wall_ms)
-            self.log.note_master_clock(self.times.ahead_ms())
+        if not self.log.serving() or self.log.applied() < self.log.proposed():
+            return False
+        self.times.base_ms += ms
+        self.clock(self.times.now, self._wall_ms)
+        self.log.note_master_clock(self.times.ahead_ms())
+        return True
 
     def propose_offset(self, offset_ms: int) -> None:
         if abs(offset_ms) >= FAR_MS:

@@ -73,8 +73,8 @@ class Replica(LogInterface, ReplicaTools, ReplicaCluster):
     def cut_client(self, conn: int) -> None:
         self.limits.cut(self.clients.local[conn])
 
-    def dismiss_clients(self, is_on: bool) -> None:
-        self.limits.dismiss(is_on)
+    def dismiss_clients(self, is_on: bool, keeps_subscribers: bool = False) -> None:
+        self.limits.dismiss(is_on, keeps_subscribers)
 
     def wants_client(self, conn: int) -> bool:
         client = self.clients.local[conn]
@@ -408,6 +408,7 @@ def status(replica: ReplicaState) -> dict[str, Any]:
         "long_steps": replica.scripts._long_steps.count,
         "long_step": replica.times.now < replica.log.excused_until(),
         "clock_offset_ms": replica.dbs.shared.offset_ms,
+        "timed_epoch": replica.dbs.shared.timed_epoch,
         "clock_refused_ms": replica.times.refused_ms,
         "disk_stalled_ms": seen.disk_stalled_us // 1000,
         "disk_sync_us": seen.disk_sync_us,

@@ -203,6 +203,7 @@ class Call:
     def deadline(self) -> int:
         """Return the deadline (ms) that the flags and `arg` ask for; it may have passed already."""
         if self.flags & FLAG_RELATIVE:
+            self.all.shared.timed_epoch = self.all.shared.epoch
             return min(self.time_ms + self.arg, DEADLINE_MAX)
         return self.to_log(self.arg)
 

@@ -25,6 +25,8 @@ _SHOWN_BYTES = 128  # of an unknown argument
 # --- arguments
 def _deadline(call: Call, options: Options, form: int, too_late: bytes) -> int:
     """Read a time. The deadline may have passed, but is not 0."""
+    if not form & spec.FIELDS_ABSOLUTE:
+        call.all.shared.timed_epoch = call.all.shared.epoch
     if (number := options.integer()) < 0:
         raise Refused(spec.ERR_FIELDS_NEGATIVE)
     deadline = number * (1000 if form & spec.FIELDS_SECONDS else 1) + call.time_ms * (not form & spec.FIELDS_ABSOLUTE)

@@ -481,7 +481,7 @@ class ClientLimits:
             return
         self.clients.complain(client, UNTAKEN)
         self.forwarding.hang_up(client)
-        if client.open_requests():
+        if client.open_requests() or client.writes:
             self.replies.fail_unknown(client, NOT_READ)
         else:
             if client.sending == machine.SENDING_FREE:
@@ -509,11 +509,11 @@ class ClientLimits:
         client.drop_requests()
         self.clients.account(client)
 
-    def dismiss(self, is_on: bool) -> None:
+    def dismiss(self, is_on: bool, keeps_subscribers: bool) -> None:
         """See `_api.ReplicaDriver.dismiss_clients`."""
         self.is_dismissing = is_on
         for client in self.clients.local.values():
-            client.is_dismissed = is_on and not client.packs
+            client.is_dismissed = is_on and not client.packs and not (keeps_subscribers and client.marks & MARK_LISTENS)
         self.end_dismissed()
 
     def end_dismissed(self) -> None:

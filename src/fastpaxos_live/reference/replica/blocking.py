@@ -31,6 +31,7 @@ from .admission import Admission
 from .client import _NEEDS_TRIES, _WAITS_KEY, _WAITS_REPLIES, _WAITS_TURN, ANSWERED, DUE, PARKED, TRYING, Client, Waiter
 from .client_pause import Postponing
 from .hints import Hints
+from .replies import CLOSED
 from .tap import Tap
 from .waiters import Waiters
 
@@ -114,6 +115,9 @@ class Blocking:
             return self._release(client, waiter)
         if waiter.state in (TRYING, ANSWERED):
             return True  # nothing is outstanding, so the try has had a reply, or an error in its place
+        if waiter.ending == UNBLOCK_CLOSE and client.writes:  # in silence, its pipeline would be sent again
+            self.replies.close(client, CLOSED)
+            return False
         if waiter.ending == UNBLOCK_CLOSE or waiter.is_blocked and client.receiving == machine.RECEIVING_ENDED:
             self.drop(client)
             machine.connection_finish(client)  # later requests might take elements for a client that is gone, too

@@ -23,7 +23,7 @@ from ...spec.operations import MULTIOP_PLAIN, MULTIOPS
 from ...spec.rights import LOGIN_ANONYMOUS, LOGIN_UNNAMED
 from ..commands.bounds import Growth
 from ..commands.dispatch import COMMANDS
-from ..commands.parse import Parser
+from ..commands.parse import REQUEST, TOO_LARGE, Parser
 from ..commands.rehash import Changes
 from ..commands.request import NOTHING, REPLY
 from . import connection as machine
@@ -352,6 +352,16 @@ class Client:
         """Return the number of requests that have begun, and have no reply in `output` yet."""
         is_popped = self.waiter is not None and bool(self.waiter._held)
         return self.pending + self.stream.unanswered + self.stream.unsent + is_popped
+
+    def waiting_requests(self, most: int) -> int:
+        """Return how many complete requests have arrived and not begun, up to about `most`."""
+        has_begun = self.transaction in (machine.TRANSACTION_AWAITED, machine.TRANSACTION_EXECUTED)
+        has_begun |= self.waiter is not None and self.waiter.state in (TRYING, ANSWERED)
+        count, at = int(self.kind != NOTHING and not has_begun), 0
+        parser = Parser(self.parser.value_bytes_max, self.parser.request_bytes_max)
+        while count < most and not self.parser.under_way() and parser.next(self.input, at) in (REQUEST, TOO_LARGE):
+            count, at = count + 1, at + parser.consumed
+        return count
 
     def is_idle(self) -> bool:
         """Return whether each request that has arrived has its reply."""

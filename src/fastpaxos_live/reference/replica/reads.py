@@ -15,7 +15,7 @@ from .batch import Batches
 from .client import _WAITS_TURN, LATE_READ_HOOK, READ_HOOK, Client, Clients, Listing, Scheduler, is_exec
 from .clock import Clock
 from .forward import Forwarding
-from .replies import ERR_DISK_FULL, MASTER_CHANGED, Replies
+from .replies import ERR_DISK_FULL, MASTER_CHANGED, TIMED_OUT, Replies
 from .watched_keys import renew
 
 
@@ -145,6 +145,8 @@ class Reads:
                 self.clients.touch(client)
                 if client.connection == machine.CONNECTION_WAITING:
                     self.scheduler.queue(client)
+            elif now - client.held_since > self.config["write_timeout_us"]:  # as in a boost on slow disks
+                self.replies.end(client, machine.connection_hears(client), TIMED_OUT)
             else:
                 self.replies.held.append(client)
         # If the last early heartbeat is confirmed, the replies that still wait came after it.

@@ -1,15 +1,14 @@
 """Replies, in the order of their requests, and the end of connections that still wait for one.
 
 Many client libraries send a request again if its connection ends without a reply, and some send its whole pipeline
-again. So a connection ends in silence only if that repeats no write. Otherwise each request that has begun gets an
-error that calls its outcome unknown. Nothing else follows a missing reply.
+again. So a connection ends in silence only if that repeats no write. Otherwise each request that has arrived gets
+an error: UNKNOWN if it has begun, else TRYAGAIN. Nothing else follows a missing reply.
 """
 
 from collections.abc import Callable
 
 from ...codec.ops import op_size
 from ...spec.limits import HOOKED_BYTES_MAX, PIPELINE_BYTES, UNKNOWNS_MAX
-from ...spec.pushes import MARK_LISTENS
 from ..commands.apply import run
 from ..commands.follow import is_replica
 from ..store.databases import Databases
@@ -158,7 +157,8 @@ class Replies:
         if client.connection == machine.CONNECTION_FULL or client.must_report():
             self.scheduler.queue(client)
         if client.pipeline_bytes and client.is_idle():
-            client.may_continue = client.writes > 1 and client.pipeline_bytes >= PIPELINE_BYTES
+            has_writes = client.writes > 0 or client.may_continue
+            client.may_continue = has_writes and client.pipeline_bytes >= PIPELINE_BYTES
             client.writes = client.pipeline_bytes = 0
         self.let_go(client)
 
@@ -180,31 +180,38 @@ class Replies:
     # --- the end of a connection
     def fail_unknown(self, client: Client, reason: int) -> None:
         """End a connection whose requests have an unknown outcome; the last replies say so, also to reads."""
-        self._ended(client, machine.connection_lost(client), reason)
+        self.end(client, True, reason)
 
     def close(self, client: Client, reason: int, drops_replies: bool = False) -> None:
         """End a connection, in silence unless its pipeline has writes. Replies that no lease covers are never sent."""
-        has_writes = client.writes and machine.connection_hears(client)
-        what = machine.connection_lost(client) if has_writes else machine.connection_close(client)
-        self._ended(client, what | machine.DO_DROP if drops_replies else what, reason)
+        has_writes = client.writes > 0 and machine.connection_hears(client)
+        self.end(client, has_writes, reason, drops_replies)
 
     def let_go(self, client: Client) -> None:
         """Close the connection of a dismissed client, if it could send its whole pipeline again without harm."""
         if not client.is_dismissed or client.writes or client.may_continue or client.output or client.pushes:
             return
-        if client.marks & MARK_LISTENS or client.hearing != machine.HEARING_ALL:
-            return  # a subscriber would lose messages, and a client without replies its next writes
+        if client.hearing != machine.HEARING_ALL:
+            return  # a client without replies would lose its next writes unawares
         if client.connection != machine.CONNECTION_CALLING and machine.connection_hears(client):
             self.close(client, CLOSED)
 
-    def _ended(self, client: Client, what: int, reason: int) -> None:
-        unknown = client.open_requests()
+    def end(self, client: Client, is_lost: bool, reason: int, drops_replies: bool = False) -> None:
+        """End a connection. `is_lost`: its unanswered requests get errors first."""
+        is_calling = client.connection == machine.CONNECTION_CALLING
+        what = machine.connection_lost(client) if is_lost else machine.connection_close(client)
+        what |= machine.DO_DROP if drops_replies else 0
+        unknown = client.open_requests() + is_calling
+        tells = what & machine.DO_TELL
         if what & machine.DO_DROP:
-            unknown = 0 if client.is_within_reply else unknown + client.replies  # an error would pass for data there
+            unknown += client.replies
+            tells = tells and not client.is_within_reply  # an error would pass for data there
             client.drop_replies()
-        if what & machine.DO_TELL:
+        if tells:
             for _ in range(min(unknown, UNKNOWNS_MAX)):
                 client.write_last(ERR_UNKNOWN[reason])
+            for _ in range(client.waiting_requests(UNKNOWNS_MAX) if client.writes and unknown <= UNKNOWNS_MAX else 0):
+                client.write_last(ERR_NOT_DONE[reason])
         if what & machine.DO_LOOK:
             self.clients.drop_waiter(client)
             client.stream.end_reason = reason

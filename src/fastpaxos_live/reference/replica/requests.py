@@ -227,7 +227,7 @@ class Requests:
             return done
         if not self._dispatch(client):
             return False
-        if client.kind == WRITE:
+        if client.kind == WRITE or client.needs & _NEEDS_COPIES:
             client.writes += not machine.connection_quiet(client)  # one with its reply was refused, or has only read
         elif op_has(client.data, PUBLISHES):
             client.writes += 1

@@ -35,13 +35,16 @@ def refusal(
     return 403, f"this needs {lacking}\n"
 
 
+_BY_NAME = "; a category such as +@all grants acl|list for this only together with sync"
+
+
 def _lacking(grant: Grant, path: str) -> str | None:
     if path == "/snapshot":
         may_copy = _may_copy(grant, [[b"DUMP", b"any"], [b"ACL", b"LIST"]])  # it has the hashes of all passwords
-        return None if may_copy else "the rights %R~* +dump +acl|list"
+        return None if may_copy else f"the rights %R~* +dump +acl|list{_BY_NAME}"
     if path == "/undo":
         may_copy = _may_copy(grant, [[b"DUMP", b"any"], [b"ACL", b"LIST"], [b"PSUBSCRIBE", b"*"]])  # and some messages
-        return None if may_copy else "the rights %R~* &* +dump +acl|list +psubscribe"
+        return None if may_copy else f"the rights %R~* &* +dump +acl|list +psubscribe{_BY_NAME}"
     return None if denial_of(grant, [Demand(COMMANDS["info"])]) is None else "the right +info"
 
 

@@ -8,7 +8,7 @@ distinguished from all others, in the log and in answers.
 Some requests are transactions (`transactions.py`), and some are those of a session (`sessions.py`).
 
 The n-th reply belongs to the n-th request, or the connection ends. Each client checks that at once: a reply has the
-form of an answer to its request, a value begins with the name of its key, and only unknown outcomes follow an unknown
+form of an answer to its request, a value begins with the name of its key, and only errors follow an unknown
 outcome. The clients of `open_loop.py` never wait, which tests this harder.
 
 If a replica that runs closes a connection in silence, a library would send the unanswered requests again. So these
@@ -41,6 +41,7 @@ ERRORS = (b"TRYAGAIN", b"CLUSTERDOWN", b"MOVED", b"UNKNOWN")  # all but the last
 DISK_FULL = b"ERR disk full, nothing was done"  # definitely not applied, either
 FULL_MEMORY = b": OOM command not allowed when used memory > 'maxmemory'."  # nor this, in reply to EXEC
 LOW_LEVEL = b"nothing was done: this command needs a higher level of the cell"  # nor this
+CLOSED = b"TRYAGAIN the replica has closed this connection"  # nor this, and only such errors follow
 KINDS = list(COMMANDS)
 WEIGHTS = list(accumulate(row.weight for row in COMMANDS.values()))
 TO_QUEUE = frozenset((Kind.MULTI, Kind.QUEUED, Kind.WRONG, Kind.ABORTED))  # do nothing by themselves
@@ -239,10 +240,12 @@ class Client:
             value, at = reply
             if not self.asked:
                 raise Violation(f"client {self.id} got a reply that it did not ask for: {value!r:.200}")
+            if isinstance(value, Error) and value.startswith(CLOSED):
+                link.lost = True
             if not link.lost:
                 self._answered(self.asked.popleft(), value)
-            elif isinstance(value, Error) and value.startswith(b"UNKNOWN "):
-                self.asked.popleft()
+            elif isinstance(value, Error) and value.startswith((b"UNKNOWN ", b"TRYAGAIN ")):
+                self.asked.popleft().failed = value.startswith(b"TRYAGAIN ")
             else:
                 raise Violation(f"client {self.id} got {value!r:.60} after an unknown outcome, on the same connection")
         del self.buffer[:at]

@@ -114,7 +114,7 @@ def stepping_plan(random: Random) -> Plan:
 def blackout_plan(random: Random) -> Plan:
     """Draw a plan in which the whole cell is down for seconds, and begins again with one slow clock."""
     plan = replace(basic_plan(random), replicas=3, drift_ppm=(0,) * 3, wall_offset_ms=(0,) * 3)
-    return replace(plan, faults={"blackout": 500_000})
+    return replace(plan, faults={"blackout": 500_000}, clients=2, readers=2)  # a new time to live would keep the lag
 
 
 def remedies_plan(random: Random) -> Plan:
