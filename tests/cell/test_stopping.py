@@ -191,6 +191,7 @@ def test_a_write_without_an_outcome_holds_up_the_stop_until_the_limit_or_a_secon
                 signal_to(cell, master, signal.SIGINT)
             assert cell.wait_end(master) == 0
             assert (time.monotonic() - began >= HostLimits().drain_s) == (signals == 1)
+            assert connection.reply().startswith(b"-UNKNOWN ")
             with pytest.raises(Closed):
                 connection.reply()
         assert "some requests get no reply" in cell.log(master).read_text()

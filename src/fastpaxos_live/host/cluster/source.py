@@ -11,7 +11,7 @@ from .slots import are_runs, owners
 from .state import given
 
 TOO_BUSY = "ERR the slots are written faster than they can be copied"
-TOO_SLOW = "TRYAGAIN the last writes and the hand-over took too long"
+TOO_SLOW = "TRYAGAIN the last writes and the hand-over took longer than two leases"  # released tools compare this text
 _FULL = "TRYAGAIN the source's disk is full"
 _LAST_SHARE = 16  # the pause begins when the queue is this much smaller than a part, since it includes their replay
 _PAUSE_COMMITS = 3  # of each cell, within the pause at the end of a stream

@@ -5,6 +5,7 @@ from typing import NamedTuple
 
 import redis
 
+from ...client.requests import NO_ROOM, code_of
 from ...text import escape
 from .. import feedback
 from ..errors import CommandFailed
@@ -57,7 +58,14 @@ def _listed(users: list[bytes], libraries: list[bytes]) -> str:
 def check_equal(one: Remote, other: Remote) -> None:
     """Raise CommandFailed if two cells differ. If both serve keys, only their operator knows which one is right."""
     def attempt() -> None:
-        if names := _listed(*_differing(shared_of(one), shared_of(other))):
+        try:
+            names = _listed(*_differing(shared_of(one), shared_of(other)))
+        except redis.ResponseError as error:
+            if code_of(error) not in NO_ROOM:
+                raise
+            # A cell notices free space only after a second.
+            raise NotYet(f"can't compare the users and functions of {one} and {other}: {error}") from None
+        if names:
             raise NotYet(
                 f"{one} and {other} differ in {names}, so keys that move would get other rights or functions",
                 "Make them equal with `fastpaxos-live cluster call`, and run the command again.")
