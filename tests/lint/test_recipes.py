@@ -32,7 +32,7 @@ TOYS = {
         ),
         """
 from tests.kit.hand import Cell
-cell = Cell("python", level_stored=4).start()
+cell = Cell("python", level_stored=5).start()
 master = cell.master()
 assert cell.ask(master, b"SET k abc") == b"+OK\\r\\n"
 assert cell.ask(master, b"STRLEN2 k") == b":5\\r\\n"
