@@ -150,12 +150,13 @@ cdef void replica_client_sent(ReplicaState *replica, uint32_t conn, size_t size)
         expect(size <= c.unmuted, b"a muted reply must not be sent")
         c.unmuted -= size
     c.active_at = replica.now
-    if size:
-        c.is_within_reply = buf_size(&c.output) > 0 or c.sending == SENDING_CUT
     replica.counts.bytes_out += size
     client_account(replica, c)
     if not buf_size(&c.output):
+        c.is_within_reply = c.sending == SENDING_CUT
         replica_on_drained(replica, c)
+    elif size:
+        c.is_within_reply = True
 
 
 cdef bint replica_has_calls(ReplicaState *replica) noexcept nogil:

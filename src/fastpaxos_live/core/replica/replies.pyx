@@ -189,8 +189,11 @@ cdef void replica_on_drained(ReplicaState *replica, Client *c) noexcept nogil:
     c.replies = 0
     if c.connection == CONNECTION_FULL or forward_must_report(c):
         replica_queue(replica, c)
-    if c.pipeline_bytes and client_is_idle(c):
-        c.may_continue = (c.writes > 0 or c.may_continue) and c.pipeline_bytes >= PIPELINE_BYTES
+    if not c.writes | c.may_continue:   # reads pay for no more than this
+        if c.request.kind == RESP_NOTHING:
+            c.pipeline_bytes = 0
+    elif c.pipeline_bytes and client_is_idle(c):
+        c.may_continue = c.pipeline_bytes >= PIPELINE_BYTES
         c.writes = c.pipeline_bytes = 0
     if db_unlikely(c.is_dismissed):
         replica_let_go(replica, c)

@@ -113,8 +113,7 @@ class Replica(LogInterface, ReplicaTools, ReplicaCluster):
         if client.hearing != machine.HEARING_ALL:
             client.unmuted -= size
         client.active_at = self.times.now
-        if size:
-            client.is_within_reply = bool(client.output) or client.sending == machine.SENDING_CUT
+        client.is_within_reply = bool(client.output) or client.sending == machine.SENDING_CUT
         self.counters.bytes_out += size
         self.clients.account(client)
         if not client.output:

@@ -11,6 +11,7 @@ from ...codec.ops import op_size
 from ...spec.limits import HOOKED_BYTES_MAX, PIPELINE_BYTES, UNKNOWNS_MAX
 from ..commands.apply import run
 from ..commands.follow import is_replica
+from ..commands.request import NOTHING
 from ..store.databases import Databases
 from . import connection as machine
 from .client import LITERAL_HOOK, Client, Clients, Scheduler
@@ -156,9 +157,11 @@ class Replies:
         client.replies = 0
         if client.connection == machine.CONNECTION_FULL or client.must_report():
             self.scheduler.queue(client)
-        if client.pipeline_bytes and client.is_idle():
-            has_writes = client.writes > 0 or client.may_continue
-            client.may_continue = has_writes and client.pipeline_bytes >= PIPELINE_BYTES
+        if not client.writes and not client.may_continue:
+            if client.kind == NOTHING:
+                client.pipeline_bytes = 0
+        elif client.pipeline_bytes and client.is_idle():
+            client.may_continue = client.pipeline_bytes >= PIPELINE_BYTES
             client.writes = client.pipeline_bytes = 0
         self.let_go(client)
 
