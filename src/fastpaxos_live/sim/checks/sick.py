@@ -73,9 +73,9 @@ class TimeCheck:
 
     def _must_keep_deadlines(self, master: "Node") -> bool:
         # Whether most wall clocks have never been wrong, in a cell that has always had these members and its own log.
-        # A time to live that is set by a lagging clock comes first.
+        # A time to live may have been set by a lagging clock, also in a new cell, and then it comes first.
         world = self._world
-        if "blackout" in world.plan.faults and master.replica.status()["timed_epoch"]:
+        if master.replica.status()["timed_epoch"]:
             return False
         clocks = [world.nodes[id]._clock for id in world.members.voters]
         right = sum(max(clock.wall_ahead_ms, clock.wall_behind_ms) < CLOCK_NEAR_MS for clock in clocks)
