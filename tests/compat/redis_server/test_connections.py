@@ -77,7 +77,10 @@ def test_a_client_ends_another(served: Served, options: str, follower: bool) -> 
     served.feed(id, conn, request(b"CLIENT", b"KILL", *given.encode().split(b" ")) + request(b"ECHO", b"end"))
     reply = served.replies(id, conn, END)
     assert reply == (b"+OK\r\n" if " " not in options else b":1\r\n") + END
-    assert served.replicas[id].is_closing(other) and served.replicas[id].drain_client(other) == b""
+    assert served.replicas[id].is_closing(other)
+    # Redis closes in silence, but there the SET has its reply by now. Here a library would send it again.
+    errors = [line.split()[0] for line in served.replicas[id].drain_client(other).splitlines()]
+    assert errors == [b"-UNKNOWN", b"-TRYAGAIN"]
     served.close(id, other)
     served.run(10)
     served.close(id, conn)
