@@ -71,7 +71,7 @@ def outcomes(tree: Path, file: str) -> dict[str, str | None]:
     variables = {name: value for name, value in os.environ.items() if not name.startswith("PYTEST_")}
     variables["FPL_SIM_SEED"] = "2007"  # it draws the cases, and the list of failures must fit each run
     done = subprocess.run(command, cwd=tree, env=variables, capture_output=True, text=True)
-    if done.returncode == pytest.ExitCode.NO_TESTS_COLLECTED:
+    if done.returncode == pytest.ExitCode.NO_TESTS_COLLECTED:  # a file that can't be imported has another exit code
         pytest.skip("all its tests are long: FPL_ALL_CASES=1 runs them")
     assert done.returncode in (pytest.ExitCode.OK, pytest.ExitCode.TESTS_FAILED), done.stdout + done.stderr
     found: dict[str, str | None] = {}
@@ -95,7 +95,7 @@ def test_a_release_s_tests_pass(commit: str, file: str, tmp_path: Path) -> None:
     entries = [
         f"tests/{name}" for group in NOT_PASSED.get("group", ()) if commit in group["releases"]
         for name in group["tests"] if is_covered(f"tests/{name}", file)]
-    if file in entries:
+    if file in entries:  # its group in the list gives the reason
         pytest.skip("not_passed.toml leaves out the whole file")
     check_out(commit, tmp_path)
     found = outcomes(tmp_path, file)
