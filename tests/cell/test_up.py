@@ -8,6 +8,7 @@ import socket
 import subprocess
 import sys
 import threading
+import time
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -19,6 +20,7 @@ from tests.kit.programs import assert_one_line, command, run
 from tests.kit.terminal import Terminal
 
 from fastpaxos_live.ops.local.cell import ADMIN_OFFSET, PEER_OFFSET
+from fastpaxos_live.ops.local.supervisor import REFRESH_S
 from fastpaxos_live.testing import HOST, WAIT_S, Cell, Connection, connect, free_ports, listens, wait_until
 
 REPLICA_KEYS = {
@@ -274,3 +276,19 @@ def test_relaxed_policies_survive_kill_of_all(tmp_path: Path, core: str, fsync: 
         cell.start()
         with cell.client(cell.wait_ready()) as client:
             assert client.mget(f"key{n}" for n in range(500)) == [b"%d" % n for n in range(500)]
+
+
+def test_a_replica_that_is_paused_again_and_again_is_polled_no_more_often(start):
+    port = ports_of_up(1)
+    start(port, "--replicas", 1).wait_ready()
+    with connect(port) as client:
+        pid, began = client.info()["process_id"], time.monotonic()
+        client.config_resetstat()
+        for _ in range(200):
+            os.kill(pid, signal.SIGSTOP)
+            while Path(f"/proc/{pid}/stat").read_text().rpartition(") ")[2][0] != "T":
+                pass
+            os.kill(pid, signal.SIGCONT)
+            client.info("server")
+        polls = client.info("commandstats")["cmdstat_info"]["calls"] - 200
+    assert polls <= 3 + 2 * (time.monotonic() - began) / REFRESH_S

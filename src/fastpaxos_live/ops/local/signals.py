@@ -3,6 +3,7 @@
 import os
 import select
 import signal
+import time
 
 STOPS = frozenset({signal.SIGINT, signal.SIGTERM, signal.SIGHUP})
 
@@ -28,6 +29,18 @@ class Signals:
 
     def wait(self, seconds: float) -> bool:
         """Wait for the next signal or `wake`, for at most that long. Return whether a stop was requested."""
-        if not self._stopping and select.select([self._reader], [], [], seconds)[0]:
-            self._stopping = not STOPS.isdisjoint(os.read(self._reader, 4096))
+        deadline = time.monotonic() + seconds
+        while not self._stopping and select.select([self._reader], [], [], max(0, deadline - time.monotonic()))[0]:
+            numbers = {*os.read(self._reader, 4096)}
+            self._stopping = not STOPS.isdisjoint(numbers)
+            # SIGCHLD also tells of a child that is paused or resumed, which a tool may do many times a second.
+            if numbers != {signal.SIGCHLD} or _has_a_child_ended():
+                break
         return self._stopping
+
+
+def _has_a_child_ended() -> bool:
+    try:
+        return os.waitid(os.P_ALL, 0, os.WEXITED | os.WNOHANG | os.WNOWAIT) is not None
+    except ChildProcessError:  # the last one has been reaped
+        return True
