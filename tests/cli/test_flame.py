@@ -84,7 +84,7 @@ def test_speedscope_gets_each_sample_of_all_parts_once():
     (profile,), frames = found["profiles"], found["shared"]["frames"]
     names = [";".join(frames[at]["name"] for at in stack) for stack in profile["samples"]]
     assert profile["endValue"] == 200 and dict(zip(names, profile["weights"], strict=True)) == {
-        "compiled loop;send": 100, "compiled loop;log_fed;paxos_apply_chosen": 80, "event loop": 2,
+        "edge;send": 100, "edge;log_fed;paxos_apply_chosen": 80, "event loop": 2,
         "event loop;tick.<locals>.<lambda>": 18,
     }  # fmt: skip
 

@@ -49,7 +49,7 @@ def speedscope(root: Node, title: str) -> dict[str, Any]:
         "$schema": "https://www.speedscope.app/file-format-schema.json",
         "name": title,
         "exporter": "fastpaxos-live",
-        "shared": {"frames": [{"name": function_label(name), "file": kind_label(kind)} for name, kind in frames]},
+        "shared": {"frames": [{"name": name, "file": kind} for name, kind in frames]},
         "profiles": [{
             "type": "sampled", "name": title, "unit": "none", "startValue": 0, "endValue": root.samples,
             "samples": samples, "weights": list(weights.values()),
@@ -62,7 +62,10 @@ def page(root: Node, title: str, notes: Sequence[str] = ()) -> str:
     from plotly.offline import get_plotlyjs
 
     colours = {kind_label(kind): colour for kind, colour in COLOURS.items()}
-    data = {"profile": speedscope(root, title), "notes": list(notes), "colours": colours}
+    profile = speedscope(root, title)
+    for frame in profile["shared"]["frames"]:  # programs read the names in a file for speedscope, and people these
+        frame.update(name=function_label(frame["name"]), file=kind_label(frame["file"]))
+    data = {"profile": profile, "notes": list(notes), "colours": colours}
     literal = json.dumps(data).replace("<", "\\u003c")  # no name ends the script
     template = Path(__file__).with_suffix(".html").read_text(encoding="utf-8")
     return template.replace("<script></script>", f"<script>{get_plotlyjs()}</script><script>DATA = {literal}</script>")
