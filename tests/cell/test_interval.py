@@ -1,6 +1,8 @@
 """Under `fsync = "interval:MS"` writes go on beside a sync, but a slow disk does not widen the possible loss."""
 
 import errno
+import os
+import signal
 import time
 
 import pytest
@@ -83,3 +85,41 @@ def test_slow_syncs_of_tiny_files_leave_a_whole_log(tmp_path, disks, interval_ms
         disks.release()
         cell.start(1)
         assert cell.client(cell.wait_ready()).mget(range(100)) == [bytes([n]) * 20_000 for n in range(100)]
+
+
+def test_a_write_during_a_sync_gets_a_sync_of_its_own(tmp_path, disks):
+    with cell_with(tmp_path, disks, 2000) as cell, Connection(cell.ports[1]) as link:
+        begin_sync(link, disks, HANGS)
+        assert link.ask(b"SET", b"k", b"second") == b"+OK"
+        disks.strike(Fault(LOGS, Call.SYNC))  # the first one ends
+        assert wait_until(lambda: disks.struck(1), "the next sync") == 1
+
+
+@pytest.mark.long
+def test_a_stop_keeps_the_group_that_waits_for_an_old_sync(tmp_path, disks):
+    with cell_with(tmp_path, disks, 1000, limits=IMPATIENT) as cell, Connection(cell.ports[1]) as link:
+        begin_sync(link, disks, HANGS)
+        time.sleep(0.5)  # the age itself is the condition
+        assert link.ask(b"SET", b"k", b"held").startswith(b"-UNKNOWN")
+        os.kill(cell.pid(1), signal.SIGTERM)
+        assert link.is_closed()
+        disks.release()
+        assert cell.wait_end(1) == 0
+        cell.start(1)
+        assert cell.client(cell.wait_ready()).get("k") == b"held"
+
+
+@pytest.mark.long
+def test_no_promise_is_confirmed_beside_a_sync_that_will_fail(tmp_path):
+    disks = Disks(tmp_path, 3)
+    with Cell(tmp_path / "cell", fsync="interval:8000", env=disks.env) as cell:
+        master = cell.master()
+        sick, healthy = (id for id in cell.ids if id != master)
+        disks.strike(HANGS._replace(error=errno.EIO), sick)
+        assert cell.client(master).set("k", "v")
+        wait_until(lambda: disks.struck(sick), "a sync")
+        cell.kill(master)
+        wait_until(lambda: cell.info(sick)["disk_stalled_ms"], "a promise that waits")
+        assert disks.struck(sick) == 1, "a second sync of that file could succeed falsely"
+        disks.release()
+        assert cell.wait_end(sick) != 0 and cell.info(healthy)["role"] != "master"

@@ -19,6 +19,9 @@ from tests.core.replica import test_moves as moves
 from tests.core.replica import test_primary_order as primary_order
 from tests.core.replica import test_reads as reads
 from tests.core.replica import test_resuming as resuming
+from tests.core.replica import test_script_budgets as budgets
+from tests.core.replica import test_script_neighbours as neighbours
+from tests.core.replica import test_script_waits as waits
 from tests.kit import cells, hand
 from tests.pushes import test_pushes as pushes
 
@@ -31,7 +34,9 @@ from fastpaxos_live.sim.runs.simulation import Simulation
 BATCH = "reference/replica/batch"
 LATE_READ = reads.test_a_read_behind_a_write_in_flight_is_not_answered_without_a_lease
 RESUMING = "reference/replica/resuming"
+SCRIPTS = "reference/replica/scripts"
 STEPS = "reference/commands/steps"
+WORKSPACE = "reference/replica/workspace"
 
 
 def a_clock_jumps_between_a_gift_and_its_answer(_):
@@ -44,6 +49,37 @@ def a_clock_jumps_between_a_gift_and_its_answer(_):
 
 # By name: the file, the right text, the wrong one, and the scenario.
 MISTAKES = {
+    "an early reader misses a key whose renewal is in flight": (
+        WORKSPACE, "return self._has_seen_time or self._has_met_due", "return self._has_seen_time",
+        lambda core: neighbours.test_a_reader_lists_a_lock_whose_renewal_is_in_flight(core, "KEYS *")),
+    "an early reader passes the writes of its own pipeline": (
+        SCRIPTS, " or not self._may_read(client):", ":",
+        lambda core: waits.test_a_reader_follows_the_writes_of_its_own_pipeline(
+            neighbours.with_scripts(core), "master")),
+    "an early reader is answered without a majority": (
+        SCRIPTS, "        self.admission.replies.hold(client)\n", "",
+        lambda core: neighbours.test_a_reader_waits_for_a_majority_only_under_quorum_reads(core, 1)),
+    "a dropped run leaves its writes in the batch": (
+        SCRIPTS, "        workspace.drop_writes()\n", "",
+        lambda core: waits.test_a_reader_that_does_more_takes_the_log_once_and_from_then_on(
+            neighbours.with_scripts(core), "INCR n")),
+    "an early reader counts as progress of the log": (
+        SCRIPTS, "        client.counts.reads += 1\n", "        self.admission.admitted_at = self.clock.now\n",
+        budgets.test_an_early_reader_does_not_give_a_stuck_pipeline_another_timeout),
+    "early readers cost their turn nothing": (
+        SCRIPTS, "self.early_cost += workspace.cost", "pass", budgets.test_two_hundred_slow_readers_cause_no_election),
+    "the slots are not tested again after the drain": (
+        SCRIPTS, "self._can_show_from(workspace.shown) and ", "",
+        neighbours.test_a_script_does_not_see_a_write_whose_slot_has_left_during_the_drain),
+    "a script follows writes that the copies have not caught up with": (
+        WORKSPACE, "        return is_done\n", "        return True\n",
+        lambda core: waits.test_a_batch_that_the_copies_cannot_show_goes_ahead(core, ["RENAME big n"])),
+    "an undo forgets the earlier writes of its batch": (
+        WORKSPACE, "self._replay_from(self._base)", "pass",
+        neighbours.test_undone_scripts_keep_the_writes_before_them_and_offer_nothing),
+    "the copies stay those of a long step": (
+        WORKSPACE, "        self.is_long = False\n", "",
+        budgets.test_after_a_long_step_a_script_shares_the_entry_of_a_write_again),
     "a master begins its clock by the offset from before the entries that it inherits": (
         "reference/replica/state", "self.times.begin(walls, quorum)",
         "self.times.wall = self._wall_ms - self.dbs.shared.offset_ms; self.times.begin([self.times.wall], 1)",

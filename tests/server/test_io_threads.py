@@ -4,10 +4,12 @@ import os
 import re
 import signal
 import socket
+import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, suppress
 from pathlib import Path
 from threading import Event
+from types import SimpleNamespace
 
 import pytest
 import redis
@@ -16,8 +18,9 @@ from fastpaxos_live.ops.health.checks import diagnosis
 from fastpaxos_live.ops.health.report import report
 from fastpaxos_live.ops.remote.query import Asker, Survey
 from fastpaxos_live.server import processors
-from fastpaxos_live.server.processors import Load, suggestion
-from fastpaxos_live.testing import LONG_LEASE, Cell, Closed, Connection, request, wait_until
+from fastpaxos_live.server.processors import Load, ThreadUse, suggestion
+from fastpaxos_live.service.system import IoThreads
+from fastpaxos_live.testing import LONG_LEASE, Cell, Closed, Connection, listens, request, wait_until
 
 SHAKEN = {"FPL_LEND_ALWAYS": "1"}
 
@@ -201,3 +204,19 @@ def test_threads_are_suggested_only_for_a_saturated_loop_that_sends_beside_idle_
     checks = diagnosis(report(name, members, [info | {"io_threads_suggested": 3}]))["checks"]
     [check] = (check for check in checks if check["name"] == "processors")
     assert check["result"] == "note" and "CONFIG SET io-threads 3" in check["findings"][0]["text"]
+
+
+@pytest.mark.long
+def test_a_stop_waits_for_the_rest_that_the_kernel_has_refused(single):
+    value = os.urandom(8000).hex().encode()
+    with Connection(single.ports[1], receive_buffer=4096) as link:
+        count = fill_the_kernel(single, link, value)
+        os.kill(single.pid(1), signal.SIGTERM)
+        wait_until(lambda: not listens(single.ports[1]), "the stop")
+        assert [link.reply() for _ in range(count)] == [value] * count
+    assert single.wait_end(1) == 0
+
+
+def test_busy_threads_do_not_hide_a_starved_loop():
+    spent = IoThreads(processor_s=1000.0)
+    assert ThreadUse(SimpleNamespace(threads=lambda: spent)).processor_s() <= time.process_time() - 1000

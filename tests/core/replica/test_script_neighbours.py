@@ -5,8 +5,11 @@ from tests.access.guarded import OK, Guarded
 from tests.core.replica.test_script_waits import READER, call, entries, is_answered, sent, stall
 from tests.core.replica.test_scripts import ANY, agree, say, script
 from tests.kit.cells import Cell, bulk
+from tests.kit.moves import THEIRS, Owner, map_with
 from tests.pushes.talking import Talking
 
+from fastpaxos_live.host.cluster.reign import Step, steps_encode
+from fastpaxos_live.spec.cluster import STEP_MAP
 from fastpaxos_live.testing import request
 
 
@@ -138,3 +141,25 @@ def test_a_script_that_was_unknown_does_not_count_as_a_reader(core):
     assert client.ask(call("INCR n", source)).startswith(b"-NOSCRIPT")
     say(client, script(source, "0 GET n"))
     assert client.ask(call("INCR n", source)) == b":1\r\n" and cell[client.id].counts()["calls"]["incr"] == 1
+
+
+def test_a_reader_that_comes_while_the_copies_are_in_use_waits_for_their_batch(core):
+    cell = with_scripts(core)
+    writer, reader = cell.connect(cell.serving), cell.connect(cell.serving)
+    cell.hanging = set(cell.ids)
+    reader.send(call("EXISTS k"), call("GET k", READER))
+    writer.send(call("SET k new"), call("GET k", READER))
+    cell.run(3)
+    assert [reader.reply(), reader.reply()] == [b":0\r\n", b"$-1\r\n"] and not is_answered(writer)
+    cell.hanging = set()
+    assert [writer.reply(), writer.reply()] == [OK, bulk(b"new")]
+
+
+def test_a_script_does_not_see_a_write_whose_slot_has_left_during_the_drain(core):
+    cell = Owner(core, replicas=3, window=1)
+    cell.replica._propose_steps(steps_encode(cell.state, [Step(STEP_MAP, map_with(THEIRS))]))
+    before = cell.replica.highest()
+    cell.until(lambda: cell.replica.highest() > before)
+    cell.post("SET {m}k 1", script(ANY, "0 DBSIZE"))
+    refused, seen = cell.answers(2)
+    assert refused.startswith("-MOVED") and [seen] == cell.say("DBSIZE") == [0]
