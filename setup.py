@@ -8,7 +8,7 @@ Environment variables:
 * FPL_NATIVE=1 compiles for the processor of this machine.
 * FPL_DEBUG=1 compiles for a debugger, with the expensive assertions (macro FPL_DEBUG).
 * FPL_ANNOTATE=1 writes Cython's HTML pages next to the C files.
-* FPL_TRACE=1 lets sys.settrace see the lines of Cython code, including nogil code (slow; docs/measure/results.md).
+* FPL_TRACE=1 lets sys.settrace see the lines of Cython code, including nogil code (slow; docs/measure/profile.md).
 * FPL_SANITIZE=1 adds GCC's address and undefined behaviour sanitizers and the expensive assertions (`make asan`).
   With FPL_SANITIZE=thread it is the thread sanitizer (`make tsan`).
 """

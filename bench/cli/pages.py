@@ -29,7 +29,7 @@ def report(
     Without files, it takes the results in --out, or if that has none, those in its default.
     """
     try:
-        written = report_run.make(files or [out if any(out.glob("runs/*.json")) else OUT], out)
+        written = report_run.make(files or [out if any(out.glob("runs/*.json")) else OUT], out, docs_run.REPORTED)
     except report_run.ReportError as error:
         fail(str(error), 1)
     print(f"{written[0]}, with its figures in {out / report_run.FIGURES}")

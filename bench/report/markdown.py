@@ -3,7 +3,6 @@
 A page marks the place of a table with `<!-- bench: NAME -->` and `<!-- end -->`.
 """
 
-import io
 import math
 import re
 import textwrap
@@ -13,14 +12,13 @@ from itertools import pairwise, takewhile
 from pathlib import Path
 from typing import Any
 
-from rich.console import Console
-from rich.table import Table
-
 from . import choice, headlines, overviews, paper
 from .figures import Axis, Bars, Dots, to_png
 from .intervals import _deviation_text
 from .kinds import Result, _failover_lines
 from .machine import _busy_remark, emulation
+from .printed import Show as Show
+from .printed import printed
 from .report import ReportError, need, read
 from .results import Row
 from .timeline import ABOUT, FILE, draw
@@ -57,9 +55,6 @@ _BUSY = re.compile(r"^\*While this was measured, (.*)\.\*$", re.M)  # as `_marke
 _NAMED_MAX = 3  # rows or columns in a message
 
 
-Show = Callable[[Result, Console], None]
-
-
 def make(
     paths: Sequence[Path],
     out: Path,
@@ -79,7 +74,8 @@ def make(
     try:
         tables = _tables(runs) | _ratios(runs) | _reads_beside_writers([*runs, *emulated])
         for kind, show in (shows or {}).items():
-            if run := _newest(runs, kind, lambda run: True):
+            in_commits = [run for run in emulated if run["kind"] == kind == "commits"]  # a unit for any hardware
+            if run := in_commits[-1] if in_commits else _newest(runs, kind, lambda run: True):
                 tables |= _marked([run], {kind: _printed(show, run)})
         if not tables:
             raise ReportError(f"no current result of peers, sweep, latency or failover in {', '.join(map(str, paths))}")
@@ -252,27 +248,8 @@ def _table(columns: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
     return "\n".join([lines[0], "|---" * len(columns) + "|", *lines[1:]])
 
 
-class _Recorder(Console):
-    """Keeps the tables that are printed, and drops the rest."""
-
-    def __init__(self) -> None:
-        super().__init__(file=io.StringIO())
-        self.tables: list[Table] = []
-
-    def print(self, *things: Any, **how: Any) -> None:
-        self.tables += [thing for thing in things if isinstance(thing, Table) and thing.rows]
-
-
 def _printed(show: Show, run: Result) -> str:
-    def line(cells: Iterable[object]) -> list[str]:
-        return [" ".join(str(cell).split()) for cell in cells]
-
-    show(run, recorder := _Recorder())
-    parts = []
-    for table in recorder.tables:
-        rows = map(line, zip(*(column.cells for column in table.columns), strict=True))
-        parts += [f"*{table.title}*", _table(line(column.header for column in table.columns), rows)]
-    return "\n\n".join(parts)
+    return "\n\n".join(f"*{table.title}*\n\n{_table(table.columns, table.rows)}" for table in printed(show, run))
 
 
 def _rounded(value: float) -> str:

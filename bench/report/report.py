@@ -2,7 +2,8 @@
 
 import math
 import os
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from html import escape
 from importlib.util import find_spec
@@ -26,6 +27,7 @@ from .kinds import (
     run_name,
 )
 from .machine import _beside, _busy_remark, _rivals, emulation
+from .printed import Show, printed
 
 TITLE = "fastpaxos_live: benchmarks"
 PAGE, FIGURES = "report.html", "figures"
@@ -95,13 +97,13 @@ class ReportError(Exception):
     """The report can't be made; the text says why, in one line."""
 
 
-def make(paths: Sequence[Path], out: Path) -> list[Path]:
+def make(paths: Sequence[Path], out: Path, shows: Mapping[str, Show] | None = None) -> list[Path]:
     """Write the page and the PNGs for all results in these files and directories; return the paths written.
 
-    Raises ReportError.
+    A kind that is not in KINDS gets the tables that its function in `shows` prints. Raises ReportError.
     """
     need(*NEEDED)
-    runs = _by_kind([_with_link(run, out) for run in read(paths)])
+    runs = _by_kind([_with_link(run, out) | {"printed": _printed(run, shows or {})} for run in read(paths)])
     try:
         (out / FIGURES).mkdir(parents=True, exist_ok=True)
         page = out / PAGE
@@ -252,6 +254,14 @@ def _with_link(run: Result, out: Path) -> Result:
     return run | {"flame_link": os.path.relpath(flame, out) if os.path.isfile(flame) else ""}
 
 
+def _printed(run: Result, shows: Mapping[str, Show]) -> list[Table]:
+    if run["kind"] in shows.keys() - KINDS.keys():
+        # The result of another release may lack a figure, and a wheel the module. Then the page has the plain rows.
+        with suppress(LookupError, TypeError, ValueError, AttributeError, ImportError):
+            return [*printed(shows[run["kind"]], run)]
+    return []
+
+
 def _page(runs: dict[str, list[Result]]) -> Iterator[str]:
     from plotly.offline import get_plotlyjs
 
@@ -317,7 +327,7 @@ def _run(kind: Kind, runs: Sequence[Result], usual: str, suffix: str = "") -> It
         yield f'<p><a href="{quote(os.fsencode(link))}">Flame graph, with zoom and search</a></p>\n'
     yield from _plots(kind.figures(runs), suffix)
     settings = Table("Settings of this run", ["setting", "value"], list(_settings(run).items()), folded=True)
-    for table in (*kind.tables_of_runs(runs), *kind.tables(run), settings):
+    for table in (*kind.tables_of_runs(runs), *(run.get("printed") or kind.tables(run)), settings):
         if suffix or table.title != "Advice":  # that of the newest run heads the page
             yield from _table(table)
 

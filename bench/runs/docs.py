@@ -10,6 +10,7 @@ from . import (
     catchup,
     cells,
     collections,
+    commands,
     commits,
     hotpath,
     move,
@@ -25,17 +26,19 @@ from . import (
 )
 
 COMMANDS = (
-    "peers", "sweep --quick",
-    *(f"latency --rounds 3 --seconds 1{more}" for more in ("", " --delay 1", " --delay 10", " --sync 1")),
-    "failover --times 10 --beside valkey", "outage",
-    *(f"failover --times 5 --fault {fault}" for fault in ("stop", "cut", "hang", "transfer")),
-    "latency --commits", "commands --saturated", "commands", "collections", "tls", "reads", "recovery",
-    "recovery --past", "table1 --quick", "hotpath --seconds 0.05", "stages",
-    "cost --seconds 8 --loads SET:50x1,SET:50x64,GET:50x16,SET:16x1:64K,SET:4x1:1M,HSET:50x16,ZADD:50x16", "large",
-    "scale --cells 1,2,8,32", "move --times 7 --mib 32",
+    "peers --alone --beside valkey --beside etcd --seconds 0.7 --load "
+    "SET:1x1:5,SET:50x1,SET:50x16,GET:50x1,GET:50x16,SET:16x1:64K,HSET:50x1,ZADD:50x16,scripts,bullmq",
+    "sweep --quick", "failover --times 10 --beside valkey", "outage",
+    *(f"failover --times 3 --fault {fault}" for fault in ("stop", "cut", "hang", "transfer")),
+    "latency --commits", "commands --saturated", "recovery", "table1 --quick", "hotpath --seconds 0.05", "stages",
+    "cost --seconds 3 --loads SET:50x1,SET:50x64,GET:50x16,HSET:50x16",
 )  # fmt: skip
-# A small machine gives these no figures worth printing, so they run only by name.
-ON_REQUEST = ("snapshot --pairs 5 --seconds 4", "catchup --seconds 5", "scale --rounds 1 --seconds 1")
+# The manual has only the methods of these, so they run only by name.
+ON_REQUEST = (
+    *(f"latency --rounds 3 --seconds 1{more}" for more in ("", " --delay 1", " --delay 10", " --sync 1")),
+    "commands", "collections", "tls", "reads", "recovery --past", "large", "scale --cells 1,2,8,32",
+    "move --times 7 --mib 32", "snapshot --pairs 5 --seconds 4", "catchup --seconds 5", "scale --rounds 1 --seconds 1",
+)  # fmt: skip
 _KINDS = {"--cells": "cells", "--commits": "commits", "--saturated": "saturation", "--past": "past"}
 
 
@@ -58,6 +61,7 @@ SHOWS: dict[str, Show] = {
     "large": _show_large, "table1": lambda result, console: console.print(table1._throughput(result["rows"])),
     "cells": cells.show, "move": move.show, "past": past.show,
 }  # fmt: skip
+REPORTED = SHOWS | {"commands": commands.show}  # the report has all its rows, and a page only their summary
 
 
 def chosen(only: Sequence[str]) -> list[list[str]]:

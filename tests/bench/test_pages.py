@@ -7,7 +7,7 @@ import typer
 from bench.__main__ import app
 from bench.cli.options import parse_sizes
 from bench.report import machine, markdown, results
-from bench.runs import docs
+from bench.runs import commits, docs
 from tests.kit import ROOT
 
 from fastpaxos_live import _busy
@@ -91,7 +91,7 @@ def test_the_page_quotes_the_commands_that_make_its_tables():
     page = "".join((ROOT / "docs" / name).read_text() for name in ("measure/results.md", "internals/performance.md"))
     quoted = {" ".join(line.split()) for line in re.findall(r"`fastpaxos-live\s+bench\s([^`]*)`", page)}
     typed = {"failover --fault FAULT --times N"}
-    assert quoted - typed <= {*docs.COMMANDS}
+    assert quoted - typed <= {*docs.COMMANDS, *docs.ON_REQUEST}
 
 
 def test_the_readme_says_each_rate_beside_those_of_the_others():
@@ -118,7 +118,7 @@ def test_a_length_may_have_a_unit():
 
 
 def test_docs_finds_the_result_of_a_command_whose_option_chooses_the_kind():
-    kinds = {docs.kind_of(line) for line in docs.chosen([])}
+    kinds = {docs.kind_of(line) for line in docs.chosen(["latency,commands,recovery,peers"])}
     assert kinds >= {"commits", "saturation", "past", "peers"}
 
 
@@ -133,3 +133,15 @@ def test_the_ratios_of_the_readme_say_where_the_cell_loses():
     assert re.findall(r"\*\*(.*)\*\*", table) == ["5.00", "10.0", "0.50", "2.00", "0.50"]
     assert "worst of 2: GET" in table and "| 1.00 to 5.00 |" in table
     assert markdown._lost(table, table.replace(": GET", ": HGET")) == ""
+
+
+def test_the_manual_and_the_report_get_the_table_that_a_command_prints(tmp_path):
+    facts = results.Facts(machine.describe(tmp_path) | {"emulated_sync_ms": 30}, "", "2026-01-01")
+    settings = {"delay_ms": 10, "sync_ms": 30, "samples": 1, "neighbours": 1}
+    row = {"name": "SET"} | dict.fromkeys(commits.BESIDE, 1.5)
+    results.save(results.result("commits", facts, settings, [row]), tmp_path)
+    results.save(results.result("tls", facts, {}, [{"of another release": 77}]), tmp_path)
+    assert "| SET | 1.50 |" in markdown.make([tmp_path], tmp_path, docs.SHOWS)["commits"]
+    assert not run("report", tmp_path, "--out", tmp_path)
+    page = (tmp_path / "report.html").read_text()
+    assert "mean wait, in commits" in page and "of another release" in page
