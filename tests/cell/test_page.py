@@ -61,6 +61,7 @@ def test_the_page_follows_a_cell_through_its_failures(browser: Browser, tmp_path
         wait_until(shows_load, "throughput and latency")
         assert browser.run("return document.querySelectorAll('.curve').length") >= 5
         wait_for(browser, "#stages li", r"^clients \d+\.\d% reads and parses")
+        wait_for(browser, "#stages li", r"^propose \d")
 
         cell.kill(first)
         client.set("k", "w")

@@ -1,11 +1,11 @@
 """What people read in place of the source's own names, which JSON and metrics keep."""
 
-_STAGES = {"sort": "events", "turn": "propose"}
+from ...server.edge.stages import LABELS
 
 
 def stage_label(stage: str) -> str:
     """Return the label of a stage of the loop."""
-    return _STAGES.get(stage, stage)
+    return LABELS.get(stage, stage)
 
 
 def kind_label(kind: str) -> str:

@@ -277,7 +277,7 @@ function drawCharts() {
   fill("#latency-note", last.profile.histograms ? note : "only the compiled core measures it");
 }
 
-function drawStages({profile, stages: does}) {
+function drawStages({profile, stages: does, stage_labels: labels}) {
   const stages = points.at(-1)?.stages ?? [];
   const working = stages.filter(([name]) => !WAITING.includes(name));
   const busy = stages.length ? `busy ${percent(working.reduce((sum, [, share]) => sum + share, 0))} of the time` : "";
@@ -286,8 +286,8 @@ function drawStages({profile, stages: does}) {
     const bar = element("i", "");
     bar.style.width = percent(share);
     return element(
-      "li", WAITING.includes(name) ? "plain" : "first", element("span", "", name), element("span", "bar", bar),
-      element("span", "share", percent(share)), element("small", "", does[name] ?? ""));
+      "li", WAITING.includes(name) ? "plain" : "first", element("span", "", labels?.[name] ?? name),
+      element("span", "bar", bar), element("span", "share", percent(share)), element("small", "", does[name] ?? ""));
   }));
 }
 

@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any
 
 from ...service.info.view import View, follower_lag
-from ..edge.stages import DOES
+from ..edge.stages import DOES, LABELS
 from ..events import recent_events
 
 
@@ -40,5 +40,6 @@ def readings(view: View, status: dict[str, Any], profile: dict[str, Any]) -> str
         "follower_lag": follower_lag(view),
         "used_memory": view.memory["used"],
         "stages": DOES,
+        "stage_labels": LABELS,
         "events": recent_events(),
     })  # fmt: skip

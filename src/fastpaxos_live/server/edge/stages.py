@@ -15,3 +15,4 @@ DOES = {  # what the loop does in each stage of a round, and in the parts of sta
     "apply": "of that: changing the store",
     "scripts": "of that: running Lua",
 }
+LABELS = {"sort": "events", "turn": "propose"}  # what people read; JSON and metrics keep the names
