@@ -1,5 +1,6 @@
 """An archive in a directory: it follows a cell, and the tools read it."""
 
+import re
 import shlex
 import shutil
 import signal
@@ -10,6 +11,7 @@ from threading import Event
 
 import pytest
 from tests.cell.test_undo import DATA, SMALL, compact
+from tests.compat.interface import called
 from tests.kit import clusters
 from tests.kit.archives import Archiver, Tools
 
@@ -451,3 +453,12 @@ def test_a_damaged_mark_of_the_end_is_damage(recorded, tmp_path, tool):
     (history / (name := f"end/{1:020}.{1:020}")).write_bytes(b"FPLA")
     tool("verify", url, code=1)
     assert f"{name} is cut short" in tool.err
+
+
+def test_the_first_restore_names_the_options_for_the_others(tmp_path, tool):
+    with Cell(tmp_path / "old", 1) as cell:
+        tool("backup", cell.addresses(), tmp_path / "backup.fpl")
+        cell_id = str(cell.info(1)["cell_id"])
+    called("init", "--out", tmp_path / "new", "--id", cell_id, "--data", tmp_path / "data", "a=a", "b=b", "c=c")
+    said = called("restore", tmp_path / "backup.fpl", "--config", tmp_path / "new/cell.toml", "--name", "a")
+    assert re.search(r"This is generation (\d+)\..* --generation \1\.", said)

@@ -72,6 +72,8 @@ def test_the_command_line_begins_shows_and_ends_a_trial(alone, client, capsys, m
 
     monkeypatch.setenv("FASTPAXOS_PASSWORD", "secret")
     assert config("set", "--trial", "10m", "window=2") == {"value": "2", "source": "trial", "after_reset": "0"}
+    assert run(["config", "set", alone.addresses(), "--trial", "10m", "window=3"]) == 0
+    assert "The trial ends in 600 s" in capsys.readouterr().out
     assert config("set", "--trial", "0") == {"value": "0", "source": "file", "after_reset": "0"}
 
 

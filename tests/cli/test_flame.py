@@ -104,6 +104,8 @@ def test_the_page_searches_and_zooms_in_a_browser(tmp_path):
         browser.run("document.querySelector('td a').click()")
         wait_until(lambda: labels() == ["paxos_apply_chosen 40.0%"], "the zoom")
         assert browser.texts("#kinds")[0].startswith("Own time:")
+        saved = browser.run("return DATA.profile")
+        assert saved == viewer.speedscope(flame.fold(RAW)[0], "</script><b>")
         browser.emulate(390, "light")
         browser.run("document.querySelector('button').click()")
         wait_until(lambda: "send 50.0%" in labels(), "functions on a phone")

@@ -16,7 +16,7 @@ from tests.kit.programs import require_tool
 from tests.kit.releases import release_env
 
 from fastpaxos_live import __version__
-from fastpaxos_live.spec.levels import LEVEL_MAX
+from fastpaxos_live.spec.levels import LEVEL_MAX, RELEASES
 from fastpaxos_live.testing import wait_until
 
 pytestmark = pytest.mark.long
@@ -268,7 +268,9 @@ def test_an_upgrade_a_rollback_and_an_upgrade_to_its_end(old_site: Site) -> None
     site, db1 = old_site, old_site.machines["db1"]
     switch, finish = steps("operate/upgrade.md", "Upgrade")
     (to_previous,) = steps("operate/upgrade.md", "Rollback")
-    rollback = [Step(step.where, step.line.replace("0.3.0", "0.1.0"), step.output) for step in to_previous]
+    previous = RELEASES[LEVEL_MAX - 1]
+    assert previous in to_previous[0].line
+    rollback = [Step(step.where, step.line.replace(previous, "0.1.0"), step.output) for step in to_previous]
     with site.load():
         assert "upgrade finish" in site.follow(switch)
         assert versions(site) == (1, [__version__] * 3)

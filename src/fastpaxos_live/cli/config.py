@@ -58,6 +58,8 @@ def config(
         return
     for cell in result["cells"]:
         _print(cell)
+    if trial:
+        output().print(f"The trial ends in {ceil(trial)} s, or with `config set --trial 0`.", highlight=False)
     policies = {cell["settings"]["fsync"]["value"] for cell in result["cells"] if "fsync" in cell["settings"]}
     if action != Action.GET and policies - {"always"}:
         output().print(Text(f"warning: {RELAXED}", "yellow"), soft_wrap=True)

@@ -124,7 +124,8 @@ def _start_of(data: Path) -> str:
 def _print_for_others(url: str | None, job: Restore) -> None:
     same = "this file" if url is None else f"{shlex.quote(url)}, --until {job.handle.instance}"
     generation = job.generation >> RANDOM_BITS
-    print(escape(f"This is generation {generation}. First restore the others with {same} and --generation."))
+    advice = f"First restore the others with {same} and --generation {generation}."
+    print(escape(f"This is generation {generation}. {advice}"))
 
 
 def _backup(file: Path, until: str | None, cell_id: int | None) -> AbstractContextManager[tuple[Path, str | None]]:

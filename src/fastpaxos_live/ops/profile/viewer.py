@@ -63,9 +63,9 @@ def page(root: Node, title: str, notes: Sequence[str] = ()) -> str:
 
     colours = {kind_label(kind): colour for kind, colour in COLOURS.items()}
     profile = speedscope(root, title)
-    for frame in profile["shared"]["frames"]:  # programs read the names in a file for speedscope, and people these
-        frame.update(name=function_label(frame["name"]), file=kind_label(frame["file"]))
-    data = {"profile": profile, "notes": list(notes), "colours": colours}
+    frames = profile["shared"]["frames"]  # programs read their names, and people the labels
+    labels = [{"name": function_label(frame["name"]), "file": kind_label(frame["file"])} for frame in frames]
+    data = {"profile": profile, "labels": labels, "notes": list(notes), "colours": colours}
     literal = json.dumps(data).replace("<", "\\u003c")  # no name ends the script
     template = Path(__file__).with_suffix(".html").read_text(encoding="utf-8")
     return template.replace("<script></script>", f"<script>{get_plotlyjs()}</script><script>DATA = {literal}</script>")
