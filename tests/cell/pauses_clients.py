@@ -1,6 +1,7 @@
 """Clients that never wait: up to 64 unanswered requests, on connections that only the server ends.
 
-The n-th reply belongs to the n-th request, or the connection ends.
+The n-th reply belongs to the n-th request, or the connection ends. After -UNKNOWN, the other requests may only get that
+or -TRYAGAIN.
 """
 
 import asyncio
@@ -57,7 +58,7 @@ class Connection(asyncio.Protocol):
         self.is_off = False  # a reply belonged to another request: later ones are counted, not checked
         self.unknown_at = 0.0
         self._world, self._moved = world, moved
-        self._count = 0
+        self._count = self._unknown_counts = 0
         self._limit, self._writes = TASTES[number % len(TASTES)]
         self._buffer = bytearray()
         self._transport: asyncio.Transport | None = None
@@ -72,7 +73,7 @@ class Connection(asyncio.Protocol):
     def connection_lost(self, error: Exception | None) -> None:
         """Record that the outcome of all unanswered requests is unknown."""
         self._world.open.discard(self)
-        unknown = sum(one.command == b"INCR" for one in self.owed)
+        unknown = self._unknown_counts + sum(one.command == b"INCR" for one in self.owed)
         for one in self.owed:
             one.done = True
         self.owed.clear()
@@ -150,7 +151,8 @@ class Connection(asyncio.Protocol):
         del self._buffer[:at]
 
     def _take(self, reply: Reply) -> None:
-        if self.unknown_at or not self.owed:
+        may_follow_unknown = reply[0] == b"-" and reply[1].startswith((b"UNKNOWN", b"TRYAGAIN"))
+        if self.unknown_at and not may_follow_unknown or not self.owed:
             self._wrong("extra reply", f"{str(reply)[:80]}")
             return
         one = self.owed.popleft()
@@ -164,8 +166,8 @@ class Connection(asyncio.Protocol):
     def _refused(self, one: Request, text: bytes) -> None:
         word = text.split(b" ", 1)[0]
         if word == b"UNKNOWN":
-            self.owed.appendleft(one)  # its outcome is unknown until the connection ends
-            self.unknown_at = self._world.now()
+            self._unknown_counts += one.command == b"INCR"
+            self.unknown_at = self.unknown_at or self._world.now()
         elif word not in NOT_DONE or (word == b"MOVED" and self.kind is not Kind.moved):
             self._wrong("wrong reply", f"{one.command.decode()} {one.keys}: {text.decode(errors='replace')[:80]}")
         elif one.command == b"SET" and not self.is_off:

@@ -224,3 +224,16 @@ def test_examples_are_few() -> None:
         history.violation("wrong reply", str(n))
     assert history.violations["wrong reply"] == 20
     assert len(history.examples["wrong reply"]) == 5
+
+
+@pytest.mark.parametrize(("rest", "extra", "most"), [
+    (b"-UNKNOWN x\r\n-TRYAGAIN x\r\n", 0, 2), (b"-UNKNOWN x\r\n" * 3, 1, None), (b":1\r\n", 1, None),
+])  # fmt: skip
+def test_each_request_behind_an_unknown_one_may_get_one_error(world, rest, extra, most):
+    writer = world.connection()
+    for _ in range(3):
+        owe(writer, b"INCR", b"n")
+    writer.data_received(b"-UNKNOWN x\r\n" + rest)
+    writer.connection_lost(None)
+    assert world.history.violations == ({"extra reply": extra} if extra else {})
+    assert extra or [*world.history.counted.values()] == [(0, most)]
