@@ -19,7 +19,12 @@ def run_until(cluster: Cluster, condition: Callable[[], object], what: str) -> N
         cluster.step()
         return condition() or time.sleep(0.2)
 
-    wait_until(step, what, 3 * WAIT_S)
+    try:
+        wait_until(step, what, 3 * WAIT_S)
+    except AssertionError:
+        print(type_line(cluster.control, "kubectl -n fastpaxos get pods,replicasets,jobs -o yaml"))
+        print(cluster.control.run("tail -n 40 /run/kube-controller-manager.log"))
+        raise
 
 
 def follow(cluster: Cluster, block: list[Step]) -> None:
