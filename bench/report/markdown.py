@@ -74,7 +74,8 @@ def make(
     try:
         tables = _tables(runs) | _ratios(runs) | _reads_beside_writers([*runs, *emulated])
         for kind, show in (shows or {}).items():
-            in_commits = [run for run in emulated if run["kind"] == kind == "commits"]  # a unit for any hardware
+            # Waits in commits are always measured on emulated hardware.
+            in_commits = [run for run in emulated if run["kind"] == kind == "commits"]
             if run := in_commits[-1] if in_commits else _newest(runs, kind, lambda run: True):
                 tables |= _marked([run], {kind: _printed(show, run)})
         if not tables:

@@ -32,13 +32,13 @@ COMMANDS = (
     *(f"failover --times 3 --fault {fault}" for fault in ("stop", "cut", "hang", "transfer")),
     "latency --commits", "commands --saturated", "recovery", "table1 --quick", "hotpath --seconds 0.05", "stages",
     "cost --seconds 3 --loads SET:50x1,SET:50x64,GET:50x16,HSET:50x16",
-)  # fmt: skip
-# The manual has only the methods of these, so they run only by name.
-ON_REQUEST = (
+    # The manual has the methods of these, and the report their tables.
     *(f"latency --rounds 3 --seconds 1{more}" for more in ("", " --delay 1", " --delay 10", " --sync 1")),
     "commands", "collections", "tls", "reads", "recovery --past", "large", "scale --cells 1,2,8,32",
-    "move --times 7 --mib 32", "snapshot --pairs 5 --seconds 4", "catchup --seconds 5", "scale --rounds 1 --seconds 1",
+    "move --times 7 --mib 32",
 )  # fmt: skip
+# A small machine gives these no figures worth printing, so they run only by name.
+ON_REQUEST = ("snapshot --pairs 5 --seconds 4", "catchup --seconds 5", "scale --rounds 1 --seconds 1")
 _KINDS = {"--cells": "cells", "--commits": "commits", "--saturated": "saturation", "--past": "past"}
 
 
@@ -61,7 +61,7 @@ SHOWS: dict[str, Show] = {
     "large": _show_large, "table1": lambda result, console: console.print(table1._throughput(result["rows"])),
     "cells": cells.show, "move": move.show, "past": past.show,
 }  # fmt: skip
-REPORTED = SHOWS | {"commands": commands.show}  # the report has all its rows, and a page only their summary
+REPORTED = SHOWS | {"commands": commands.show}  # the report lists each command; `tables` only sums them up
 
 
 def chosen(only: Sequence[str]) -> list[list[str]]:

@@ -91,7 +91,7 @@ def test_the_page_quotes_the_commands_that_make_its_tables():
     page = "".join((ROOT / "docs" / name).read_text() for name in ("measure/results.md", "internals/performance.md"))
     quoted = {" ".join(line.split()) for line in re.findall(r"`fastpaxos-live\s+bench\s([^`]*)`", page)}
     typed = {"failover --fault FAULT --times N"}
-    assert quoted - typed <= {*docs.COMMANDS, *docs.ON_REQUEST}
+    assert quoted - typed <= {*docs.COMMANDS}
 
 
 def test_the_readme_says_each_rate_beside_those_of_the_others():
@@ -118,7 +118,7 @@ def test_a_length_may_have_a_unit():
 
 
 def test_docs_finds_the_result_of_a_command_whose_option_chooses_the_kind():
-    kinds = {docs.kind_of(line) for line in docs.chosen(["latency,commands,recovery,peers"])}
+    kinds = {docs.kind_of(line) for line in docs.chosen([])}
     assert kinds >= {"commits", "saturation", "past", "peers"}
 
 
