@@ -8,10 +8,10 @@ from typing import TypeVar
 from rich.console import Console
 from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, TimeRemainingColumn
 
-from .redis_benchmark import LoadError
+from .errors import MOVED as MOVED
+from .errors import LoadError, is_of_failover
 
 MOVES_MAX = 5  # attempts at a measurement, if the master changes during each
-MOVED = ("TRYAGAIN", "UNKNOWN", "CLUSTERDOWN", "MOVED")  # errors that clients of a former master get
 STEP_COLUMNS = 36
 LINE_EVERY_S = 10.0
 
@@ -67,7 +67,7 @@ def steady(name: str, port: Callable[[], int], measure: Callable[[int], T], atte
         try:
             found = measure(master)
         except LoadError as error:
-            if not any(code in str(error) for code in MOVED):
+            if not is_of_failover(error):
                 raise
             trouble = f" (last: {error})"
             continue

@@ -7,6 +7,9 @@ from dataclasses import dataclass
 
 from fastpaxos_live.testing import HOST
 
+from .errors import LoadError as LoadError
+from .errors import through_failovers
+
 VALUE_BYTES = 100
 KEYS = 100_000
 LIMIT_S = 60.0  # for the shortest run; redis-benchmark may wait forever for a replica that is gone
@@ -23,10 +26,6 @@ class Shape:
 
     def __str__(self) -> str:
         return f"{self.clients}x{self.depth}"
-
-
-class LoadError(Exception):
-    """A measurement failed; the text says why."""
 
 
 class _SetupError(LoadError):
@@ -77,4 +76,4 @@ def requests_for(measure: Callable[[int], dict[str, float]], shape: Shape, secon
 
 def fill(port: int) -> None:
     """Write about two thirds of the keys, so that most GETs find a value."""
-    measure(port, "set", Shape(FILL_CLIENTS, FILL_DEPTH), KEYS)
+    through_failovers(lambda: measure(port, "set", Shape(FILL_CLIENTS, FILL_DEPTH), KEYS))

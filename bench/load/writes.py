@@ -2,12 +2,15 @@
 
 import re
 import subprocess
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
+from contextlib import ExitStack
 from dataclasses import dataclass
+from functools import partial
 
 from fastpaxos_live.testing import HOST, Connection, request
 
 from . import redis_benchmark
+from .errors import through_failovers
 from .generator import _own_keys
 from .measuring import steady
 from .redis_benchmark import LIMIT_S, TIMEOUT_FACTOR, LoadError, Shape
@@ -83,11 +86,25 @@ def fill(port: int, keys: int, value_bytes: int, prefix: str = "key:", cells: in
     digits = b"#" * KEY_DIGITS
     one = request(b"SET", prefix.encode() + digits, b"x" * value_bytes).replace(digits, b"%012d")
     each = max(1, min(FILL_REQUESTS, FILL_BYTES // len(one)))
-    with Connection(port) as connection:
-        for first in range(0, keys, each):
-            batch = _own_keys(keys, cells)[first : first + each]
-            # Formatted at once: a loop over the keys would be slower than the cell.
-            connection.send(one * len(batch) % tuple(batch))
-            for _ in batch:
-                if (reply := connection.reply()) != b"+OK":
-                    raise LoadError(f"filling was answered {reply.decode(errors='replace')}")
+    batches = (_own_keys(keys, cells)[first : first + each] for first in range(0, keys, each))
+    # Formatted at once: a loop over the keys would be slower than the cell.
+    send_all(port, ((one * len(batch) % tuple(batch), len(batch)) for batch in batches))
+
+
+def send_all(port: int, pipelines: Iterable[tuple[bytes, int]]) -> None:
+    """Send pipelines of idempotent writes, each with its number of requests, until all succeed. Raises LoadError."""
+    connection: Connection | None = None
+
+    def send(pipeline: bytes, count: int) -> None:
+        nonlocal connection
+        connection = connection or stack.enter_context(Connection(port))
+        connection.send(pipeline)
+        for _ in range(count):
+            if (reply := connection.reply()).startswith(b"-"):
+                stack.close()  # the replica may do so, too, and further replies are on their way
+                connection = None
+                raise LoadError(f"filling was answered {reply.decode(errors='replace')}")
+
+    with ExitStack() as stack:
+        for pipeline, count in pipelines:
+            through_failovers(partial(send, pipeline, count))

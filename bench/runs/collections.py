@@ -3,14 +3,15 @@
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack
 from functools import partial
+from itertools import islice
 from pathlib import Path
 from typing import Any
 
 from rich.console import Console
 
-from fastpaxos_live.testing import Cell, Connection, connect, request, wait_until
+from fastpaxos_live.testing import Cell, connect, request, wait_until
 
-from ..load import redis_benchmark
+from ..load import redis_benchmark, writes
 from ..load.measuring import Steps
 from ..load.redis_benchmark import VALUE_BYTES, LoadError, Shape
 from ..report import machine, results
@@ -94,12 +95,8 @@ DATA = {"hashes": _hashes, "sorted set": _sorted_set}
 
 
 def _fill(port: int, requests: Iterator[bytes]) -> None:
-    with Connection(port) as connection:
-        while batch := [one for _, one in zip(range(UNDER_WAY), requests, strict=False)]:
-            connection.send(b"".join(batch))
-            for _ in batch:
-                if not (reply := connection.reply()).startswith(b":"):
-                    raise LoadError(f"a write was answered with {reply[:100]!r}")
+    batches = iter(lambda: list(islice(requests, UNDER_WAY)), [])
+    writes.send_all(port, ((b"".join(batch), len(batch)) for batch in batches))
 
 
 def _memory(directory: Path, data: str, count: int, redis: str, step: Callable[[str], None]) -> Row:

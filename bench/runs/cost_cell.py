@@ -49,6 +49,7 @@ def measure(
             raise LoadError(f"r{master} does not run the code in {source}")
         stack.enter_context(clusters.joined(cell, Path(place), 1 if is_single else load.cells))
         writes.fill(cell.ports[master], load.keys, load.value_bytes, cells=load.cells)
+        master = cell.master()  # it may have changed meanwhile
         ids = (master, master % REPLICAS + 1)
         counters = {
             i: stack.enter_context(process_counts.system_call_counters(cell.pid(i))) if system_calls else []

@@ -119,7 +119,7 @@ def _beside_writers(systems: Sequence[Contestant], rounds: int, seconds: float, 
 
     runs: dict[str, list[tuple[Measured, Measured]]] = {}
     for system in systems:
-        steady(system.name, system.port, lambda port: writes.fill(port, WRITERS.keys, WRITERS.value_bytes))
+        writes.fill(system.port(), WRITERS.keys, WRITERS.value_bytes)
     for _ in range(rounds):
         for system in systems:
             step(name := BESIDE if system is systems[0] else f"{system.name}, {BESIDE}")

@@ -131,9 +131,9 @@ def _moves(directory: Path, case: Case, times: int, step: Callable[[str], None])
         limits = SHIPPED if case.has_snapshots else SHIPPED | ONLY_ASKED
         first = stack.enter_context(clusters.new_cell(directory, 1, REPLICAS, limits))
         source, target = cells = stack.enter_context(clusters.joined(first, directory, 2, REPLICAS, limits))
+        case.fill(source.ports[source.master()])
         masters = [cell.master() for cell in cells]
         port = source.ports[masters[0]]
-        case.fill(port)
         connections = {one: stack.enter_context(Connection(one)) for cell in cells for one in cell.ports.values()}
         writer, moves = Writer(connections, port, case), []
         writer.run(_after(WARM_S))

@@ -11,9 +11,10 @@ from typing import Any
 
 from rich.console import Console
 
-from fastpaxos_live.testing import connect
+from fastpaxos_live.testing import connect, request
 
 from ..load import bullmq, generator, redis_benchmark, writes
+from ..load.errors import through_failovers
 from ..load.measuring import Steps, medians, steady
 from ..load.redis_benchmark import LoadError, Shape, _SetupError
 from ..report import machine, results
@@ -96,12 +97,12 @@ def resp_peer(
 
     @lru_cache(1)
     def fill(keys: int, value_bytes: int, alone: Workload | None) -> None:
-        with connect(port := system.port()) as connection:
-            connection.flushall()
+        writes.send_all(port := system.port(), [(request(b"FLUSHALL"), 1)])
         writes.fill(port, keys, value_bytes)
         if alone and alone.words[0] in ("HSET", "ZADD"):  # most members then exist, however fast a system is
             shape = Shape(redis_benchmark.FILL_CLIENTS, redis_benchmark.FILL_DEPTH)
-            redis_benchmark.measure(port, "set", shape, 2 * keys, keys=keys, options=alone.words)
+            add = partial(redis_benchmark.measure, port, "set", shape, 2 * keys, keys=keys, options=alone.words)
+            through_failovers(add)
 
     def prepare(workload: Workload) -> None:  # another command leaves keys behind, which no later load should meet
         fill(workload.keys, workload.value_bytes, workload if workload.words else None)

@@ -27,7 +27,8 @@ from fastpaxos_live.ops.profile.measure import is_master, measure, summary, work
 from fastpaxos_live.ops.profile.sampling import Sampled, Sampler
 
 from ..load import driver, generator
-from ..load.measuring import MOVED, Steps
+from ..load.errors import is_of_failover
+from ..load.measuring import Steps
 from ..load.redis_benchmark import LoadError
 from ..load.workload import Workload
 from ..report import machine, results
@@ -158,7 +159,7 @@ def _loaded(cell: SweptCell, workload: Workload) -> Iterator[None]:
             pass
         except LoadError as error:
             cell.close_load()
-            if not any(code in str(error) for code in MOVED):  # the sampling notices another master by itself
+            if not is_of_failover(error):  # the sampling notices another master by itself
                 raise
 
     def keep_loading() -> None:

@@ -40,8 +40,7 @@ def at_master(cell: Cell, name: str, work: Callable[[int], T]) -> T:
 
 def fill(cell: Cell, keys: int, value_bytes: int, prefix: str) -> None:
     """Write the keys. A hand-over does not start it again. Raises LoadError."""
-    port = _master_port(cell)
-    steady("filling", lambda: port, lambda _: writes.fill(port, keys, value_bytes, prefix))
+    writes.fill(_master_port(cell), keys, value_bytes, prefix)
 
 
 def window(port: int, load: Load, seconds: float, name: str) -> Measured:

@@ -17,8 +17,8 @@ from fastpaxos_live.text import Address, escape
 
 from ..load import generator
 from ..load.driver import Driver, Server
+from ..load.errors import is_of_failover
 from ..load.generator import Measured
-from ..load.measuring import MOVED
 from ..load.redis_benchmark import LoadError, _SetupError
 from ..load.workload import Workload
 from . import patient
@@ -97,7 +97,7 @@ class SweptCell:
                 trouble = str(error)
             except LoadError as error:
                 if isinstance(error, _SetupError) or not (
-                    any(code in str(error) for code in MOVED) or self._has_left()
+                    is_of_failover(error) or self._has_left()
                 ):
                     raise
                 trouble = str(error)
