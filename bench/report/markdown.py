@@ -8,6 +8,7 @@ import re
 import textwrap
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from functools import partial
 from itertools import pairwise, takewhile
 from pathlib import Path
 from typing import Any
@@ -245,7 +246,7 @@ def _has_intervals(run: Result) -> bool:
 
 
 def _table(columns: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
-    lines = [f"| {' | '.join(cells)} |".replace("|  |", "| |") for cells in (columns, *rows)]
+    lines = ["|" + "".join(f" {cell} |" if cell else " |" for cell in cells) for cells in (columns, *rows)]
     return "\n".join([lines[0], "|---" * len(columns) + "|", *lines[1:]])
 
 
@@ -281,6 +282,10 @@ def _cells(row: Row, names: Sequence[str], text: Callable[[dict[str, Any]], str]
 
 def _rate(figures: dict[str, Any]) -> str:
     return _rounded(figures["rps"])
+
+
+def _with_spread(key: str, figures: dict[str, Any]) -> str:
+    return f"{_rounded(figures[key])} {_deviation_text(figures.get(f'{key}_of_rounds', ()))}".rstrip()
 
 
 def _ratio(of: dict[str, Any] | None) -> str:
@@ -336,16 +341,14 @@ def _throughput(run: Result) -> str:
 
 def _costs(run: Result) -> str:
     def table(key: str, title: str) -> str:
-        rows = ([row["load"], *_cells(row, _names(run), lambda of: _rounded(of[key]))] for row in _main_rows(run))
+        rows = ([row["load"], *_cells(row, _names(run), partial(_with_spread, key))] for row in _main_rows(run))
         return _table([title, *(_title(run, name) for name in _names(run))], rows)
 
     return table("p99_ms", "p99, ms") + "\n\n" + table("cpu_us", "processor time, \N{MICRO SIGN}s a request")
 
 
 def _replicated(run: Result, names: Sequence[str], rows: Sequence[Row]) -> str:
-    def rate(figures: dict[str, Any]) -> str:
-        return f"{_rate(figures)} {_deviation_text(figures.get('rps_of_rounds', ()))}".rstrip()
-
+    rate = partial(_with_spread, "rps")
     lines = ([row["load"], *_cells(row, (OURS, *names), rate)] for row in rows if row["results"].keys() & names)
     return _table(["requests/s", *(_title(run, name) for name in (OURS, *names))], lines)
 

@@ -8,7 +8,7 @@ from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
 from random import Random
-from statistics import fmean
+from statistics import fmean, stdev
 from threading import Event
 from typing import Any, NamedTuple
 
@@ -99,6 +99,7 @@ def run(samples: int, delay_ms: float, console: Console) -> dict[str, Any]:
     commit_s = (delay_ms + hardware.sync_ms()) / 1000
     random = Random(0)
     rows: list[dict[str, Any]] = [{"name": case.name} for case in CASES]
+    waits: dict[str, dict[str, list[float]]] = {case.name: {} for case in CASES}
     with results.workspace() as (directory, facts), ExitStack() as stack:
         port = stack.enter_context(contestants.cell(directory / "cell", "cython", delay_ms=delay_ms)).port()
         client = stack.enter_context(connect(port))
@@ -109,17 +110,23 @@ def run(samples: int, delay_ms: float, console: Console) -> dict[str, Any]:
                 for case, row in zip(CASES, rows, strict=True):
                     step(f"{case.name}, {beside}")
                     times = [_seconds(case, client, random.uniform(0, commit_s), pool) for _ in range(1 + samples)]
-                    row[beside] = fmean(times[1:]) / commit_s  # the first run stores the script
+                    waits[case.name][beside] = [one / commit_s for one in times[1:]]  # the first stores the script
+                    row[beside] = fmean(waits[case.name][beside])
     settings = {"delay_ms": delay_ms, "sync_ms": hardware.sync_ms(), "samples": samples, "neighbours": NEIGHBOURS}
-    return results.result("commits", facts, settings, rows)
+    return results.result("commits", facts, settings, rows) | {"waits": waits}
 
 
 def show(result: dict[str, Any], console: Console) -> None:
-    """Print the mean wait of each case."""
+    """Print the mean wait of each case, and the standard deviation of its requests."""
+
+    def text(row: dict[str, Any], beside: str) -> str:
+        waits = result["waits"][row["name"]][beside] if "waits" in result else ()
+        return f"{row[beside]:.2f}" + (f" \N{PLUS-MINUS SIGN}{stdev(waits):.2f}" if len(waits) > 1 else "")
+
     settings = result["settings"]
     table = new_table("mean wait, in commits", "request", *BESIDE)
     for row in result["rows"]:
-        table.add_row(row["name"], *(f"{row[beside]:.2f}" for beside in BESIDE))
+        table.add_row(row["name"], *(text(row, beside) for beside in BESIDE))
     console.print(table)
     print_notes(
         console,

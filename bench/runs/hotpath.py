@@ -46,7 +46,8 @@ def run(seconds: float, select: str, console: Console) -> dict[str, Any]:
         "seconds": seconds,
         "select": select,
         "where": "one process without sockets and disk: what the code costs, not what a cell serves",
-        "figure": "median of the rounds; the call from Python is part of it, divided by the operations of a call",
+        "figure": "median of the rounds, and half their interquartile range; the call from Python is part of it, "
+        "divided by the operations of a call",
     }
     return results.result("hotpath", facts, settings, rows)
 
@@ -65,9 +66,13 @@ def _run_suite(found: Path, seconds: float, select: str) -> None:
 
 def from_benchmarks(benchmarks: Sequence[dict[str, Any]]) -> list[Row]:
     """Return the rows from the JSON of pytest-benchmark."""
-    return with_ratios(
-        [row(one["group"], one["extra_info"], one["stats"]["median"], one["stats"]["rounds"]) for one in benchmarks]
-    )
+    rows = []
+    for one in benchmarks:
+        stats = one["stats"]
+        # Unlike the standard deviation, the quartiles ignore the few rounds that were interrupted.
+        spread = {"spread": stats["iqr"] / 2 / stats["median"]} if "iqr" in stats else {}
+        rows.append(row(one["group"], one["extra_info"], stats["median"], stats["rounds"]) | spread)
+    return with_ratios(rows)
 
 
 def row(part: str, info: dict[str, Any], seconds: float, rounds: int) -> Row:
@@ -120,4 +125,5 @@ def show_rows(rows: Sequence[Row], console: Console) -> None:
 def _cost(row: Row | None) -> tuple[str, str]:
     if row is None:
         return "", ""
-    return f"{row['ns_per_operation']:,.1f}", f"{row['bytes_per_second'] / 1e6:,.0f}"
+    spread = f" \N{PLUS-MINUS SIGN}{row['spread']:.0%}" if "spread" in row else ""
+    return f"{row['ns_per_operation']:,.1f}{spread}", f"{row['bytes_per_second'] / 1e6:,.0f}"

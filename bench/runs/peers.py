@@ -342,7 +342,8 @@ def row(workload: Workload, found: dict[str, list[dict[str, float]]]) -> dict[st
     """
     of: dict[str, dict[str, Any]] = {}
     for name, rounds in found.items():
-        of[name] = {**medians(rounds), "rps_of_rounds": [one["rps"] for one in rounds]}
+        varying = (key for key in ("rps", "p99_ms", "cpu_us") if key in rounds[0])
+        of[name] = {**medians(rounds), **{f"{key}_of_rounds": [one[key] for one in rounds] for key in varying}}
         if "snapshots" in of[name]:
             of[name]["snapshots"] = sum(one["snapshots"] for one in rounds)
     ratios = {name: of[OURS]["rps"] / of[name]["rps"] for name in of if name != OURS}

@@ -18,6 +18,7 @@ from fastpaxos_live.testing import HOST, Cell, connect, free_ports, wait_until
 from ..load import writes
 from ..load.measuring import Steps, medians
 from ..report import machine, results
+from ..report.intervals import _deviation_text
 from ..report.results import Row
 from ..report.tables import new_table, print_notes
 from ..systems import contestants
@@ -100,7 +101,8 @@ def _starts(
         cell.restart()
         cell.wait_ready()
         whole.append(time.monotonic() - began)
-    return [_row(alone, keys, empty, starts), {"what": together, "keys": keys, "seconds": statistics.median(whole)}]
+    of_cell = {"what": together, "keys": keys, "seconds": statistics.median(whole), "seconds_of_rounds": whole}
+    return [_row(alone, keys, empty, starts), of_cell]
 
 
 def _follower(cell: Cell) -> int:
@@ -198,7 +200,7 @@ def show(result: dict[str, Any], console: Console) -> None:
         table.add_row(
             row["what"],
             f"{row['keys']:,}",
-            _cell(row, "seconds", 1, ".2f"),
+            f"{_cell(row, 'seconds', 1, '.2f')} {_deviation_text(row.get('seconds_of_rounds', ()))}".strip(),
             _cell(row, "of_redis", 1, ".2f"),
             _cell(row, "replay_seconds", 1, ".2f"),
             _cell(row, "log_bytes", 1 << 20, ".0f"),
