@@ -5,10 +5,10 @@ from collections.abc import Iterator
 from .kinds import Result
 
 COLUMNS = ("beside", "load", "ratio", "range of the rounds")
-# By the name of a system in `peers`: how it runs, and the loads that are shown.
+# By the names of systems in `peers`, of which the faster counts: how they run, and the loads that are shown.
 PEERS = {
-    "etcd": ("three members", ("SET 50 x 1, 100 B", "GET 50 x 1, 100 B")),
-    "redis alone": (
+    ("etcd",): ("three members", ("SET 50 x 1, 100 B", "GET 50 x 1, 100 B")),
+    ("redis alone", "valkey alone"): (
         "without replicas",
         ("SET 1 x 1, 5 B", "SET 50 x 1, 100 B", "SET 50 x 16, 100 B", "GET 50 x 1, 100 B", "BullMQ jobs 50 x 1"),
     ),
@@ -34,12 +34,13 @@ def _of_paper(run: Result) -> Iterator[Line]:
 
 
 def _of_peers(run: Result) -> Iterator[Line]:
-    for name, (how, loads) in PEERS.items():
+    for names, (how, loads) in PEERS.items():
         for row in run["rows"]:
-            if row["load"] in loads and name in row["ranges"]:
-                low, high = row["ranges"][name]
-                title = f"{run['settings']['versions'][name]}, {how}"
-                yield title, row["load"].partition(",")[0], row["ratios"][name], low, high
+            if row["load"] in loads and (measured := [name for name in names if name in row["ranges"]]):
+                faster = min(measured, key=row["ratios"].get)
+                low, high = row["ranges"][faster]
+                title = " or ".join(run["settings"]["versions"][name] for name in measured)
+                yield f"{title}, {how}", row["load"].partition(",")[0], row["ratios"][faster], low, high
 
 
 def _of_threads(run: Result) -> Iterator[Line]:

@@ -151,6 +151,7 @@ def test_a_row_has_medians_and_verdicts() -> None:
     assert row["targets"] == {"redis alone": 0.55, "etcd": 3}
     assert row["met"] == {"redis alone": True, "etcd": False}
     assert row["results"]["compiled"]["p99_ms"] == 1000 / 60
+    assert markdown._with_spread("p99_ms", row["results"]["compiled"]) == "16.7 \N{PLUS-MINUS SIGN}143%"
 
 
 @pytest.mark.parametrize("size", [5, 100, 200])
@@ -387,6 +388,7 @@ def test_parts_on_both_cores(tmp_path: Path) -> None:
     ns = {(row["part"], row["core"]): row["ns_per_operation"] for row in result["rows"]}
     for row in result["rows"]:
         assert row["bytes_per_second"] > 0
+        assert row["spread"] >= 0
         assert row["compiled_to_reference"] == ns[row["part"], "reference"] / ns[row["part"], "compiled"]
 
 
@@ -505,6 +507,7 @@ def test_recovery(tmp_path: Path) -> None:
     rows = {row["what"]: row for row in result["rows"]}
     alone = rows["compiled: a replica, from its log"]
     assert alone["keys"] == 20000
+    assert all(row["seconds_of_rounds"] == [row["seconds"]] for row in result["rows"])
     assert rows["reference: a replica, from its log"]["keys"] == 2000
     for row in (alone, rows["redis alone: from its AOF"]):
         assert row["log_bytes"] > 20000 * 116
@@ -545,6 +548,8 @@ def test_a_signal_ends_all_children(tmp_path: Path, how: signal.Signals) -> None
 def test_the_waits_in_commits(tmp_path):
     result = result_of(tmp_path, "latency", "--commits", "--rounds", "2", "--sync", "5", kind="commits")
     assert all(row["quiet"] >= 1 for row in result["rows"][2:]), "no write can beat its sync"
+    waits = result["waits"]["SET"]["quiet"]
+    assert len(waits) == result["settings"]["samples"] and min(waits) <= result["rows"][2]["quiet"] <= max(waits)
 
 
 @pytest.mark.long

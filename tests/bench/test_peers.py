@@ -10,7 +10,7 @@ import numpy as np
 import pytest
 from bench.load import generator
 from bench.load.redis_benchmark import LoadError, Shape
-from bench.report import markdown, results
+from bench.report import headlines, markdown, results
 from bench.report.report import ReportError
 from bench.runs import peers, workloads
 from bench.systems import contestants, distance, programs
@@ -31,6 +31,11 @@ def sets_row() -> results.Row:
     found = {"compiled": (1300, 900, 1500), "redis alone": (800, 2000, 700), "valkey alone": (1000, 1000, 750)}
     found["compiled alone"] = (1500, 1500, 1500)
     return peers.row(SETS, {name: rounds(*rates) for name, rates in found.items()})
+
+
+def test_the_readme_has_the_same_ratio_as_the_results():
+    run = {"rows": [sets_row()], "settings": {"versions": {"redis alone": "Redis 8", "valkey alone": "Valkey 9"}}}
+    assert [*headlines._of_peers(run)] == [("Redis 8 or Valkey 9, without replicas", "SET 50 x 1", 1.3, 0.9, 2.0)]
 
 
 def test_the_ratio_is_to_the_faster_of_redis_and_valkey() -> None:
