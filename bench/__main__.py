@@ -57,8 +57,8 @@ SECTIONS: dict[str, dict[Command, str]] = {
 }
 PRESETS_OF_BESIDE: tuple[Command, ...] = settings.quick, systems.scripts, systems.collections, systems.tls
 EXAMPLES = (
-    "sweep --quick", "sweep --quick --sync 1ms --delay 1ms --load 50x16 --value-bytes 4K", "table1 --quick",
-    "sweep --quick --workload sessions --config cell.toml", "profile --quick always,4K,50x16", "latency --sync 1ms",
+    "sweep --quick", "sweep --quick --sync 1ms --delay 1ms --load 50x16 --value-bytes 4KiB", "table1 --quick",
+    "sweep --quick --workload sessions --config cell.toml", "profile --quick always,4KiB,50x16", "latency --sync 1ms",
     "load db1:7001 --workload ycsb-b --rate 20000", "beside queue",
 )  # fmt: skip
 

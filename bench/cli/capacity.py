@@ -38,7 +38,7 @@ def load(
     reads: Annotated[float, typer.Option(min=0, max=1, help="Share of GETs among the requests.")] = 0.0,
     keys: Annotated[int, typer.Option(min=1, max=10**12, help="Number of keys, drawn at random.")] = KEYS,
     value_bytes: Annotated[
-        int, typer.Option(parser=parse_size, metavar="SIZE", help="Such as 100 or 4K.")
+        int, typer.Option(parser=parse_size, metavar="SIZE", help="Such as 100 or 4KiB.")
     ] = VALUE_BYTES,
     wait: Annotated[int, typer.Option(min=0, help="End each burst with a WAIT for this number of replicas.")] = 0,
     seconds: Seconds = None,

@@ -52,17 +52,17 @@ class Core(StrEnum):
 
 
 def profile(
-    row: Annotated[list[str] | None, typer.Argument(help="A row of a sweep, such as always,4K,50x16.")] = None,
+    row: Annotated[list[str] | None, typer.Argument(help="A row of a sweep, such as always,4KiB,50x16.")] = None,
     as_json: AsJson = False,
     out: Out = OUT,
     quick: Annotated[bool, typer.Option("--quick", help="Sample for 20 s instead of 60.")] = False,
     sample_seconds: Annotated[float | None, seconds_option("How long to sample.", 0.1, 3600)] = None,
     sampler: Annotated[Sampler | None, typer.Option(help="By default perf, if it works here.")] = None,
     seconds: Annotated[float, seconds_option("How long to count the stages, before.", 0.05, 3600)] = 3.0,
-    batch_bytes: Annotated[str, typer.Option(help="The batch limit, such as 4K.")] = "",
+    batch_bytes: Annotated[str, typer.Option(help="The batch limit, such as 4KiB.")] = "",
     window: Annotated[int | None, typer.Option(min=0, help="Batches in flight; 0 adapts.")] = None,
     fsync: Annotated[str, typer.Option(help="The fsync policy.")] = "",
-    value_bytes: Annotated[int | None, typer.Option(parser=parse_size, metavar="SIZE", help="Such as 4K.")] = None,
+    value_bytes: Annotated[int | None, typer.Option(parser=parse_size, metavar="SIZE", help="Such as 4KiB.")] = None,
     load: Annotated[str, typer.Option(help="The load, such as 50x16: clients x depth.")] = "",
     core: Annotated[Core | None, typer.Option(help="The cell's core.")] = None,
     delay: Delay = 0.0,

@@ -70,10 +70,10 @@ def sweep_(
     quick: Annotated[bool, typer.Option("--quick", help="A small grid, within 3 minutes.")] = False,
     rounds: Annotated[int | None, typer.Option(min=1, help="Measurements of each setting.")] = None,
     seconds: Seconds = None,
-    batch_bytes: Annotated[str | None, typer.Option(help="Batch limits in bytes, such as 4K,1M.")] = None,
+    batch_bytes: Annotated[str | None, typer.Option(help="Batch limits in bytes, such as 4KiB,1MiB.")] = None,
     window: Annotated[str | None, typer.Option(help="Batches in flight, separated by commas; 0 adapts.")] = None,
     fsync: Annotated[str | None, typer.Option(help="Fsync policies, separated by commas.")] = None,
-    value_bytes: Annotated[str | None, typer.Option(help="Value sizes, such as 100,4K.")] = None,
+    value_bytes: Annotated[str | None, typer.Option(help="Value sizes, such as 100,4KiB.")] = None,
     load: Annotated[str | None, typer.Option(help="Loads, such as 1x1,50x16: clients x depth.")] = None,
     core: Annotated[Core | None, typer.Option(help="The cells' core; by default both, with --quick compiled.")] = None,
     twice: Annotated[bool, typer.Option("--twice", help="A control: measure the first setting as two.")] = False,
@@ -104,7 +104,7 @@ def sweep_(
     It starts its own cell. With an address or --config it measures a running one, whose settings return by themselves.
     """
     if load and re.search(r"x\d+:", load):
-        fail(f"{load!r}: give the size of values apart, as in --load 50x16 --value-bytes 4K", 2)
+        fail(f"{load!r}: give the size of values apart, as in --load 50x16 --value-bytes 4KiB", 2)
     allowed = allow_settings, allow_relaxed_fsync, allow_unconfined
     visit = targets.visit_of(address, config, password_file, tls_dir, *allowed)
     if visit and (core or delay or sync):

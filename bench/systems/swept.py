@@ -96,9 +96,7 @@ class SweptCell:
             except (redis.ConnectionError, redis.TimeoutError, _Moved) as error:
                 trouble = str(error)
             except LoadError as error:
-                if isinstance(error, _SetupError) or not (
-                    is_of_failover(error) or self._has_left()
-                ):
+                if isinstance(error, _SetupError) or not (is_of_failover(error) or self._has_left()):
                     raise
                 trouble = str(error)
             self.find_master()

@@ -13,7 +13,7 @@ from ..spec.limits import INSTANCE_MAX
 from ..text import InputError, parse_duration, quoted
 
 METAVAR = "INSTANCE|TIME"
-FORMS = "an instance, a time such as 14:05 or '2026-03-01 14:05', or an age such as 90s, 5m, 2h"
+FORMS = "an entry's number, a time such as 14:05 or '2026-03-01 14:05', or an age such as 90s, 5m, 2h"
 
 
 def moment_of(text: str, now_ms: int) -> Moment:

@@ -31,8 +31,8 @@ def replay(
     directory: Annotated[Path, typer.Argument(metavar="DIR", help="The data directory of one replica.")],
     until: Annotated[
         str | None, typer.Option(
-            metavar="INSTANCE|TIME", help="When: an instance, a time such as '2026-03-01 14:05', or an age such as "
-            "90s, 5m, 2h, 3d; without this, after the last entry."),
+            metavar="INSTANCE|TIME", help="When: an entry's number, a time such as '2026-03-01 14:05', or an age "
+            "such as 90s, 5m, 2h, 3d; without this, after the last entry."),
     ] = None,
     get: Annotated[
         str | None, typer.Option(metavar="KEY", help="Print the value that this key had; a collection as JSON.")
@@ -126,7 +126,7 @@ def show(point: PointInTime, key: str, database: int, as_json: bool) -> None:
 
 
 def compare(directory: Path, point: PointInTime, other: Path) -> None:
-    """Print the keys and sessions that differ between two replicas, both after the last instance that both have."""
+    """Print the keys and sessions that differ between two replicas, both after the last entry that both have."""
     with opened(other) as files:
         if read_meta(files).cell_id != point.meta.cell_id:
             raise CommandFailed(f"{other} belongs to another cell than {directory}")

@@ -56,7 +56,7 @@ def undo(
     With --deleted, each key that was deleted in that range returns with the last value that it had. It fails if a key
     has another value now. With --before, all keys that are missing now return as they were at one moment.
 
-    In a cluster a time means all cells, and an instance the named one. This replays the log, so it needs as much memory
+    In a cluster a time means all cells, and a number the named one. This replays the log, so it needs as much memory
     as a replica.
     """
     if before is None and deleted is None:

@@ -350,10 +350,9 @@ class CellTable(Struct, frozen=True):
         "secret."),
         _SET_BY_UP] = False
     bootstrap: Annotated[Literal["majority", "all"], Meta(
-        description='Which replicas it takes to create a new cell. With `"majority"`, any majority that was started '
-        'with `--new` does, so use that option for the first start only. With `"all"`, it takes all replicas, each '
-        "with an empty directory. Then `--new` may stay in the command line, and a replica that has lost its disk "
-        "copies the data from the others."),
+        description='Which replicas it takes to create a new cell. With `"majority"`, any majority with empty '
+        'directories does, so use `--new` for the first start only. With `"all"`, it takes all replicas, and that '
+        "option may stay."),
         Use(level=2, is_set_by_up=True)] = "majority"
     listen: Annotated[str, Meta(
         description='The interfaces on which replicas [listen](../operate/configure.md#listening): `"auto"` for those '

@@ -450,7 +450,7 @@ persistence_section = Section(
     Field(
         "snapshot_instance",
         lambda v: v.saving.instance,
-        "The last instance in the newest snapshot, or 0 if there is no snapshot.",
+        "The last entry in the newest snapshot, or 0 if there is no snapshot.",
         metric="fastpaxos_snapshot_instance",
     ),
     Field(
@@ -482,7 +482,7 @@ persistence_section = Section(
     Field(
         "instance_compacted",
         lambda v: v.status["log_begins"],
-        "The log is compacted up to this instance: those entries are only in snapshots.",
+        "The log is compacted up to this entry; that part is only in snapshots.",
         "log_begins",
     ),
     Field(
@@ -654,7 +654,7 @@ replication_section = Section(
     Field(
         "slaveN",
         _slaves,
-        "One field for each connected follower. Its disk has all instances up to `offset`, and it last answered "
+        "One field for each connected follower. Its disk has all entries up to `offset`, and it last answered "
         "`lag` seconds ago.",
     ),
     Field(
@@ -866,7 +866,7 @@ cell_section = Section(
     Field(
         "level",
         lambda v: v.levels.current,
-        "The cell's level, at the last instance that this replica has applied.",
+        "The cell's level, at the last entry that this replica has applied.",
         metric="fastpaxos_level",
     ),
     Field(
@@ -1028,13 +1028,13 @@ replica_section = Section(
     Field(
         "instance_committed",
         lambda v: v.status["instance_committed"],
-        "The commit index: all instances up to this one are known to be chosen.",
+        "The commit index: all entries up to this one are known to be chosen.",
         metric="fastpaxos_instance_committed",
     ),
     Field(
         "instance_applied",
         lambda v: v.status["instance_applied"],
-        "The last instance applied to the database.",
+        "The last entry applied to the database.",
         metric="fastpaxos_instance_applied",
     ),
     Field(
@@ -1124,7 +1124,7 @@ replica_section = Section(
     Field(
         "state_checksum",
         lambda v: state_checksum(v.status),
-        "A checksum of the whole state; equal on all replicas at the same instance.",
+        "A checksum of the whole state; equal on all replicas after the same entry.",
         "state_sum",
     ),
     Field(
@@ -1135,7 +1135,7 @@ replica_section = Section(
     Field(
         "state_diverged_instance",
         lambda v: v.checks["doubted"],
-        "Normally 0. Otherwise a peer's state differs after this instance, and no majority has settled which is right.",
+        "Normally 0. Otherwise a peer's state differs after this entry, and no majority has settled which is right.",
         "state_doubted",
         metric="fastpaxos_state_diverged_instance",
     ),
