@@ -25,7 +25,7 @@ from fastpaxos_live.ops.health.survey import look
 from fastpaxos_live.ops.remote.query import Asker, Survey
 from fastpaxos_live.ops.upgrade import finish, release_of
 from fastpaxos_live.spec.levels import LEVEL_MAX, RELEASES
-from fastpaxos_live.testing import HOST, WAIT_S, Cell, wait_until
+from fastpaxos_live.testing import HOST, WAIT_S, Cell, listens, wait_until
 
 pytestmark = pytest.mark.long
 
@@ -270,6 +270,31 @@ def test_a_cell_with_changed_members_is_upgraded(tmp_path: Path) -> None:
             for i in cell.members():
                 cell.survive(i)
                 assert list(cell.data(i).glob("lost.*")) == []
+
+
+@pytest.mark.parametrize("old", [*COMMITS][1:])
+def test_a_cell_is_rolled_back_and_upgraded_while_it_is_down(old, tmp_path):
+    """Running peers would make up for a file that a replica can't read, so each starts alone first."""
+
+    def switch_all(version):
+        cell.kill(*cell.ids)
+        for i in cell.ids:
+            cell.envs[i] = cell.old_env if version == old else {}
+            cell.start(i)
+            cell.until(partial(listens, cell.ports[i]), f"r{i} to start alone")
+            cell.kill(i)
+        cell.start()
+        cell.wait_ready()
+        assert {cell.info(i)["fastpaxos_version"] for i in cell.ids} == {version}
+        assert list(cell.directory.glob("r*/lost.*")) == []
+        return cell.client(cell.master()).incr("switches")
+
+    with MixedCell(tmp_path / "cell", old) as cell:
+        cell.join_as(old)
+        assert switch_all(NEW) == 1
+        cell.join_as(NEW)
+        assert [switch_all(old), switch_all(NEW)] == [2, 3]
+        cell.wait_equal()
 
 
 def test_wait_and_config_set_work_between_the_versions(tmp_path: Path) -> None:

@@ -12,9 +12,12 @@ from tests.compat import full_cell, full_cluster, full_history
 from tests.compat.interface import called
 from tests.compat.recorded import FOLDER, RELEASED_LEVELS, RELEASES, unpack
 
+from fastpaxos_live.config.environment import with_options
+from fastpaxos_live.disk.names import JOINED
 from fastpaxos_live.embed import Log
+from fastpaxos_live.ops.members.join import KEPT, Join
 from fastpaxos_live.spec.levels import LEVEL_MAX
-from fastpaxos_live.testing import Cell, free_ports
+from fastpaxos_live.testing import HOST, Cell, free_ports
 
 
 def since(first):
@@ -129,6 +132,15 @@ def test_a_cell_with_all_types_and_changed_members_opens_whole(stored, full, bac
         assert cell.wait_end(3) == 65  # it was removed
         cell.wait_equal()
     assert list((stored / "full").glob("r*/lost.*")) == []
+
+
+@since("bb7e9002")
+def test_a_replica_that_has_joined_starts_while_its_cell_is_down(stored):
+    data = stored / "full/r7"
+    environ = with_options({"data": data, "secret": stored / "full/secret"}, {})
+    cell, _ = Join(f"{HOST}:{free_ports(1)[0]}", "r7", None, None, environ).settings()
+    assert {replica.name for replica in cell.replicas} == {"r1", "r2", "r4", "r7"}
+    assert json.loads((data / JOINED).read_text()).keys() == {"replica", *KEPT, "checksum"}, "a rollback needs that"
 
 
 @since("bb7e9002")

@@ -51,6 +51,8 @@ if TYPE_CHECKING:
     from .requests import Remote
 
 PORTS_TRIED = 100  # from PORT on, if none is given
+# The fields of `Told` that stay in the data directory. Earlier releases ignore a file with more or fewer.
+KEPT = ("settings", "has_secret", "has_password", "replicas", "members")
 _IN_ALL_CERTIFICATES = ("localhost", "127.0.0.1", "::1")
 
 
@@ -93,8 +95,8 @@ class Join:
         data = written.replica(self.name).data if written else self._data()
         with closing(OsDirectory(data)) as directory:
             kept = read_fields(directory, JOINED)
-        if kept is not None and kept.pop("replica", None) == self.name and kept.keys() == set(Told._fields):
-            told = Told(**kept)
+        if kept is not None and kept.pop("replica", None) == self.name and kept.keys() >= set(KEPT):
+            told = Told(**{key: kept[key] for key in KEPT})
         else:
             told = self._first_start(written, data)
         return self._configured(told, written, self._own_seat(told, written)), told.known
@@ -113,7 +115,7 @@ class Join:
                 directory.enter(make=True)
                 lock(directory)
                 told = self._enter(remote, written, data, is_used=any(map(is_data, directory.names())))
-                write_fields(directory, JOINED, {"replica": self.name, **told._asdict()})
+                write_fields(directory, JOINED, {"replica": self.name, **{key: getattr(told, key) for key in KEPT}})
         except CommandFailed as error:
             text = str(error).replace(NEEDS_TLS, f"it needs TLS: {self._tls_advice()}")
             if is_own:  # one file then serves for the login, and for the replica
