@@ -54,6 +54,8 @@ def loss(module, item):
     if (new := interface.parameters(thing)) is None:
         return None if callable(thing) else f"{name}()"
     function = (thing.__new__ if issubclass(thing, tuple) else thing.__init__) if isclass(thing) else thing
+    if isclass(thing) and getattr(function, "__module__", "").startswith("redis."):
+        return None  # the arguments of an inherited constructor depend on the version of redis-py
     keywords = getattr(getattr(function, "func", function), "former_keywords", {})
     old = re.sub(r"\w+", lambda word: keywords.get(word[0], word[0]), words).replace(",", " ").split()
     if accepts(old, new):
