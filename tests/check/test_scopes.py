@@ -1,5 +1,7 @@
 """All that `fastpaxos-live check` explores, as a test for each scope."""
 
+import math
+
 import pytest
 
 from fastpaxos_live.check.run import explore
@@ -17,7 +19,7 @@ assert STATES.keys() <= {scope.name for scope in SCOPES}
 @pytest.mark.long
 @pytest.mark.parametrize("scope", SCOPES, ids=lambda scope: scope.name)
 def test_a_scope_has_no_violation(scope, record_property):
-    found = explore(scope)
+    found = explore(scope, math.inf)  # at a low priority, beside other tests, it can take any time
     record_property("states", found.states)
     assert found.violation == "", found.chart
     assert found.complete or scope.bounded and found.finished

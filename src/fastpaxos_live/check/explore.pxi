@@ -26,67 +26,6 @@ KINDS = (
     "leave", "resign", "request", "cut", "install",
 )  # fmt: skip
 
-cdef struct Table:         # open addressing; 0 is free
-    uint64_t *slots
-    uint64_t mask
-    uint64_t count
-
-cdef struct Bytes:
-    uint8_t *data
-    size_t size
-    size_t capacity
-
-
-cdef bint bytes_add(Bytes *b, const void *data, size_t size) noexcept nogil:
-    cdef size_t capacity = b.capacity
-    cdef uint8_t *more
-    if b.size + size > b.capacity:
-        while b.size + size > capacity:
-            capacity = 2 * capacity if capacity else 1 << 20
-        more = <uint8_t *>realloc(b.data, capacity)
-        if more == NULL:
-            return False
-        b.data = more
-        b.capacity = capacity
-    memcpy(b.data + b.size, data, size)
-    b.size += size
-    return True
-
-
-cdef bint table_grow(Table *t) noexcept nogil:
-    cdef uint64_t size = 2 * (t.mask + 1) if t.slots != NULL else 1 << 16
-    cdef uint64_t *slots = <uint64_t *>calloc(size, sizeof(uint64_t))
-    cdef uint64_t i, j
-    if slots == NULL:
-        return False
-    if t.slots != NULL:
-        for i in range(t.mask + 1):
-            if t.slots[i]:
-                j = t.slots[i] & (size - 1)
-                while slots[j]:
-                    j = (j + 1) & (size - 1)
-                slots[j] = t.slots[i]
-        free(t.slots)
-    t.slots = slots
-    t.mask = size - 1
-    return True
-
-
-cdef int table_add(Table *t, uint64_t hash) noexcept nogil:
-    # Return 1 if the hash is new, 0 if it was there, -1 without memory.
-    cdef uint64_t i
-    if (t.slots == NULL or 10 * t.count > 7 * t.mask) and not table_grow(t):
-        return -1
-    hash += hash == 0
-    i = hash & t.mask
-    while t.slots[i]:
-        if t.slots[i] == hash:
-            return 0
-        i = (i + 1) & t.mask
-    t.slots[i] = hash
-    t.count += 1
-    return 1
-
 
 # States as bytes.
 cdef uint64_t values[VALUE_COUNT]
@@ -448,7 +387,7 @@ cdef class Explorer:
     """One exploration. `run` continues until all states are seen, a limit is reached, or an invariant is broken."""
 
     cdef Table seen
-    cdef Bytes frontier, coming    # states, each: size (4 bytes), id (4 bytes), bytes
+    cdef Frontier frontier, coming
     cdef Bytes trail               # for each state: parent (4 bytes), action (4 bytes)
     cdef World world
     cdef World origin              # the state whose successors are being visited
@@ -483,8 +422,8 @@ cdef class Explorer:
 
     def __dealloc__(self):
         free(self.seen.slots)
-        free(self.frontier.data)
-        free(self.coming.data)
+        free(self.frontier.bytes.data)
+        free(self.coming.bytes.data)
         free(self.trail.data)
 
     cdef int begin(self) except -1:
@@ -528,16 +467,12 @@ cdef class Explorer:
         head[1] = action
         if not bytes_add(&self.trail, head, 8):
             return -1
-        head[0] = <uint32_t>size
-        head[1] = <uint32_t>self.states
         self.last = <uint32_t>self.states
         self.states += 1
         if self.steps and self.depth == self.steps:
             self.discarded += 1
             return 1
-        if not bytes_add(&self.coming, head, 8) or not bytes_add(&self.coming, self.packed, size):
-            return -1
-        return 1
+        return 1 if frontier_add(&self.coming, self.last, self.packed, size) else -1
 
     cdef bint expand(self, const uint8_t *state, uint32_t id) noexcept nogil:
         # Visit all successors of a state. Return False after a violation, or without memory.
@@ -585,24 +520,21 @@ cdef class Explorer:
     def run(self, double seconds=1e9, uint64_t states_max=1 << 62, report=None):
         """Explore for at most that many seconds; call `report(depth, states, transitions)` after each level."""
         global broken, bounds
-        cdef size_t at
-        cdef uint32_t head[2]
+        cdef uint32_t id
         cdef bint fine = True
         end = monotonic() + seconds
         self.begin()
         if self.visit(0, 0xFF) < 0 or broken != NULL:
             self.violation = broken.decode()
             return
-        while self.coming.size and fine:
+        while self.coming.bytes.size and fine:
             self.frontier, self.coming = self.coming, self.frontier
-            self.coming.size = 0
+            frontier_clear(&self.coming)
             self.depth += 1
-            at = 0
-            while at < self.frontier.size and fine:
-                memcpy(head, self.frontier.data + at, 8)
-                fine = self.expand(self.frontier.data + at + 8, head[1])
-                at += 8 + head[0]
-                if not head[1] & 0x3FFF and (monotonic() > end or self.states > states_max):
+            while self.frontier.taken < self.frontier.bytes.size and fine:
+                id = frontier_take(&self.frontier)
+                fine = self.expand(<const uint8_t *>self.frontier.state, id)
+                if not id & 0x3FFF and (monotonic() > end or self.states > states_max):
                     return
             if report is not None:
                 report(self.depth, self.states, self.transitions)
