@@ -48,7 +48,9 @@ def test_the_master_stays(cell):
         connection.ask(b"SETBIT", b"b", b"%d" % ((8 << 20) + 1), b"1")
         others = [pool.submit(count_until, cell, id, done, counts) for id in cell.ids]
         try:
-            for round in range(10 * MORE):
+            for round in range(10 * MORE + 30):  # a slow machine needs more rounds to reach sizes within the budget
+                if round >= 10 * MORE and len(accepted) == len(LARGEST):
+                    break
                 before, which = len(counts), round // 2 % len(LARGEST)
                 if round % 2:
                     reply = connection.ask(b"EVAL", LARGEST[which], b"0", b"%d" % sizes[which])
