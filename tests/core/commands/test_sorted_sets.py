@@ -8,6 +8,7 @@ from random import Random
 import pytest
 from tests.compat.redis_server.types import geo, sorted_sets
 from tests.core.store.probes import KINDS, MIB, PROBES, SEED, T
+from tests.kit.sampling import MORE
 
 from fastpaxos_live.codec.ops import op_decode, op_encode
 from fastpaxos_live.reference.commands.geo_sphere import arcsine, cosine, sine
@@ -113,6 +114,16 @@ def test_a_command_beyond_a_limit_changes_nothing():
     assert ask("ZRANGE z 1000000 0 BYSCORE REV LIMIT 999999 1") == b"*1\r\n$1\r\n1\r\n"
     assert ask(f"GEOSEARCH z {everywhere} COUNT 1 ANY") == b"*1\r\n$1\r\n0\r\n"
     assert ask(f"ZREMRANGEBYRANK z 1 {CHANGED_MAX}") == b":%d\r\n" % CHANGED_MAX
+
+
+def test_both_cores_print_the_same_digits_of_a_position():
+    random, asks = Random(1), [Asked(make) for make in KINDS.values()]
+    middles = [quarter << 50 | rest for quarter in range(4) for rest in (0, 2**50 // 3, 2**50 // 3 * 2, 2**50 - 1)]
+    scores = [middle ^ random.getrandbits(bits) for middle in middles for bits in range(63) for _ in range(3 * MORE)]
+    for ask in asks:
+        ask("ZADD z", *(b"%d" % score for score in scores for _ in range(2)))
+    one, other = (ask("GEOPOS z", *(b"%d" % score for score in scores)).split() for ask in asks)
+    assert one == other and {b"180", b"0.00000268220901489", b"-0.00000268220901489"} <= {*one}
 
 
 ONE = 1 << 200

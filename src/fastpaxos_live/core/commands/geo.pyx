@@ -1,7 +1,12 @@
 # Positions on the earth: adding and reading them. geo_search.pyx finds them.
+from libc.math cimport frexp
+
 include "geo_sphere.pyx"
 include "geo_grid.pyx"
 include "geo_polygon.pyx"
+
+cdef extern from *:
+    ctypedef unsigned long long GeoProduct "unsigned __int128"
 
 cdef enum:
     GEO_SHOWN_BYTES_MAX = 32  # of a coordinate in an error, which must be short
@@ -64,9 +69,24 @@ cdef void geo_reply_distance(Buf *out, double distance) noexcept nogil:
     reply_bulk(out, text, size + 5)
 
 
+cdef size_t geo_format_degrees(double degrees, char *text) noexcept nogil:
+    # Like "%.17f", which would take most of a search's time. 180 degrees in units of the last decimal fit 64 bits.
+    cdef uint64_t unit = 100_000_000_000_000_000ULL, scaled
+    cdef int exponent
+    cdef GeoProduct exact = <GeoProduct><uint64_t>(frexp(fabs(degrees), &exponent) * 9007199254740992.0) * unit
+    cdef int shift = min(53 - exponent, 127)
+    cdef size_t size = degrees < 0
+    scaled = <uint64_t>((exact + (<GeoProduct>1 << (shift - 1)) - 1 + (exact >> shift & 1)) >> shift)   # ties to even
+    text[0] = c'-'
+    size += integer_format(<int64_t>(scaled // unit), text + size)
+    integer_format(<int64_t>(unit + scaled % unit), text + size)
+    text[size] = c'.'
+    return size + 18
+
+
 cdef void geo_reply_degrees(DbCall *call, double degrees) noexcept nogil:
     cdef char text[32]
-    cdef size_t size = <size_t>snprintf(text, sizeof(text), b"%.17f", degrees)
+    cdef size_t size = geo_format_degrees(degrees, text)
     while text[size - 1] == c'0':
         size -= 1
     size -= text[size - 1] == c'.'
