@@ -360,11 +360,20 @@ def _sweep_tables(result: Result) -> list[Table]:
     ]
 
 
+def _highest_rate_text(result: Result, policy: str, rate: float) -> str:
+    """Return the highest rate of a policy. A reader takes all rates below it for safe, so name one that was not."""
+    lower = [row for row in result.get("rate_rows", ()) if row["fsync"] == policy and row["rate"] < rate]
+    p99_ms = inner(result, "settings", "p99_ms")
+    missed = [row["rate"] for row in lower if has_samples(99, row["samples"]) and row["p99_ms"] > p99_ms]
+    text = f'{f"{rate:,.0f}/s" if rate else "none"} under "{policy}"'
+    return f"{text} (but {min(missed):,.0f}/s missed it)" if missed else text
+
+
 def advice_sentences(result: Result) -> list[str]:
     """Return all sentences of a sweep's advice."""
     sentences = [*inner(result, "advice", "sentences"), inner(result, "advice", "result")]
     if highest := inner(result, "advice", "highest_rates"):
-        rates = [f'{f"{rate:,.0f}/s" if rate else "none"} under "{policy}"' for policy, rate in highest.items()]
+        rates = [_highest_rate_text(result, policy, rate) for policy, rate in highest.items()]
         p99 = figure_text(inner(result, "settings", "p99_ms"))
         sentences.append(f"The highest offered rate that kept a p99 of {p99} ms: {', '.join(rates)}.")
     if any(control.get("differs") for control in result.get("controls", ())):

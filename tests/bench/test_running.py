@@ -12,6 +12,7 @@ import pytest
 from bench.__main__ import app
 from bench.load.redis_benchmark import LoadError
 from bench.load.workload import plain
+from bench.report.kinds import advice_sentences
 from bench.runs.sweep import _highest_rates
 from bench.systems import swept
 from bench.systems.guest import RunningCell, Visit
@@ -224,3 +225,11 @@ def test_the_highest_rate_was_answered_in_time_and_has_its_samples():
     figures = (100, 100, 1, 900), (200, 199, 5, 900), (300, 300, 6, 900), (400, 300, 1, 900), (500, 500, 1, 99)
     rows = [dict(zip(("rate", "rps", "p99_ms", "samples"), row, strict=True), fsync="always") for row in figures]
     assert (_highest_rates(rows, 5), _highest_rates(rows, 0.5)) == ({"always": 200}, {"always": 0})
+
+
+def test_the_advice_names_a_lower_rate_that_missed_the_p99():
+    figures = ("always", 50, 30, 99), ("always", 100, 22, 900), ("always", 200, 4, 900), ("never", 200, 4, 900)
+    rows = [dict(zip(("fsync", "rate", "p99_ms", "samples"), row, strict=True), rps=row[1]) for row in figures]
+    advice = {"sentences": [], "highest_rates": _highest_rates(rows, 5)}
+    [sentence] = advice_sentences({"advice": advice, "rate_rows": rows, "settings": {"p99_ms": 5}})
+    assert sentence.endswith(': 200/s under "always" (but 100/s missed it), 200/s under "never".')
