@@ -1,12 +1,16 @@
 # Positions on the earth: adding and reading them. geo_search.pyx finds them.
-from libc.math cimport frexp
-
 include "geo_sphere.pyx"
 include "geo_grid.pyx"
 include "geo_polygon.pyx"
 
 cdef extern from *:
-    ctypedef unsigned long long GeoProduct "unsigned __int128"
+    """
+    static inline uint64_t geo_scale(uint64_t a, uint64_t b, uint64_t shift) {
+        unsigned __int128 exact = (unsigned __int128)a * b, half = (unsigned __int128)1 << (shift - 1);
+        return (uint64_t)((exact + half - 1 + (exact >> shift & 1)) >> shift);
+    }
+    """
+    uint64_t geo_scale(uint64_t a, uint64_t b, uint64_t shift) noexcept nogil   # a * b / 2^shift, with ties to even
 
 cdef enum:
     GEO_SHOWN_BYTES_MAX = 32  # of a coordinate in an error, which must be short
@@ -71,12 +75,10 @@ cdef void geo_reply_distance(Buf *out, double distance) noexcept nogil:
 
 cdef size_t geo_format_degrees(double degrees, char *text) noexcept nogil:
     # Like "%.17f", which would take most of a search's time. 180 degrees in units of the last decimal fit 64 bits.
-    cdef uint64_t unit = 100_000_000_000_000_000ULL, scaled
-    cdef int exponent
-    cdef GeoProduct exact = <GeoProduct><uint64_t>(frexp(fabs(degrees), &exponent) * 9007199254740992.0) * unit
-    cdef int shift = min(53 - exponent, 127)
+    cdef uint64_t unit = 100_000_000_000_000_000ULL, hidden = 1ULL << 52, bits, scaled
     cdef size_t size = degrees < 0
-    scaled = <uint64_t>((exact + (<GeoProduct>1 << (shift - 1)) - 1 + (exact >> shift & 1)) >> shift)   # ties to even
+    memcpy(&bits, &degrees, sizeof(bits))
+    scaled = geo_scale(hidden + bits % hidden, unit, u64_min(1075 - (bits >> 52 & 0x7FF), 127))
     text[0] = c'-'
     size += integer_format(<int64_t>(scaled // unit), text + size)
     integer_format(<int64_t>(unit + scaled % unit), text + size)
