@@ -49,6 +49,10 @@ MUTANTS = (
         "if offset_ms is not None and self._is_lag(walls, offset_ms, present):", "if False:", "blackout",
     ),
     Mutant(
+        "make up the lag in spite of a time to live", "host/timekeeper",
+        ' or self.lag and status["timed_epoch"] >= self.lag.epoch', "", "clocks",
+    ),
+    Mutant(
         "boost although no write is synced", "reference/log/questions",
         "self.disk.is_relaxed or ", "", "remedies",
     ),

@@ -7,7 +7,9 @@ from random import Random
 import pytest
 
 from fastpaxos_live._select import load_core
+from fastpaxos_live.mutants.core_mutant import load_mutant
 from fastpaxos_live.sim.cell.plan import Plan, drift_bound_ppm
+from fastpaxos_live.sim.runs.case import Case
 from fastpaxos_live.sim.runs.plans import LEASES, PLANS
 from fastpaxos_live.sim.runs.simulation import Simulation
 
@@ -67,3 +69,11 @@ def test_a_clock_that_changes_its_rate_does_not_jump() -> None:
     world.now += 1_000_000
     assert node.boot_us() == before + 2_000_000
     assert world.drift_ppm_max >= 100_000
+
+
+@pytest.mark.long
+def test_a_clock_may_make_up_its_lag_between_two_elections() -> None:
+    case = Case(910402, seconds=10.0)
+    assert case.world().run().violation is None
+    with load_mutant("clock_ms + jump_ms", "clock_ms", "sim/checks/sick").around():
+        assert case.world().run().violation, "this seed has drifted"

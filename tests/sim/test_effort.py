@@ -2,8 +2,10 @@
 
 import pytest
 
+from fastpaxos_live.mutants.core_mutant import load_mutant
 from fastpaxos_live.sim.cell.effort import Effort
 from fastpaxos_live.sim.checks.invariants import Violation
+from fastpaxos_live.sim.runs.case import Case
 
 MOST = 100_000
 
@@ -22,3 +24,11 @@ def test_a_turn_has_one_budget_for_each_source_of_work(has_scripts, budgets):
     assert Effort(1, MOST, has_scripts).end_turn(budgets * MOST, 0)
     with pytest.raises(Violation, match="a turn of replica 1"):
         Effort(1, MOST, has_scripts).end_turn((budgets + 1) * MOST, 0)
+
+
+@pytest.mark.long
+def test_a_blocking_request_may_begin_at_the_end_of_the_budget():
+    case = Case(910477, seconds=10.0)
+    assert case.world().run().violation is None
+    with load_mutant("2 * heaviest", "heaviest", "sim/cell/effort").around():
+        assert case.world().run().violation, "this seed has drifted"

@@ -7,7 +7,10 @@ end: the work that the replica counts for every request that it executes, for wh
 from ...spec.limits import WORK_TAP, WORK_TRY
 from ..checks.invariants import Violation
 
-_AROUND = WORK_TRY + WORK_TAP  # the last request within a budget is also tried, and may be timed
+
+def _last_request(heaviest: int) -> int:
+    # The last request within a budget may be timed, and its operation counts again if it blocks or is forwarded.
+    return WORK_TRY + WORK_TAP + 2 * heaviest
 
 
 class Effort:
@@ -30,7 +33,7 @@ class Effort:
     def _end_feeds(self, total: int, heaviest: int) -> None:
         # Checked apart, since the budgets of queues that are empty would hide an excess.
         work = total - self._total
-        if work > self._fed + self._most + heaviest + _AROUND:
+        if work > self._fed + self._most + _last_request(heaviest):
             raise Violation(
                 f"the feeds of a turn of replica {self._replica} did {work} of work for requests, and {self._most} "
                 "is enough")
@@ -41,7 +44,7 @@ class Effort:
             return False
         work, self._total = total - self._total, total
         fed, self._fed = self._fed, 0
-        if work > fed + self._budgets * (self._most + heaviest + _AROUND):
+        if work > fed + self._budgets * (self._most + _last_request(heaviest)):
             raise Violation(
                 f"a turn of replica {self._replica} did {work} of work for requests, and {self._budgets} times "
                 f"{self._most} is enough")

@@ -119,3 +119,6 @@ class Environment(Protocol):
 
     def count_election(self, replica: int) -> None:
         """Record that a replica began to serve."""
+
+    def check_clock(self, replica: int) -> None:
+        """Check the clock of a master after its turn."""

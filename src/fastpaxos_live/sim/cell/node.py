@@ -699,6 +699,7 @@ class Node:
             world.count_election(self.id)
         if serving or self.serving:
             self.served_at = world.now
+            world.check_clock(self.id)
         self.serving = serving
         self.program.look(bool(entries))
         lease_end = self._clock.true_us(boot + lease_us_left) if serving and not world.plan.quorum_reads else 0

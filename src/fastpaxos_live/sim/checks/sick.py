@@ -4,6 +4,7 @@ from collections.abc import Callable
 from random import Random
 from typing import TYPE_CHECKING, NamedTuple
 
+from ..._api import CellClock
 from ...host.tolerance import CLOCK_APART_MS
 from ...spec.levels import LEVEL_CLOCK_OFFSET
 from ...spec.limits import CLOCK_NEAR_MS
@@ -37,6 +38,7 @@ class TimeCheck:
     def __init__(self, world: "World") -> None:
         self._world = world
         self._last: _Mastership | None = None
+        self._clocks: dict[int, CellClock] = {}  # by replica, as of its last election or catch-up
 
     def elected(self, master: "Node") -> None:
         """Check that the log time has not jumped, if all processes were there to copy the last master's clock."""
@@ -44,11 +46,23 @@ class TimeCheck:
         clock_ms, boots = max(_clock_ms(master), status["time_ms"]), [node.boots for node in world.nodes[1:]]
         has_level = master.replica.levels().current >= LEVEL_CLOCK_OFFSET and not world.check.chosen.is_blind
         self._last = _Mastership(world.now, clock_ms, status["sequence_number"], boots) if has_level else None
+        self._clocks[master.id] = master.replica.cell_clock()
         running = (node for node in world.nodes[1:] if node.replica is not None)
         if last and last.boots == boots and all(node.host.health._timekeeper.number >= last.number for node in running):
             passed_ms = (world.now - last.began_us) * (PPM + world.drift_ppm_max) // PPM // 1000
             if (early_ms := clock_ms - last.clock_ms - passed_ms) > 2 * CLOCK_APART_MS:
                 raise Violation(f"under replica {master.id}, all deadlines end {early_ms} ms early")
+
+    def served(self, master: "Node") -> None:
+        """Allow a master's clock to make up its lag, unless a time to live was counted from it."""
+        if self._last is None or (lag := master.host.health._timekeeper.lag) is None:
+            return
+        before, clock = self._clocks[master.id], master.replica.cell_clock()
+        if clock.base_us == before.base_us and (jump_ms := clock.base_ms - before.base_ms):
+            if master.replica.status()["timed_epoch"] >= lag.epoch:
+                raise Violation(f"replica {master.id} has caught up, so a time to live ends {jump_ms} ms early")
+            self._clocks[master.id] = clock
+            self._last = self._last._replace(clock_ms=self._last.clock_ms + jump_ms)
 
     def missing(self) -> str | None:
         """Return what is wrong with the time of a cell that has recovered, or None."""

@@ -261,6 +261,10 @@ class Simulation:
         self.streams.elected(replica)
         self.times.elected(self.nodes[replica])
 
+    def check_clock(self, replica: int) -> None:
+        """Check the clock of a master after its turn."""
+        self.times.served(self.nodes[replica])
+
     # --- a run
     def run(self) -> Outcome:
         """Run the simulation to its end. Errors are in the outcome; it never raises."""
