@@ -570,7 +570,7 @@ cdef class Replica(LogInterface):
     def copy_clock(self, uint64_t base_ms, uint64_t base_us) -> bool:
         if log_leads(&self.state.log):
             return False
-        self.state.clock.base_ms, self.state.clock.base_us = base_ms, base_us
+        self.state.clock.base_ms, self.state.clock.base_us, self.state.clock.is_used = base_ms, base_us, base_ms > 0
         replica_clock(&self.state, base_us, self.state.clock.wall_ms)
         return True
 

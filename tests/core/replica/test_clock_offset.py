@@ -111,6 +111,23 @@ def test_a_successor_with_a_fast_clock_shortens_no_time_to_live(core):
     assert int(cell.lines[-1].removeprefix("b: ")) > 59_800
 
 
+@pytest.mark.parametrize("slow", [1, 2])
+def test_an_election_that_served_nobody_hides_no_lag(core, slow):
+    cell = start(core, "3", "level=4")
+    for _ in range(2):  # so that all have stored the level as chosen
+        cell.request("a", 1, "SET k v")
+    cell.do_stop("r1", "r2", "r3")
+    cell.ahead_ms[3 - slow] = DAY_MS  # the downtime, which the slow clock has missed
+    cell.do_lose("ACCEPT", "HEARTBEAT")
+    for name in "r1", "r2":
+        cell.do_start(name)
+    cell.until(lambda: cell.replicas[1].cell_clock().base_ms)
+    first = cell.replicas[1].cell_clock()
+    cell.until(lambda: cell.replicas[1].cell_clock() != first)
+    cell.do_deliver()
+    assert cell.replicas[cell.master(1, 2)].status()["clock_refused_ms"] == pytest.approx(DAY_MS, abs=10_000)
+
+
 def test_only_a_master_advances_its_clock(core):
     cell = start(core, "3", "level=4")
     cell.request("a", 1, "SET lock 1 EX 600")

@@ -10,6 +10,7 @@ cdef struct MasterClock:
     uint64_t steady_ms   # its reading now
     uint64_t wall_ms     # as the driver has read it
     uint64_t refused_ms  # how far ahead the wall clock of a replica was that the new master did not trust
+    bint is_used         # whether it was copied or has served; else the next election goes by the wall clock
 
 
 cdef void mclock_begin(
@@ -44,7 +45,7 @@ cdef void replica_clock(ReplicaState *replica, uint64_t boot_us, uint64_t wall_m
     replica.wall = time_shifted(wall_ms, -replica.dbs.shared.offset_ms)
     replica.clock.steady_ms = steady_ms = mclock_at(&replica.clock, replica.now)
     if u64_max(replica.wall, steady_ms) - u64_min(replica.wall, steady_ms) > CLOCK_NEAR_MS:
-        if replica.clock.base_ms and log_level(&replica.log) >= LEVEL_CLOCK_OFFSET:
+        if replica.clock.is_used and log_level(&replica.log) >= LEVEL_CLOCK_OFFSET:
             replica.wall = steady_ms
     log_clock(&replica.log, replica.now, replica.wall)
 

@@ -355,6 +355,7 @@ cdef void replica_on_role(void *self) noexcept nogil:
     if replica_serving(replica):
         debug_expect(replica.dbs.shared.epoch > 0, b"a serving master must have an epoch")
         replica.elections += 1
+        replica.clock.is_used = True
         replica.pushes.has_new_epoch = True
         return
     forward_end_marked(replica)

@@ -30,7 +30,7 @@ class ReplicaCluster(ReplicaState):
     def copy_clock(self, base_ms: int, base_us: int) -> bool:
         if self.log.leads():
             return False
-        self.times.base_ms, self.times.base_us = base_ms, base_us
+        self.times.base_ms, self.times.base_us, self.times._is_used = base_ms, base_us, base_ms > 0
         self.clock(base_us, self._wall_ms)
         return True
 

@@ -109,7 +109,8 @@ class ReplicaState:
     def clock(self, boot_us: int, wall_ms: int) -> None:
         self.times.now = max(self.times.now, boot_us)
         self._wall_ms = wall_ms
-        self.times.read_wall(shifted(wall_ms, -self.dbs.shared.offset_ms), self.log.level() >= LEVEL_CLOCK_OFFSET)
+        ignores_steps = self.times._is_used and self.log.level() >= LEVEL_CLOCK_OFFSET
+        self.times.read_wall(shifted(wall_ms, -self.dbs.shared.offset_ms), ignores_steps)
         self.log.clock(self.times.now, self.times.wall)
 
     def turn(self, boot_us: int, wall_ms: int) -> None:
@@ -260,6 +261,7 @@ class ReplicaState:
             self.pushes._note_cluster()
         if self.log.serving():
             self.elections += 1
+            self.times._is_used = True
             self.pushes._has_new_epoch = True
         else:
             self._clustering.on_deposed()
