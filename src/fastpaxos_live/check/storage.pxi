@@ -66,7 +66,7 @@ cdef int table_add(Table *t, uint64_t hash) noexcept nogil:
 
 
 # The states of one depth. Neighbours differ little, so each is stored as the words in which it differs from the one
-# before; whole, those of the largest scopes would take many gigabytes.
+# before. Stored whole, the frontier of a large scope would take many gigabytes.
 cdef struct Frontier:
     Bytes bytes                            # for each state: its id, the number of its changes, and those
     size_t taken                           # of the bytes

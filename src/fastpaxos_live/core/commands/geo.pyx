@@ -75,6 +75,7 @@ cdef void geo_reply_distance(Buf *out, double distance) noexcept nogil:
 
 cdef size_t geo_format_degrees(double degrees, char *text) noexcept nogil:
     # Like "%.17f", which would take most of a search's time. 180 degrees in units of the last decimal fit 64 bits.
+    # An IEEE 754 double is its significand, with the hidden bit, divided by 2^(1075 - its exponent field).
     cdef uint64_t unit = 100_000_000_000_000_000ULL, hidden = 1ULL << 52, bits, scaled
     cdef size_t size = degrees < 0
     memcpy(&bits, &degrees, sizeof(bits))

@@ -10,7 +10,7 @@ cdef struct MasterClock:
     uint64_t steady_ms   # its reading now
     uint64_t wall_ms     # as the driver has read it
     uint64_t refused_ms  # how far ahead the wall clock of a replica was that the new master did not trust
-    bint is_used         # whether it was copied or has served; else the next election goes by the wall clock
+    bint is_used         # whether the master's clock was copied or has served; if not, elections ignore it
 
 
 cdef void mclock_begin(

@@ -18,7 +18,7 @@ class Clock:
         self.base_ms = 0  # the clock's reading at `base_us`; 0: it has not begun
         self.base_us = 0  # a time since boot, at whose rate the clock advances
         self.refused_ms = 0  # how far ahead the wall clock of a replica was that the new master did not trust
-        self._is_used = False  # whether it was copied or has served; else the next election goes by the wall clock
+        self._is_used = False  # whether the master's clock was copied or has served; if not, elections ignore it
         self._is_held: Callable[[], bool] = lambda: False  # whether FPL.FOLLOW holds the log time
 
     def begin(self, walls: list[int], quorum: int) -> None:
