@@ -102,7 +102,7 @@ spec:
             matchLabels: {app.kubernetes.io/name: fastpaxos, app.kubernetes.io/instance: cell-1}
       containers:
         - name: replica
-          image: registry.invalid/fastpaxos-live:0.5.0
+          image: registry.invalid/fastpaxos-live:0.6.0
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
@@ -209,7 +209,7 @@ spec:
             matchLabels: {app.kubernetes.io/name: fastpaxos, app.kubernetes.io/instance: cell-2}
       containers:
         - name: replica
-          image: registry.invalid/fastpaxos-live:0.5.0
+          image: registry.invalid/fastpaxos-live:0.6.0
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
@@ -316,7 +316,7 @@ spec:
             matchLabels: {app.kubernetes.io/name: fastpaxos, app.kubernetes.io/instance: cell-3}
       containers:
         - name: replica
-          image: registry.invalid/fastpaxos-live:0.5.0
+          image: registry.invalid/fastpaxos-live:0.6.0
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

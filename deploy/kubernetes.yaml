@@ -84,7 +84,7 @@ spec:
             matchLabels: {app.kubernetes.io/name: fastpaxos}
       containers:
         - name: replica
-          image: registry.invalid/fastpaxos-live:0.5.0
+          image: registry.invalid/fastpaxos-live:0.6.0
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

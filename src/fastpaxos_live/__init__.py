@@ -2,6 +2,6 @@
 
 from . import _aliases
 
-__version__ = "0.5.0"
+__version__ = "0.6.0"
 
 _aliases.install(__name__, _aliases.MOVED, _aliases.RENAMED)

@@ -28,6 +28,7 @@ IS_FIRST = "embed" not in PARTS  # the first release has one database, and neith
 HAS_TYPES = "scripts" in PARTS  # the release of level 2 brought collections, scripts, users and changes of members
 HAS_CLUSTERS = find_spec("fastpaxos_live.cli.cluster") is not None  # that of level 3, with eviction and expiring fields
 HAS_UNDO = find_spec("fastpaxos_live.cli.undo") is not None  # that of level 4, with the clock offset
+HAS_ARCHIVES = find_spec("fastpaxos_live.cli.archive") is not None  # that of level 5, with trials
 
 
 def write(client, round):
@@ -180,6 +181,27 @@ def store_history(directory, backup, scratch):
     directory.with_suffix(".json").write_text(json.dumps(found))
 
 
+def store_archived(directory):
+    """Store a cell, and an archive with two histories: that of the cell, and that of one which was restored from it."""
+    import full_archive
+
+    url, found = directory.with_suffix(".archive"), {}
+    with full_archive.cell(directory) as first, full_archive.archived(first, url):
+        with first.client(1) as client:
+            full_archive.write(client)
+        found["first"] = full_archive.described(first)
+    second = full_archive.cell(directory.with_name("unarchived"))
+    interface.program("restore", url, "--config", second.config, "--name", "r1")
+    with second, full_archive.archived(second, url):
+        with second.client(1) as client:
+            client.rpush("orders", "after the restore")
+        found["second"] = full_archive.described(second)
+    for cell in first, second:
+        cell.config.unlink()
+        cell.log(1).unlink()
+    directory.with_suffix(".json").write_text(json.dumps(found | {"time": int(time.time())}))
+
+
 def store_embedded(directory):
     """Store the values 0 to 29, with snapshots of their list after 9 and 19."""
     from fastpaxos_live.embed import Log
@@ -223,6 +245,8 @@ def main(name, *results):
             store_cluster(stored / "cluster")
         if HAS_UNDO:
             store_history(stored / "history", stored / "one.backup", Path(temporary))
+        if HAS_ARCHIVES:
+            store_archived(stored / "archived")
         with tarfile.open(out / "stored.tar.xz", "w:xz") as archive:
             for path in sorted(stored.iterdir()):
                 archive.add(path, path.name, filter=anonymous)

@@ -29,7 +29,7 @@ from fastpaxos_live.testing import HOST, WAIT_S, Cell, listens, wait_until
 
 pytestmark = pytest.mark.long
 
-COMMITS = {"0.1.0": "11d03f4", "0.2.0": "bb7e9002", "0.3.0": "d5a4933f", "0.4.0": "9d05bfbe"}
+COMMITS = {"0.1.0": "11d03f4", "0.2.0": "bb7e9002", "0.3.0": "d5a4933f", "0.4.0": "9d05bfbe", "0.5.0": "619988f0"}
 LOWER = [version for version in COMMITS if release_of(version) < release_of(RELEASES[LEVEL_MAX])]  # of a lower level
 NEW = __version__
 SMALL = {"segment_bytes": 1 << 16, "snapshot_log_bytes": 1 << 18}  # so that the logs are compacted all the time

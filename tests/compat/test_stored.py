@@ -8,7 +8,7 @@ from hashlib import sha1
 
 import pytest
 import redis
-from tests.compat import full_cell, full_cluster, full_history
+from tests.compat import full_archive, full_cell, full_cluster, full_history
 from tests.compat.interface import called
 from tests.compat.recorded import FOLDER, RELEASED_LEVELS, RELEASES, unpack
 
@@ -214,6 +214,22 @@ def test_a_cell_keeps_its_settings_its_clock_offset_and_its_files_for_undo(store
             with cell.client(1, db=full_history.FLUSHED) as client:
                 assert client.dbsize() == deletion["keys"] == 100
     assert list(stored.glob("*/r1/lost.*")) == []
+
+
+@pytest.mark.long(but=1)
+@since("619988f0")
+@pytest.mark.parametrize("source", ["archive", "directory"])
+def test_a_cell_keeps_its_released_entries_and_its_trial_and_its_archive_has_the_later_history(stored, source):
+    found = json.loads((stored / "archived.json").read_text())
+    variables = full_history.clock_variables(stored, found["time"] + 30 - int(time.time()))
+    assert found["first"]["settings"] == full_archive.SETTINGS and found["first"]["consumers"] == ["first"]
+    assert found["second"]["orders"] == ["before the restore", "after the restore"]
+    cell = full_archive.cell(stored / ("archived" if source == "directory" else "restored"), variables)
+    if source == "archive":
+        assert len(json.loads(called("verify", stored / "archived.archive", "--json"))["histories"]) == 2
+        called("restore", stored / "archived.archive", "--config", cell.config, "--name", "r1")
+    with cell:
+        assert full_archive.described(cell) == found["first" if source == "directory" else "second"]
 
 
 @since("11d03f4")

@@ -21,7 +21,7 @@ from fastpaxos_live.config.settings import SETTINGS
 from fastpaxos_live.service.settings import Settings
 from fastpaxos_live.spec.levels import LEVEL_MAX
 
-RELEASES = {2: "bb7e9002", 3: "d5a4933f", 4: "9d05bfbe"}  # by their levels; no earlier release can join
+RELEASES = {2: "bb7e9002", 3: "d5a4933f", 4: "9d05bfbe", 5: "619988f0"}  # by their levels; no earlier one can join
 
 TOY = (
     (

@@ -8,9 +8,9 @@ Nothing changes within a level that a release has had. A rule of a later level i
 compares with the level in force; an operation names its level in its row.
 """
 
-LEVEL_MAX = 5
+LEVEL_MAX = 6
 
-RELEASES = {1: "0.1.0", 2: "0.2.0", 3: "0.3.0", 4: "0.4.0", 5: "0.5.0"}
+RELEASES = {1: "0.1.0", 2: "0.2.0", 3: "0.3.0", 4: "0.4.0", 5: "0.5.0", 6: "0.6.0"}
 """The first release that supports each level."""
 
 # --- the rules that each level brought. Operations, such as those of clusters and FPL.FOLLOW, are in operations.py
@@ -118,3 +118,9 @@ LEVEL_TRIALS = 5
 """settings may be logged with a deadline, at which the master removes them; `batch_requests` may be logged"""
 LEVEL_UNIONS = 5
 """a large SUNION does not copy its largest set, and the error of a read that merges too many members says so"""
+LEVEL_LAG = 6
+"""an epoch's entry says by how much its master's clock may lag, and the state keeps that until the next OP_CLOCK"""
+LEVEL_SYNCED = 6
+"""replicas report how far their logs are synced, and WAITAOF waits for that"""
+LEVEL_VALKEY = 6
+"""libraries of functions may use `server` as a second name for `redis`, and HSETEX takes NX and XX"""
