@@ -12,6 +12,7 @@ from fastpaxos_live.testing import HOST
 from fastpaxos_live.text import Address
 
 from ..load.redis_benchmark import KEYS, VALUE_BYTES, Shape
+from ..load.workload import filled
 from ..report.results import OUT
 from ..runs import catchup as catchup_run
 from ..runs import cells as cells_run
@@ -24,7 +25,7 @@ from ..runs import scale as scale_run
 from ..runs import snapshot as snapshot_run
 from . import targets
 from .options import AsJson, Out, Rounds, Seconds, parse_integers, parse_shapes, parse_size
-from .running import REDIS, fail, run
+from .running import REDIS, fail, run, warn
 
 
 def load(
@@ -50,16 +51,19 @@ def load(
     zipf: targets.Zipf = None,
     threads: targets.Threads = None,
     prefix: Annotated[str, typer.Option(help="Put this before each key that the requests name.")] = "",
-    fill: Annotated[bool, typer.Option("--fill/--no-fill", help="First write the data of the workload.")] = True,
+    fill: Annotated[
+        bool, typer.Option("--fill/--no-fill", help="First write the workload's data; that of --reads only if given.")
+    ] = True,
     config: targets.Config = None,
     password_file: targets.PasswordFile = None,
     tls_dir: targets.TlsDir = None,
     context: typer.Context = None,  # type: ignore[assignment]
+    strict: Annotated[bool, typer.Option("--strict", help="Fail if a request fails or gets no reply.")] = False,
 ) -> None:
     """Load a server or a cluster, in a closed loop or at a fixed rate, and record a histogram of latencies.
 
     It overwrites the keys that its requests name, by default those from key:000000000000 on, and leaves them there.
-    Options replace the values of a --workload.
+    Options replace the values of a --workload. It reconnects, and fails if its server does not come back.
     """
     if bool(port or address or config) == compare or port and address:
         fail("give either --port or --compare, or else an address or --config", 2)
@@ -68,9 +72,12 @@ def load(
         run(lambda console: load_run.compare(rounds, length, console), load_run.show_compared, as_json, out)
         return
 
+    def is_typed(name: str) -> bool:
+        source = context.get_parameter_source(name) if context else None
+        return source is not None and source.name != "DEFAULT"
+
     def typed(name: str, value: Any) -> Any:
-        source = context.get_parameter_source(name) if context and workload else None
-        return None if source and source.name == "DEFAULT" else value
+        return None if context and workload and not is_typed(name) else value
 
     asked = targets.workload_of(
         workload, command, reads or None, zipf=zipf, threads=threads, rate=typed("rate", rate),
@@ -78,12 +85,27 @@ def load(
     )  # fmt: skip
     assert asked is not None
     shape = Shape(typed("clients", clients) or asked.shape.clients, typed("depth", depth) or asked.shape.depth)
-    asked = replace(asked, shape=shape).below(prefix) if prefix else replace(asked, shape=shape)
+    # The server may be somebody's, so plain GETs write to it only on request.
+    asked = replace(filled(asked) if is_typed("fill") else asked, shape=shape)
+    asked = asked.below(prefix) if prefix else asked
     asked = asked if fill else replace(asked, setup=(), fill=())
     with targets.refusing():
         addresses, login = reach(address, config, password_file, tls_dir)
         places = [Address(host, port)] if port else login.addresses(addresses)
-    run(partial(load_run.run_workload, places, login, asked, length, wait), load_run.show, as_json, out, ())
+    result = run(partial(load_run.run_workload, places, login, asked, length, wait), load_run.show, as_json, out, ())
+    if reads and result["misses"] and not asked.fill:
+        warn(f"{result['misses']:,} GETs found no value; --fill first writes up to 1 GiB of keys")
+    _judge_load(result, strict)
+
+
+def _judge_load(result: dict[str, Any], strict: bool) -> None:
+    failures = load_run.failures(result)
+    if failures and result["is_server_gone"]:
+        fail(f"the server stopped answering and did not come back: {failures}", 1)
+    if failures and strict:
+        fail(failures, 1)
+    if failures:
+        warn(f"{failures} (with --strict, the run would fail)")
 
 
 def reads(as_json: AsJson = False, out: Out = OUT, rounds: Rounds = None, seconds: Seconds = None) -> None:

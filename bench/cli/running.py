@@ -126,6 +126,10 @@ def _circumstances(error: Exception, logs: str, out: Path) -> Iterator[str]:
         yield f"the replicas' last lines are in {out / 'failure.log'}"
 
 
+def warn(text: str) -> None:
+    print(f"bench: warning: {text}", file=sys.stderr)
+
+
 def fail(text: str, code: int) -> NoReturn:
     print(f"bench: {text}", file=sys.stderr)
     raise typer.Exit(code)

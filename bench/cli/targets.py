@@ -15,10 +15,11 @@ from fastpaxos_live.text import InputError, did_you_mean, hide_passwords, quoted
 
 from ..load import workload_file
 from ..load.presets import PRESETS
-from ..load.workload import Request, Workload, plain
+from ..load.redis_benchmark import KEYS
+from ..load.workload import KEY, Request, Workload, plain
 from ..load.workload_file import KEYS_MAX, THREADS_MAX, ZIPF_KEYS_MAX
 from ..systems.guest import Visit
-from .running import fail
+from .running import fail, warn
 
 WorkloadName = Annotated[
     str, typer.Option("--workload", metavar="FILE|PRESET", help="The requests and keys; `workloads` lists the presets.")
@@ -80,6 +81,8 @@ def workload_of(name: str, commands: list[str] | None, reads: float | None, **op
         fail(f"with --zipf, there are at most {ZIPF_KEYS_MAX:,} keys", 2)
     if len(found.requests) > workload_file.KINDS_MAX:
         fail(f"a workload has at most {workload_file.KINDS_MAX} requests", 2)
+    if (found.keys != KEYS or found.zipf) and not found.draws_keys:
+        warn(f"`keys` and `zipf` have no effect, since no request has {KEY}")
     return found
 
 

@@ -9,6 +9,7 @@ import subprocess
 import sys
 import sysconfig
 import tempfile
+import threading
 from functools import cache
 from importlib.machinery import ExtensionFileLoader
 from pathlib import Path
@@ -30,6 +31,7 @@ setup(
 """
 PLACE = re.compile(r"^[^\s:]+:\d+:\d+: .+", re.M)  # an error, as Cython and gcc report it
 SHOWN = 300
+_LOADING = threading.Lock()  # a second thread would get a module whose import has not ended
 
 
 class BuildError(Exception):
@@ -56,8 +58,9 @@ def module(name: str) -> ModuleType:
     loader = ExtensionFileLoader(name, str(target))
     spec = importlib.util.spec_from_file_location(name, target, loader=loader)
     assert spec is not None
-    found = importlib.util.module_from_spec(spec)
-    loader.exec_module(found)
+    with _LOADING:
+        found = importlib.util.module_from_spec(spec)
+        loader.exec_module(found)
     return found
 
 

@@ -5,7 +5,7 @@ import socket
 import ssl
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
+from contextlib import ExitStack, closing, contextmanager, suppress
 from dataclasses import replace
 from functools import lru_cache, partial
 from random import Random
@@ -23,6 +23,7 @@ from fastpaxos_live.text import Address, escape
 
 from . import generator
 from .generator import BUFFERS_MAX, CONNECT_S, FIELD_KEY, Kind, Measured
+from .reconnection import Reconnection
 from .redis_benchmark import LoadError, _SetupError
 from .workload import DIGITS, FIELDS, KEY, Words, Workload, encode, first_key
 
@@ -38,6 +39,7 @@ class Server(NamedTuple):
 
     address: Address
     slots: tuple[tuple[int, int], ...] = ()  # in a cluster, the first and the last of each run that the server has
+    others: tuple[Address, ...] = ()  # that serve the same keys, for a load that has lost its connections
 
 
 class Driver:
@@ -60,8 +62,7 @@ class Driver:
         done = 0
         for server in self._servers:
             with self._control(server) as connection:
-                for source in dict.fromkeys(one.script for one in workload.requests if one.script):
-                    _execute(connection, "the script", request(b"SCRIPT", b"LOAD", os.fsencode(source)), 1)
+                _load_scripts(connection, workload)
                 for commands in _routed(server, workload.setup):
                     if len(self._keys_of(server, commands, 1, server == self._servers[0])):
                         text = encode(commands, workload.value_bytes)[0]
@@ -73,8 +74,19 @@ class Driver:
                         _execute(connection, "fill", text, count * len(commands))
                         done += count
 
-    def measure(self, workload: Workload, seconds: float, *, wait_replicas: int = 0, bytes_max: int = 0) -> Measured:
-        """Run the workload for that long, or until it has sent about `bytes_max`. Its requests are the rows."""
+    def measure(
+        self,
+        workload: Workload,
+        seconds: float,
+        *,
+        wait_replicas: int = 0,
+        bytes_max: int = 0,
+        reconnects: bool = False,
+    ) -> Measured:
+        """Run the workload for that long, or until it has sent about `bytes_max`. Its requests are the rows.
+
+        Unless it `reconnects`, it ends with its last connection.
+        """
         check(workload)
         shape, stop = workload.shape, bytearray(1)
         options: dict[str, Any] = {"depth": shape.depth, "keys": workload.keys, "seconds": seconds, "stop": stop}
@@ -82,25 +94,22 @@ class Driver:
             options["tail"] = request(b"WAIT", b"%d" % wait_replicas, b"%d" % generator.WAIT_MS)
             options["tail_min"] = wait_replicas
         bursts = bytes_max / (shape.depth * workload.longest_bytes())
-        jobs = [
-            partial(
-                generator.run_loop,
-                sockets,
-                kinds,
-                rate=workload.rate * share,
-                bursts_max=max(len(sockets), int(bursts * share)) if bytes_max else 0,
-                **options,
-                **_tls_options(sockets),
-            )
-            for sockets, kinds, share in self._threads(workload)
-        ]
-        found = generator.merged(_together(jobs, stop))
+        jobs = []
+        with ExitStack() as stack:
+            for server, sockets, kinds, share in self._threads(workload):
+                own = {"rate": workload.rate * share, **_tls_options(sockets)}
+                own["bursts_max"] = max(len(sockets), int(bursts * share)) if bytes_max else 0
+                if reconnects:
+                    connect = partial(self._connect_again, server, workload)
+                    own["reconnect"] = stack.enter_context(closing(Reconnection(connect, sockets))).take
+                jobs.append(partial(generator.run_loop, sockets, kinds, **options, **own))
+            found = generator.merged(_together(jobs, stop))
         if found.late or found.lost:  # replies may still come, which the next measurement would take for its own
             self.close()
         return generator.with_answers(found)
 
-    def _threads(self, workload: Workload) -> Iterator[tuple[list[socket.socket], list[Kind], float]]:
-        # Yields the connections of each thread, their requests, and their share of the load.
+    def _threads(self, workload: Workload) -> Iterator[tuple[Server, list[socket.socket], list[Kind], float]]:
+        # Yields the server and the connections of each thread, their requests, and their share of the load.
         parts = [(server, *self._kinds(server, workload)) for server in self._servers]
         parts = [part for part in parts if part[2]]
         shares = np.array([share for _, _, share in parts])
@@ -115,7 +124,7 @@ class Driver:
             threads = min(count, max(1, workload.threads // len(parts)))
             for first in range(threads):
                 mine = sockets[first:count:threads]
-                yield mine, kinds, float(share / shares.sum() * len(mine) / count)
+                yield server, mine, kinds, float(share / shares.sum() * len(mine) / count)
 
     def _kinds(self, server: Server, workload: Workload) -> tuple[list[Kind], float]:
         # Returns the requests for a server, and the sum of their weights there.
@@ -163,6 +172,16 @@ class Driver:
         finally:
             connection.disconnect()
 
+    def _connect_again(self, server: Server, workload: Workload, count: int) -> Iterator[socket.socket]:
+        # Yields new connections to the first address that serves. A server that has restarted may lack the scripts.
+        for address in dict.fromkeys((server.address, *server.others)):
+            with suppress(LoadError):
+                with self._control(Server(address)) as connection:
+                    _load_scripts(connection, workload)
+                for _ in range(count):
+                    yield self._connect(address)
+                return
+
     def _connect(self, address: Address) -> socket.socket:
         sock = generator._connect(address.host, address.port)
         login = self._login
@@ -207,6 +226,11 @@ def _routed(server: Server, commands: Sequence[Words]) -> Iterator[tuple[Words, 
         if end == len(commands) or server.slots and not is_open:
             yield tuple(commands[first:end])
             first = end
+
+
+def _load_scripts(connection: Any, workload: Workload) -> None:
+    for source in dict.fromkeys(one.script for one in workload.requests if one.script):
+        _execute(connection, "the script", request(b"SCRIPT", b"LOAD", os.fsencode(source)), 1)
 
 
 def _execute(connection: Any, what: str, text: bytes, count: int) -> None:

@@ -4,9 +4,10 @@ Reads and writes can be mixed. It speaks RESP; over sockets that are connected a
 protocol: see zookeeper.py.
 """
 
+import dataclasses
 import socket
 from binascii import crc_hqx
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, replace
@@ -33,7 +34,12 @@ WAIT_MS = 10_000  # timeout of a WAIT
 # Largest distance of a latency from the middle of its histogram bucket, relative to the latency.
 RELATIVE_ERROR = 1 / 256
 
-FIELD_KEY, FIELD_OTHER_KEY, FIELD_NUMBER = range(3)  # as loadgen.pyx explains them
+# What a field of a request stands for, as loadgen.pyx explains it.
+FIELD_KEY, FIELD_OTHER_KEY, FIELD_NUMBER, FIELD_NEW_KEY, FIELD_NEXT_KEY, FIELD_LATEST_KEY = range(6)
+FIELD_HEAD_OF_INTEGER, FIELD_HEAD_OF_DATA, FIELD_INTEGER, FIELD_DATA = range(6, 10)
+FIELD_WORDS = 5  # of a field: its offset, its meaning, the ends of its range, and the other bytes of its argument
+COUNTERS_BYTES = 16
+PERCENTS = {"p50_ms": 50, "p99_ms": 99, "p999_ms": 99.9}
 KINDS_MAX = 64
 
 SKEWED_SAMPLES = 1 << 20
@@ -44,6 +50,10 @@ WINDOW_S = 0.5  # the load ends at most so long after its context
 class _Unanswered(LoadError):
     """A measurement got no reply at all."""
 
+    def __init__(self, text: str, measured: "Measured | None" = None) -> None:
+        super().__init__(text)
+        self.measured = measured
+
 
 class Kind(NamedTuple):
     """A kind of request, as loadgen.pyx takes it."""
@@ -53,6 +63,8 @@ class Kind(NamedTuple):
     replies: int
     share: float  # of all requests
     table: bytes  # an array of 32-bit keys to draw from; empty: all keys are equally likely
+    keys: int = 0  # 0: as many as the load has
+    counters: bytearray | None = None  # of new and sequential keys, if these go on from earlier runs or other threads
 
 
 @dataclass(frozen=True)
@@ -88,7 +100,11 @@ class Load:
 
 @dataclass(frozen=True)
 class Measured:
-    """The measurements. `counts` has a row for each kind of request; its buckets start at `lowest_ns`."""
+    """The measurements. `counts` has a row for each kind of request; its buckets start at `lowest_ns`.
+
+    In a percentile, a request that has failed or got no reply counts as slower than all that were answered. So a
+    server can't gain by dropping its slow requests.
+    """
 
     lowest_ns: np.ndarray[Any, Any]
     counts: np.ndarray[Any, Any]
@@ -97,9 +113,13 @@ class Measured:
     cpu_share: float  # of one processor, taken by the generator: near 1 it is the bottleneck
     errors: int  # error replies; in no histogram
     first_error: str
-    misses: int  # reads of keys that are not there
-    late: int  # due but unanswered at the end; in the histogram with their age
+    misses: int  # replies that are nil or empty, as for a key that is not there
+    late: int  # requests that were never answered; in the histogram with their age
     lost: int  # connections that the server closed
+    ages: np.ndarray[Any, Any] | None = None  # the part of `counts` that is late
+    errors_by_kind: Sequence[int] = ()
+    misses_by_kind: Sequence[int] = ()
+    is_gone: bool = False  # the server stopped answering, and had not come back at the end
 
     @cached_property
     def answered(self) -> int:
@@ -116,17 +136,44 @@ class Measured:
         """The mean latency, from the lower ends of the buckets."""
         return float(np.average(self.lowest_ns, weights=self.counts.sum(axis=0))) / 1e6
 
+    def of_kinds(self, rows: slice) -> Self:
+        """Return the measurements of some kinds of requests."""
+        ages = None if self.ages is None else self.ages[rows]
+        return replace(
+            self, counts=self.counts[rows], max_ns=self.max_ns[rows], ages=ages,
+            late=0 if ages is None else int(ages.sum()), errors=sum(self.errors_by_kind[rows]),
+            misses=sum(self.misses_by_kind[rows]), errors_by_kind=self.errors_by_kind[rows],
+            misses_by_kind=self.misses_by_kind[rows],
+        )  # fmt: skip
+
     def percentile_ms(self, percent: float, rows: slice = slice(None)) -> float:
-        """Return the middle of the bucket that holds this percentile; 0.0 if nothing was counted."""
-        counts = self.counts[rows].sum(axis=0)
-        total = int(counts.sum())
-        if total == 0:
+        """Return the middle of the bucket that holds this percentile; 0.0 if nothing was counted. See `is_bound`."""
+        if rows != slice(None):
+            return self.of_kinds(rows).percentile_ms(percent)
+        counts = self.counts.sum(axis=0)
+        answered = counts if self.ages is None else counts - self.ages.sum(axis=0)
+        rank = self._rank(percent)
+        return max(self._ranked_ms(counts, rank), self._ranked_ms(answered, rank))
+
+    def is_bound(self, percent: float) -> bool:
+        """Return whether a percentile falls on a request without a good reply, so that it is only a lower bound."""
+        return self._rank(percent) > self.answered
+
+    def bounds(self) -> list[str]:
+        """Return the keys of those `figures` that are only lower bounds."""
+        return [key for key, percent in (PERCENTS | {"max_ms": 100}).items() if self.is_bound(percent)]
+
+    def _rank(self, percent: float) -> int:
+        return int(np.ceil((int(self.counts.sum()) + self.errors) * percent / 100 - 1e-9))
+
+    def _ranked_ms(self, counts: np.ndarray[Any, Any], rank: int) -> float:
+        # Returns the latency of that rank, or else of the last one.
+        if not (total := int(counts.sum())):
             return 0.0
-        rank = min(total, int(np.ceil(total * percent / 100)))
-        index = int(np.searchsorted(np.cumsum(counts), max(1, rank)))
+        index = int(np.searchsorted(np.cumsum(counts), max(1, min(rank, total))))
         low = int(self.lowest_ns[index])
         high = int(self.lowest_ns[index + 1]) - 1 if index + 1 < len(self.lowest_ns) else low
-        return min((low + high) / 2, max(self.max_ns[rows])) / 1e6
+        return min((low + high) / 2, max(self.max_ns)) / 1e6
 
     def flawless(self, what: str) -> Self:
         """Return this object. Raises LoadError, which begins with `what`, after errors or lost connections."""
@@ -134,19 +181,26 @@ class Measured:
             raise LoadError(f"{what}: {self.errors} errors ({self.first_error}), {self.lost} connections lost")
         return self
 
-    def figures(self) -> dict[str, float]:
+    def latencies(self) -> dict[str, float]:
+        """Return the percentiles and the longest latency."""
+        percentiles = {key: self.percentile_ms(percent) for key, percent in PERCENTS.items()}
+        return percentiles | {"max_ms": max(self.max_ns) / 1e6}
+
+    def figures(self) -> "Figures":
         """Return the figures for a row of a result."""
-        return {
-            "rps": self.rps,
-            "p50_ms": self.percentile_ms(50),
-            "p99_ms": self.percentile_ms(99),
-            "p999_ms": self.percentile_ms(99.9),
-            "max_ms": max(self.max_ns) / 1e6,
-            "samples": int(self.counts.sum()),
-            "errors": self.errors,
-            "late": self.late,
-            "generator_cpu": self.cpu_share,
-        }
+        counts = {"samples": int(self.counts.sum()), "errors": self.errors, "late": self.late, "misses": self.misses}
+        return Figures({"rps": self.rps, **self.latencies(), **counts, "generator_cpu": self.cpu_share}, self)
+
+
+class Figures(dict[str, float]):
+    """Figures that keep their histogram, since the percentiles of several rounds can't be derived from theirs."""
+
+    def __init__(self, figures: Mapping[str, float], measured: Measured) -> None:
+        super().__init__(figures)
+        self.measured = measured
+
+    def __or__(self, more: Any) -> Any:
+        return Figures({**self, **more}, self.measured)
 
 
 def measure(port: int, load: Load, seconds: float, host: str = HOST) -> Measured:
@@ -164,7 +218,12 @@ def measure(port: int, load: Load, seconds: float, host: str = HOST) -> Measured
 
 def joined(parts: Sequence[Measured]) -> Measured:
     """Return the measurements of several runs of one load, one after the other, as those of one run."""
+
+    def sums(rows: Iterable[Sequence[int]]) -> list[int]:
+        return [sum(each) for each in zip(*rows, strict=False)]
+
     elapsed_s = sum(part.elapsed_s for part in parts)
+    ages = [part.ages for part in parts if part.ages is not None]
     return replace(
         parts[0],
         counts=np.sum([part.counts for part in parts], axis=0),
@@ -172,6 +231,10 @@ def joined(parts: Sequence[Measured]) -> Measured:
         elapsed_s=elapsed_s,
         cpu_share=sum(part.cpu_share * part.elapsed_s for part in parts) / (elapsed_s or 1),
         first_error=next((part.first_error for part in parts if part.first_error), ""),
+        ages=np.sum(ages, axis=0) if ages else None,
+        errors_by_kind=sums(part.errors_by_kind for part in parts),
+        misses_by_kind=sums(part.misses_by_kind for part in parts),
+        is_gone=any(part.is_gone for part in parts),
         **{name: sum(getattr(part, name) for part in parts) for name in ("errors", "misses", "late", "lost")},
     )
 
@@ -189,8 +252,7 @@ def check(load: Load) -> None:
         raise LoadError(f"{load.shape} with values of {load.value_bytes} bytes needs {asked >> 20} MiB of buffers")
 
 
-@cache
-@lru_cache(maxsize=1)
+@lru_cache(maxsize=KINDS_MAX)
 def skewed(keys: int, zipf: float) -> bytes:
     """Return an array of 32-bit keys, in which each occurs as often as Zipf's law with this exponent has it."""
     below = np.cumsum(np.arange(1, keys + 1, dtype=float) ** -zipf)
@@ -236,9 +298,9 @@ def drive(
     ))  # fmt: skip
 
 
-def fields_of(fields: Sequence[tuple[int, int]]) -> bytes:
-    """Return `Kind.fields` for these offsets, each with what its twelve digits stand for."""
-    return np.array(fields, np.uint32).tobytes()
+def fields_of(fields: Sequence[tuple[int, ...]]) -> bytes:
+    """Return `Kind.fields` for these offsets, each with what it stands for, and if its length varies, its range."""
+    return np.array([(*field, *[0] * (FIELD_WORDS - len(field))) for field in fields], np.uint64).tobytes()
 
 
 def run_loop(sockets: Sequence[socket.socket], kinds: Sequence[Kind], **options: Any) -> Measured:
@@ -248,23 +310,22 @@ def run_loop(sockets: Sequence[socket.socket], kinds: Sequence[Kind], **options:
     except build.BuildError as error:
         raise LoadError(str(error)) from None
     descriptors = [one.fileno() for one in sockets]
-    found = loadgen.run(descriptors, kinds=list(kinds), drain_seconds=DRAIN_S, seed=next(SEEDS), **options)
-    elapsed_ns = found.pop("elapsed_ns")
+    options = {"seed": next(SEEDS)} | options
+    found = loadgen.run(descriptors, kinds=list(kinds), drain_seconds=DRAIN_S, **options)
+    as_they_are = {field.name: found[field.name] for field in dataclasses.fields(Measured) if field.name in found}
     return Measured(
         lowest_ns=loadgen.lowest(),
-        counts=found["counts"],
-        max_ns=found["max_ns"],
-        elapsed_s=elapsed_ns / 1e9,
-        cpu_share=found["cpu_ns"] / max(elapsed_ns, 1),
-        **{name: found[name] for name in ("errors", "first_error", "misses", "late", "lost")},
+        elapsed_s=found["elapsed_ns"] / 1e9,
+        cpu_share=found["cpu_ns"] / max(found["took_ns"], 1),
+        **as_they_are | {"ages": found["ages"] if found["late"] else None},
     )
 
 
 def with_answers(measured: Measured) -> Measured:
     """Return the measurements. Raises LoadError if no request got a good reply."""
     if measured.answered == 0:
-        kind = LoadError if measured.errors or measured.lost else _Unanswered
-        raise kind(f"no request was answered: {measured.first_error or 'connections were lost or silent'}")
+        text = f"no request was answered: {measured.first_error or 'connections were lost or silent'}"
+        raise LoadError(text) if measured.errors or measured.lost else _Unanswered(text, measured)
     return measured
 
 

@@ -6,7 +6,8 @@ A connection sends a burst of `depth` requests at once and waits for all their r
 * Closed loop: the next burst follows at once; latency counts from its sending.
 * Fixed rate (open loop): burst i is due at start + i * depth / rate. It is sent then, or as soon as a connection is
   free, and latency counts from when it was due. A server that stalls can't hide the stall by getting fewer requests
-  during it (coordinated omission). Bursts that were due and never answered count with their age at the end.
+  during it (coordinated omission).
+* A request that is never answered, since its connection is lost or the run ends, is counted apart, with its age.
 * A request may consist of several commands. It is answered with the last reply, and fails if any has an error in it.
 * A burst may be a transaction: then MULTI comes before it, EXEC after it, and a request is answered with its result.
 
@@ -61,6 +62,7 @@ cdef extern from *:
     "static void set_errno(int error) { errno = error; }"
     void set_errno(int) nogil
     int __builtin_clzll(unsigned long long) nogil
+    uint64_t __sync_fetch_and_add(uint64_t *, uint64_t) nogil
 
 cdef enum:
     SUB_BITS = 7
@@ -74,32 +76,56 @@ cdef enum:
     IN_BYTES = 1 << 18
     EVENTS = 256
     TICK_MS = 100  # interval between checks for signals
+    RECONNECT_TICK_MS = 5  # ... and for new connections, while some are lost
+    NUMBER_BYTES = 24  # of the longest number, also as the head of a bulk string
     SPIN_NS = 25_000  # cost of a timer in a virtual machine; for bursts closer than this the loop spins
     TIMER = 0xFFFFFFFF  # epoll's data of the timer; a connection's is its index
 
-cdef enum:  # what the digits of a field stand for
+cdef enum:  # what a field stands for. These replace twelve digits, and only the second and third vary within a request:
     FIELD_KEY  # the key of the request
     FIELD_OTHER_KEY  # a key that is drawn for this field
     FIELD_NUMBER  # a number below that of the keys, each as likely as any other
+    FIELD_NEW_KEY  # the key after the highest one so far
+    FIELD_NEXT_KEY  # the key after that of the last such request, and after the last key the first
+    FIELD_LATEST_KEY  # a key that is drawn as FIELD_KEY is, but counted back from the newest one
+    # These are inserted. One of the first two begins an argument, and draws what the other two put into it:
+    FIELD_HEAD_OF_INTEGER
+    FIELD_HEAD_OF_DATA
+    FIELD_INTEGER
+    FIELD_DATA
 
 
 ctypedef struct Field:
-    uint32_t at
-    uint32_t what
+    uint64_t at
+    uint64_t what
+    uint64_t low  # the range of an integer, or of the size of data
+    uint64_t high
+    uint64_t rest  # the other bytes of its argument
+
+
+ctypedef struct Counters:  # of the requests that share keys. All threads have the same ones.
+    uint64_t new_keys
+    uint64_t next_keys
 
 
 ctypedef struct Kind:
     const uint8_t *request
     size_t size
+    size_t size_max  # with all that its fields may insert
     const Field *fields
     size_t field_count
     uint32_t replies
     double below  # the shares of this kind and of those before it
+    uint64_t keys
     const uint32_t *table  # keys to draw from, each as often as it is popular; NULL: all are equally likely
     size_t table_count
-    uint64_t *counts
+    Counters *counters
+    uint64_t *counts  # latencies of good replies
+    uint64_t *ages  # of the requests that were never answered
     uint64_t max_ns
     double sum_ns
+    uint64_t errors
+    uint64_t misses
 
 
 ctypedef struct OpenSsl:
@@ -114,6 +140,9 @@ ctypedef struct Conn:
     bint has_failed  # an error is among the replies to the present request
     uint64_t owed  # replies, and elements of arrays, that the present request still lacks
     bint is_open
+    bint is_busy  # it has a burst under way
+    bint is_queued  # its index is in the queue of idle ones
+    bint is_mute  # it has been lost, and has had no reply since
     bint wants_out
     uint32_t passed  # lines of the tail's replies
     uint32_t unanswered  # replies of this burst still to come, including the tail's
@@ -152,6 +181,8 @@ ctypedef struct Run:
     int64_t tail_min
     uint32_t tail_passed  # lines before that
     uint64_t keys
+    uint64_t under_way  # requests of all threads, at most
+    bint may_reconnect
     bint zookeeper
     double period_ns  # between bursts; 0: closed loop
     uint64_t bursts
@@ -159,10 +190,8 @@ ctypedef struct Run:
     int64_t start_ns
     int64_t end_ns
     uint64_t random
-    uint64_t errors
-    uint64_t misses
-    uint64_t late  # requests due but unanswered when the run ended
     uint32_t lost
+    int64_t first_ns  # when the first reply came; 0: none has
     int64_t last_ns
     char first_error[LINE_BYTES]
     uint8_t *inbox
@@ -205,6 +234,15 @@ cdef inline void record(Run *run, uint8_t kind, int64_t now_ns, int64_t since_ns
         of.max_ns = latency
 
 
+cdef void record_unanswered(Run *run, uint8_t kind, int64_t now_ns, int64_t since_ns) noexcept nogil:
+    """Count a request that gets no reply. It has none at the planned end either, even if the run is cut short."""
+    cdef uint64_t age = <uint64_t> max(max(now_ns, run.end_ns) - since_ns, <int64_t> 0)
+    cdef Kind *of = &run.kinds[kind]
+    of.ages[bucket_of(age)] += 1
+    of.sum_ns += age
+    of.max_ns = max(of.max_ns, age)
+
+
 cdef inline uint64_t draw(Run *run) noexcept nogil:
     """Return the next random number (xorshift64*)."""
     run.random ^= run.random >> 12
@@ -225,7 +263,13 @@ cdef inline uint8_t draw_kind(Run *run) noexcept nogil:
 
 
 cdef inline uint64_t draw_key(Run *run, const Kind *kind) noexcept nogil:
-    return kind.table[(draw(run) >> 32) % kind.table_count] if kind.table != NULL else draw(run) % run.keys
+    return kind.table[(draw(run) >> 32) % kind.table_count] if kind.table != NULL else draw(run) % kind.keys
+
+
+cdef uint64_t draw_latest_key(Run *run, const Kind *kind) noexcept nogil:
+    # The newest keys are left out, since their writes may still be under way.
+    cdef uint64_t added = __sync_fetch_and_add(&kind.counters.new_keys, 0)
+    return kind.keys + added - min(added, run.under_way) - 1 - draw_key(run, kind)
 
 
 # --- sending
@@ -237,17 +281,70 @@ cdef void put_key(uint8_t *at, uint64_t key) noexcept nogil:
         key //= 10
 
 
-cdef inline void put_request(Run *run, const Kind *kind, uint8_t *out) noexcept nogil:
-    cdef uint64_t key = draw_key(run, kind)
+cdef inline size_t digits_of(uint64_t number) noexcept nogil:
+    cdef size_t digits = 1
+    while number >= 10:
+        number //= 10
+        digits += 1
+    return digits
+
+
+cdef uint8_t *put_number(uint8_t *out, uint64_t number) noexcept nogil:
+    cdef size_t digits = digits_of(number), i
+    for i in range(digits):
+        out[digits - 1 - i] = c'0' + <uint8_t> (number % 10)
+        number //= 10
+    return out + digits
+
+
+cdef uint8_t *put_varying(Run *run, const Field *field, uint8_t *out, uint64_t *drawn) noexcept nogil:
+    """Insert a part of an argument whose length varies, and return its end."""
+    if field.what == FIELD_INTEGER:
+        return put_number(out, drawn[0])
+    if field.what == FIELD_DATA:
+        memset(out, c'x', drawn[0])
+        return out + drawn[0]
+    drawn[0] = field.low + draw(run) % (field.high - field.low + 1)
+    out[0] = c'$'
+    out = put_number(out + 1, field.rest + (drawn[0] if field.what == FIELD_HEAD_OF_DATA else digits_of(drawn[0])))
+    memcpy(out, b"\r\n", 2)
+    return out + 2
+
+
+cdef uint64_t key_of(Run *run, const Kind *kind, uint64_t what) noexcept nogil:
+    if what == FIELD_NUMBER:
+        return draw(run) % kind.keys
+    if what == FIELD_NEW_KEY:
+        return kind.keys + __sync_fetch_and_add(&kind.counters.new_keys, 1)
+    if what == FIELD_NEXT_KEY:
+        return __sync_fetch_and_add(&kind.counters.next_keys, 1) % kind.keys
+    return draw_latest_key(run, kind) if what == FIELD_LATEST_KEY else draw_key(run, kind)
+
+
+cdef inline uint8_t *put_request(Run *run, const Kind *kind, uint8_t *out) noexcept nogil:
+    """Write a request with new values in its fields, and return its end."""
+    cdef uint64_t keys[FIELD_HEAD_OF_INTEGER]
+    cdef uint32_t known = 1 << FIELD_KEY  # a bit for each of `keys`
+    cdef uint64_t drawn = 0
     cdef const Field *field
-    cdef size_t i
-    memcpy(out, kind.request, kind.size)
+    cdef size_t copied = 0, i
+    keys[<int> FIELD_KEY] = draw_key(run, kind)
     for i in range(kind.field_count):
         field = &kind.fields[i]
-        if field.what == FIELD_KEY:
-            put_key(out + field.at, key)
-        else:
-            put_key(out + field.at, draw_key(run, kind) if field.what == FIELD_OTHER_KEY else draw(run) % run.keys)
+        memcpy(out, kind.request + copied, field.at - copied)
+        out += field.at - copied
+        copied = field.at
+        if field.what >= FIELD_HEAD_OF_INTEGER:
+            out = put_varying(run, field, out, &drawn)
+            continue
+        if field.what == FIELD_OTHER_KEY or field.what == FIELD_NUMBER or not known & 1 << field.what:
+            keys[field.what] = key_of(run, kind, field.what)
+            known |= 1 << field.what
+        put_key(out, keys[field.what])
+        out += KEY_DIGITS
+        copied += KEY_DIGITS
+    memcpy(out, kind.request + copied, kind.size - copied)
+    return out + kind.size - copied
 
 
 cdef ssize_t transfer(Run *run, Conn *conn, uint8_t *data, size_t size, bint sends) noexcept nogil:
@@ -276,16 +373,27 @@ cdef void watch(Run *run, uint32_t index, bint out) noexcept nogil:
     run.conns[index].wants_out = out
 
 
+cdef void give_up_burst(Run *run, Conn *conn, int64_t now_ns) noexcept nogil:
+    """Count the requests under way on a connection as unanswered: leaving them out would flatter the server."""
+    cdef uint32_t i
+    if conn.unanswered:
+        for i in range(0 if run.tail_bytes and not run.head_bytes else conn.at, run.depth):
+            if conn.kinds[i] != FAILED and not (i == conn.at and conn.owed and conn.has_failed):
+                record_unanswered(run, conn.kinds[i], now_ns, conn.since_ns)
+    conn.unanswered = 0
+
+
 cdef void lose(Run *run, uint32_t index) noexcept nogil:
-    """Give up a connection. Its requests under way count as late at the end."""
+    """Give up a connection."""
     cdef Conn *conn = &run.conns[index]
     if conn.is_open:
         epoll_ctl(run.epoll, EPOLL_CTL_DEL, conn.fd, NULL)
-        conn.is_open = False
+        give_up_burst(run, conn, clock_ns(CLOCK_MONOTONIC))
         run.connected -= 1
         run.lost += 1
-        if conn.unanswered:
-            run.busy -= 1
+        run.busy -= conn.is_busy
+        conn.is_open = conn.is_busy = False
+        conn.is_mute = True
 
 
 cdef void flush(Run *run, uint32_t index) noexcept nogil:
@@ -317,8 +425,7 @@ cdef void burst(Run *run, uint32_t index, int64_t since_ns) noexcept nogil:
     for i in range(run.depth):
         kind = draw_kind(run)
         conn.kinds[i] = kind
-        put_request(run, &run.kinds[kind], out)
-        out += run.kinds[kind].size
+        out = put_request(run, &run.kinds[kind], out)
     if run.tail_bytes:
         memcpy(out, run.tail, run.tail_bytes)
         out += run.tail_bytes
@@ -327,6 +434,7 @@ cdef void burst(Run *run, uint32_t index, int64_t since_ns) noexcept nogil:
     conn.unanswered = run.depth + (1 if run.tail_bytes else 0) + (1 + run.depth if run.head_bytes else 0)
     conn.at = conn.passed = conn.owed = 0
     conn.since_ns = since_ns
+    conn.is_busy = True
     run.busy += 1
     run.bursts += 1
     if run.bursts == run.bursts_max:
@@ -346,42 +454,47 @@ cdef void send_due(Run *run, int64_t now_ns) noexcept nogil:
         index = run.idle[run.idle_from]
         run.idle_from = (run.idle_from + 1) % run.count
         run.idle_count -= 1
+        run.conns[index].is_queued = False
         if run.conns[index].is_open:
             burst(run, index, due)
             due = due_ns(run)
 
 
-cdef void rest(Run *run, uint32_t index, int64_t now_ns) noexcept nogil:
-    """Reuse a connection that has all its replies: send the next burst, or queue it as idle."""
-    run.busy -= 1
+cdef void use(Run *run, uint32_t index, int64_t now_ns) noexcept nogil:
+    """Send the next burst over a connection that awaits no reply, or queue it as idle."""
     if run.period_ns == 0:
-        if now_ns < run.end_ns:
+        if now_ns < run.end_ns or run.bursts < run.count:
             burst(run, index, now_ns)
-        return
-    run.idle[(run.idle_from + run.idle_count) % run.count] = index
-    run.idle_count += 1
+    elif not run.conns[index].is_queued:
+        run.conns[index].is_queued = True
+        run.idle[(run.idle_from + run.idle_count) % run.count] = index
+        run.idle_count += 1
 
 
 # --- replies
 
-cdef void fail(Run *run, Conn *conn, uint32_t requests) noexcept nogil:
-    if run.errors == 0:
+cdef void fail(Run *run, Conn *conn, uint32_t first, uint32_t end) noexcept nogil:
+    """Count these requests of a burst as errors, unless they have failed before."""
+    cdef uint32_t i
+    if run.first_error[0] == 0:
         memcpy(run.first_error, conn.line, LINE_BYTES)
         run.first_error[min(conn.line_bytes, LINE_BYTES - 1)] = 0
-    run.errors += requests
+    for i in range(first, min(end, run.depth)):
+        if conn.kinds[i] != FAILED:
+            run.kinds[conn.kinds[i]].errors += 1
 
 
 cdef void answered_part(Run *run, Conn *conn, bint good, int64_t number, int64_t now_ns) noexcept nogil:
     """Take the next reply to a transaction: to MULTI, to each request, and to EXEC, which has all results."""
     conn.unanswered -= 1
     if conn.unanswered == run.depth and (not good or number != run.depth):
-        fail(run, conn, run.depth)
+        fail(run, conn, 0, run.depth)
         conn.unanswered = 0
     elif conn.unanswered < run.depth:
         if good:
             record(run, conn.kinds[conn.at], now_ns, conn.since_ns)
         else:
-            fail(run, conn, 1)
+            fail(run, conn, conn.at, conn.at + 1)
         conn.at += 1
 
 
@@ -394,14 +507,14 @@ cdef void answered(Run *run, Conn *conn, bint good, int64_t number, int64_t now_
     conn.unanswered -= 1
     if conn.at < run.depth:
         if not good:
-            fail(run, conn, 1)
+            fail(run, conn, conn.at, conn.at + 1)
             conn.kinds[conn.at] = FAILED
         elif run.tail_bytes == 0:
             record(run, conn.kinds[conn.at], now_ns, conn.since_ns)
         conn.at += 1
         return
     if not good or number < run.tail_min:
-        fail(run, conn, run.depth)
+        fail(run, conn, 0, run.depth)
         return
     for i in range(run.depth):
         if conn.kinds[i] != FAILED:
@@ -415,7 +528,7 @@ cdef void take_element(Run *run, Conn *conn, char kind, int64_t number, int64_t 
         conn.has_failed = False
     if kind == c'-' and not conn.has_failed:
         conn.has_failed = True
-        fail(run, conn, 1)
+        fail(run, conn, conn.at, conn.at + 1)
     conn.owed += number - 1 if kind == c'*' and number > 0 else -1
     if conn.owed:
         return
@@ -453,10 +566,12 @@ cdef bint take_line(Run *run, Conn *conn, int64_t now_ns) noexcept nogil:
         conn.skip = number + 2
         conn.line_bytes = 0
         return True
-    if kind == c'$' or kind == c'_':
-        run.misses += 1
+    if kind == c'$' or kind == c'_' or (is_results and number <= 0 and not run.head_bytes):
+        run.kinds[conn.kinds[conn.at] if conn.at < run.depth else 0].misses += 1
     elif kind != c'+' and kind != c':' and kind != c'-' and not is_results:
-        fail(run, conn, 1)
+        fail(run, conn, conn.at, conn.at + 1)
+        if conn.at < run.depth:
+            conn.kinds[conn.at] = FAILED
         return False
     if awaits_request(run, conn):
         take_element(run, conn, kind, number, now_ns)
@@ -541,9 +656,13 @@ cdef void receive(Run *run, uint32_t index) noexcept nogil:
         good = take_zookeeper(run, conn, run.inbox, got, now_ns)
     else:
         good = take_resp(run, conn, run.inbox, got, now_ns)
+    run.first_ns = run.first_ns or now_ns
     run.last_ns = now_ns
+    conn.is_mute = False
     if conn.unanswered == 0 and good:
-        rest(run, index, now_ns)
+        conn.is_busy = False
+        run.busy -= 1
+        use(run, index, now_ns)
     elif not good:
         lose(run, index)
 
@@ -579,61 +698,94 @@ cdef int turn(Run *run, int wait_ms) noexcept nogil:
     return ready
 
 
-cdef bint drive(Run *run, int64_t drain_ns) except -1 nogil:
+cdef bint attach(Run *run, uint32_t index, int fd, size_t ssl) except False:
+    """Give a connection its socket."""
+    cdef Conn *conn = &run.conns[index]
+    cdef epoll_event event
+    event.events = EPOLLIN
+    event.data.u64 = index
+    if epoll_ctl(run.epoll, EPOLL_CTL_ADD, fd, &event) < 0:
+        raise OSError(errno, "epoll_ctl")
+    conn.fd, conn.ssl = fd, <void *> ssl
+    conn.is_open, conn.wants_out = True, False
+    conn.skip = conn.line_bytes = 0
+    run.connected += 1
+    return True
+
+
+cdef bint replace_lost(Run *run, object reconnect) except False:
+    cdef uint32_t index
+    for index in range(run.count):
+        if not run.conns[index].is_open:
+            found = reconnect(run.count - run.connected, run.conns[index].fd)
+            if found is None:
+                break
+            attach(run, index, found[0], found[1])
+            use(run, index, clock_ns(CLOCK_MONOTONIC))
+    return True
+
+
+cdef bint drive(Run *run, int64_t drain_ns, object reconnect) except -1 nogil:
     """Run until all bursts due before the end are answered, or until `drain_ns` after the end."""
     cdef int64_t now_ns, looked_ns = 0
     cdef bint spin = 0 < run.period_ns < SPIN_NS
     cdef uint32_t index
+    cdef int tick_ms
     run.last_ns = run.start_ns
     for index in range(run.count):
-        if run.period_ns == 0:
-            burst(run, index, clock_ns(CLOCK_MONOTONIC))
-        else:
-            run.idle[index] = index
-    run.idle_count = 0 if run.period_ns == 0 else run.count
-    while run.connected:
+        use(run, index, clock_ns(CLOCK_MONOTONIC))
+    while run.connected or run.may_reconnect:
         now_ns = clock_ns(CLOCK_MONOTONIC)
         if run.period_ns:
             send_due(run, now_ns)
             if not spin and run.idle_count and due_ns(run) < run.end_ns:
                 set_timer(run, due_ns(run))
-        if run.busy == 0 and (now_ns >= run.end_ns or (run.period_ns and due_ns(run) >= run.end_ns)):
+        if run.busy == 0 and (due_ns(run) if run.period_ns else now_ns) >= run.end_ns:
             return True
         if run.stop[0]:
             run.end_ns = min(run.end_ns, now_ns)
             return True
         if now_ns >= run.end_ns + drain_ns:
             return True
-        if now_ns - looked_ns > TICK_MS * 1000000:
+        tick_ms = RECONNECT_TICK_MS if run.may_reconnect and run.connected < run.count else TICK_MS
+        if now_ns - looked_ns > tick_ms * 1000000:
             looked_ns = now_ns
             with gil:
                 PyErr_CheckSignals()
-        turn(run, 0 if spin else TICK_MS)
+                if run.may_reconnect and run.connected < run.count:
+                    replace_lost(run, reconnect)
+        turn(run, 0 if spin and run.connected else tick_ms)
     return True
 
 
-cdef void count_late(Run *run) noexcept nogil:
-    """Count requests that were due and unanswered, with their age: leaving them out would flatter the server."""
-    cdef int64_t now_ns = clock_ns(CLOCK_MONOTONIC)
-    cdef int64_t due
-    cdef uint32_t index, i, _i
-    cdef Conn *conn
+cdef bint is_server_gone(const Run *run) noexcept nogil:
+    """Return whether no connection has had a reply since it was lost, or all have waited in vain since the end."""
+    cdef uint32_t index
+    if run.busy and run.busy == run.connected and run.last_ns < run.end_ns:
+        return True
     for index in range(run.count):
-        conn = &run.conns[index]
-        if conn.unanswered == 0:
-            continue
-        for i in range(0 if run.tail_bytes and not run.head_bytes else conn.at, run.depth):
-            if conn.kinds[i] != FAILED:
-                record(run, conn.kinds[i], now_ns, conn.since_ns)
-                run.late += 1
-    if run.period_ns:
-        due = due_ns(run)
-        while due < run.end_ns:
-            for _i in range(run.depth):
-                record(run, draw_kind(run), now_ns, due)
-            run.late += run.depth
-            run.bursts += 1
-            due = due_ns(run)
+        if not run.conns[index].is_mute:
+            return False
+    return True
+
+
+cdef void count_unanswered(Run *run) noexcept nogil:
+    """Count the requests that are under way at the end, and those that were due and found no connection."""
+    cdef int64_t now_ns = clock_ns(CLOCK_MONOTONIC)
+    cdef uint32_t index, _i
+    for index in range(run.count):
+        give_up_burst(run, &run.conns[index], now_ns)
+    while run.period_ns and due_ns(run) < run.end_ns:
+        for _i in range(run.depth):
+            record_unanswered(run, draw_kind(run), now_ns, due_ns(run))
+        run.bursts += 1
+
+
+cdef int64_t elapsed_ns(const Run *run) noexcept nogil:
+    """Return the time by which the replies are divided for a rate. A server that falls silent can't shorten it."""
+    if run.period_ns:  # a latency that stays the same only shifts the replies
+        return max(<int64_t> (run.bursts * run.period_ns), run.last_ns - run.first_ns if run.first_ns else 0)
+    return max(run.last_ns, run.end_ns) - run.start_ns
 
 
 cdef bint allocate(Run *run, list descriptors, list sessions) except False:
@@ -641,10 +793,10 @@ cdef bint allocate(Run *run, list descriptors, list sessions) except False:
     cdef epoll_event event
     cdef uint32_t index
     for index in range(run.kind_count):
-        largest = max(largest, run.kinds[index].size)
+        largest = max(largest, run.kinds[index].size_max)
     run.epoll = epoll_create1(EPOLL_CLOEXEC)
     run.timer = timerfd_create(CLOCK_MONOTONIC, TFD_NONBLOCK | TFD_CLOEXEC)
-    run.count = run.connected = <uint32_t> len(descriptors)
+    run.count = <uint32_t> len(descriptors)
     run.conns = <Conn *> calloc(run.count, sizeof(Conn))
     run.idle = <uint32_t *> calloc(run.count, sizeof(uint32_t))
     run.inbox = <uint8_t *> malloc(IN_BYTES)
@@ -655,18 +807,12 @@ cdef bint allocate(Run *run, list descriptors, list sessions) except False:
     event.events = EPOLLIN | EPOLLET
     event.data.u64 = TIMER
     epoll_ctl(run.epoll, EPOLL_CTL_ADD, run.timer, &event)
-    event.events = EPOLLIN
     for index in range(run.count):
-        run.conns[index].fd = descriptors[index]
-        run.conns[index].ssl = <void *> <size_t> (sessions[index] if sessions else 0)
-        run.conns[index].is_open = True
         run.conns[index].kinds = <uint8_t *> calloc(run.depth, 1)
         run.conns[index].out = <uint8_t *> malloc(run.head_bytes + run.depth * largest + run.tail_bytes)
         if run.conns[index].kinds == NULL or run.conns[index].out == NULL:
             raise MemoryError
-        event.data.u64 = index
-        if epoll_ctl(run.epoll, EPOLL_CTL_ADD, run.conns[index].fd, &event) < 0:
-            raise OSError(errno, "epoll_ctl")
+        attach(run, index, descriptors[index], sessions[index] if sessions else 0)
     return True
 
 
@@ -685,58 +831,84 @@ cdef void release(Run *run) noexcept:
         close(run.timer)
 
 
-cdef bint take_kinds(Run *run, list kinds, char *counts) except False:
+cdef bint take_fields(Kind *kind, bytes fields) except False:
+    cdef const Field *field
+    cdef size_t end = 0, i
+    kind.fields, kind.field_count = <const Field *> <char *> fields, len(fields) // sizeof(Field)
+    kind.size_max = kind.size
+    for i in range(kind.field_count):
+        field = &kind.fields[i]
+        if field.at < end or field.what > FIELD_DATA or field.low > field.high:
+            raise ValueError("the fields of a request are not in order")
+        end = field.at + (KEY_DIGITS if field.what < FIELD_HEAD_OF_INTEGER else 0)
+        if field.what >= FIELD_HEAD_OF_INTEGER:
+            kind.size_max += NUMBER_BYTES + (field.high if field.what == FIELD_HEAD_OF_DATA else 0)
+    if end > kind.size:
+        raise ValueError("no key in the request")
+    return True
+
+
+cdef bint take_kinds(Run *run, list kinds, char *counts, Counters *own_counters) except False:
     cdef Kind *kind
     cdef bytes request, fields, table
+    cdef bytearray counters
     cdef double below = 0
-    cdef size_t i
     if not 0 < len(kinds) <= KINDS_MAX:
         raise ValueError(f"a load has 1 to {KINDS_MAX} kinds of requests")
     run.only_kind = -1
-    for request, fields, replies, share, table in kinds:
+    for request, fields, replies, share, table, keys, counters in kinds:
         kind = &run.kinds[run.kind_count]
         kind.request, kind.size = <const uint8_t *> <char *> request, len(request)
-        kind.fields, kind.field_count = <const Field *> <char *> fields, len(fields) // sizeof(Field)
+        take_fields(kind, fields)
+        kind.keys = keys or run.keys
         kind.table_count = len(table) // sizeof(uint32_t)
         kind.table = <const uint32_t *> <char *> table if kind.table_count else NULL
+        kind.counters = own_counters
+        if counters is not None and <size_t> len(counters) >= sizeof(Counters):
+            kind.counters = <Counters *> <char *> counters
         kind.counts = <uint64_t *> counts + run.kind_count * BUCKETS
+        kind.ages = kind.counts + <size_t> len(kinds) * BUCKETS
         kind.replies = replies
         below += share
         kind.below = below
         if share >= 1:
             run.only_kind = run.kind_count
         run.kind_count += 1
-        for i in range(kind.field_count):
-            if kind.fields[i].at + KEY_DIGITS > kind.size:
-                raise ValueError("no key in the request")
     return True
 
 
 def run(list descriptors, *, list kinds, uint32_t depth, uint64_t keys, double rate, double seconds,
         double drain_seconds, uint64_t seed, bytes head=b"", bytes tail=b"", int64_t tail_min=0, bint zookeeper=False,
-        uint32_t tail_passed=0, list sessions=None, tuple openssl=(), uint64_t bursts_max=0, bytearray stop=None):
+        uint32_t tail_passed=0, list sessions=None, tuple openssl=(), uint64_t bursts_max=0, bytearray stop=None,
+        reconnect=None, uint64_t under_way=0):
     """Load a server over connected sockets; return a mapping of the measurements, which are by kind of request.
 
     `kinds` are those of generator.py. `rate` 0 is the closed loop. With TLS, `sessions` has the `SSL *` of each socket,
     which must not block, and `openssl` the addresses of SSL_read, SSL_write and ERR_clear_error.
     The run lasts for `seconds` or `bursts_max`, and the time to drain, unless all connections are lost. Signals
     interrupt it, and so does a byte in `stop` that is not zero.
+
+    With `reconnect` it outlasts its connections. That function gets the number of the lost ones and the descriptor of
+    one, and returns at once: another descriptor with its `SSL *` or 0, or else None.
     """
     cdef Run r
-    cdef bytearray counts = bytearray(len(kinds) * BUCKETS * sizeof(uint64_t))  # a memoryview is slow to compile
+    cdef bytearray counts = bytearray(2 * len(kinds) * BUCKETS * sizeof(uint64_t))  # a memoryview is slow to compile
     cdef size_t *functions = <size_t *> &r.openssl
-    cdef int64_t cpu_ns
+    cdef Counters counters = Counters(0, 0)
+    cdef int64_t cpu_ns, took_ns
+    cdef bint is_gone
     cdef uint32_t i
     memset(&r, 0, sizeof(r))
     r.epoll = r.timer = -1
-    take_kinds(&r, kinds, counts)
+    r.keys, r.under_way, r.may_reconnect = keys, under_way, reconnect is not None
+    take_kinds(&r, kinds, counts, &counters)
     if not descriptors or depth < 1 or keys < 1 or not seconds > 0 or not rate >= 0:
         raise ValueError("connections, depth, keys and seconds must be above 0, rate not below")
     for i in range(sizeof(OpenSsl) // sizeof(size_t) if sessions else 0):
         functions[i] = openssl[i]
     stop = stop or bytearray(1)
     r.stop = stop
-    r.depth, r.keys, r.zookeeper, r.bursts_max = depth, keys, zookeeper, bursts_max
+    r.depth, r.zookeeper, r.bursts_max = depth, zookeeper, bursts_max
     r.head, r.head_bytes = <const uint8_t *> <char *> head, len(head)
     r.tail, r.tail_bytes, r.tail_min = <const uint8_t *> <char *> tail, len(tail), tail_min
     r.tail_passed = tail_passed
@@ -748,15 +920,20 @@ def run(list descriptors, *, list kinds, uint32_t depth, uint64_t keys, double r
         r.start_ns = clock_ns(CLOCK_MONOTONIC)
         r.end_ns = r.start_ns + <int64_t> (seconds * 1e9)
         with nogil:
-            drive(&r, <int64_t> (drain_seconds * 1e9))
-            count_late(&r)
+            drive(&r, <int64_t> (drain_seconds * 1e9), reconnect)
+            is_gone = is_server_gone(&r)
+            count_unanswered(&r)
+        took_ns = clock_ns(CLOCK_MONOTONIC) - r.start_ns
         cpu_ns = clock_ns(CLOCK_THREAD_CPUTIME_ID) - cpu_ns
     finally:
         release(&r)
+    latencies, ages = np.frombuffer(counts, dtype=np.uint64).reshape(2, r.kind_count, BUCKETS)
+    errors, misses = [r.kinds[i].errors for i in range(r.kind_count)], [r.kinds[i].misses for i in range(r.kind_count)]
     return {
-        "counts": np.frombuffer(counts, dtype=np.uint64).reshape(r.kind_count, BUCKETS),
+        "counts": latencies + ages, "ages": ages, "late": int(ages.sum()), "lost": r.lost, "is_gone": is_gone,
         "max_ns": [r.kinds[i].max_ns for i in range(r.kind_count)],
         "sum_ns": [r.kinds[i].sum_ns for i in range(r.kind_count)],
-        "errors": r.errors, "misses": r.misses, "late": r.late, "lost": r.lost, "cpu_ns": cpu_ns,
-        "elapsed_ns": r.last_ns - r.start_ns, "first_error": (<bytes> r.first_error).decode(errors="replace").strip(),
+        "errors": sum(errors), "errors_by_kind": errors, "misses": sum(misses), "misses_by_kind": misses,
+        "cpu_ns": cpu_ns, "took_ns": took_ns, "elapsed_ns": elapsed_ns(&r),
+        "first_error": (<bytes> r.first_error).decode(errors="replace").strip(),
     }  # fmt: skip

@@ -10,6 +10,7 @@ from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, T
 
 from .errors import MOVED as MOVED
 from .errors import LoadError, is_of_failover
+from .generator import Figures, joined
 
 MOVES_MAX = 5  # attempts at a measurement, if the master changes during each
 STEP_COLUMNS = 36
@@ -52,8 +53,15 @@ class Steps:
 
 
 def medians(runs: Sequence[Mapping[str, float]]) -> dict[str, float]:
-    """Return the median of each figure; all runs have the same figures."""
-    return {key: statistics.median(run[key] for run in runs) for key in runs[0]}
+    """Return the median of each figure; all runs have the same figures.
+
+    If they have their histograms, the percentiles and counts are those of all requests: a median would drop a stall.
+    """
+    found = {key: statistics.median(run[key] for run in runs) for key in runs[0]}
+    if len(parts := [run.measured for run in runs if isinstance(run, Figures)]) == len(runs):
+        whole = joined(parts).figures()
+        found |= {key: whole[key] for key in found.keys() & whole.keys() - {"rps"}}
+    return found
 
 
 def steady(name: str, port: Callable[[], int], measure: Callable[[int], T], attempts: int = MOVES_MAX) -> T:

@@ -20,6 +20,8 @@ KEY = "__key__"
 DATA = "__data__"
 FIELDS = {KEY: FIELD_KEY, "__other_key__": FIELD_OTHER_KEY, "__rand_int__": FIELD_NUMBER}
 DIGITS = 12  # that take the place of each of FIELDS
+FILLED_BYTES_MAX = 1 << 30
+KEY_BYTES = 64  # that a store needs for a key besides its value
 
 SCRIPTS = frozenset(name for name, command in COMMANDS.items() if "no_mandatory_keys" in command.flags.split())
 # These have no keys, and change nothing but their connection's transaction.
@@ -75,6 +77,11 @@ class Workload:
         """Whether any request may enter the log."""
         return any(request.may_write for request in self.requests)
 
+    @property
+    def draws_keys(self) -> bool:
+        """Whether `keys` and `zipf` make a difference to any request."""
+        return any(name in word for one in self.requests for words in one.commands for word in words for name in FIELDS)
+
     def size_of(self, request: Request) -> int:
         """Return the size of each DATA in a request."""
         return self.value_bytes if request.value_bytes is None else request.value_bytes
@@ -110,6 +117,14 @@ def plain(read_share: float = 0.0) -> Workload:
     key = f"key:{KEY}"
     requests = Request((("SET", key, DATA),), 1 - read_share), Request((("GET", key),), read_share)
     return Workload(tuple(request for request in requests if request.weight))
+
+
+def filled(workload: Workload) -> Workload:
+    """Return the workload of `plain` with a fill for the keys that it reads, unless they would take too much memory."""
+    get = plain(1).requests[0].commands
+    reads_plainly = any(one.commands == get for one in workload.requests) and not (workload.setup or workload.fill)
+    fits = workload.keys * (workload.value_bytes + KEY_BYTES) <= FILLED_BYTES_MAX
+    return replace(workload, fill=plain().requests[0].commands) if reads_plainly and fits else workload
 
 
 def encode(commands: Sequence[Words], value_bytes: int) -> tuple[bytes, list[tuple[int, int]]]:

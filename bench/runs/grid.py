@@ -12,7 +12,7 @@ from ..load import generator
 from ..load.redis_benchmark import VALUE_BYTES, Shape
 from ..load.sizes import parse_size as parse_size
 from ..load.sizes import short_size
-from ..load.workload import Workload, plain
+from ..load.workload import Workload, filled, plain
 from ..report import choice
 from ..systems.contestants import CORES, keys_for
 
@@ -75,7 +75,7 @@ class Load:
     def as_workload(self) -> Workload:
         """Return the workload with this load's shape, sizes and rate."""
         workload = self.workload or replace(plain(), keys=keys_for(self.value_bytes))
-        return replace(workload, shape=self.shape, value_bytes=self.value_bytes, rate=self.rate)
+        return filled(replace(workload, shape=self.shape, value_bytes=self.value_bytes, rate=self.rate))
 
     @property
     def bytes_under_way(self) -> int:

@@ -4,7 +4,6 @@ from collections.abc import Callable, Sequence
 from contextlib import closing
 from dataclasses import replace
 from functools import partial
-from math import inf
 from typing import Any
 
 import redis
@@ -24,7 +23,7 @@ from ..load.measuring import Steps, medians
 from ..load.redis_benchmark import Shape
 from ..load.workload import Workload, plain
 from ..report import results
-from ..report.intervals import has_samples
+from ..report.latencies import FLAWS, latency_notes, latency_text
 from ..report.tables import _rounds_text, new_table, print_notes
 from ..systems import contestants
 
@@ -55,7 +54,7 @@ def run_workload(
         with closing(Driver(servers, login)) as driver:
             driver.prepare(workload, lambda keys, _: say(f"writing the data: {keys:,} keys"))
             say(f"{workload.shape} for {seconds:g} s")
-            return driver.measure(workload, seconds, wait_replicas=wait_replicas)
+            return driver.measure(workload, seconds, wait_replicas=wait_replicas, reconnects=True)
 
     found = _run(servers[0].address, workload, seconds, wait_replicas, measure, console)
     found["settings"]["cells"] = len(servers)
@@ -78,7 +77,7 @@ def _servers(addresses: Sequence[Address], login: Login) -> list[Server]:
     if len(owners := [shard for shard in shards if shard.slots]) > 1:
         return [Server(parse_address(shard.master), shard.slots) for shard in owners]
     masters = [address for address in answers if owners and str(address) == owners[0].master]
-    return [Server(masters[0] if masters else first)]
+    return [Server(masters[0] if masters else first, others=tuple(addresses))]
 
 
 def _shards(client: Any) -> list[Shard]:
@@ -103,9 +102,9 @@ def _run(
         step.rename(f"{workload.shape} for {seconds:g} s")
         found = measure(step.rename)
     requests = workload.requests
-    rows = [{"requests": "all", **found.figures(), "histogram": histogram(found, slice(None))}]
+    rows = [_row("all", found)]
     if len(requests) > 1:
-        rows += [_part(found, str(request), slice(i, i + 1)) for i, request in enumerate(requests)]
+        rows += [_row(str(request), found.of_kinds(slice(i, i + 1))) for i, request in enumerate(requests)]
     settings = {
         "host": address.host,
         "port": address.port,
@@ -123,14 +122,20 @@ def _run(
         "threads": workload.threads,
     }
     more = {"first_error": found.first_error, "misses": found.misses, "lost_connections": found.lost}
-    return results.result("load", facts, settings, rows, **more)
+    return results.result("load", facts, settings, rows, **more, is_server_gone=found.is_gone)
 
 
-def _part(found: Measured, kind: str, rows: slice) -> dict[str, Any]:
-    percentiles = {f"p{name}_ms": found.percentile_ms(p, rows) for name, p in (("50", 50), ("99", 99), ("999", 99.9))}
-    samples = int(found.counts[rows].sum())
-    figures = {"rps": samples / found.elapsed_s, "max_ms": max(found.max_ns[rows]) / 1e6, "samples": samples}
-    return {"requests": kind, **figures, **percentiles, "histogram": histogram(found, rows)}
+def _row(name: str, found: Measured) -> dict[str, Any]:
+    return {"requests": name, **found.figures(), "bounds": found.bounds(), "histogram": histogram(found, slice(None))}
+
+
+def failures(result: dict[str, Any]) -> str:
+    """Return how many requests of a run have failed or got no reply, as text; "" if none did."""
+    row = result["rows"][0]
+    total = row["samples"] + row["errors"]
+    counts = {"failed": row["errors"], "got no reply": row["late"]}
+    parts = [f"{count:,} of {total:,} requests {what}" for what, count in counts.items() if count]
+    return ", and ".join(parts) + f"; the first error: {escape_text(result['first_error'])}" * bool(row["errors"])
 
 
 def histogram(found: Measured, rows: slice) -> list[list[int]]:
@@ -145,27 +150,21 @@ def show(result: dict[str, Any], console: Console) -> None:
     rate = f"{settings['rate']:,g} requests/s offered" if settings["rate"] else "closed loop"
     name, cells = escape(settings.get("workload", "")), settings.get("cells", 1)
     title = f"{name} {settings['clients']} x {settings['depth']}, {rate}".strip() + f", {cells} cells" * (cells > 1)
-    table = new_table(title, "", "requests/s", "p50 ms", "p99 ms", "p99.9 ms", "max ms")
-    for row in result["rows"]:
-        percentiles = (
-            f"{row[key]:.3f}" if has_samples(percent, row.get("samples", inf)) else "-"
-            for key, percent in (("p50_ms", 50), ("p99_ms", 99), ("p999_ms", 99.9))
-        )
-        table.add_row(escape(row["requests"]), f"{row['rps']:,.0f}", *percentiles, f"{row['max_ms']:.3f}")
+    times = {"p50_ms": "p50 ms", "p99_ms": "p99 ms", "p999_ms": "p99.9 ms", "max_ms": "max ms"}
+    table = new_table(title, "", "requests/s", *times.values(), *FLAWS.values())
+    rows = result["rows"]
+    for row in rows:
+        figures = (*(latency_text(row, key, ".3f") for key in times), *(f"{row.get(key, 0):,}" for key in FLAWS))
+        table.add_row(escape(row["requests"]), f"{row['rps']:,.0f}", *figures)
     console.print(table)
-    row = result["rows"][0]
-    since = "when a request was due" if settings["rate"] else "when it was sent"
+    since, busy = "when a request was due" if settings["rate"] else "when it was sent", rows[0]["generator_cpu"]
     print_notes(
         console,
         f"latency counts from {since}, and is at most {settings['relative_error']:.1%} off; "
-        f"{row['errors']} errors, {row['late']} unanswered (counted with their age), "
-        f"{result['lost_connections']} connections lost, {result['misses']} reads of missing keys; "
-        f"the generator took {row['generator_cpu']:.0%} of a processor"
-        + (", so it may be the limit: try --threads" if row["generator_cpu"] > 0.9 and not settings["rate"] else ""),
-        *["-: too few samples for that percentile"] * ("-" in table.columns[4].cells),
+        f"{result['lost_connections']} connections lost; the generator took {busy:.0%} of a processor"
+        + (", so it may be the limit: try --threads" if busy > 0.9 and not settings["rate"] else ""),
+        *latency_notes(rows, times),
     )
-    if result["first_error"]:
-        print_notes(console, f"first error: {escape_text(result['first_error'])}")
 
 
 def compare(rounds: int, seconds: float, console: Console) -> dict[str, Any]:

@@ -187,8 +187,7 @@ def _load(line: paper.Line) -> Load:
 
 def _window(cell: Cell, line: paper.Line, seconds: float) -> Figures:
     found = patient.at_master(cell, str(line), lambda port: patient.window(port, _load(line), seconds, str(line)))
-    times = {f"{name}_ms": found.figures()[f"{name}_ms"] for name in ("p50", "p99", "p999")}
-    return {"rps": found.rps, "mean_ms": found.mean_ms, **times, "requests": found.answered}
+    return found.figures() | {"mean_ms": found.mean_ms, "requests": found.answered}
 
 
 def _rows(runs: Runs, snapshots: dict[paper.Line, Any], replicas: int, shared: Row) -> Iterator[Row]:
@@ -291,7 +290,7 @@ def show(result: dict[str, Any], console: Console) -> None:
     for table in (_throughput, _ratios, _latency, _snapshots):
         if (made := table(result["rows"])).rows:
             console.print(made)
-    fewest = min(row["requests"] for row in result["rows"])
+    fewest = min(map(_samples, result["rows"]))
     slow = sum(min(row["rps_of_rounds"]) < max(row["rps_of_rounds"]) / 2 for row in result["rows"])
     print_notes(
         console,
@@ -301,7 +300,7 @@ def show(result: dict[str, Any], console: Console) -> None:
         "Paxos, 3DB: the paper's Chubby of about 2006 on its Paxos and on 3DB; five servers, which may not",
         "share a machine there as they do here. A range: with and without a snapshot being taken.",
         f"*: {settings['latency_of_the_paper']}",
-        *["-: a round has too few writes for that percentile"] * (not has_samples(99.9, fewest)),
+        *["-: too few writes for that percentile"] * (not has_samples(99.9, fewest)),
         *[f"the machine had slow minutes: in {slow} of the rows, a round has under half of the best rate"] * bool(slow),
         *[f"with snapshots: {settings['snapshots']}; {settings['interval']}"] * has_snapshots,
         *machine.lines(result),
@@ -372,7 +371,11 @@ def _snapshots(rows: list[Row]) -> Table:
     return table
 
 
+def _samples(row: Row) -> int:
+    return row.get("samples", row["requests"])  # a release took its percentiles from single rounds
+
+
 def _times(row: Row) -> tuple[str, str]:
     percents = {"p50_ms": 50, "p99_ms": 99, "p999_ms": 99.9}
-    texts = (f"{row[key]:.2f}" if has_samples(percent, row["requests"]) else "-" for key, percent in percents.items())
+    texts = (f"{row[key]:.2f}" if has_samples(percent, _samples(row)) else "-" for key, percent in percents.items())
     return f"{row['mean_ms']:.2f}", " / ".join(texts)
