@@ -41,7 +41,7 @@ Rates = Annotated[
     str | None, typer.Option(help="Requests/s to offer afterwards; 0 is none. By default parts of the peak.")
 ]
 P99 = Annotated[
-    float, typer.Option(parser=parse_latency, metavar="MS", help="Name the highest offered rate with this p99.")
+    float, typer.Option(parser=parse_latency, metavar="MS", help="The aim for --rate, or for the offered rates.")
 ]
 Program = Annotated[
     str, typer.Option("--run", metavar="PROGRAM", help="Your own load: a command line with {host} and {port}.")
@@ -99,7 +99,7 @@ def sweep_(
     allow_relaxed_fsync: targets.AllowRelaxed = False,
     allow_unconfined: targets.AllowUnconfined = False,
 ) -> None:
-    """Compare batch limits and fsync policies: curves of throughput and p99, and the command that applies the best.
+    """Compare batch limits and fsync policies: curves of throughput and p99, and advice.
 
     It starts its own cell. With an address or --config it measures a running one, whose settings return by themselves.
     """
@@ -130,7 +130,7 @@ def sweep_(
     seconds = seconds or (_quick_seconds(replace(grid, fsync=grid.fsync or usual.fsync)) if quick else 0.5)
     count = rounds or (QUICK_ROUNDS_MAX if quick else 6)
     limit_s = sweep.QUICK_S if quick and not rounds else inf
-    offers = None if program else _offers(rates, p99)
+    offers = None if program else sweep.Offers((), p99) if asked and asked.rate else _offers(rates, p99)
     options = _words(command, workload=workload or None, reads=reads, keys=keys, zipf=zipf, rate=rate, threads=threads)
     measure = partial(_sweep, visit, grid, count, seconds, delay, limit_s, offers, workload, options)
     _draw(run(measure, sweep.show, as_json, out, (), sync_ms=sync), out)

@@ -14,9 +14,10 @@ from fastpaxos_live.config.cell import parse_fsync
 
 from ..load.sizes import short_size
 from . import intervals
-from .choice import Limits, all_limits, load_text, more_text
+from .choice import Limits, all_limits, load_text, more_text, setting_text
 from .intervals import Interval
 from .kinds import bytes_text
+from .latencies import p99_text
 from .results import Row
 
 WORTH = 1.25  # a smaller gain is no reason to change a setting, even if it is certain
@@ -51,10 +52,10 @@ class Evidence:
         found = {}
         for load, rows in self.loads.items():
             over, under = _place(rows, this), _place(rows, that)
-            if over is None or under is None or over == under:
+            if over is None or under is None or _effective(rows, this) == _effective(rows, that):
                 continue
             if key != "p99_ms" or all(intervals.has_samples(99, rows[at].get("samples", inf)) for at in (over, under)):
-                found[load] = intervals.ratio([row[f"{key}_of_rounds"] for row in rows], over, under, COMPARISONS)
+                found[load] = intervals.ratio_of_rows(rows, key, over, under, COMPARISONS)
         return found
 
     def is_faster(self, this: Candidate, that: Candidate) -> bool:
@@ -86,19 +87,21 @@ class Evidence:
         return next((one for one in better if not any(self.beats(other, one) for other in better)), candidates[0])
 
 
+def _effective(rows: Sequence[Row], one: Candidate) -> Candidate:
+    # All limits that hold the whole load are the same: only noise parts their rows.
+    return one._replace(batch_bytes=min(one.batch_bytes, rows[0]["load_bytes"]))
+
+
 def _place(rows: Sequence[Row], candidate: Candidate) -> int | None:
-    """Return the index of its row. The largest limit stands for all that hold the whole load: only noise parts them."""
-
-    def effective(one: Candidate) -> Candidate:
-        return one._replace(batch_bytes=min(one.batch_bytes, rows[0]["load_bytes"]))
-
-    alike = (at for at, row in enumerate(rows) if effective(_candidate(row)) == effective(candidate))
-    return max(alike, key=lambda at: rows[at]["batch_bytes"], default=None)
+    """Return the index of its row, or else of the one with the largest limit that has the same effect."""
+    alike = [at for at, row in enumerate(rows) if _effective(rows, _candidate(row)) == _effective(rows, candidate)]
+    return max(alike, key=lambda at: (_candidate(rows[at]) == candidate, rows[at]["batch_bytes"]), default=None)
 
 
-def advise(rows: Sequence[Row], default: Limits, where: str = "") -> dict[str, Any]:
-    """Return `advice` of a result, for the core of the first row. `where` has the arguments that name a running cell.
+def advise(rows: Sequence[Row], default: Limits, where: str = "", fsync: str = "always") -> dict[str, Any]:
+    """Return `advice` of a result, for the core of the first row.
 
+    The cell has the limits `default` and the policy `fsync`. `where` has the arguments that name it, if it is running.
     Speed never decides for a policy that may lose more: `faster_fsync` only offers one.
     """
     default = all_limits(default)
@@ -118,7 +121,7 @@ def advise(rows: Sequence[Row], default: Limits, where: str = "") -> dict[str, A
     sentences = [
         _about_limits(evidence, chosen, limits, default), _about_gains(evidence, chosen, weaker),
         _about_risks(chosen, weaker, faster), _about_noise(evidence, chosen, [*limits, *weaker]),
-        f"Threads are a setting of each replica, so the command lacks them: put io_threads = {chosen.io_threads} into "
+        f"Threads are a setting of each replica: put io_threads = {chosen.io_threads} into "
         "[limits] of the cell's file." * (chosen.io_threads != default[3]),
     ]  # fmt: skip
     warning = f"  # may lose {_loss(chosen.fsync)}" * (chosen.fsync != "always")
@@ -130,18 +133,19 @@ def advise(rows: Sequence[Row], default: Limits, where: str = "") -> dict[str, A
     lines += [f"io_threads = {chosen.io_threads}"] * (chosen.io_threads != default[3])
     return {
         "core": rows[0]["core"], **chosen._asdict(), "faster_fsync": faster,
-        "result": _about_result(evidence, chosen), "command": _command(chosen, limits, where),
+        "result": _about_result(evidence, chosen), "command": _command(chosen, Candidate(fsync, *default), where),
         "sentences": list(filter(None, sentences)), "toml": "\n".join(lines),
     }  # fmt: skip
 
 
-def _command(chosen: Candidate, limits: Sequence[Candidate], where: str) -> str:
+def _command(chosen: Candidate, present: Candidate, where: str) -> str:
+    # It has only what changes, since a setting that is set once outranks the cell's file from then on.
     size = short_size(chosen.batch_bytes).replace("K", "KiB").replace("M", "MiB")
-    words = ["fastpaxos-live config set", where, f"fsync={chosen.fsync}", f"batch_bytes={size}"]
+    words = [f"fsync={chosen.fsync}"] * (parse_fsync(chosen.fsync) != parse_fsync(present.fsync))
+    words += [f"batch_bytes={size}"] * (chosen.batch_bytes != present.batch_bytes)
     for name in "window", "batch_requests":
-        if getattr(chosen, name) or len({getattr(one, name) for one in limits}) > 1:
-            words.append(f"{name}={getattr(chosen, name)}")
-    return " ".join(filter(None, words))
+        words += [f"{name}={getattr(chosen, name)}"] * (getattr(chosen, name) != getattr(present, name))
+    return " ".join(filter(None, ["fastpaxos-live config set", where, *words])) if words else ""
 
 
 def _about_result(evidence: Evidence, chosen: Candidate) -> str:
@@ -150,8 +154,9 @@ def _about_result(evidence: Evidence, chosen: Candidate) -> str:
         return ""
     load, row = max(found, key=lambda pair: pair[1]["rps"])
     has_p99 = intervals.has_samples(99, row.get("samples", inf))
-    tail = f"a p99 of {_rounded(row['p99_ms'])} ms" if has_p99 else "too few samples for a p99"
-    return f"With these settings, {load} has {row['rps']:,.0f} requests/s and {tail}."
+    tail = f"a p99 of {p99_text(row)}" if has_p99 else "too few samples for a p99"
+    misses = f", but {row['misses']:,} of its replies were nil or empty" if row.get("misses") else ""
+    return f"With {setting_text(row)}, {load} has {row['rps']:,.0f} requests/s and {tail}{misses}."
 
 
 def _rounded(number: float) -> str:
@@ -198,7 +203,7 @@ def _about_limits(evidence: Evidence, chosen: Candidate, limits: Sequence[Candid
         tail = evidence.ratios(smallest, chosen, "p99_ms").get(load)
         text += f": at {load}, {name} has {_rounded(100 * share.value)}% of the rate"
         text += f" and {_rounded(tail.value)} times the p99" if tail else ""
-        text += "" if share.sign or tail and tail.sign else ", which may be noise"
+        text += "" if share.sign or share.is_in_each_round or tail and tail.sign else ", which may be noise"
     return f"{text}."
 
 

@@ -59,11 +59,9 @@ def compare(rows: Sequence[Row], default: Limits) -> list[Comparison]:
                 pairs.append((table, row, first if row is baseline else baseline))
 
     def ratio(table: list[Row], row: Row, baseline: Row, key: str) -> Interval:
-        return intervals.ratio([each[key] for each in table], table.index(row), table.index(baseline), 2 * len(pairs))
+        return intervals.ratio_of_rows(table, key, table.index(row), table.index(baseline), 2 * len(pairs))
 
-    return [
-        Comparison(*pair[1:], ratio(*pair, "rps_of_rounds"), ratio(*pair, "p99_ms_of_rounds")) for pair in pairs
-    ]
+    return [Comparison(*pair[1:], ratio(*pair, "rps"), ratio(*pair, "p99_ms")) for pair in pairs]
 
 
 @dataclass(frozen=True)

@@ -4,9 +4,10 @@ A round is one measurement of each setting. Noise multiplies, so all of this wor
 """
 
 import math
-from collections.abc import Sequence
-from dataclasses import dataclass
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, replace
 from functools import cache
+from typing import Any
 
 import numpy as np
 
@@ -25,6 +26,7 @@ class Interval:
     value: float
     low: float | None
     high: float | None
+    of_rounds: Sequence[float] = ()  # for a ratio: the lowest and the highest one within a round
 
     @property
     def sign(self) -> int:
@@ -37,6 +39,17 @@ class Interval:
     def is_sure(self) -> bool:
         """For a ratio: whether it is measurably different from 1, or measurably near it."""
         return bool(self.sign) or (self.low or 0) > 1 / UNSURE and (self.high or math.inf) < UNSURE
+
+    @property
+    def is_in_each_round(self) -> bool:
+        """For a ratio: whether each of several rounds has it far from 1. Too few of them give no sign even then."""
+        return bool(self.of_rounds) and (self.of_rounds[0] > UNSURE or self.of_rounds[1] < 1 / UNSURE)
+
+    def at(self, value: float) -> "Interval":
+        """Return the interval with another estimate, and widened to hold it."""
+        if self.low is None or self.high is None:
+            return replace(self, value=value)
+        return replace(self, value=value, low=min(self.low, value), high=max(self.high, value))
 
 
 def has_samples(percent: float, samples: float) -> bool:
@@ -60,6 +73,12 @@ def ratio(table: Sequence[Sequence[float]], this: int, that: int, comparisons: i
     others, so the highest of three estimates counts: from the ratios, from the two rows, and from all rows. With
     many rounds, the highest and the lowest ratios are trimmed.
     """
+    each = [one / other for one, other in zip(table[this], table[that], strict=False)]
+    found = _ratio(table, this, that, comparisons)
+    return replace(found, of_rounds=[min(each), max(each)]) if len(each) > 1 else found
+
+
+def _ratio(table: Sequence[Sequence[float]], this: int, that: int, comparisons: int) -> Interval:
     rounds = min(len(table[this]), len(table[that]))  # a row that was clearly worse has only the first ones
     whole = [at for at, row in enumerate(table) if len(row) >= rounds]
     logs, this, that = np.log([table[at][:rounds] for at in whole]), whole.index(this), whole.index(that)
@@ -77,6 +96,13 @@ def ratio(table: Sequence[Sequence[float]], this: int, that: int, comparisons: i
         own = np.maximum(0, settings * squares - pooled) / (settings - 2)  # of each row (Grubbs's estimator)
         variance, freedom = max(variance, 2 * pooled, own[this] + own[that]), 2 * (rounds - 1)
     return _around(differences.mean(), student(RISK / comparisons, freedom) * math.sqrt(variance / rounds))
+
+
+def ratio_of_rows(rows: Sequence[Mapping[str, Any]], key: str, this: int, that: int, comparisons: int) -> Interval:
+    """Return `ratio` for a figure of two rows. A p99 has that of all requests, which no round's stall escapes."""
+    found = ratio([row[f"{key}_of_rounds"] for row in rows], this, that, comparisons)
+    is_merged = key == "p99_ms" and "samples" in rows[this]
+    return found.at(rows[this][key] / rows[that][key]) if is_merged else found
 
 
 def _trimmed(differences: np.ndarray, this: int, comparisons: int) -> Interval:

@@ -12,6 +12,7 @@ from typing import Any
 from fastpaxos_live.ops.profile.labels import function_label, kind_label, stage_label
 
 from . import curves as curves_of
+from .aims import about_aim, about_rates
 from .choice import EQUAL, all_rows, more_text
 from .figures import SERIES_MAX, Axis, Dots, Figure, Lines, Number, Series, short
 from .intervals import _deviation_text, has_samples, spread_text
@@ -234,12 +235,18 @@ def _snapshot_label(row: Row) -> str:
     return f"{figure_text(row.get('megabytes'))} MB: {load_text(row)}"
 
 
+def _inverted(row: Row) -> Row:
+    # Returns a row whose ratio is better above 1. The JSON has the other direction.
+    ends = {"ratio": "ratio", "low": "high", "high": "low"}
+    return row | {key: 1 / value if (value := number(row.get(other))) else None for key, other in ends.items()}
+
+
 def _snapshot_points(result: Result) -> dict[str, Number]:
-    return {_snapshot_label(row): number(row.get("ratio")) for row in result["rows"]}
+    return {_snapshot_label(row): _inverted(row)["ratio"] for row in result["rows"]}
 
 
 def _snapshot_figures(runs: Sequence[Result]) -> list[list[Figure]]:
-    rows, title = runs[-1]["rows"], "p99 while snapshots are taken / at other times (less is better)"
+    rows, title = [*map(_inverted, runs[-1]["rows"])], "p99 without snapshots / with them (more is better)"
     return [[_interval_dots("snapshot-ratio", title, _snapshot_label, rows, "ratio of p99")]]
 
 
@@ -360,22 +367,10 @@ def _sweep_tables(result: Result) -> list[Table]:
     ]
 
 
-def _highest_rate_text(result: Result, policy: str, rate: float) -> str:
-    """Return the highest rate of a policy. A reader takes all rates below it for safe, so name one that was not."""
-    lower = [row for row in result.get("rate_rows", ()) if row["fsync"] == policy and row["rate"] < rate]
-    p99_ms = inner(result, "settings", "p99_ms")
-    missed = [row["rate"] for row in lower if has_samples(99, row["samples"]) and row["p99_ms"] > p99_ms]
-    text = f'{f"{rate:,.0f}/s" if rate else "none"} under "{policy}"'
-    return f"{text} (but {min(missed):,.0f}/s missed it)" if missed else text
-
-
 def advice_sentences(result: Result) -> list[str]:
     """Return all sentences of a sweep's advice."""
-    sentences = [*inner(result, "advice", "sentences"), inner(result, "advice", "result")]
-    if highest := inner(result, "advice", "highest_rates"):
-        rates = [_highest_rate_text(result, policy, rate) for policy, rate in highest.items()]
-        p99 = figure_text(inner(result, "settings", "p99_ms"))
-        sentences.append(f"The highest offered rate that kept a p99 of {p99} ms: {', '.join(rates)}.")
+    sentences = [*about_aim(result), *result["advice"]["sentences"], result["advice"].get("result")]
+    sentences += about_rates(result)
     if any(control.get("differs") for control in result.get("controls", ())):
         sentences.append("The control differed from an equal setting, so doubt all small differences of this run.")
     return [str(sentence) for sentence in sentences if sentence]
@@ -387,7 +382,7 @@ def advice_table(result: Result) -> Table | None:
     if not isinstance(sentences, list) or not isinstance(lines, str):
         return None
     heading, rows = f"for the {inner(result, 'advice', 'core')} core", [[one] for one in advice_sentences(result)]
-    code = str(inner(result, "advice", "command") or f"# cell.toml\n{lines}")
+    code = str(result["advice"].get("command", f"# cell.toml\n{lines}"))
     return Table("Advice", [heading], rows, prose=True, code=code)
 
 
@@ -896,7 +891,7 @@ KINDS = {
     ),
     "snapshot": Kind(
         "Snapshots", "The latency of writes while replicas take snapshots, compared with other times.",
-        "ratio of p99", False, _snapshot_points, _contest_tables, _snapshot_figures,
+        "p99 without / with", True, _snapshot_points, _contest_tables, _snapshot_figures,
     ),
     "catchup": Kind(
         "Catch-up", "A replica that was down catches up while clients write.",

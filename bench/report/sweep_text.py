@@ -1,7 +1,6 @@
 """The result of a sweep as text: a table for each load, the conditions of the run, and last the advice."""
 
 from collections.abc import Iterator, Sequence
-from math import inf
 from textwrap import wrap
 from typing import Any
 
@@ -13,6 +12,7 @@ from ..places import PROGRAM
 from ..systems import distance
 from . import choice, intervals, machine
 from .kinds import advice_sentences, bytes_text
+from .latencies import FLAWS, latency_notes, latency_text
 from .results import Row
 from .tables import new_table, print_notes
 
@@ -42,7 +42,8 @@ def show(result: dict[str, Any], console: Console) -> None:
     console.print(f"\nAdvice for the {advised['core']} core{emulated}", style="bold")
     for sentence in advice_sentences(result):
         print_notes(console, *wrap(sentence, min(console.width, 120), initial_indent="* ", subsequent_indent="  "))
-    print_notes(console, "", advised.get("command") or f"# cell.toml\n{advised['toml']}", "")
+    if code := advised.get("command", f"# cell.toml\n{advised['toml']}"):
+        print_notes(console, "", code, "")
 
 
 def _notes(result: dict[str, Any]) -> Iterator[str]:
@@ -52,21 +53,23 @@ def _notes(result: dict[str, Any]) -> Iterator[str]:
         f"first. The intervals of all ratios hold together with a probability of {1 - settings['risk']:.0%}."
     )
     yield (
-        f"loads: clients x requests under way on each; {settings['replicas']} replicas; geometric mean of rounds of at "
-        f"least {settings['seconds']:g} s \N{PLUS-MINUS SIGN} their standard deviation; clearly slower rows have fewer"
+        f"loads: clients x requests under way on each; {settings['replicas']} replicas; all requests of rounds of at "
+        f"least {settings['seconds']:g} s \N{PLUS-MINUS SIGN} the rounds' deviation; clearly slower rows have fewer"
     )
     if controls:
         ratios = sorted(control["rps"]["value"] for control in controls)
         span = " to ".join(dict.fromkeys(f"{ratio:.2f}" for ratio in (ratios[0], ratios[-1])))
         slow, rounds = (sum(control[key] for control in controls) for key in ("slow_rounds", "rounds"))
-        left_out = f"; it was slow in {slow} of {rounds} rounds of a load, which are left out" if slow else ""
-        yield f"control: measured once more in each round, the first setting has {span} times its own rate{left_out}"
+        stalls = f"; it was slow in {slow} of {rounds} rounds of a load, which count too" if slow else ""
+        yield f"control: measured once more in each round, the first setting has {span} times its own rate{stalls}"
     if result.get("rate_rows"):
-        yield "at an offered rate, latency counts from when a request was due"
+        yield "at an offered rate, latency counts from when a request was due; a long window confirms the highest rate"
     if "program" in settings:
         yield "rates are the master's operations; a p99 is that of batches, from their proposal to their replies"
-    if any(not intervals.has_samples(99, row.get("samples", inf)) for row in choice.all_rows(result)):
-        yield "-: too few samples for that percentile; use more --rounds or --seconds"
+    rows = [*choice.all_rows(result), *result.get("rate_rows", ())]
+    yield from latency_notes(rows, ["p99_ms"])
+    if repeats := sum(row.get("repeats", 0) for row in rows):
+        yield f"the master changed in {repeats} windows, which were repeated: the figures lack those pauses"
     if "syncs_per_s" in result["rows"][0]:
         yield "syncs: all of the master's, also those for snapshots and new log files"
     yield settings["where"]
@@ -84,22 +87,28 @@ def _table(rows: Sequence[Row], is_wide: bool) -> Table:
     reach = f" ({bytes_text(first['load_bytes'])} under way)" if "load_bytes" in first and "load" not in first else ""
     reach += f" at {first['rate']:,.0f} requests/s" if "rate" in first else ""
     title = f"{choice.load_text(first)}{reach}, {first['core']} core, {rounds} round{'s' * (rounds != 1)}"
-    counted = [key for key in COUNTED if key in first]
-    table = new_table(escape(title), "fsync, batch limit", "requests/s", "p99 ms", *(COUNTED[key] for key in counted))
+    counted = {key: heading for key, heading in COUNTED.items() if key in first} | _flaws(rows)
+    table = new_table(escape(title), "fsync, batch limit", "requests/s", "p99 ms", *counted.values())
     table.add_column("rate against its baseline" if is_wide else "to baseline\n(?: unsure)")
     for row in rows:
-        figures = figure(row, "rps", ",.0f"), _percentile(row, "p99_ms", 99), *(f"{row[key]:,.0f}" for key in counted)
+        figures = figure(row, "rps", ",.0f"), _percentile(row, "p99_ms"), *(f"{row[key]:,.0f}" for key in counted)
         table.add_row(choice.setting_text(row), *figures, versus_text(row) if is_wide else _short_versus(row))
     return table
 
 
+def _flaws(rows: Sequence[Row]) -> dict[str, str]:
+    return {key: heading for key, heading in FLAWS.items() if any(row.get(key) for row in rows)}
+
+
 def _rates_table(rows: Sequence[Row]) -> Table:
     title = escape(f"{choice.load_text(rows[0])} at offered rates")
-    table = new_table(title, "fsync", "offered/s", "answered/s", "p50 ms", "p99 ms", "writes\na batch")
+    counted = {"batch_operations": COUNTED["batch_operations"]} | _flaws(rows)
+    times = "p50 ms", "p99 ms", "p99 ms in a\nlong window"
+    table = new_table(title, "fsync", "offered/s", "answered/s", *times, *counted.values())
     for row in rows:
-        rates = f"{row['rate']:,.0f}", f"{row['rps']:,.0f}"
-        times = _percentile(row, "p50_ms", 50), _percentile(row, "p99_ms", 99)
-        table.add_row(row["fsync"], *rates, *times, f"{row['batch_operations']:,.0f}")
+        long = latency_text(row["long_window"], "p99_ms", ",.2f") if "long_window" in row else ""
+        figures = f"{row['rate']:,.0f}", f"{row['rps']:,.0f}", _percentile(row, "p50_ms"), _percentile(row, "p99_ms")
+        table.add_row(row["fsync"], *figures, long, *(f"{row[key]:,.0f}" for key in counted))
     return table
 
 
@@ -108,15 +117,16 @@ def figure(row: Row, key: str, form: str) -> str:
     return f"{row[key]:{form}} {intervals._deviation_text(row[f'{key}_of_rounds']):>5}"
 
 
-def _percentile(row: Row, key: str, percent: float) -> str:
-    return figure(row, key, ",.2f") if intervals.has_samples(percent, row.get("samples", inf)) else "-"
+def _percentile(row: Row, key: str) -> str:
+    text = latency_text(row, key, ",.2f")
+    return text if text == "-" else f"{text} {intervals._deviation_text(row[f'{key}_of_rounds']):>5}"
 
 
 def _short_versus(row: Row) -> str:
     if not (versus := row.get("versus")):
         return ""
     rate = intervals.Interval(**versus["rps"])
-    return f"{_ratio(rate.value)}x{'' if rate.is_sure else ' ?'}"
+    return f"{_ratio(rate.value)}x{'' if rate.is_sure or rate.is_in_each_round else ' ?'}"
 
 
 def versus_text(row: Row) -> str:
@@ -125,6 +135,9 @@ def versus_text(row: Row) -> str:
         return "the first baseline"
     rate = intervals.Interval(**versus["rps"])
     verdict = "" if versus["verdict"] == choice.EQUAL else versus["verdict"]
+    if rate.is_in_each_round and not rate.sign:
+        low, high = map(_ratio, rate.of_rounds)
+        return f"{_ratio(rate.value)}x, and {low} to {high} in its rounds" + f"; {verdict}" * bool(verdict)
     if rate.low is None or rate.high is None or (rate.high >= 2 * rate.value and not rate.sign):
         return f"{_ratio(rate.value)}x, which may be noise" + f"; {verdict}" * bool(verdict)
     verdict = verdict or ("alike" if rate.is_sure else "too noisy to tell")

@@ -18,11 +18,10 @@ from ..load import driver
 from ..load.measuring import Steps
 from ..load.redis_benchmark import Shape
 from ..report import advice, choice, intervals, results, sweep_text
-from ..report.results import Row
 from ..systems import distance, patient
 from ..systems.contestants import CORES, REPLICAS
 from ..systems.guest import RunningCell, Visit
-from . import turns, windows
+from . import rates, turns, windows
 from .grid import BASE, DEFAULT, Grid, Load, Setting
 from .turns import Point, Table
 from .windows import TunedCell, Windows, setting_of, values_of
@@ -37,11 +36,12 @@ P99_MS = 10.0
 RATE_SHARES = (0.05, 0.15, 0.3, 0.5, 0.7, 0.9)  # of the highest rate in a closed loop
 RATE_ROUNDS = 3
 OF_BATCHES = "Each p99 here is that of batches, which flatters small ones: judge the tail by your program's figures."
-KEPT_SHARE = 0.95  # of an offered rate, which the cell must answer
 BINDING = 2  # a limit of more than so many times the usual batch cuts none
+WINDOWS_OF_POINT = 6  # for which the time of a quick sweep must suffice, if its windows are extended
 LEASE = patient.LEASE
 
 # Programs may import these from here.
+KEPT_SHARE = rates.KEPT_SHARE
 ROUNDS_MIN = turns.ROUNDS_MIN
 COUNTED = turns.COUNTED
 WARM_UP_S = windows.WARM_UP_S
@@ -55,7 +55,7 @@ class Offers:
     """The second part of a sweep: latency against the offered rate, for each policy under the heaviest load."""
 
     rates: Sequence[float] = ()  # none: RATE_SHARES
-    p99_ms: float = P99_MS  # the result has the highest rate that keeps this
+    p99_ms: float = P99_MS  # the result has the highest rate that keeps this, or whether the workload's rate does
 
 
 @dataclass
@@ -70,6 +70,11 @@ class _Sweep:
     where: str = ""  # the arguments that name a running cell
     tables: list[Table] = field(default_factory=list)
     offered: list[Table] = field(default_factory=list)
+    aimed: list[Point] = field(default_factory=list)  # for a workload with a rate: the advised point of each policy
+    confirmations: rates.Confirmations = field(init=False)
+
+    def __post_init__(self) -> None:
+        self.confirmations = rates.Confirmations(self.offers.p99_ms if self.offers else P99_MS)
 
     @property
     def default(self) -> choice.Limits:
@@ -79,36 +84,55 @@ class _Sweep:
         """Measure all points of one core, and if it is the first one, the offered rates."""
         cell.say = step.rename
         tables = [self._table(cell, core, load, step) for load in self.grid.loads()]
-        has_offers = self.offers is not None and not self.tables and not tables[0].points[0].load.rate
+        points = sum(len(table.due()) for table in tables)
+        for table in tables:
+            table.least_s = min(table.least_s, (deadline - time.monotonic()) / points / WINDOWS_OF_POINT)
+        has_aim = self.offers is not None and not self.tables
+        has_offers = has_aim and not tables[0].points[0].load.rate
         self.tables += tables
-        policies = {point.setting.fsync: point.setting for point in tables[0].points}
-        offers_s = sum(turns.window_s(one, self.seconds) + 4 * WARM_UP_S for one in policies.values())
+        seconds = max(self.seconds, *(table.least_s for table in tables))
+        policies = {point.setting.fsync: turns.window_s(point.setting, seconds) for point in tables[0].points}
+        offers_s = sum(one + 4 * WARM_UP_S for one in policies.values())
         offers_s *= has_offers * len(RATE_SHARES) * min(self.rounds, RATE_ROUNDS)
-        step.expect(self.rounds * sum(len(table.due()) for table in tables))
-        turns.take_turns(cell.take, tables, self.rounds, self.seconds, deadline - offers_s, step)
+        long_s = has_aim * sum(2 * rates.long_s(one) for one in policies.values())
+        step.expect(self.rounds * points)
+        turns.take_turns(cell.take, tables, self.rounds, self.seconds, deadline - offers_s - long_s, step)
         if has_offers:
             self.offered.append(self._offers(tables))
             step.expect(RATE_ROUNDS * len(self.offered[0].points))
-            turns.take_turns(cell.take, self.offered, min(self.rounds, RATE_ROUNDS), self.seconds, deadline, step)
+            turns.take_turns(cell.take, self.offered, min(self.rounds, RATE_ROUNDS), seconds, deadline - long_s, step)
+        elif has_aim:
+            self.aimed = self._advised([max(tables, key=lambda table: table.points[0].load.bytes_under_way)], tables)
+        if has_aim:
+            step.expect(len(policies))
+            judged = self.offered[0].finished() if has_offers else self.aimed
+            self.confirmations.take(cell.take, judged, seconds, deadline, step)
 
     def _table(self, cell: Windows, core: str, load: Load, step: Steps) -> Table:
-        # A first window warms the cell up, and shows which limits of the ladder can cut a batch.
+        # A first window warms the cell up, and shows the latency, and which limits of the ladder can cut a batch.
         settings = [setting for setting in self.grid.settings(load) if setting.core == core]
         step(f"warming up: {load}")
-        usual = cell.take(Point(settings[0], load), self.seconds)[0]["batch_operations"]
+        first = cell.take(Point(settings[0], load), self.seconds)[0]
+        usual = first["batch_operations"]
         asked = (self.grid.base.batch_requests, *self.grid.batch_requests)
         settings = [one for one in settings if one.batch_requests in asked or one.batch_requests < BINDING * usual - 1]
-        return Table([Point(setting, load) for setting in settings], self.default)
+        table = Table([Point(setting, load) for setting in settings], self.default)
+        table.least_s = min(turns.LATENCIES_MIN * first["p50_ms"] / 1000, turns.WINDOW_MAX_S)
+        return table
+
+    def _advised(self, among: Sequence[Table], tables: Sequence[Table]) -> list[Point]:
+        # Returns the points that have the limits which all tables advise.
+        chosen = advice.advise([point.row() for table in tables for point in table.finished()], self.default)
+        limits = {name: chosen[name] for name in BASE.limits()}
+        points = (point for table in among for point in table.finished())
+        return [point for point in points if point.setting.limits() == limits and not point.setting.copy]
 
     def _offers(self, tables: Sequence[Table]) -> Table:
         assert self.offers is not None
-        chosen = advice.advise([point.row() for table in tables for point in table.finished()], self.default)
-        limits = {name: chosen[name] for name in BASE.limits()}
         peaks: dict[Setting, tuple[float, Load]] = {}
-        for point in (point for table in tables for point in table.finished()):
-            if point.setting.limits() == limits and not point.setting.copy:
-                found = median(run["rps"] for run in point.runs), point.load
-                peaks[point.setting] = max(peaks.get(point.setting, found), found, key=lambda pair: pair[0])
+        for point in self._advised(tables, tables):
+            found = median(run["rps"] for run in point.runs), point.load
+            peaks[point.setting] = max(peaks.get(point.setting, found), found, key=lambda pair: pair[0])
         load = next(iter(peaks.values()))[1]  # one load for all policies, so that their curves can be compared
         points = [
             Point(setting, replace(load, rate=rate))
@@ -124,13 +148,15 @@ class _Sweep:
             return {}
         comparisons = turns.comparisons_of(self.tables)
         controls = [entry for table in self.tables if (entry := table.control_entry(comparisons))]
-        rate_rows = [point.row() for table in self.offered for point in table.finished()]
-        found = _result(facts, points, self.seconds, self.described["delay_ms"], self.default, self.where)
+        rate_rows = [self.confirmations.judged(point) for table in self.offered for point in table.finished()]
+        delay_ms, fsync = self.described["delay_ms"], self.grid.base.fsync
+        found = _result(facts, points, self.seconds, delay_ms, self.default, self.where, fsync)
         found["settings"] |= self.described
         found |= {"controls": controls, "rate_rows": rate_rows}
-        if self.offers is not None and rate_rows:
+        if self.offers is not None and (rate_rows or self.aimed):
             found["settings"]["p99_ms"] = self.offers.p99_ms
-            found["advice"]["highest_rates"] = _highest_rates(rate_rows, self.offers.p99_ms)
+            found["advice"] |= {"highest_rates": rates.highest(rate_rows)} if rate_rows else {}
+            found["advice"] |= {"aim": [*map(self.confirmations.judged, self.aimed)]} if self.aimed else {}
         return found
 
 
@@ -202,16 +228,6 @@ def _check(grid: Grid) -> None:
         driver.check(load.as_workload())
 
 
-def _highest_rates(rows: Sequence[Row], p99_ms: float) -> dict[str, float]:
-    """Return for each policy the highest rate that was offered and kept that p99; 0 if none did."""
-    highest = dict.fromkeys((row["fsync"] for row in rows), 0.0)
-    for row in rows:
-        is_kept = row["rps"] >= KEPT_SHARE * row["rate"] and intervals.has_samples(99, row["samples"])
-        if is_kept and row["p99_ms"] <= p99_ms:
-            highest[row["fsync"]] = max(highest[row["fsync"]], row["rate"])
-    return highest
-
-
 def _result(
     facts: results.Facts,
     points: Sequence[Point],
@@ -219,6 +235,7 @@ def _result(
     delay_ms: float,
     default: choice.Limits = (DEFAULT.batch_bytes, DEFAULT.window),
     where: str = "",
+    fsync: str = BASE.fsync,
 ) -> dict[str, Any]:
     # `rows` has one row for each batch_bytes, window and policy, as programs expect. Other limits have their own key.
     every, default, load = [point.row() for point in points], choice.all_limits(default), points[0].load
@@ -239,7 +256,7 @@ def _result(
         **({"program": load.program} if load.program else {}),
         **({"workload": load.workload.name} if load.workload and load.workload.name else {}),
     }
-    result = results.result("sweep", facts, described, rows, advice=advice.advise(every, default, where))
+    result = results.result("sweep", facts, described, rows, advice=advice.advise(every, default, where, fsync))
     if load.program:
         result["advice"]["sentences"].append(OF_BATCHES)
     result["choice"] = [each.entry() for each in choice.choose(rows, default)]

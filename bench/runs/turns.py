@@ -1,7 +1,8 @@
 """The turns of a sweep: each setting of a load is measured once in a round, beside a control.
 
 The machine drifts within seconds, so the windows of a round are short and in a random order, and ratios are taken
-within a round. The control repeats the first setting. It is in no ratio, so it can judge the rounds without bias.
+within a round. The control repeats the first setting. It is in no ratio, so it shows the noise without bias.
+No round is left out for being slow: the cell itself may have caused that.
 """
 
 import time
@@ -22,12 +23,13 @@ from .grid import Load, Setting, row_name
 
 ROUNDS_MIN = 2  # whatever the time
 SYNCS_MIN = 2  # intervals of a policy that a window spans
-WINDOW_MAX_S = 10.0  # to which a window is extended for that
-SLOW = 0.7  # a round in which the control has less than this share of its median rate is left out
+LATENCIES_MIN = 10  # usual latencies of its load that a window spans
+WINDOW_MAX_S = 10.0  # to which a window is extended for these
+SLOW = 0.7  # a round in which the control has less than this share of its median rate is called slow
 JUDGED_ROUNDS_MIN = 4  # for that median
 CLEARLY_WORSE = 0.8  # a setting whose ratio is surely below this needs no further rounds
 COUNTED = ("batch_operations", "syncs_per_s")
-PERCENTS = {"p50_ms": 50, "p99_ms": 99, "p999_ms": 99.9}
+PERCENTS = generator.PERCENTS
 
 
 @dataclass
@@ -40,9 +42,9 @@ class Point:
     histograms: list[Measured] = field(default_factory=list)  # one for each run, or none
 
     def row(self) -> Row:
-        """Return all coordinates, and the geometric mean of each figure with its 95 % interval.
+        """Return all coordinates, and each figure with the 95 % interval of its rounds.
 
-        A percentile for which a round has too few samples is that of all rounds together.
+        A figure is that of all requests together; without histograms, it is the geometric mean of the rounds.
         """
         load = self.load
         row = {**vars(self.setting), "value_bytes": load.value_bytes, **vars(load.shape)}
@@ -55,12 +57,19 @@ class Point:
             found = intervals.mean(rounds)
             row |= {key: found.value, f"{key}_low": found.low, f"{key}_high": found.high, f"{key}_of_rounds": rounds}
         if self.histograms:
-            together, fewest = generator.joined(self.histograms), min(run["samples"] for run in self.runs)
-            row["samples"] = int(together.counts.sum())
-            for key, percent in PERCENTS.items():
-                if not intervals.has_samples(percent, fewest):
-                    row[key] = together.percentile_ms(percent)
+            row |= self._together()
+            for key in ("rps", "mean_ms", *PERCENTS):
+                if row[f"{key}_low"] is not None:
+                    row[f"{key}_low"] = min(row[f"{key}_low"], row[key])
+                    row[f"{key}_high"] = max(row[f"{key}_high"], row[key])
         return row
+
+    def _together(self) -> Row:
+        together = generator.joined(self.histograms)
+        rps = fmean([run["rps"] for run in self.runs], [one.elapsed_s for one in self.histograms])
+        repeats = sum(run.get("repeats", 0) for run in self.runs)
+        more = {"rps": rps, "mean_ms": together.mean_ms, "bounds": together.bounds(), "repeats": repeats}
+        return {**together.figures(), **more}
 
     def of_rounds(self, rounds: Sequence[int]) -> "Point":
         """Return the point with only those of these rounds that it has."""
@@ -77,6 +86,7 @@ class Table:
 
     def __init__(self, points: Sequence[Point], default: choice.Limits, has_control: bool = True) -> None:
         self.points = list(points)
+        self.least_s = 0.0  # of a window, for the latency of this load
         self._default = default
         first = self._baseline(points[0].setting.fsync)
         self.control = Point(first.setting, first.load) if has_control and len(points) > 1 else None
@@ -107,21 +117,16 @@ class Table:
         return min((len(point.runs) for point in self.due() if point.runs), default=0)
 
     def slow_rounds(self) -> list[int]:
-        """Return the rounds in which the control was slow, but none that a point with few rounds needs."""
+        """Return the rounds in which the control was slow."""
         rates = [run["rps"] for run in self.control.runs[: self._rounds()]] if self.control else []
-        if len(rates) < JUDGED_ROUNDS_MIN:
-            return []
-        needed = max((len(one.runs) for one in self._retired if len(one.runs) < JUDGED_ROUNDS_MIN), default=0)
-        return [at for at, rate in enumerate(rates) if rate < SLOW * median(rates) and at >= needed]
+        return [at for at, rate in enumerate(rates) if len(rates) >= JUDGED_ROUNDS_MIN and rate < SLOW * median(rates)]
 
     def finished(self) -> list[Point]:
-        """Return the points that have been measured, with the rounds that count."""
-        slow = self.slow_rounds()
-        rounds = [at for at in range(self._rounds()) if at not in slow]
-        return [kept for point in self.points if (kept := point.of_rounds(rounds)).runs]
+        """Return the points that have been measured, with the rounds that are complete."""
+        return [kept for point in self.points if (kept := point.of_rounds(range(self._rounds()))).runs]
 
     def control_entry(self, comparisons: int) -> dict[str, Any] | None:
-        """Return the control's rate as a multiple of its twin's, and how many rounds were left out."""
+        """Return the control's rate as a multiple of its twin's, and in how many rounds it was slow."""
         if self.control is None or not self.control.runs or not self._baseline(self.control.setting.fsync).runs:
             return None
         twin = self._baseline(self.control.setting.fsync)
@@ -156,7 +161,7 @@ def take_turns(
                 rate = f" at {point.load.rate:,.0f}/s" if point.load.rate else ""
                 step(f"round {done}: {row_name(point.setting, point.load)}{rate}")
                 began = time.monotonic()
-                figures, histogram = measure(point, window_s(point.setting, seconds))
+                figures, histogram = measure(point, window_s(point.setting, max(seconds, table.least_s)))
                 point.histograms.append(histogram)
                 point.runs.append(figures)
                 took_s[id(point)] = time.monotonic() - began

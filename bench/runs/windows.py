@@ -72,7 +72,9 @@ class Windows:
         is_cold = not last or (last.load, last.setting.fsync) != (point.load, point.setting.fsync)
         self._prepare(point.load)
         self._last = point
-        return self.cell.at_master(name, lambda: self._window(point, seconds, name, is_cold))
+        before = self.cell.repeats
+        figures, found = self.cell.at_master(name, lambda: self._window(point, seconds, name, is_cold))
+        return figures | {"repeats": self.cell.repeats - before}, found
 
     def _prepare(self, load: Load) -> None:
         if load.program:
@@ -167,7 +169,6 @@ class TunedCell(Windows):
         own.start()
         distance.wait_started(own)
         super().__init__(stack, SweptCell(stack, own.addresses(), Login()), setting)
-        wait_until(lambda: (info := self.cell.find_master())["level"] == info["level_supported"], "the cell's level")
 
     def measure(self, point: Point, seconds: float) -> dict[str, float]:
         """Return the figures of one window. Raises LoadError."""

@@ -69,15 +69,20 @@ def new_cell(stack: ExitStack, directory: Path, delay_ms: float, **options: Any)
 
 
 def wait_started(cell: Cell) -> None:
-    """Wait until a cell serves and all its replicas vote. Raises AssertionError."""
+    """Wait until a cell serves and all its replicas vote, at the level of a new cell. Raises AssertionError."""
 
     def all_listen() -> bool:
         cell.check_alive()
         return all(listens(cell.ports[i]) for i in cell.running())
 
+    def has_highest_level() -> bool:
+        info = cell.info(cell.master())
+        return info.get("level") == info.get("level_supported")  # the first release has no levels
+
     wait_until(all_listen, "the replicas to start", START_S)
     cell.wait_ready()
     cell.wait_counting()
+    wait_until(has_highest_level, "the highest level")
     cell.wait_equal()
 
 

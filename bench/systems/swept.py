@@ -52,6 +52,7 @@ class SweptCell:
         self._tried_at = 0.0
         self.address = Address("", 0)  # of the master's client port
         self.admin = ""
+        self.repeats = 0  # of any work, since the master had changed
         self.first_info = self.find_master()
         stack.callback(self.end_trial)
 
@@ -99,6 +100,7 @@ class SweptCell:
                 if isinstance(error, _SetupError) or not (is_of_failover(error) or self._has_left()):
                     raise
                 trouble = str(error)
+            self.repeats += 1
             self.find_master()
         raise LoadError(f"{name}: the master changed in each of {patient.ATTEMPTS} measurements (last: {trouble})")
 
@@ -169,7 +171,8 @@ class SweptCell:
         parts: list[Measured] = []
         part_s = min(seconds, PART_S)
         deadline = time.monotonic() + seconds
-        while not parts or (part_s := min(deadline - time.monotonic(), PART_S)) > min(seconds, PART_S) / 4:
+        least_s, is_answered = part_s / 4, False
+        while not is_answered or (part_s := min(deadline - time.monotonic(), PART_S)) > least_s:
             if parts and self._tried:
                 self.info()  # a renewal must not undo what an operator has set meanwhile
             self.try_settings(self._tried)
@@ -177,9 +180,11 @@ class SweptCell:
             allowed = self.allowed_bytes(memory, under_way) if workload.may_write else 0
             try:
                 parts.append(self._driver.measure(workload, part_s, bytes_max=allowed).flawless(name))
-            except generator._Unanswered:  # a busy machine may not even run the generator in so short a time
+                is_answered = True
+            except generator._Unanswered as error:  # a busy machine may not even run the generator in so short a time
                 if part_s > PART_S:
                     raise
+                parts += [error.measured] if error.measured and error.measured.late else []  # or a stall would vanish
                 part_s *= 4
                 deadline = time.monotonic() + part_s
         return generator.joined(parts)

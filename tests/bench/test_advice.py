@@ -1,6 +1,7 @@
 """A sweep's advice follows the curves, and not their seeded noise."""
 
 import io
+import re
 import tomllib
 from collections import Counter
 from dataclasses import replace
@@ -87,6 +88,28 @@ def test_a_limit_that_no_load_reaches_never_wins():
     assert advised(lambda setting, _: 1 if setting.batch_bytes == M else 3, 0, grid)["batch_bytes"] == M
 
 
+def test_the_advice_quotes_the_row_that_it_names():
+    grid = replace(BYTES, batch_bytes=(M, 4 * M), shapes=(Shape(50, 16),), fsync=("always",))
+    found = advised(lambda setting, _: 1000 if setting.batch_bytes == M else 9000, 0, grid, rounds=1, noise=0)
+    rate = int(re.search(r"always, 1024 KiB, .* has ([\d,]+) requests", found["result"])[1].replace(",", ""))
+    assert rate < 2000
+
+
+@pytest.mark.parametrize(
+    ("row", "said"),
+    [
+        ({"is_kept": True, "long_window": {"rps": 900, "p99_ms": 4, "seconds": 4}}, "Yes: .* 4 ms in a window of 4 s"),
+        ({"is_kept": False, "rps": 500, "p99_ms": 300}, "No: .* 500 a second with a p99 of 300 ms, so it misses both"),
+        ({"is_kept": None}, "Unknown: .* too few samples"),
+    ],
+)
+def test_an_aim_gets_its_answer_first(row, said):
+    aim = [row | {"fsync": "always", "rate": 900, "load": "mine"}]
+    result = {"advice": advised(curve(300), 0) | {"aim": aim}, "settings": {"p99_ms": 5}}
+    first = kinds.advice_sentences(result)[0]
+    assert re.match(said, first) and "900 requests/s with a p99 of 5 ms" in first
+
+
 def test_a_gain_that_costs_another_load_is_not_advised():
     def rate(setting, load):
         return 1 if setting.batch_bytes > 4 * K else 3 if load.shape.depth == 1 else 0.3
@@ -109,7 +132,7 @@ def test_a_sweep_without_the_safe_policy_warns():
 
 
 def test_the_report_has_the_lines_to_copy():
-    result = {"advice": advised(curve(300), 0), "rows": []}
+    result = {"advice": advised(curve(50_000), 0, BULK), "rows": []}
     table = report.kind_of("sweep").tables(result)[0]
     assert f"{escape(result['advice']['command'])}</pre>" in "".join(report._table(table))
 
@@ -123,7 +146,7 @@ def test_a_better_window_is_advised():
 def test_a_noisy_run_keeps_the_defaults_and_says_so(rounds):
     found = advised(curve(300), 0, rounds=rounds, noise=0.5)
     assert (found["batch_bytes"], found["fsync"]) == (M, "always") and "could miss" in found["sentences"][-1]
-    assert "may be noise" in found["sentences"][0]
+    assert ("may be noise" in found["sentences"][0]) == (rounds == 1), "each of two rounds has a quarter of the rate"
 
 
 @pytest.mark.parametrize("windows", [1, 2, 5, 14, 29, 45])
@@ -165,13 +188,15 @@ def test_a_policy_with_a_much_longer_tail_is_not_offered():
     assert found["faster_fsync"] is None and "times the p99" in found["sentences"][1]
 
 
-def test_the_advice_ends_with_a_command_for_the_limits_that_were_tried():
+def test_the_advice_ends_with_a_command_for_what_changes_and_nothing_else():
     def rate(setting, _):
         return 2 if setting.batch_requests == 100 else 1
 
     rows = [point.row() for point in points(rate, 0, sweep.QUICK, noise=0.01)]
     found = advice.advise(rows, (M, 0), "db1:7001")
-    assert found["command"] == "fastpaxos-live config set db1:7001 fsync=always batch_bytes=1MiB batch_requests=100"
+    assert found["command"] == "fastpaxos-live config set db1:7001 batch_requests=100"
+    assert advised(curve(300), 0)["command"] == ""
+    assert advice.advise(rows, (M, 0, 100), fsync="never")["command"] == "fastpaxos-live config set fsync=always"
     assert "a p99 of" in found["result"]
 
 

@@ -13,7 +13,7 @@ from bench.__main__ import app
 from bench.load.redis_benchmark import LoadError
 from bench.load.workload import plain
 from bench.report.kinds import advice_sentences
-from bench.runs.sweep import _highest_rates
+from bench.runs import rates
 from bench.systems import swept
 from bench.systems.guest import RunningCell, Visit
 from tests.kit import ROOT
@@ -21,7 +21,7 @@ from tests.kit import ROOT
 from fastpaxos_live.client.login import Login
 from fastpaxos_live.testing import LONG_LEASE, Cell, Connection, request, wait_until
 
-SHORT = "--quick", "--rounds", "2", "--seconds", "0.05", "--load", "4x4", "--rates", "200"
+SHORT = "--quick", "--rounds", "2", "--seconds", "0.05", "--load", "4x4", "--rates", "2000"
 PIPES = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
 
 
@@ -81,7 +81,8 @@ def test_a_sweep_stays_below_its_prefix_and_with_the_policy(client, sweep):
     assert [row["fsync"] for row in result["rows"]] == ["always"]
     sizes = {row["batch_requests"]: row["batch_operations"] for row in result["batch_rows"]}
     assert sizes[1] <= 1 < result["rows"][0]["batch_operations"]
-    assert result["advice"]["command"].startswith("fastpaxos-live config set 127.0.0.1:")
+    command = result["advice"]["command"]
+    assert not command or command.startswith("fastpaxos-live config set 127.0.0.1:")
     assert is_untouched(client) and client.get("key:000000000000") == b"theirs"
 
 
@@ -201,6 +202,13 @@ def test_reads_alone_are_measured_under_the_cells_own_policy(client, sweep):
     assert [row["fsync"] for row in sweep(*SHORT, "--command", "GET k")["rows"]] == ["always"]
 
 
+def test_a_sweep_fills_what_it_reads_and_answers_its_aim(client, sweep):
+    result = sweep(*SHORT, "--reads", "1", "--keys", "50", "--rate", "1000", "--p99", "60s")
+    [row], [aim] = result["rows"], result["advice"]["aim"]
+    assert row["samples"] and row["misses"] == 0 and aim["long_window"]["samples"] >= 800
+    assert advice_sentences(result)[0].startswith("Yes: " if aim["is_kept"] else "No: ") and is_untouched(client)
+
+
 def test_a_drained_queue_is_in_use_and_leftovers_are_named(running, client, sweep):
     client.flushall()
     with Connection(running.ports[1]) as worker:
@@ -217,19 +225,13 @@ def test_threads_are_swept_and_the_highest_rate_keeps_its_p99(client, sweep):
     result = sweep(*words, "--p99", "60s")
     assert [row["io_threads"] for row in result["rows"]] == [1, 2]
     assert [row["rate"] for row in result["rate_rows"]] == [10, 1000]
-    assert result["advice"]["highest_rates"] == _highest_rates(result["rate_rows"], 60_000)
+    assert result["advice"]["highest_rates"] == rates.highest(result["rate_rows"])
     assert is_untouched(client) and client.config_get("io-threads") == {"io-threads": "1"}
-
-
-def test_the_highest_rate_was_answered_in_time_and_has_its_samples():
-    figures = (100, 100, 1, 900), (200, 199, 5, 900), (300, 300, 6, 900), (400, 300, 1, 900), (500, 500, 1, 99)
-    rows = [dict(zip(("rate", "rps", "p99_ms", "samples"), row, strict=True), fsync="always") for row in figures]
-    assert (_highest_rates(rows, 5), _highest_rates(rows, 0.5)) == ({"always": 200}, {"always": 0})
 
 
 def test_the_advice_names_a_lower_rate_that_missed_the_p99():
     figures = ("always", 50, 30, 99), ("always", 100, 22, 900), ("always", 200, 4, 900), ("never", 200, 4, 900)
     rows = [dict(zip(("fsync", "rate", "p99_ms", "samples"), row, strict=True), rps=row[1]) for row in figures]
-    advice = {"sentences": [], "highest_rates": _highest_rates(rows, 5)}
+    advice = {"sentences": [], "highest_rates": {"always": 200, "never": 200}}
     [sentence] = advice_sentences({"advice": advice, "rate_rows": rows, "settings": {"p99_ms": 5}})
     assert sentence.endswith(': 200/s under "always" (but 100/s missed it), 200/s under "never".')

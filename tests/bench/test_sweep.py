@@ -94,6 +94,11 @@ def test_the_table_does_not_call_settings_equal_after_a_single_round() -> None:
     assert sweep_text.versus_text({"versus": compared.entry()}) == "0.10x, which may be noise"
 
 
+def test_what_each_round_shows_is_not_called_noise() -> None:
+    (compared,) = choice.compare([row(DEFAULT[0], [100, 110]), row(4096, [43, 41])], DEFAULT)
+    assert sweep_text.versus_text({"versus": compared.entry()}) == "0.40x, and 0.37 to 0.43 in its rounds"
+
+
 @pytest.mark.parametrize("rounds", [1, 2, 3, ROUNDS])
 def test_each_row_has_a_ratio_and_no_absurd_number(rounds):
     for one in choice.compare(noisy_sweep(1, "stalls", rounds, 0.5), DEFAULT):

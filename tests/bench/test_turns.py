@@ -41,10 +41,10 @@ def test_a_row_that_is_clearly_slower_gets_no_more_time():
     assert rounds[0] == rounds[2] == 12 and rounds[1] <= 3
 
 
-def test_the_control_notices_a_slow_minute_which_is_left_out():
+def test_the_control_notices_a_slow_minute_which_counts_all_the_same():
     table, _ = swept([BASE, replace(BASE, fsync="never")], lambda _, round: 0.2 if round in (4, 5, 6) else 1)
     assert table.slow_rounds() == [4, 5, 6]
-    assert all(0.95 < point.row()["rps"] < 1.05 for point in table.finished())
+    assert all(0.77 < point.row()["rps"] < 0.83 for point in table.finished())
     control = table.control_entry(2)
     assert (control["slow_rounds"], control["rounds"], control["differs"]) == (3, 12, False)
 
@@ -60,10 +60,18 @@ def test_a_window_spans_the_syncs_of_its_policy():
     ]
 
 
-def test_a_percentile_for_which_a_round_is_too_short_is_that_of_all_rounds():
+def test_a_percentile_is_that_of_all_rounds():
     def latencies_ms(round):
         return [1] * 990 + [100 if round % 3 == 0 else 1] * 10
 
     [point] = swept([BASE], lambda *_: 1, latencies_ms=latencies_ms)[0].finished()
     row = point.row()
     assert (row["samples"], round(row["p999_ms"])) == (12_000, 100) and row["p99_ms"] < 2
+
+
+def test_a_window_spans_many_latencies():
+    table, lengths = turns.Table([turns.Point(BASE, LOAD)], ()), []
+    table.least_s = 1.5
+    with Steps(1, Console(file=io.StringIO())) as step:
+        turns.take_turns(lambda _, seconds: (lengths.append(seconds), None), [table], 1, 0.25, inf, step)
+    assert lengths == [1.5]

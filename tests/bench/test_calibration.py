@@ -1,0 +1,220 @@
+"""`load` and the windows of a sweep report what a scripted server did, and a failure never improves a figure."""
+
+import io
+import json
+import subprocess
+import sys
+from dataclasses import replace
+from math import inf
+
+import numpy as np
+import pytest
+from bench.__main__ import app
+from bench.load import generator
+from bench.load.driver import Driver, Server
+from bench.load.measuring import Steps, medians
+from bench.load.redis_benchmark import Shape
+from bench.load.workload import Request, plain
+from bench.report import machine
+from bench.runs import rates, turns
+from bench.runs.grid import BASE, Load
+from rich.console import Console
+from tests.bench.scripted import OK, Script, Scripted
+from tests.kit import ROOT
+
+TOLERANCE = 0.1
+ATTEMPTS = 4
+LIMITS = tuple(BASE.limits().values())
+
+
+@pytest.fixture
+def load(tmp_path, capsys, monkeypatch):
+    """Return a function that runs the command, and returns its exit code, its result and all that it said."""
+    monkeypatch.setattr(machine, "_busy_share", lambda: 0.0)
+    monkeypatch.setattr(machine, "SYNC_SAMPLES", 2)
+
+    def run(server, options, address=""):
+        words = ["load", address or str(server.address), *options.split(), "--out", str(tmp_path)]
+        code = app(words, standalone_mode=False)
+        return code or 0, json.loads((tmp_path / "load.json").read_text()), "".join(capsys.readouterr())
+
+    return run
+
+
+def percentile(latencies_ms, percent):
+    return np.percentile(latencies_ms, percent, method="inverted_cdf")
+
+
+def agree(measure):
+    """Assert that the figures and the truth that `measure` returns agree.
+
+    The server can't know how long a busy machine has kept the generator from reading a reply, so a run in which that
+    was long is repeated.
+    """
+    for _ in range(ATTEMPTS - 1):
+        figures, truth = measure()
+        if figures == pytest.approx(truth, rel=TOLERANCE):
+            return
+    figures, truth = measure()
+    assert figures == pytest.approx(truth, rel=TOLERANCE)
+
+
+@pytest.mark.long(but=2)
+@pytest.mark.parametrize(
+    ("script", "rate", "least_p99_ms"),
+    [
+        (Script(delay_s=0.2), 0, 200),
+        (Script(delay_s=0.2), 100, 200),
+        (Script(delay_s=0.15, stall_at=20, stall_s=0.4), 100, 500),
+        (Script(rate=100), 0, 400),
+        (Script(rate=50), 100, 900),
+    ],
+    ids=["a delay", "a delay at a rate", "a stall", "a limited rate", "an overload"],
+)
+def test_load_reports_what_the_server_did(load, script, rate, least_p99_ms):
+    def measure():
+        with Scripted(script) as server:
+            code, result, _ = load(server, f"--rate {rate} --clients 50 --seconds 1")
+        row, truth = result["rows"][0], server.latencies_ms(rate)
+        assert (code, row["samples"], row["bounds"]) == (0, len(server.record), [])
+        assert row["p99_ms"] >= least_p99_ms and row["rps"] <= 1.05 * min(script.rate, rate or inf)
+        times = [event.answered_s for event in server.record]
+        rps = min(rate, len(times) / (max(times) - min(times))) if rate else server.rps()
+        return [row["rps"], row["p50_ms"], row["p99_ms"]], [rps, percentile(truth, 50), percentile(truth, 99)]
+
+    agree(measure)
+
+
+@pytest.mark.parametrize("rate", [pytest.param(0, marks=pytest.mark.long), 200])
+def test_a_server_that_dies_fails_the_run_and_improves_nothing(load, monkeypatch, rate):
+    monkeypatch.setattr(generator, "DRAIN_S", 0.3)
+    with Scripted(Script(delay_s=0.002, death_at=20)) as server:
+        code, result, said = load(server, f"--rate {rate} --clients 4 --reads 0.5 --seconds 2")
+    whole, *kinds = result["rows"]
+    good = sum(event.is_good for event in server.record)
+    assert code == 1 and "did not come back" in said and ">: a lower bound" in said
+    assert sum(row["rps"] for row in kinds) == pytest.approx(whole["rps"]) and whole["rps"] <= good / 2
+    assert "p99_ms" in whole["bounds"] and whole["p99_ms"] > 1000
+    if rate:
+        assert whole["samples"] == 400 and "p50_ms" in whole["bounds"] and whole["p50_ms"] > 1000
+
+
+def test_a_server_that_hangs_fails_the_run(load, monkeypatch):
+    monkeypatch.setattr(generator, "DRAIN_S", 0.2)
+    with Scripted(Script(reply=lambda number, _: OK * (number < 2))) as server:
+        code, result, _ = load(server, "--clients 2 --seconds 1")
+    assert (code, result["rows"][0]["late"]) == (1, 2) and result["rows"][0]["rps"] <= 2
+
+
+def test_the_load_outlasts_a_restart_and_loads_its_scripts_again(load):
+    with Scripted(Script(death_at=10, dead_s=0.3)) as server:
+        code, result, said = load(server, "--workload rate-limiter --rate 100 --clients 4 --seconds 1")
+    row = result["rows"][0]
+    assert (code, row["samples"], result["lost_connections"]) == (0, 100, 4) and server.scripts_loaded >= 2
+    assert 1 <= row["late"] <= 8 and "got no reply" in said and row["max_ms"] >= 300
+
+
+def test_the_load_goes_on_at_another_address(load):
+    with Scripted(Script(death_at=10)) as first, Scripted() as second:
+        code, result, _ = load(first, "--rate 100 --clients 2 --seconds 0.5", f"{first.address},{second.address}")
+    assert code == 0 and len(second.record) >= 36 and result["rows"][0]["samples"] == 50
+
+
+def test_errors_and_misses_are_shown_by_kind_and_an_option_makes_errors_fail(load):
+    script = Script(reply=lambda _, words: b"-OOM no room\r\n" if words[0] == b"SET" else b"$-1\r\n")
+    with Scripted(script) as server:
+        code, result, said = load(server, "--rate 400 --clients 2 --reads 0.3 --seconds 0.25")
+        sets = sum(event.words[0] == b"SET" for event in server.record)
+        assert [(row["errors"], row["misses"]) for row in result["rows"]] == [
+            (sets, 100 - sets),
+            (sets, 0),
+            (0, 100 - sets),
+        ]
+        assert code == 0 and f"{sets} of 100 requests failed" in said and "OOM" in said and "--fill" in said
+        assert "p50_ms" in result["rows"][0]["bounds"], "the GETs alone must not stand for all requests"
+        assert load(server, "--rate 400 --clients 2 --reads 0.3 --seconds 0.1 --strict")[0] == 1
+
+
+def test_plain_reads_are_filled_on_request_and_unused_keys_are_named(load):
+    with Scripted() as server:
+        load(server, "--reads 1 --keys 7 --fill --rate 100 --clients 1 --seconds 0.05")
+        assert [event.words[0] for event in server.record] == [b"SET"] * 7 + [b"GET"] * 5
+        assert "no request has __key__" in load(server, "--command PING --keys 7 --rate 100 --seconds 0.05")[2]
+    assert Load(100, Shape(1, 1), plain(0.5)).as_workload().fill == plain().requests[0].commands
+    assert not Load(100, Shape(1, 1), replace(plain(0.5), keys=10**9)).as_workload().fill
+
+
+@pytest.mark.long
+def test_threads_may_load_the_generator_together():
+    program = (
+        "import sys; from concurrent.futures import ThreadPoolExecutor; from bench.load import build\n"
+        "sys.setswitchinterval(1e-6)\n"
+        "list(ThreadPoolExecutor(32).map(lambda _: build.module('loadgen').run, range(32)))"
+    )
+    subprocess.run([sys.executable, "-c", program], cwd=ROOT, check=True)
+
+
+# --- the windows of a sweep
+def windows_of(server):
+    def measure(point, seconds):
+        driver = Driver([Server(server.address)])
+        try:
+            found = driver.measure(point.load.as_workload(), seconds)
+        finally:
+            driver.close()
+        return found.figures() | {"mean_ms": found.mean_ms}, found
+
+    return measure
+
+
+def swept(server, offered, rounds, seconds):
+    points = [turns.Point(BASE, Load(100, Shape(50, 1), rate=rate)) for rate in offered]
+    table = turns.Table(points, LIMITS, has_control=False)
+    with Steps(1, Console(file=io.StringIO())) as step:
+        turns.take_turns(windows_of(server), [table], rounds, seconds, inf, step)
+    return table.finished()
+
+
+def test_a_stall_in_one_round_is_in_the_percentile_of_all():
+    def measure():
+        with Scripted(Script(delay_s=0.1, stall_at=5, stall_s=0.6)) as server:
+            [point] = swept(server, [100], 3, 0.3)
+        truth = np.concatenate([server.latencies_ms(100, first, first + 30) for first in (0, 30, 60)])
+        row = point.row()
+        assert row["p99_ms"] >= 690 and medians(point.runs)["p99_ms"] == row["p99_ms"]
+        return [row["p50_ms"], row["p99_ms"]], [percentile(truth, 50), percentile(truth, 99)]
+
+    agree(measure)
+
+
+def highest_rate(script, offered, p99_ms):
+    with Scripted(script) as server:
+        points, confirmations = swept(server, offered, 1, 0.1), rates.Confirmations(p99_ms)
+        confirmations.take(windows_of(server), points, 0.1, inf, lambda text: None)
+    rows = [confirmations.judged(point) for point in points]
+    return rates.highest(rows)["always"], rows
+
+
+def test_a_rate_is_kept_however_short_a_window_is_beside_its_latency():
+    assert highest_rate(Script(delay_s=0.1), [320], 5000)[0] == 320
+
+
+@pytest.mark.long
+def test_a_long_window_rejects_a_rate_at_which_a_queue_grows():
+    highest, (_, overloaded) = highest_rate(Script(rate=500), [320, 1200], 60_000)
+    assert highest == 320 and overloaded["p99_ms"] < 60_000 and overloaded["long_window"]["is_kept"] is False
+
+
+@pytest.mark.long
+def test_a_long_window_finds_the_stall_that_the_short_ones_have_missed():
+    highest, [row] = highest_rate(Script(stall_at=100, stall_s=1.5), [320], 1000)
+    assert highest == 0 and row["is_kept"] is False
+
+
+def test_a_request_of_several_commands_fails_once():
+    both = replace(plain(), requests=(Request((("PING",), ("PING",))),), shape=Shape(1, 1), rate=100)
+    with Scripted(Script(reply=lambda number, _: OK if number < 2 else b"-ERR\r\n")) as server:
+        driver = Driver([Server(server.address)])
+        found = driver.measure(both, 0.1)
+        driver.close()
+    assert (found.answered, found.errors, found.late) == (1, 9, 0)
