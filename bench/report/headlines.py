@@ -1,6 +1,7 @@
 """The README's table: the cell's rate as a multiple of that of others, also where it loses."""
 
 from collections.abc import Iterator
+from statistics import geometric_mean
 
 from .kinds import Result
 
@@ -44,8 +45,8 @@ def _of_peers(run: Result) -> Iterator[Line]:
 
 
 def _of_threads(run: Result) -> Iterator[Line]:
-    rows = sorted(run["rows"], key=lambda row: row["ratio"])
-    title = f"{run['settings']['redis']}, both with I/O threads (derived)"
-    for word, row in ("best", rows[0]), ("worst", rows[-1]):
-        each = [1 / ratio for ratio in row["ratio_of_rounds"]]
-        yield title, f"{word} of {len(rows)}: {row['name']}", 1 / row["ratio"], min(each), max(each)
+    rows, title = run["rows"], f"{run['settings']['redis']}, both with I/O threads (derived)"
+    worst = max(rows, key=lambda row: row["ratio"])
+    for name, some in (f"mean of {len(rows)} loads", rows), (f"worst of {len(rows)}: {worst['name']}", [worst]):
+        each = [1 / geometric_mean(of) for of in zip(*(row["ratio_of_rounds"] for row in some), strict=True)]
+        yield title, name, 1 / geometric_mean(row["ratio"] for row in some), min(each), max(each)

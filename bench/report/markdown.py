@@ -370,10 +370,10 @@ def _commands(run: Result) -> str:
     ratios = {row["name"]: row["ratio"] for row in run["rows"] if row["ratio"]}
     lines = [
         f"Beside {run['settings']['redis']}, the cell takes less time in {sum(one < 1 for one in ratios.values())} of "
-        f"{len(ratios)} rows. The geometric mean of the ratios is **{run['mean']:.2f}**."]
+        f"{len(ratios)} rows. Its mean speed-up is **{1 / run['mean']:.2f}**."]
     for low, high in pairwise(_COSTLY):
-        if named := [f"{name} ({ratio:.1f})" for name, ratio in ratios.items() if low <= ratio < high]:
-            lines.append(f"At least {low} times as much: {'; '.join(named)}.")
+        if named := [f"{name} ({1 / ratio:.2f})" for name, ratio in ratios.items() if low <= ratio < high]:
+            lines.append(f"At most 1/{low} as fast: {'; '.join(named)}.")
     return _bullets(lines)
 
 

@@ -126,12 +126,12 @@ def show(result: dict[str, Any], console: Console) -> None:
     """Print the time and the latencies for each cell."""
     settings = result["settings"]
     title = f"a replica that missed {settings['writes']:,} writes, median of {settings['rounds']} rounds"
-    columns = ("seconds", "rounds with\na snapshot", "SET/s", "p99 ms\nbefore", "p99 ms\nduring", "ratio")
+    columns = ("seconds", "rounds with\na snapshot", "SET/s", "p99 ms\nbefore", "p99 ms\nduring", "before\n/ during")
     table = new_table(title, "by", *columns)
     for row in result["rows"]:
         table.add_row(
             row["source"], f"{row['seconds']:.2f}", f"{row['by_snapshot']} of {settings['rounds']}",
-            f"{row['rate']:,.0f}", f"{row['p99_ms_before']:.3g}", f"{row['p99_ms']:.3g}", f"{row['ratio']:.2f}",
+            f"{row['rate']:,.0f}", f"{row['p99_ms_before']:.3g}", f"{row['p99_ms']:.3g}", f"{1 / row['ratio']:.2f}",
         )  # fmt: skip
     console.print(table)
     print_notes(

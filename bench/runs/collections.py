@@ -134,10 +134,11 @@ def show(result: dict[str, Any], console: Console) -> None:
         cells = (f"{each['rps']:,.0f} ({each['p50_ms']:.2f})" for each in map(row["results"].get, SYSTEMS))
         table.add_row(row["load"], *cells, f"{row['ratio']:.2f}")
     console.print(table)
-    table = new_table(f"resident bytes for each of {settings['count']:,} hashes or members", "data", *SYSTEMS, "ratio")
+    title = f"resident bytes for each of {settings['count']:,} hashes or members"
+    table = new_table(title, "data", *SYSTEMS, "redis / cell")
     for row in result["memory"]:
         cells = (f"{row['bytes'][name] / settings['count']:,.1f}" for name in SYSTEMS)
-        table.add_row(row["data"], *cells, f"{row['ratio']:.2f}")
+        table.add_row(row["data"], *cells, f"{1 / row['ratio']:.2f}" if row["ratio"] else "")
     console.print(table)
     print_notes(
         console,

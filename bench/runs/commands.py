@@ -1,4 +1,4 @@
-"""`python -m bench commands`: the processor time of each command in a cell of one, as a multiple of Redis's.
+"""`python -m bench commands`: the processor time of each command in a cell of one, beside Redis's.
 
 Both write a log and never sync it, so the figure is the server's own work. What a server takes while idle is left out.
 """
@@ -187,16 +187,16 @@ def _draw(rows: Sequence[dict[str, Any]], redis: str, out: Path) -> list[str]:
     if not rows or not find_spec("matplotlib"):
         return []
     out.mkdir(parents=True, exist_ok=True)
-    axis, worst = Axis(f"processor time, as a multiple of {redis}'s", log=True), rows[::-1][:DRAWN]
+    axis, worst = Axis(f"speed-up: the processor time of {redis} / that of the cell", log=True), rows[::-1][:DRAWN]
     curves = [
-        Series("cell of one", range(len(rows)), [row["ratio"] for row in rows]),
+        Series("cell of one", range(len(rows)), [1 / row["ratio"] for row in rows]),
         Series("Redis", [0, len(rows) - 1], [1, 1]),
     ]
     figures = (
-        Lines("commands", "The measured commands and shapes; lower is better", curves,
+        Lines("commands", "The measured commands and shapes; higher is better", curves,
               Axis("rows, the cheapest first"), axis),
         Dots("commands-costliest", "The costliest commands and shapes", [row["name"] for row in worst],
-             {"cell of one": [row["ratio"] for row in worst], "Redis": [1] * len(worst)}, axis),
+             {"cell of one": [1 / row["ratio"] for row in worst], "Redis": [1] * len(worst)}, axis),
     )  # fmt: skip
     return [str(to_png(figure, out)) for figure in figures]
 
@@ -204,14 +204,14 @@ def _draw(rows: Sequence[dict[str, Any]], redis: str, out: Path) -> list[str]:
 def show(result: dict[str, Any], console: Console) -> None:
     """Print the table of a run, the costliest row last, and the conditions of the run."""
     settings, idle = result["settings"], result["idle"]
-    table = new_table("processor time (us)", "requests", "in a pipeline", "cell of one", settings["redis"], "ratio")
+    table = new_table("processor time (us)", "requests", "in a pipeline", "cell of one", settings["redis"], "speed-up")
     for row in result["rows"]:
-        beside = (f"{row['redis_us']:.1f}", f"{row['ratio']:.2f}") if row["ratio"] else ("lacks it", "")
+        beside = (f"{row['redis_us']:.1f}", f"{1 / row['ratio']:.2f}") if row["ratio"] else ("lacks it", "")
         table.add_row(row["name"], str(row["depth"]), f"{row['cell_us']:.1f}", *beside)
     console.print(table)
     print_notes(
         console,
-        *([f"geometric mean of the ratios: {result['mean']:.2f}; lower is better"] if result["mean"] else []),
+        *([f"geometric mean of the speed-ups: {1 / result['mean']:.2f}"] if result["mean"] else []),
         f"idle: {idle['cell']:.1%} of a processor, Redis {idle['redis']:.1%}",
         f"rounds: {settings['rounds']}, of which the median counts. Both write a log without syncs",
         "pictures: " + (", ".join(result["pictures"]) or "none, they need matplotlib and a ratio"),

@@ -194,14 +194,14 @@ def _redis(directory: Path, port: int) -> Iterator[subprocess.Popen[bytes]]:
 def show(result: dict[str, Any], console: Console) -> None:
     """Print the table and the conditions of the run."""
     settings = result["settings"]
-    columns = "keys", "start\ns", "start\n/ redis", "replay\ns", "log\nMB", "RSS\nMB", "empty\nMB", "RSS/key\nB"
+    columns = "keys", "start\ns", "speed-up\nto redis", "replay\ns", "log\nMB", "RSS\nMB", "empty\nMB", "RSS/key\nB"
     table = new_table("start-up and memory", "", *columns)
     for row in result["rows"]:
         table.add_row(
             row["what"],
             f"{row['keys']:,}",
             f"{_cell(row, 'seconds', 1, '.2f')} {_deviation_text(row.get('seconds_of_rounds', ()))}".strip(),
-            _cell(row, "of_redis", 1, ".2f"),
+            f"{1 / row['of_redis']:.2f}" if row.get("of_redis") else "",
             _cell(row, "replay_seconds", 1, ".2f"),
             _cell(row, "log_bytes", 1 << 20, ".0f"),
             _cell(row, "rss_bytes", 1 << 20, ".0f"),
@@ -213,7 +213,7 @@ def show(result: dict[str, Any], console: Console) -> None:
         console,
         f"keys of {settings['key_bytes']} bytes, values of {settings['value_bytes']}; {settings['writes']}; "
         f"median of {settings['rounds']} starts after kill -9",
-        f"start: {settings['seconds']}; / redis: relative to redis alone; replay: what the process itself logs",
+        f"start: {settings['seconds']}; speed-up: Redis's start / this one; replay: what the process itself logs",
         f"snapshot: {settings['snapshot']}",
         f"RSS/key: {settings['rss_per_key']}",
         f"the cells: {settings['replicas']} replicas, fsync {settings['fsync']}; redis alone: {settings['redis']}",

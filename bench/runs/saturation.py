@@ -194,18 +194,17 @@ def run(keys: int, io_threads: int, rounds: int, redis: str, console: Console) -
 def show(result: dict[str, Any], console: Console) -> None:
     """Print the times, and the ceiling that follows from them."""
     settings = result["settings"]
-    columns = "cell's loop", "its process", "Redis's main thread", "its process", "ratio", "range", "derived ceiling"
+    columns = "cell's loop", "its process", "Redis's main thread", "its process", "speed-up", "range", "derived ceiling"
     table = new_table("processor time of a request at saturation (us)", "load", *columns)
     for row in result["rows"]:
-        times = (f"{row[key]:.2f}" for key in ("loop_us", "process_us", "redis_us", "redis_process_us", "ratio"))
-        each = row["ratio_of_rounds"]
-        table.add_row(
-            row["name"], *times, f"{min(each):.2f} to {max(each):.2f}", f"{round(1e6 / row['loop_us'], -3):,.0f}"
-        )
+        times = (f"{row[key]:.2f}" for key in ("loop_us", "process_us", "redis_us", "redis_process_us"))
+        each = [1 / ratio for ratio in row["ratio_of_rounds"]]
+        speed_up = f"{1 / row['ratio']:.2f}", f"{min(each):.2f} to {max(each):.2f}"
+        table.add_row(row["name"], *times, *speed_up, f"{round(1e6 / row['loop_us'], -3):,.0f}")
     console.print(table)
     print_notes(
         console,
-        f"geometric mean of the ratios: {result['mean']:.2f}; lower is better",
+        f"speed-up: the time of Redis's main thread / that of the loop; its geometric mean is {1 / result['mean']:.2f}",
         "the ceiling is not measured: it is the inverse of the loop's time, in requests a second, given idle cores",
         f"a cell of one and {settings['redis']}, with {settings['keys']:,} keys, a log without syncs, and io-threads "
         f"{settings['io_threads']}, of which the cell uses {settings['io_threads_in_use']}",

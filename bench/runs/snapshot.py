@@ -114,15 +114,15 @@ def show(result: dict[str, Any], console: Console) -> None:
     """Print latencies, their ratio and the snapshots."""
     settings = result["settings"]
     title = f"p99 of SETs in ms, median of {settings['pairs']} pairs of windows of {settings['seconds']:g} s"
-    columns = ("SET/s", "with\nsnapshots", "without", "ratio", "95 %", "snapshots", "s each")
+    columns = ("SET/s", "with\nsnapshots", "without", "without\n/ with", "95 %", "snapshots", "s each")
     steps = ("share\nof time", "longest\nstep, ms", "at\nmost", "of a\ncontrol")
     table = new_table(title, "store, load", *columns, *steps)
     for row in result["rows"]:
         found = row["results"]
         table.add_row(
             f"{row['megabytes']:,} MB, {row['clients']} x {row['depth']}", f"{row['rate']:,.0f}",
-            f"{found[WITH]['p99_ms']:.3g}", f"{found[WITHOUT]['p99_ms']:.3g}", f"{row['ratio']:.2f}",
-            f"{row['low']:.2f} to {row['high']:.2f}", f"{row['snapshots']}", _figure(row, "snapshot_seconds"),
+            f"{found[WITH]['p99_ms']:.3g}", f"{found[WITHOUT]['p99_ms']:.3g}", f"{1 / row['ratio']:.2f}",
+            f"{1 / row['high']:.2f} to {1 / row['low']:.2f}", f"{row['snapshots']}", _figure(row, "snapshot_seconds"),
             f"{row['snapshot_share']:.0%}", _figure(row, "median_longest_step_ms"),
             _figure(row, "longest_step_ms"), _figure(row, "longest_control_ms"),
         )  # fmt: skip
@@ -130,7 +130,8 @@ def show(result: dict[str, Any], console: Console) -> None:
     given_up = sum(row["snapshots_given_up"] for row in result["rows"])
     print_notes(
         console,
-        f"{settings['load']}; {settings['snapshots']}", f"ratio: {settings['ratio']}; {settings['interval']}",
+        f"{settings['load']}; {settings['snapshots']}",
+        f"without / with: the median of the pairs' ratios; {settings['interval']}",
         "longest step: CPU time for which a snapshot blocked a loop; "
         "median: of the longest step of each snapshot; control: the longest of many equal pieces of work in another "
         "process, which take as long as most steps",

@@ -108,8 +108,8 @@ def test_only_a_run_of_all_commands_is_summed_up():
     assert markdown._tables([some]) == {}
     every = some | {"settings": {"redis": "Redis 8", "is_all": True}}
     assert markdown._tables([every, some])["commands"].splitlines() == [
-        "* Beside Redis 8, the cell takes less time in 1 of 3 rows. The geometric mean of the ratios is **2.00**.",
-        "* At least 2 times as much: KEYS (2.0).", "* At least 5 times as much: INFO (8.0)."]
+        "* Beside Redis 8, the cell takes less time in 1 of 3 rows. Its mean speed-up is **0.50**.",
+        "* At most 1/2 as fast: KEYS (0.50).", "* At most 1/5 as fast: INFO (0.12)."]
 
 
 def test_a_length_may_have_a_unit():
@@ -130,7 +130,7 @@ def test_the_ratios_of_the_readme_say_where_the_cell_loses():
     common = {"machine": {}, "settings": {"versions": {"redis alone": "Redis 8"}, "redis": "Redis 8"}}
     kinds = {"table1": cores, "peers": [load], "saturation": times}
     table = markdown._ratios([common | {"kind": kind, "rows": rows} for kind, rows in kinds.items()])["ratios"]
-    assert re.findall(r"\*\*(.*)\*\*", table) == ["5.00", "10.0", "0.50", "2.00", "0.50"]
+    assert re.findall(r"\*\*(.*)\*\*", table) == ["5.00", "10.0", "0.50", "1.00", "0.50"]
     assert "worst of 2: GET" in table and "| 1.00 to 5.00 |" in table
     assert markdown._lost(table, table.replace(": GET", ": HGET")) == ""
 
