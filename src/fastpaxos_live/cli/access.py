@@ -18,7 +18,7 @@ from typing import Annotated, Any, get_args
 
 import typer
 
-from ..client.login import Login
+from ..client.login import Login, shared_logins
 from ..config.cell import parse_path, read_tables
 from ..config.environment import CELL, variables
 from ..config.layout import LOCAL_ADDRESSES, LOCAL_DATA, PORT
@@ -100,7 +100,8 @@ def _with_access(name: str, command: Callable[..., None]) -> Callable[..., None]
             return command(**given)  # this machine may have no password and no CA yet
         if given[place] is None and tables is not None and not (given.get("abandon") and _is_bare(given["source"])):
             given[place] = _addresses_in(tables, config)
-        with _variables(_login_of(tables or {}, config, options.get("password_file"), options["tls_dir"])):
+        access = _login_of(tables or {}, config, options.get("password_file"), options["tls_dir"])
+        with _variables(access), shared_logins():
             try:
                 given[place] = _address(name, given, given[place])
                 with through(_gateways(name, given, place)):

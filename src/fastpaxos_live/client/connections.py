@@ -12,6 +12,7 @@ import redis
 import redis.asyncio
 
 from .._keys import full_name, text_of
+from .password import Password
 from .routing import Args
 
 # These change the state of a connection. The next request may use another one, so each connection repeats them.
@@ -25,7 +26,9 @@ UNASKED = frozenset({"-readwrite", "-cluster|nodes"})  # the hints for a user wh
 class State:
     """What all connections of a client have in common, beyond its options."""
 
-    def __init__(self, options: dict[str, Any]) -> None:
+    def __init__(self, options: dict[str, Any], password: Password | None = None) -> None:
+        """`password` replaces that of the options."""
+        self._password = password
         self._on_connect = options.get("redis_connect_func")
         self._login = {name: options.get(name) for name in ("username", "password", "credential_provider")}
         self._changes: dict[str, Args] = {}  # the last command of each kind. It is replaced, never changed
@@ -61,6 +64,18 @@ class State:
                 setattr(connection, name, value)
         connection.applied_changes = {"auth": auth}
 
+    @contextmanager
+    def _logging_in(self, connection: Any) -> Iterator[None]:
+        # Marks a refusal after which there is another password to try. That of the client's own AUTH stays.
+        if (password := None if "auth" in self._changes else self._password) is not None:
+            connection.password = password.value
+        try:
+            yield
+        except redis.AuthenticationError as error:
+            if password is not None and password.renew(connection.password):
+                vars(error)["is_renewed"] = True
+            raise
+
     def _due(self, connection: Any) -> Iterator[tuple[Args, tuple[type[Exception], ...]]]:
         # Yields each command that a connection lacks, and the errors that do no harm.
         changes, applied = self._changes, connection.applied_changes
@@ -72,7 +87,8 @@ class State:
     def connect(self, connection: Any, redirects: bool) -> None:
         """Prepare a new connection. With `redirects`, the replica answers MOVED instead of forwarding requests."""
         self._begin(connection)
-        (self._on_connect or type(connection).on_connect)(connection)
+        with self._logging_in(connection):
+            (self._on_connect or type(connection).on_connect)(connection)
         self.catch_up(connection)
         if redirects and "-readwrite" not in self.hints:
             connection.send_command("READWRITE")
@@ -82,8 +98,9 @@ class State:
     async def connect_async(self, connection: Any, redirects: bool) -> None:
         """Do the same as `connect`."""
         self._begin(connection)
-        if isawaitable(result := (self._on_connect or type(connection).on_connect)(connection)):
-            await result
+        with self._logging_in(connection):
+            if isawaitable(result := (self._on_connect or type(connection).on_connect)(connection)):
+                await result
         await self.catch_up_async(connection)
         if redirects and "-readwrite" not in self.hints:
             await connection.send_command("READWRITE")
@@ -134,6 +151,8 @@ class Pool(redis.ConnectionPool):
             if connection:
                 connection.disconnect()
                 self.release(connection)
+            if "is_renewed" in vars(error):
+                return self.get_connection(*args, **options)
             raise
         return connection
 
@@ -158,6 +177,8 @@ class AsyncPool(redis.asyncio.ConnectionPool):
             if connection:
                 await connection.disconnect(nowait=True)
                 await self.release(connection)
+            if "is_renewed" in vars(error):
+                return await self.get_connection(*args, **options)
             raise
         return connection
 

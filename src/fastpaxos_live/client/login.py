@@ -5,15 +5,20 @@ names. Arguments never hold one, since other users of a machine can read them.
 
 With a CA in FASTPAXOS_CA_FILE every connection uses TLS, also those to the replicas that the first one lists.
 FASTPAXOS_CERT_FILE and FASTPAXOS_KEY_FILE name a client's certificate.
+
+A process may outlive these files. It reads the password again after a refusal, and the others when they have changed.
 """
 
+import logging
 import os
 import socket
 import ssl
+import stat
 from base64 import b64encode
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
-from functools import cached_property
+from functools import cached_property, partial
 from http.client import HTTPConnection, HTTPResponse
 from importlib import import_module
 from inspect import signature
@@ -40,6 +45,7 @@ from ..text.tls import (
     replica_files,
     tls_reason,
 )
+from .password import Password
 
 DEFAULT_USER = "default"
 ADVICE = f"set {PASSWORD}_FILE or {PASSWORD}, and {USER} for another user than {DEFAULT_USER}"
@@ -48,11 +54,30 @@ NEEDS_TLS = f"it needs TLS (set {CA_FILE} to the cell's {CA}, or give --tls-dir)
 detours: list[Callable[[Address, Callable[[], socket.socket]], socket.socket]] = []
 """While a tool runs: a function that connects to an address, given one that does so directly (ops/remote/tunnel.py)."""
 
+_shared: list[dict[frozenset[tuple[str, str]], "Login"]] = []  # within `shared_logins`: by their variables
+
 # With RESP3, redis-py asks each connection for notices of maintenance. A replica has none, and would count an error.
 _NO_NOTICES: dict[str, Any] = {}
 if "maint_notifications_config" in signature(redis.Redis.__init__).parameters:  # since redis-py 7
     _notices = import_module("redis.maint_notifications")
     _NO_NOTICES["maint_notifications_config"] = _notices.MaintNotificationsConfig(enabled=False)
+
+
+@dataclass
+class _Loaded:
+    """The last context that a `Trust` could load."""
+
+    context: ssl.SSLContext
+    stamps: list[object]  # of its files
+    refused: list[object] | None = None  # the stamps of later files that have not worked
+
+
+def _stamp_of(path: Path | None) -> object:
+    # Returns what changes with a file, or with a link to it. A pipe has no stamp, since it can be read only once.
+    with suppress(OSError):
+        if path is not None and stat.S_ISREG((found := path.stat()).st_mode):
+            return found.st_ino, found.st_ctime_ns, found.st_size
+    return None
 
 
 @dataclass(frozen=True)
@@ -86,9 +111,31 @@ class Trust:
         certificate, key = replica_files(directory, name)
         return cls(directory / CA, certificate, key) if os.access(key, os.R_OK) else cls(directory / CA)
 
-    @cached_property
+    @property
     def context(self) -> ssl.SSLContext:
-        """The context that trusts only this CA, and checks host names. Raises InputError."""
+        """The context that trusts only this CA, and checks host names. Raises InputError until the files have worked.
+
+        As in a replica, changed files count at once, so a CA that was removed is not trusted any more.
+        """
+        loaded, stamps = self._loaded, self._stamps()
+        if stamps != loaded.stamps:
+            try:
+                loaded.context, loaded.stamps = self._load(), stamps
+            except InputError as error:  # a certificate and its key are replaced one after the other
+                if stamps != loaded.refused:
+                    loaded.refused = stamps
+                    logging.getLogger(__name__).warning("%s; the earlier files stay in use", error)
+        return loaded.context
+
+    @cached_property
+    def _loaded(self) -> _Loaded:
+        stamps = self._stamps()  # first, so that no change is missed
+        return _Loaded(self._load(), stamps)
+
+    def _stamps(self) -> list[object]:
+        return [*map(_stamp_of, (self.ca, self.certificate, self.key))]
+
+    def _load(self) -> ssl.SSLContext:
         context, file = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT), f"the CA {self.ca}"
         try:
             context.load_verify_locations(self.ca)
@@ -122,12 +169,14 @@ class ToolConnection(redis.Connection):
 class TlsConnection(ToolConnection):
     """A connection with a given context. Those of redis-py load the system's CAs each time, and trust them as well."""
 
-    def __init__(self, context: ssl.SSLContext, **options: Any) -> None:
+    def __init__(self, context: ssl.SSLContext, trust: Trust | None = None, **options: Any) -> None:
+        """With `trust`, each handshake takes its present context."""
         super().__init__(**options)
-        self._context = context
+        self._context, self._trust = context, trust
 
     def _connect(self) -> socket.socket:
-        return self._context.wrap_socket(super()._connect(), server_hostname=self.host)
+        context = self._trust.context if self._trust else self._context
+        return context.wrap_socket(super()._connect(), server_hostname=self.host)
 
 
 @dataclass(frozen=True, slots=True)
@@ -137,6 +186,7 @@ class Login:
     user: str = DEFAULT_USER
     password: bytes | None = field(default=None, repr=False)
     trust: Trust | None = None  # None: no TLS
+    renewable: Password | None = field(default=None, repr=False, compare=False, kw_only=True)  # follows `password`
 
     @classmethod
     def of_environment(cls, environ: Mapping[str, str] = os.environ) -> "Login":
@@ -144,14 +194,23 @@ class Login:
 
         Beside a replica, as in its container, the replica's own variables serve for the default user.
         """
-        user = environ.get(USER, "").strip() or DEFAULT_USER
-        password = password_in(environ, PASSWORD)
-        trust = Trust.of_environment(environ)
-        if user == DEFAULT_USER:
-            return cls(user, password or password_in(environ, REQUIREPASS), trust)
-        if password is None:
-            raise InputError(f"{USER} is set, and neither {PASSWORD}_FILE nor {PASSWORD} is")
-        return cls(user, password, trust)
+        variables = {name: value for name, value in environ.items() if name.startswith("FASTPAXOS_")}
+        known = _shared[-1] if _shared else {}
+        if (key := frozenset(variables.items())) not in known:
+            user = variables.get(USER, "").strip() or DEFAULT_USER
+            password = (read := partial(_password_of, user, variables))()
+            renewable = None if password is None else Password(password, read)
+            known[key] = cls(user, password, Trust.of_environment(variables), renewable=renewable)
+        return known[key]
+
+    @property
+    def present_password(self) -> bytes | None:
+        """The password for the next connection."""
+        return self.renewable.value if self.renewable else self.password
+
+    def renew(self, refused: bytes | None) -> bool:
+        """Return whether there is another password to try than the one that a replica has refused."""
+        return self.renewable is not None and self.renewable.renew(refused)
 
     def check(self, text: str) -> None:
         """Raise InputError if addresses ask for TLS, and this login would connect without."""
@@ -166,15 +225,15 @@ class Login:
     def options(self) -> dict[str, Any]:
         """Return the options for a client of redis-py."""
         # With the name of the user, a cell that has no password yet accepts the connection, too.
-        return {} if self.password is None else {"username": self.user, "password": self.password}
+        return {} if self.password is None else {"username": self.user, "password": self.present_password}
 
     def connect(self, address: Address, **options: Any) -> redis.Redis:
         """Return a client of the replica at a client address, which never repeats a request."""
-        options = _NO_NOTICES | options
+        options = _NO_NOTICES | ({"redis_connect_func": self.renewable.log_in} if self.renewable else {}) | options
         client = redis.Redis(address.host, address.port, retry=Retry(NoBackoff(), 0), **self.options(), **options)
         if self.trust is not None:
             client.connection_pool.connection_class = TlsConnection
-            client.connection_pool.connection_kwargs["context"] = self.trust.context
+            client.connection_pool.connection_kwargs |= {"context": self.trust.context, "trust": self.trust}
         elif "unix_socket_path" not in options:
             client.connection_pool.connection_class = ToolConnection
         return client
@@ -182,6 +241,22 @@ class Login:
     def admin(self, address: Address, timeout_s: float) -> "AdminConnection":
         """Return a connection to an admin address."""
         return AdminConnection(address, timeout_s, self)
+
+
+def _password_of(user: str, environ: Mapping[str, str]) -> bytes | None:
+    if (password := password_in(environ, PASSWORD)) is None and user != DEFAULT_USER:
+        raise InputError(f"{USER} is set, and neither {PASSWORD}_FILE nor {PASSWORD} is")
+    return password or password_in(environ, REQUIREPASS)
+
+
+@contextmanager
+def shared_logins() -> Iterator[None]:
+    """Let the same variables give the same `Login`, so that no part of a tool stumbles over a half-written file."""
+    _shared.append({})
+    try:
+        yield
+    finally:
+        _shared.pop()
 
 
 class AdminConnection(HTTPConnection):
@@ -202,12 +277,17 @@ class AdminConnection(HTTPConnection):
 
     def get(self, path: str) -> HTTPResponse:
         """Send a request, and return its response. Raises OSError, HTTPException."""
-        headers = {}
-        if self._login.password is not None:
-            pair = os.fsencode(self._login.user) + b":" + self._login.password
+        headers, password = {}, self._login.present_password
+        if password is not None:
+            pair = os.fsencode(self._login.user) + b":" + password
             headers["Authorization"] = f"Basic {b64encode(pair).decode()}"
         self.request("GET", path, headers=headers)
-        return self.getresponse()
+        response = self.getresponse()
+        if response.status == 401 and self._login.renew(password):
+            response.close()
+            self.close()
+            return self.get(path)
+        return response
 
 
 def refusal_of(error: BaseException) -> str | None:

@@ -86,12 +86,17 @@ def with_tls(addresses: tuple[str, ...], options: dict[str, Any]) -> dict[str, A
     return {"ssl": True, "ssl_check_hostname": checks, **(trust.options() if trust else {}), **options}
 
 
+def login_for(options: dict[str, Any]) -> Login:
+    """Return the login of the environment, or one without a password if the options have their own."""
+    is_named = any(options.get(name) for name in ("username", "password", "credential_provider"))
+    return Login() if is_named else Login.of_environment()
+
+
 def settings(options: dict[str, Any], on_connect: Any) -> dict[str, Any]:
     """Return redis-py's options for the client of one replica, which never retries."""
     options = {name: value for name, value in options.items() if name not in (*_RETRYING, "single_connection_client")}
     timeout = options.get("socket_timeout", 2.0)  # also to connect: redis-py has a longer one for that
     times = {"socket_timeout": timeout, "socket_connect_timeout": timeout}
     connections = options.get("max_connections") or CONNECTIONS
-    is_named = any(options.get(name) for name in ("username", "password", "credential_provider"))
-    options = options if is_named else options | Login.of_environment().options()
+    options |= login_for(options).options()
     return {**times, **options, "max_connections": connections, "retry": None, "redis_connect_func": on_connect}

@@ -10,7 +10,7 @@ import redis.asyncio
 
 from ..text import parse_address
 from .connections import AsyncPool, Pool, State, longer_timeout, replica_async
-from .options import OF_POOL, UNIX, settings
+from .options import OF_POOL, UNIX, login_for, settings
 from .subscribers import roaming, roaming_async, subscriber_options
 
 # Without the option `socket_timeout`, a request that is not simply repeated gets this much more time. That makes the
@@ -33,7 +33,7 @@ class Replicas:
     def __init__(self, client: Any, options: dict[str, Any]) -> None:
         self._client, self._is_async = weakref.ref(client), isinstance(client, redis.asyncio.Redis)
         self.options = settings(options, options.get("redis_connect_func"))
-        self.state = State(self.options)
+        self.state = State(self.options, login_for(options).renewable)
         self.slow_s = 0.0 if "socket_timeout" in options else SLOW_S
         self.made: dict[tuple[str, Use], Any] = {}
 

@@ -6,6 +6,7 @@ from pathlib import Path
 from typing import Any
 
 from ...client.login import Login, Trust
+from ...client.password import Password
 from ...config.cell import CellConfig
 from ...config.password import read_password
 from ...host.tolerance import PROBLEM
@@ -38,7 +39,8 @@ class Replicas:
         self.signals = signals
         self.is_new = is_new  # then it is ready only with the highest level, which its first master proposes
         password = read_password(cell)
-        login = Login(password=password) if password or is_new else Login.of_environment()
+        renewable = Password(password, lambda: read_password(cell)) if password else None
+        login = Login(password=password, renewable=renewable) if password or is_new else Login.of_environment()
         trust = Trust.of_replica(cell.tls_dir, cell.replicas[0].name) if cell.tls_dir else None
         self.asker = Asker(ASK_TIMEOUT_S, replace(login, trust=trust))
         self.children = [Child(cell.path, replica.name, directory, core) for replica in cell.replicas]

@@ -161,7 +161,8 @@ def _tunnel(gateway: Address, address: Address, login: Login) -> socket.socket:
 
 async def _open(gateway: Address, address: Address, login: Login) -> _Stream:
     reader, writer = await asyncio.open_connection(*gateway, ssl=login.trust.context if login.trust else None)
-    logins = [] if login.password is None else [[b"AUTH", login.user.encode(), login.password]]
+    password = login.present_password
+    logins = [] if password is None else [[b"AUTH", login.user.encode(), password]]
     try:
         for words in *logins, [b"FPL.TUNNEL", b"OPEN", str(address).encode()]:
             writer.write(array([*map(bulk, words)]))
@@ -169,8 +170,10 @@ async def _open(gateway: Address, address: Address, login: Login) -> _Stream:
                 raise _Refused(escape(reply.partition(b" ")[2].strip()))
             if not reply.startswith(b"+"):
                 raise ConnectionResetError
-    except BaseException:
+    except BaseException as error:
         writer.transport.abort()
+        if phrases.WRONG_PASSWORD in str(error) and login.renew(password):
+            return await _open(gateway, address, login)
         raise
     return reader, writer
 

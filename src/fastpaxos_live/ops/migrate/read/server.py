@@ -23,6 +23,7 @@ from redis.retry import Retry
 
 from ....client import code_of
 from ....client.login import Login, refusal_of
+from ....client.password import Password
 from ....codec.ops import DEADLINE_MAX
 from ....codec.rdb import version_of
 from ....codec.rdb_items import STREAM, TYPES, Item, sound_stream
@@ -90,6 +91,12 @@ class CellUrl(Url):
 
     def __str__(self) -> str:
         return ",".join(map(str, self.addresses))
+
+
+class FromFile(str):
+    """The password of a URL that was read from a file. It goes along to the URLs of the other nodes."""
+
+    renewable: Password
 
 
 @dataclass(frozen=True)
@@ -198,6 +205,8 @@ def connect(url: Url, database: int = 0, timeout_s: float = TIMEOUT_S) -> redis.
     else:
         options |= {"host": url.addresses[0].host, "port": url.addresses[0].port, "ssl": url.scheme == "rediss"}
     options |= {"username": url.user, "password": url.password, "db": database}
+    if isinstance(url.password, FromFile):
+        options["redis_connect_func"] = url.password.renewable.log_in
     options |= {"decode_responses": False, "protocol": 2}  # whatever the URL says: the replies are read in that form
     return redis.Redis(**options, retry=Retry(NoBackoff(), 0))
 

@@ -3,6 +3,7 @@
 import os
 from collections.abc import Iterator
 
+from ....client.password import Password
 from ....disk.snapshots import Entry
 from ....text import STANDARD, InputError, Url, is_url, parse_addresses, parse_url, read_text
 from ..batch import Batch, singly
@@ -31,11 +32,19 @@ def batches_of(
 def url_of(source: str, password_file: str | None) -> Url:
     url = parse_url(source if is_url(source) else f"redis://{source.strip()}")
     if password_file is not None:
-        password = read_text(password_file, PASSWORD_BYTES_MAX).rstrip("\r\n")
-        if not password or "\n" in password:
-            raise InputError(f"{password_file}: expected the password alone, in one line")
-        url = url._replace(password=password)
+        text = server.FromFile(_password_at(password_file))
+        # A pipe can be read only once.
+        text.renewable = Password(
+            text.encode(), lambda: _password_at(password_file).encode() if os.path.isfile(password_file) else None)
+        url = url._replace(password=text)
     return url
+
+
+def _password_at(file: str) -> str:
+    password = read_text(file, PASSWORD_BYTES_MAX).rstrip("\r\n")
+    if not password or "\n" in password:
+        raise InputError(f"{file}: expected the password alone, in one line")
+    return password
 
 
 def is_address(source: str) -> bool:
