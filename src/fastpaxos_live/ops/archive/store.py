@@ -49,8 +49,11 @@ def is_url(text: str) -> bool:
     return found is not None and found[1].lower() in ("file", *SCHEMES)
 
 
-def open_store(url: str) -> Store:
-    """Return the store at a URL or a path, without asking it anything. Raises InputError, CommandFailed."""
+def open_store(url: str, *, is_patient: bool = True) -> Store:
+    """Return the store at a URL or a path, without asking it anything. Raises InputError, CommandFailed.
+
+    A patient bucket repeats a request for minutes, and says so. Another one makes a few attempts, in silence.
+    """
     url = url.strip()
     found = _SCHEME.match(url)
     if not url:
@@ -78,7 +81,7 @@ def open_store(url: str) -> Store:
         from .bucket import Bucket  # late: obstore is an extra
     except ModuleNotFoundError:
         raise CommandFailed("a bucket needs the extra `archive`: pip install 'fastpaxos-live[archive]'") from None
-    return Bucket(f"{scheme}://{rest.rstrip('/')}")
+    return Bucket(f"{scheme}://{rest.rstrip('/')}", is_patient=is_patient)
 
 
 class DirectoryStore:

@@ -13,7 +13,7 @@ from ..local.cell import CONFIG, write
 
 DEPLOY = "deploy"
 SHIPPED = Path(__file__).parents[2] / DEPLOY
-KINDS = ("Dockerfile", "*.cfg", "*.json", "*.service", "*.yaml")  # as in pyproject.toml
+KINDS = ("Dockerfile", "*.cfg", "*.json", "*.service", "*.timer", "*.yaml")  # as in pyproject.toml
 CHART = ("chart/*.json", "chart/*.yaml", "chart/templates/[!.]*")
 # The directory is the context of `docker build`, and may get the password of Prometheus.
 DOCKERIGNORE = "# The image is made of the wheel alone: no password gets into the build.\n*\n!*.whl\n"
