@@ -96,7 +96,7 @@ def _with_access(name: str, command: Callable[..., None]) -> Callable[..., None]
         _given[:] = [word for option in options if options[option] for word in _words_of(option, options[option])]
         if name == "deletions" and given[place] is not None and _is_archive(given[place]):
             return command(**given)
-        if name in ("export", "member") and _is_file(given[place] or "") and not _socket_in(given[place]):
+        if name in ("export", "member") and _is_stored(given[place] or ""):
             return command(**given)  # this machine may have no password and no CA yet
         if given[place] is None and tables is not None and not (given.get("abandon") and _is_bare(given["source"])):
             given[place] = _addresses_in(tables, config)
@@ -188,6 +188,11 @@ def _socket_in(text: str) -> str:
 def _is_file(text: str) -> bool:
     """Return whether an argument that may be an address names a file or a directory."""
     return text == STANDARD or os.path.exists(text)
+
+
+def _is_stored(text: str) -> bool:
+    """Return whether an argument that may be an address names a backup, a directory or an archive."""
+    return _is_file(text) and not _socket_in(text) or "://" in text and _is_archive(text)
 
 
 def _only_looks(name: str, given: Mapping[str, Any]) -> bool:
