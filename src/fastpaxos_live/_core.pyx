@@ -199,9 +199,9 @@ cdef class Replica(LogInterface):
         c.redirect = redirect
         c.readonly = readonly
 
-    def set_login(self, uint32_t conn, uint64_t login, bint packs=False):
+    def set_login(self, uint32_t conn, uint64_t login, bint packs=False, uint64_t other=0):
         cdef Client *c = self.client(conn)
-        c.packs = packs
+        c.packs, c.other_login = packs, other
         access_log_in(&self.state, c, login, STRANGER_US)
 
     def watch_changes(self, uint32_t conn, query):

@@ -124,3 +124,5 @@ LEVEL_SYNCED = 6
 """replicas report how far their logs are synced, and WAITAOF waits for that"""
 LEVEL_VALKEY = 6
 """libraries of functions may use `server` as a second name for `redis`, and HSETEX takes NX and XX"""
+LEVEL_LOGINS = 6
+"""forwarded requests name both logins of a connection that has given a password"""

@@ -163,6 +163,7 @@ cdef struct Client:         # a connection to this replica, or one that a peer f
     uint8_t caching         # CACHING_NEXT and so on
     uint8_t is_unchecked    # its current request was not checked against the present users
     uint64_t login          # see spec/rights.py
+    uint64_t other_login    # takes its place if only this one is valid; 0: none
     const LoginRecord *grant  # its rights; NULL: it is a stranger
     uint64_t ends_at        # when it ends if it is still a stranger; 0: it is none, or another replica's
     Queue queue             # its transaction and watched keys

@@ -287,6 +287,7 @@ class Client:
     caching: int = 0  # CACHING_NEXT and so on
     # Its user; `Access` fills these.
     login: int = LOGIN_UNNAMED
+    other_login: int = field(default=0, kw_only=True)  # takes its place if only this one is valid; 0: none
     grant: Grant | None = None  # None: it is a stranger
     is_guarded: bool = False  # there are requests that it may not make
     is_unchecked: bool = False  # its current request was not checked against the present users
