@@ -259,6 +259,28 @@ groups:
         annotations:
           summary: "The archive of {{ $labels.cell }} may lack the last {{ $value }} seconds"
           description: "The archiver's log says whether the cell or the store fails."
+      - alert: FastpaxosArchiveBaseOld
+        # Twice the default of `--base-every`. A cell without writes needs no new base.
+        expr: >-
+          time() - max by (job, cell) (fastpaxos_archive_base_timestamp_seconds) > 2 * 86400
+          and on (job, cell) delta(fastpaxos_archive_instance[1d]) > 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "The newest base in the archive of {{ $labels.cell }} is {{ $value | humanizeDuration }} old, or lost"
+          description: "A restore must replay all writes since then. The archiver's log says why it has no new base."
+      - alert: FastpaxosArchiveUnverified
+        # This needs node_exporter with --collector.systemd, or kube-state-metrics.
+        expr: >-
+          node_systemd_unit_state{name="fastpaxos-verify.service", state="failed"} == 1
+          or (kube_cronjob_status_last_schedule_time{cronjob=~".*verify-archive"}
+          unless kube_cronjob_status_last_successful_time >= kube_cronjob_status_last_schedule_time
+          unless kube_cronjob_status_active > 0)
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The last `verify` of an archive has failed: {{ $labels.name }}{{ $labels.cronjob }}"
+          description: "Its output names each object that is damaged or missing."
       - alert: FastpaxosArchiveGap
         # The second part is for a gap that an archiver finds as it starts.
         expr: >-

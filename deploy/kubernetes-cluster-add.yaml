@@ -30,8 +30,10 @@ spec:
           image: registry.invalid/fastpaxos-live:0.6.0
           securityContext:
             allowPrivilegeEscalation: false
+            capabilities:
+              drop:
+              - ALL
             readOnlyRootFilesystem: true
-            capabilities: {drop: [ALL]}
           args:
             - "cluster"
             - "add"

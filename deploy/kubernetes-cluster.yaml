@@ -16,7 +16,7 @@ metadata:
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
-metadata: {name: cell-1, namespace: "fastpaxos"}
+metadata: {name: "cell-1", namespace: "fastpaxos"}
 spec:
   maxUnavailable: 1
   selector:
@@ -24,7 +24,7 @@ spec:
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
-metadata: {name: cell-2, namespace: "fastpaxos"}
+metadata: {name: "cell-2", namespace: "fastpaxos"}
 spec:
   maxUnavailable: 1
   selector:
@@ -32,7 +32,7 @@ spec:
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
-metadata: {name: cell-3, namespace: "fastpaxos"}
+metadata: {name: "cell-3", namespace: "fastpaxos"}
 spec:
   maxUnavailable: 1
   selector:
@@ -41,7 +41,7 @@ spec:
 # Gives each pod its name: POD.peers.fastpaxos.svc.
 apiVersion: v1
 kind: Service
-metadata: {name: peers, namespace: "fastpaxos"}
+metadata: {name: "peers", namespace: "fastpaxos"}
 spec:
   clusterIP: None
   # A replica gets ready only after it has found its peers.
@@ -55,7 +55,7 @@ spec:
 # For clients: any replica that is ready.
 apiVersion: v1
 kind: Service
-metadata: {name: client, namespace: "fastpaxos"}
+metadata: {name: "client", namespace: "fastpaxos"}
 spec:
   selector: {app.kubernetes.io/name: fastpaxos}
   ports:
@@ -63,7 +63,7 @@ spec:
 ---
 apiVersion: apps/v1
 kind: StatefulSet
-metadata: {name: cell-1, namespace: "fastpaxos"}
+metadata: {name: "cell-1", namespace: "fastpaxos"}
 spec:
   # The members are those of the cell's file: this number alone does not change them.
   replicas: 3
@@ -91,9 +91,11 @@ spec:
       affinity:
         podAntiAffinity:
           requiredDuringSchedulingIgnoredDuringExecution:
-            - topologyKey: kubernetes.io/hostname
-              labelSelector:
-                matchLabels: {app.kubernetes.io/name: fastpaxos, app.kubernetes.io/instance: cell-1}
+          - labelSelector:
+              matchLabels:
+                app.kubernetes.io/instance: cell-1
+                app.kubernetes.io/name: fastpaxos
+            topologyKey: kubernetes.io/hostname
       topologySpreadConstraints:
         - topologyKey: topology.kubernetes.io/zone
           maxSkew: 1
@@ -105,8 +107,10 @@ spec:
           image: registry.invalid/fastpaxos-live:0.6.0
           securityContext:
             allowPrivilegeEscalation: false
+            capabilities:
+              drop:
+              - ALL
             readOnlyRootFilesystem: true
-            capabilities: {drop: [ALL]}
           args: [serve, --config, "/etc/fastpaxos/$(CELL).toml", --new]
           env:
             - name: CELL
@@ -170,7 +174,7 @@ spec:
 ---
 apiVersion: apps/v1
 kind: StatefulSet
-metadata: {name: cell-2, namespace: "fastpaxos"}
+metadata: {name: "cell-2", namespace: "fastpaxos"}
 spec:
   # The members are those of the cell's file: this number alone does not change them.
   replicas: 3
@@ -198,9 +202,11 @@ spec:
       affinity:
         podAntiAffinity:
           requiredDuringSchedulingIgnoredDuringExecution:
-            - topologyKey: kubernetes.io/hostname
-              labelSelector:
-                matchLabels: {app.kubernetes.io/name: fastpaxos, app.kubernetes.io/instance: cell-2}
+          - labelSelector:
+              matchLabels:
+                app.kubernetes.io/instance: cell-2
+                app.kubernetes.io/name: fastpaxos
+            topologyKey: kubernetes.io/hostname
       topologySpreadConstraints:
         - topologyKey: topology.kubernetes.io/zone
           maxSkew: 1
@@ -212,8 +218,10 @@ spec:
           image: registry.invalid/fastpaxos-live:0.6.0
           securityContext:
             allowPrivilegeEscalation: false
+            capabilities:
+              drop:
+              - ALL
             readOnlyRootFilesystem: true
-            capabilities: {drop: [ALL]}
           args: [serve, --config, "/etc/fastpaxos/$(CELL).toml", --new]
           env:
             - name: CELL
@@ -277,7 +285,7 @@ spec:
 ---
 apiVersion: apps/v1
 kind: StatefulSet
-metadata: {name: cell-3, namespace: "fastpaxos"}
+metadata: {name: "cell-3", namespace: "fastpaxos"}
 spec:
   # The members are those of the cell's file: this number alone does not change them.
   replicas: 3
@@ -305,9 +313,11 @@ spec:
       affinity:
         podAntiAffinity:
           requiredDuringSchedulingIgnoredDuringExecution:
-            - topologyKey: kubernetes.io/hostname
-              labelSelector:
-                matchLabels: {app.kubernetes.io/name: fastpaxos, app.kubernetes.io/instance: cell-3}
+          - labelSelector:
+              matchLabels:
+                app.kubernetes.io/instance: cell-3
+                app.kubernetes.io/name: fastpaxos
+            topologyKey: kubernetes.io/hostname
       topologySpreadConstraints:
         - topologyKey: topology.kubernetes.io/zone
           maxSkew: 1
@@ -319,8 +329,10 @@ spec:
           image: registry.invalid/fastpaxos-live:0.6.0
           securityContext:
             allowPrivilegeEscalation: false
+            capabilities:
+              drop:
+              - ALL
             readOnlyRootFilesystem: true
-            capabilities: {drop: [ALL]}
           args: [serve, --config, "/etc/fastpaxos/$(CELL).toml", --new]
           env:
             - name: CELL

@@ -14,7 +14,7 @@ metadata:
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
-metadata: {name: fastpaxos, namespace: "fastpaxos"}
+metadata: {name: "fastpaxos", namespace: "fastpaxos"}
 spec:
   maxUnavailable: 1
   selector:
@@ -23,7 +23,7 @@ spec:
 # Gives each pod its name: POD.peers.fastpaxos.svc.
 apiVersion: v1
 kind: Service
-metadata: {name: peers, namespace: "fastpaxos"}
+metadata: {name: "peers", namespace: "fastpaxos"}
 spec:
   clusterIP: None
   # A replica gets ready only after it has found its peers.
@@ -37,7 +37,7 @@ spec:
 # For clients: any replica that is ready.
 apiVersion: v1
 kind: Service
-metadata: {name: client, namespace: "fastpaxos"}
+metadata: {name: "client", namespace: "fastpaxos"}
 spec:
   selector: {app.kubernetes.io/name: fastpaxos}
   ports:
@@ -45,7 +45,7 @@ spec:
 ---
 apiVersion: apps/v1
 kind: StatefulSet
-metadata: {name: fastpaxos, namespace: "fastpaxos"}
+metadata: {name: "fastpaxos", namespace: "fastpaxos"}
 spec:
   # The members are those of the cell's file: this number alone does not change them.
   replicas: 3
@@ -73,9 +73,10 @@ spec:
       affinity:
         podAntiAffinity:
           requiredDuringSchedulingIgnoredDuringExecution:
-            - topologyKey: kubernetes.io/hostname
-              labelSelector:
-                matchLabels: {app.kubernetes.io/name: fastpaxos}
+          - labelSelector:
+              matchLabels:
+                app.kubernetes.io/name: fastpaxos
+            topologyKey: kubernetes.io/hostname
       topologySpreadConstraints:
         - topologyKey: topology.kubernetes.io/zone
           maxSkew: 1
@@ -87,8 +88,10 @@ spec:
           image: registry.invalid/fastpaxos-live:0.6.0
           securityContext:
             allowPrivilegeEscalation: false
+            capabilities:
+              drop:
+              - ALL
             readOnlyRootFilesystem: true
-            capabilities: {drop: [ALL]}
           env:
             - name: FASTPAXOS_NAME
               valueFrom:

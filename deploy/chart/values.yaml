@@ -1,4 +1,12 @@
-# A release needs a namespace of its own, because its objects have fixed names.
+# A release needs a namespace of its own. The cell's files name its pods and the Service `peers`, and its certificates
+# the Service `client`, so these names are fixed.
+# Adds a Service of this name for clients, and begins the names of the archiver, the Jobs, the policy and the monitors.
+# With TLS, add NAME.NAMESPACE.svc to the certificates. `nameOverride: NAME` stands for RELEASE-NAME.
+fullnameOverride: ""
+nameOverride: ""
+# For all objects. Pods get the labels, too.
+commonLabels: {}
+commonAnnotations: {}
 
 # `fastpaxos-live init --kubernetes NAMESPACE --out DIR` writes a Secret, and the next four values, which must fit it.
 # The Secret with the cell's files. It is required: an id or a password drawn by the chart would change at each render.
@@ -14,8 +22,21 @@ image:
   repository: registry.invalid/fastpaxos-live
   # Default: the chart's appVersion.
   tag: ""
+  pullPolicy: ""
   # Names of Secrets.
   pullSecrets: []
+# The same in the form of a pod: [{name: registry}].
+imagePullSecrets: []
+
+# The Service for clients. Those in Sentinel mode or cluster mode are sent on to the pods' own names.
+service:
+  type: ClusterIP
+  port: 7001
+  nodePort: 0
+  labels: {}
+  annotations: {}
+  # It also takes clusterIP, externalTrafficPolicy, ipFamilies, ipFamilyPolicy, loadBalancerClass, loadBalancerIP and
+  # loadBalancerSourceRanges.
 
 # Of a replica, and of a Job that restores one. The limit for data follows from the limit for memory.
 # A limit for the processor would delay heartbeats.
@@ -31,6 +52,8 @@ storage:
 env: {}
 # false lets the replicas of a cell share a node, for a trial.
 separateNodes: true
+# For the replicas. These replace the chart's spread over zones.
+topologySpreadConstraints: []
 
 # For all pods. On OpenShift, set the three ids to null.
 podSecurityContext:
@@ -40,10 +63,28 @@ podSecurityContext:
   fsGroup: 10001
   fsGroupChangePolicy: OnRootMismatch
   seccompProfile: {type: RuntimeDefault}
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities: {drop: [ALL]}
+podLabels: {}
 podAnnotations: {}
 nodeSelector: {}
+# The rule of separateNodes is added to it.
+affinity: {}
 tolerations: []
 priorityClassName: ""
+# Lists as in a pod, such as a volume with a bucket's CA, and AWS_CA_BUNDLE.
+extraEnv: []
+extraVolumes: []
+extraVolumeMounts: []
+
+# The account of the archiver and the Jobs, for a role at the cloud. The replicas need none.
+serviceAccount:
+  create: false
+  # Default with `create`: archiver.
+  name: ""
+  annotations: {}
 
 archive:
   # Starts the archiver: s3://BUCKET/FOLDER, gs://..., az://..., or /archive/FOLDER with existingClaim.
@@ -54,10 +95,18 @@ archive:
   resources:
     requests: {cpu: 100m, memory: 512Mi}
     limits: {memory: 512Mi}
-  # The Jobs get the next three, too.
+  # A CronJob that runs `verify`, which reads and replays the whole archive.
+  verify:
+    enabled: true
+    schedule: "17 3 * * 0"
+    # Default: those of a replica.
+    resources: {}
+  # The Jobs get the next four, too.
+  # Labels that the replicas don't get, such as azure.workload.identity/use: "true".
+  podLabels: {}
   # A Secret whose keys are variables, such as AWS_ACCESS_KEY_ID.
   existingSecret: ""
-  # An account that has a role at the cloud, in place of keys.
+  # An account that has a role at the cloud, in place of keys: the same as serviceAccount.name.
   serviceAccountName: ""
   # A ReadWriteMany claim, which is mounted at /archive.
   existingClaim: ""
@@ -74,6 +123,8 @@ restore:
   discardNewer: false
   # Creates the volume claims, at a new site. They outlive the release.
   newClaims: false
+  # An upgrade first rehearses the restore in a hook, and stops nothing if that fails. It needs a replica's resources.
+  check: true
 
 # Runs a tool once. The Job is no part of the release, so that no upgrade repeats it:
 #   helm template CHART -n NAMESPACE -f VALUES -s templates/job.yaml --set 'job.args={doctor}' | kubectl create -f -

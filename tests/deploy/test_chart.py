@@ -30,6 +30,28 @@ EVERYTHING = {
     "alerts": {"enabled": True},
     "networkPolicy": {"enabled": True, "monitors": [{"podSelector": {"matchLabels": {"app": "prometheus"}}}]},
 }
+ZONE = {"key": "topology.kubernetes.io/zone", "operator": "In", "values": ["a"]}
+USUAL = {
+    "fullnameOverride": "orders",
+    "commonLabels": {"team": "shop"},
+    "commonAnnotations": {"owner": "shop"},
+    "podLabels": {"tier": "data"},
+    "image": {"pullPolicy": "Always", "pullSecrets": ["one"]},
+    "imagePullSecrets": [{"name": "two"}],
+    "securityContext": {"runAsNonRoot": True},
+    "affinity": {
+        "nodeAffinity": {
+            "requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [{"matchExpressions": [ZONE]}]}
+        },
+        "podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [{"topologyKey": "rack"}]},
+    },
+    "topologySpreadConstraints": [{"topologyKey": "rack", "maxSkew": 1, "whenUnsatisfiable": "ScheduleAnyway"}],
+    "extraEnv": [{"name": "AWS_CA_BUNDLE", "value": "/etc/own-ca/ca.crt"}],
+    "extraVolumes": [{"name": "own-ca", "configMap": {"name": "own-ca"}}],
+    "extraVolumeMounts": [{"name": "own-ca", "mountPath": "/etc/own-ca"}],
+    "service": {"type": "NodePort", "port": 6379, "nodePort": 30379, "ipFamilyPolicy": "PreferDualStack"},
+    "serviceAccount": {"create": True, "annotations": {"eks.amazonaws.com/role-arn": "a-role"}},
+}
 Objects = list[dict[str, Any]]
 
 
@@ -62,12 +84,18 @@ def selected(objects: Objects, selector: dict[str, Any]) -> list[str]:
     )
 
 
+def pods_in(objects: Objects) -> dict[str, Any]:
+    """Return the template of each workload."""
+    found = specs(objects, "StatefulSet", "Deployment", "Job", "CronJob")
+    return {name: spec.get("jobTemplate", {"spec": spec})["spec"]["template"] for name, spec in found.items()}
+
+
 @pytest.fixture(scope="module")
 def everything() -> Objects:
     return render(**EVERYTHING)
 
 
-@pytest.mark.parametrize("values", [{"existingSecret": ""}, EVERYTHING], ids=["defaults", "everything"])
+@pytest.mark.parametrize("values", [{"existingSecret": ""}, EVERYTHING | USUAL], ids=["defaults", "everything"])
 def test_helm_lint_passes(values: dict[str, Any]) -> None:
     done = helm("lint", "--strict", **values)
     assert done.returncode == 0, done.stdout + done.stderr
@@ -123,6 +151,10 @@ def test_nothing_is_drawn(everything: Objects) -> None:
         ("restore.generation=1,archive.url=s3://a/b", "may still grow"),
         ("restore.generation=1,archive.url=s3://a/b,restore.until=5m", "the same to each Job"),
         ("restore.generation=1,archive.url=s3://a/b,restore.until=17,cells=2", "the same to each Job"),
+        ("fullnameOverride=peers", "fullnameOverride"),
+        (r"commonLabels.app\.kubernetes\.io/name=db", "selects its pods"),
+        ("service.nodePort=30379", "service.type"),
+        ("archive.verify.schedule=weekly", "schedule"),
         ("podMonitor.enabled=true", "podMonitor.existingSecret"),
         ("podMonitor.enabled=true,podMonitor.existingSecret=a,networkPolicy.enabled=true", "networkPolicy.monitors"),
         ("job.args={doctor} --is-upgrade", "each upgrade would repeat"),
@@ -154,8 +186,8 @@ def test_the_policy_admits_tools_but_not_as_peers(everything: Objects) -> None:
 
 
 def test_all_pods_but_the_replicas_may_use_the_bucket(everything: Objects) -> None:
-    for name, spec in specs(everything, "StatefulSet", "Deployment", "Job").items():
-        pod = spec["template"]["spec"]
+    for name, template in pods_in(everything).items():
+        pod = template["spec"]
         access = pod.get("serviceAccountName"), pod["containers"][0].get("envFrom")
         assert access == ((None, None) if name.startswith("cell") else ("backups", [{"secretRef": {"name": "bucket"}}]))
 
@@ -167,11 +199,75 @@ def test_arguments_reach_a_tool_as_they_are(everything: Objects) -> None:
 
 
 def test_each_cell_is_restored_from_its_own_backup() -> None:
-    restore = {"generation": 1, "from": ["/archive/monday/fastpaxos-1.fpl", "/archive/monday/fastpaxos-2.fpl"]}
+    restore = {"generation": 1, "check": False, "from": [f"/archive/monday/fastpaxos-{n}.fpl" for n in (1, 2)]}
     jobs = specs(render(cells=2, replicas=1, archive={"existingClaim": "backups"}, restore=restore), "Job")
     assert [job["template"]["spec"]["containers"][0]["args"][1:4:2] for job in jobs.values()] == [
         [f"/archive/monday/fastpaxos-{number}.fpl", f"/etc/fastpaxos/cell-{number}.toml"] for number in (1, 2)
     ]
+
+
+def test_the_usual_values_reach_each_object_and_pod() -> None:
+    archive = {"url": "az://backups/shop", "podLabels": {"azure.workload.identity/use": "true"}}
+    objects = render(**EVERYTHING | USUAL | {"archive": archive, "restore": {"generation": 1, "until": "2026-03-01"}})
+    for one in objects:
+        said = one["metadata"]
+        assert (said["labels"]["team"], said["annotations"]["owner"]) == ("shop", "shop")
+        assert said["name"].startswith("orders") or said["name"] in ("cell-1", "cell-2", "peers", "client")
+    assert {one["kind"] for one in objects if one["metadata"]["name"] == "orders-archiver"} >= {"ServiceAccount"}
+    for name, template in pods_in(objects).items():
+        labels, pod, is_replica = template["metadata"]["labels"], template["spec"], name.startswith("cell")
+        (container,) = pod["containers"]
+        assert (labels["team"], labels["tier"]) == ("shop", "data")
+        identity = labels.get("azure.workload.identity/use"), pod.get("serviceAccountName")
+        assert identity == ((None, None) if is_replica else ("true", "orders-archiver"))
+        assert pod["imagePullSecrets"] == [{"name": "one"}, {"name": "two"}]
+        assert container["imagePullPolicy"] == "Always"
+        assert container["securityContext"]["runAsNonRoot"] and container["securityContext"]["readOnlyRootFilesystem"]
+        lists = {"Env": container["env"], "Volumes": pod["volumes"], "VolumeMounts": container["volumeMounts"]}
+        assert all(USUAL[f"extra{kind}"][0] in items for kind, items in lists.items())
+        assert pod["affinity"]["nodeAffinity"] == USUAL["affinity"]["nodeAffinity"]
+        (apart,) = pod["affinity"]["podAntiAffinity"].values()
+        has_volume = is_replica or name.startswith("orders-restore")
+        assert [rule["topologyKey"] for rule in apart] == ["rack"] + ["kubernetes.io/hostname"] * has_volume
+        if is_replica:
+            assert [selected(objects, one["labelSelector"]) for one in pod["topologySpreadConstraints"]] == [[name]]
+    services = specs(objects, "Service")
+    assert services["client"] == specs(render(), "Service")["client"]
+    assert services["orders"] == services["client"] | {
+        "type": "NodePort",
+        "ipFamilyPolicy": "PreferDualStack",
+        "ports": [{"name": "client", "port": 6379, "targetPort": 7001, "nodePort": 30379}],
+    }
+
+
+def test_a_restore_is_rehearsed_before_an_upgrade_stops_the_cell() -> None:
+    restore = {"generation": 1, "until": "2026-03-01 14:05", "discardNewer": True}
+    objects = render(cells=2, replicas=1, archive={"url": "s3://backups/shop"}, restore=restore)
+    hooks = {one["metadata"]["name"]: one["metadata"].get("annotations", {}).get("helm.sh/hook") for one in objects}
+    assert {name: hook for name, hook in hooks.items() if hook} == {
+        f"check-restore-cell-{number}": "pre-upgrade" for number in (1, 2)
+    }
+    args = {name: pod["spec"]["containers"][0].get("args") for name, pod in pods_in(objects).items()}
+    for cell in "cell-1", "cell-2":
+        args[f"check-restore-{cell}"].remove("--dry-run")
+        assert [args[f"check-restore-{cell}"]] == [args[name] for name in args if name.startswith(f"restore-{cell}")]
+        assert "persistentVolumeClaim" not in str(pods_in(objects)[f"check-restore-{cell}"])
+
+
+def test_an_archive_is_verified_regularly_but_not_during_a_restore(everything: Objects) -> None:
+    objects = render(archive={"url": "s3://backups/shop"})
+    assert pods_in(objects)["verify-archive"]["spec"]["containers"][0]["args"] == ["verify", "s3://backups/shop"]
+    assert [specs(each, "CronJob")["verify-archive"]["suspend"] for each in (objects, everything)] == [False, True]
+
+
+@pytest.mark.long
+def test_the_values_of_an_earlier_release_can_be_reused() -> None:
+    lacking = dict.fromkeys([*USUAL.keys() - {"image"}, "nameOverride"])
+    older = {"archive": {"url": "s3://a/b", "verify": None, "podLabels": None}, "image": {"pullPolicy": None}}
+    restore = {"generation": 1, "until": 17}
+    objects = render(**lacking | older, restore=restore | {"check": None})
+    usual = render(archive={"url": "s3://a/b", "verify": {"enabled": False}}, restore=restore)
+    assert [one.get("spec") for one in objects] == [one.get("spec") for one in usual]
 
 
 def test_the_alerts_have_one_source(everything: Objects) -> None:

@@ -13,6 +13,7 @@ from tests.kit import ROOT
 from tests.kit.programs import require_tool
 
 from fastpaxos_live import __version__
+from fastpaxos_live.ops.setup.deploy import texts_for
 from fastpaxos_live.ops.setup.kubernetes import pods_of
 
 UNIT = (DEPLOY / "fastpaxos.service").read_text()
@@ -35,6 +36,20 @@ def test_systemd_finds_nothing_in_the_unit(name: str, text: str, tmp_path: Path)
     assert (done.returncode, [line for line in done.stderr.splitlines() if "fastpaxos" in line]) == (0, [])
 
 
+def test_a_timer_verifies_what_the_archiver_writes(tmp_path: Path) -> None:
+    archive, verify = ((DEPLOY / f"fastpaxos-{name}.service").read_text() for name in ("archive", "verify"))
+    assert Unit(verify).all("ExecStart")[1:] == ["verify", "${ARCHIVE_URL}"]
+    assert {name for name, _ in {*Unit(archive).lines} - {*Unit(verify).lines}} == {
+        "Environment", "ExecStart", "Restart", "RestartSec"}
+    verify = verify.replace("/usr/local/bin/fastpaxos-live", sys.executable)
+    for kind, text in ("service", verify), ("timer", texts_for([])["fastpaxos-verify.timer"]):
+        (copy := tmp_path / f"fastpaxos-verify.{kind}").write_text(text)
+        copy.chmod(0o644)
+    words = [require_tool("systemd-analyze"), "verify", *tmp_path.iterdir()]
+    done = subprocess.run(words, capture_output=True, text=True)
+    assert (done.returncode, [line for line in done.stderr.splitlines() if "fastpaxos" in line]) == (0, [])
+
+
 @pytest.mark.long
 def test_systemd_rates_the_unit_as_confined() -> None:
     words = [require_tool("systemd-analyze"), "security", "--offline=true", "--threshold=20"]  # of 100
@@ -54,7 +69,8 @@ def test_each_cell_of_a_cluster_is_the_single_one_with_a_number() -> None:
         assert list(cells) == ["cell-1", "cell-2", "cell-3"]
         for name, text in cells.items():
             assert text.count(f'"app.kubernetes.io/instance": "{name}"') == text.count('"app.kubernetes.io/name"')
-            spec = json.loads(text.replace(f', "app.kubernetes.io/instance": "{name}"', ""))
+            label = f'"app.kubernetes.io/instance": "{name}"'
+            spec = json.loads(re.sub(f", {label}|{label}, ", "", text))
             for container in spec["template"]["spec"]["containers"] if kind == "StatefulSet" else ():
                 del container["args"], container["env"][0]  # these choose the cell's file
             assert spec == single

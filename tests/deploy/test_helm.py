@@ -13,6 +13,7 @@ from tests.deploy.console import WRITE_FILES, apply_released, enter, follow, run
 from tests.deploy.files import steps
 from tests.deploy.machines import Network
 from tests.deploy.site import HOME
+from tests.deploy.test_chart import USUAL
 
 from fastpaxos_live.testing import WAIT_S
 
@@ -115,6 +116,9 @@ def test_a_cell_is_installed_upgraded_archived_and_restored(network: Network) ->
     write(cluster, "mistake")
     # With the URL of one history, only the generation keeps the rollback below from restoring again.
     (history,) = [path.relative_to(cluster.shared) for path in cluster.shared.glob("shop/*/*") if path.is_dir()]
+    stops = len(cluster.stops)
+    enter(cluster, f"{GO_BACK.line.replace('2026-03-01', '2001-03-01')} 2>&1 | grep 'pre-upgrade hooks failed'")
+    assert len(cluster.stops) == stops and ask(cluster, "GET", "key") == b"mistake"
     go_back = GO_BACK.line.replace("2026-03-01 14:05", str(good))
     enter(cluster, f"{go_back},restore.from=/archive/{history}", UPGRADE.line)
     assert ask(cluster, "GET", "key") == b"good"
@@ -132,7 +136,8 @@ def test_a_cell_is_installed_upgraded_archived_and_restored(network: Network) ->
     follow(cluster, AT_A_NEW_SITE[1:])
     assert [claim["metadata"]["uid"] for claim in cluster.api("GET", CLAIMS)["items"]] == claims
     assert ask(cluster, "GET", "key") == b"latest"
-    run_job(cluster, "verify", "verify,/archive/shop")
+    enter(cluster, "kubectl -n fastpaxos create job verify --from=cronjob/verify-archive")
+    enter(cluster, "kubectl -n fastpaxos wait --for=condition=complete --timeout=3m job/verify")
 
 
 def test_a_cluster_with_tls_is_joined_archived_and_restored(network: Network) -> None:
@@ -157,6 +162,13 @@ def test_a_cluster_with_tls_is_joined_archived_and_restored(network: Network) ->
     run_job(cluster, "cluster-repair", "cluster,repair")
     cells = json.loads(shell(f"fastpaxos-live status --json {service}"))["cluster"]["cells"]
     assert [(cell["slot_count"], cell["keys"]) for cell in cells] == [(8192, 1)] * 2
+
+
+def test_the_api_server_takes_the_usual_values(network: Network) -> None:
+    cluster = prepared(network)
+    set_values(cluster, **USUAL, archive=ARCHIVE, restore={"generation": 1, "until": 17})
+    objects = "helm template cell/deploy/chart -n fastpaxos -f cell/kubernetes/values.yaml"
+    enter(cluster, f"{objects} > objects.yaml", "kubectl create --dry-run=server -f objects.yaml")
 
 
 def test_the_chart_adopts_a_cell_of_the_released_manifest(network: Network) -> None:

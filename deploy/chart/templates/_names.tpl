@@ -4,6 +4,39 @@
 {{- else }}fastpaxos{{ end }}
 {{- end }}
 
+{{/* The name that the user has given the release's objects, or nothing. */}}
+{{- define "fastpaxos.fullname" -}}
+{{- $name := .Values.fullnameOverride | default "" }}
+{{- if and (not $name) .Values.nameOverride }}
+{{- $name = contains .Values.nameOverride .Release.Name | ternary .Release.Name (print .Release.Name "-" .Values.nameOverride) }}
+{{- end }}
+{{- if or (eq $name "peers") (gt (len $name) 30) }}
+{{- fail (printf "%s can't name the release's objects: give fullnameOverride up to 30 characters, and not `peers`" $name) }}
+{{- end }}
+{{- $name }}
+{{- end }}
+
+{{/* The name of an object that no file of the cell names, given (list $ name). */}}
+{{- define "fastpaxos.name" -}}
+{{- with include "fastpaxos.fullname" (first .) }}{{ . }}-{{ end }}{{ last . }}
+{{- end }}
+
+{{/* The account of the archiver and the Jobs, or nothing. */}}
+{{- define "fastpaxos.account" -}}
+{{- $account := .Values.serviceAccount | default dict }}
+{{- $own := empty $account.create | ternary "" (include "fastpaxos.name" (list . "archiver")) }}
+{{- $account.name | default .Values.archive.serviceAccountName | default $own }}
+{{- end }}
+
+{{/* An object's metadata in one line. It takes a dict of root and name, and may have labels and annotations. */}}
+{{- define "fastpaxos.metadata" -}}
+{{- $labels := merge dict (.labels | default dict) (.root.Values.commonLabels | default dict) }}
+{{- $annotations := merge dict (.annotations | default dict) (.root.Values.commonAnnotations | default dict) -}}
+{name: {{ quote .name }}, namespace: {{ quote .root.Release.Namespace }}
+{{- with $labels }}, labels: {{ toJson . }}{{ end }}
+{{- with $annotations }}, annotations: {{ toJson . }}{{ end }}}
+{{- end }}
+
 {{/* The labels of a cell's replicas, given its name. A StatefulSet's selector can never change. */}}
 {{- define "fastpaxos.labels" -}}
 {app.kubernetes.io/name: fastpaxos{{ if ne . "fastpaxos" }}, app.kubernetes.io/instance: {{ . }}{{ end }}}

@@ -1,13 +1,27 @@
+{{/* The metadata of a pod, given (list $ labels more). Selectors rely on the labels, and on those that it lacks. */}}
+{{- define "fastpaxos.podMetadata" -}}
+{{- $values := (first .).Values }}
+{{- $more := merge dict (last . | default dict) ($values.podLabels | default dict) ($values.commonLabels | default dict) }}
+{{- range list "app.kubernetes.io/name" "app.kubernetes.io/instance" }}
+{{- if hasKey $more . }}{{ fail (printf "the chart selects its pods by %s: take that out of your labels" .) }}{{ end }}
+{{- end -}}
+labels: {{ if $more }}{{ merge (get (print "own: " (index . 1) | fromYaml) "own") $more | toJson }}{{ else }}{{ index . 1 }}{{ end }}
+{{- with $values.podAnnotations }}
+annotations: {{ toJson . }}
+{{- end }}
+{{- end }}
+
 {{/* The fields that all pods share. */}}
 {{- define "fastpaxos.pod" -}}
 automountServiceAccountToken: false
 enableServiceLinks: false
 securityContext: {{- toYaml .Values.podSecurityContext | nindent 2 }}
-{{- with .Values.image.pullSecrets }}
+{{- if or .Values.image.pullSecrets .Values.imagePullSecrets }}
 imagePullSecrets:
-  {{- range . }}
+  {{- range .Values.image.pullSecrets }}
   - name: {{ quote . }}
   {{- end }}
+  {{- include "fastpaxos.items" .Values.imagePullSecrets | indent 2 }}
 {{- end }}
 {{- range $field, $value := pick .Values "nodeSelector" "tolerations" "priorityClassName" }}
 {{- if $value }}
@@ -19,19 +33,35 @@ imagePullSecrets:
 {{/* The fields that all containers share. */}}
 {{- define "fastpaxos.container" -}}
 image: {{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}
+{{- with .Values.image.pullPolicy }}
+imagePullPolicy: {{ . }}
+{{- end }}
 securityContext:
+  {{- /* `--reuse-values` brings no defaults that the release's earlier chart has lacked. */}}
+  {{- with .Values.securityContext }}
+  {{- toYaml . | nindent 2 }}
+  {{- else }}
   allowPrivilegeEscalation: false
   readOnlyRootFilesystem: true
   capabilities: {drop: [ALL]}
+  {{- end }}
 {{- end }}
 
-{{/* The variables with which a tool logs in. */}}
+{{/* More items of a list. */}}
+{{- define "fastpaxos.items" -}}
+{{- range . }}
+- {{ toJson . }}
+{{- end }}
+{{- end }}
+
+{{/* The variables with which a tool logs in, and the user's. */}}
 {{- define "fastpaxos.login" -}}
 - {name: FASTPAXOS_PASSWORD_FILE, value: /etc/fastpaxos/password}
 {{- if .Values.tls }}
 # A Secret has no directories, so the certificates lie beside the other files.
 - {name: FASTPAXOS_TLS_DIR, value: /etc/fastpaxos}
 {{- end }}
+{{- include "fastpaxos.items" .Values.extraEnv }}
 {{- end }}
 
 {{/* The replicas' settings, as variables. */}}
@@ -49,6 +79,7 @@ securityContext:
 # For the temporary copy of a backup.
 - name: tmp
   emptyDir: {}
+{{- include "fastpaxos.items" .Values.extraVolumes }}
 {{- end }}
 
 {{/* The spec of a replica's volume claim. */}}
@@ -63,25 +94,34 @@ resources:
 
 {{/* Spreads the pods with some labels over nodes and zones, given (list $ labels). */}}
 {{- define "fastpaxos.spread" -}}
-{{- if (first .).Values.separateNodes -}}
-affinity:
-  podAntiAffinity:
-    requiredDuringSchedulingIgnoredDuringExecution:
-      - topologyKey: kubernetes.io/hostname
-        labelSelector:
-          matchLabels: {{ last . }}
+{{- $values := (first .).Values }}
+{{- $selector := print "matchLabels: " (last .) | fromYaml }}
+{{- $affinity := deepCopy ($values.affinity | default dict) }}
+{{- if $values.separateNodes }}
+{{- $apart := $affinity.podAntiAffinity | default dict }}
+{{- $required := "requiredDuringSchedulingIgnoredDuringExecution" }}
+{{- $rule := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" $selector }}
+{{- $_ := set $affinity "podAntiAffinity" (set $apart $required (append (get $apart $required | default list) $rule)) }}
+{{- end }}
+{{- with $affinity -}}
+affinity: {{- toYaml . | nindent 2 }}
 {{ end -}}
 topologySpreadConstraints:
+  {{- range $values.topologySpreadConstraints }}
+  - {{ merge (deepCopy .) (hasKey . "labelSelector" | ternary dict (dict "labelSelector" $selector)) | toJson }}
+  {{- else }}
   - topologyKey: topology.kubernetes.io/zone
     maxSkew: 1
     whenUnsatisfiable: ScheduleAnyway
     labelSelector:
       matchLabels: {{ last . }}
+  {{- end }}
 {{- end }}
 
 {{/*
 The pod template of the archiver or of a Job. It takes a dict of root, labels, name, args, resources and restartPolicy.
-With `replica`, the pod has that replica's volume and settings. With `metrics`, it has that port.
+With `replica`, the pod has that replica's volume and settings; with `rehearses`, the settings and an empty directory.
+With `metrics`, it has that port.
 The labels must not be those of a replica, which the Services and the disruption budgets select.
 */}}
 {{- define "fastpaxos.tool" -}}
@@ -93,19 +133,18 @@ The labels must not be those of a replica, which the Services and the disruption
 {{- end }}
 {{- end -}}
 metadata:
-  labels: {{ .labels }}
-  {{- with $values.podAnnotations }}
-  annotations: {{ toJson . }}
-  {{- end }}
+  {{- include "fastpaxos.podMetadata" (list .root .labels $values.archive.podLabels) | nindent 2 }}
 spec:
   restartPolicy: {{ .restartPolicy }}
   {{- include "fastpaxos.pod" .root | nindent 2 }}
-  {{- with $values.archive.serviceAccountName }}
+  {{- with include "fastpaxos.account" .root }}
   serviceAccountName: {{ quote . }}
   {{- end }}
   {{- if .replica }}
   # A new volume may be tied to the node or the zone of its first pod.
   {{- include "fastpaxos.spread" (list .root .labels) | nindent 2 }}
+  {{- else if $values.affinity }}
+  affinity: {{ toJson $values.affinity }}
   {{- end }}
   containers:
     - name: {{ .name }}
@@ -116,7 +155,7 @@ spec:
         {{- end }}
       env:
         {{- include "fastpaxos.login" .root | nindent 8 }}
-        {{- if .replica }}
+        {{- if or .replica .rehearses }}
         {{- include "fastpaxos.settings" .root | indent 8 }}
         {{- else }}
         - name: FASTPAXOS_CELL
@@ -144,15 +183,22 @@ spec:
         - {name: tmp, mountPath: /tmp}
         {{- if .replica }}
         - {name: data, mountPath: /var/lib/fastpaxos}
+        {{- else if .rehearses }}
+        - {name: no-data, mountPath: /var/lib/fastpaxos}
         {{- end }}
         {{- if $values.archive.existingClaim }}
         - {name: archive, mountPath: /archive}
         {{- end }}
+        {{- include "fastpaxos.items" $values.extraVolumeMounts | indent 8 }}
   volumes:
     {{- include "fastpaxos.volumes" .root | nindent 4 }}
     {{- with .replica }}
     - name: data
       persistentVolumeClaim: {claimName: data-{{ . }}}
+    {{- end }}
+    {{- if .rehearses }}
+    - name: no-data
+      emptyDir: {}
     {{- end }}
     {{- with $values.archive.existingClaim }}
     - name: archive

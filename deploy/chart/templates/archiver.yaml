@@ -3,7 +3,7 @@
 {{- $args := concat (list "archive" .Values.archive.url "--metrics" ":9701") .Values.archive.args }}
 apiVersion: apps/v1
 kind: Deployment
-metadata: {name: archiver, namespace: {{ quote .Release.Namespace }}}
+metadata: {{ include "fastpaxos.metadata" (dict "root" . "name" (include "fastpaxos.name" (list . "archiver"))) }}
 spec:
   # Archivers may share a URL, so a rolling update is safe.
   replicas: {{ if .Values.restore.generation }}0{{ else }}{{ .Values.archive.replicas }}{{ end }}

@@ -3,7 +3,7 @@
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
-metadata: {name: {{ $cell }}, namespace: {{ quote $.Release.Namespace }}}
+metadata: {{ include "fastpaxos.metadata" (dict "root" $ "name" $cell) }}
 spec:
   maxUnavailable: 1
   selector:
@@ -11,7 +11,7 @@ spec:
 ---
 apiVersion: apps/v1
 kind: StatefulSet
-metadata: {name: {{ $cell }}, namespace: {{ quote $.Release.Namespace }}}
+metadata: {{ include "fastpaxos.metadata" (dict "root" $ "name" $cell) }}
 spec:
   # The members are those of the cell's file: this number alone does not change them.
   replicas: {{ if $.Values.restore.generation }}0{{ else }}{{ $.Values.replicas }}{{ end }}
@@ -24,10 +24,7 @@ spec:
     matchLabels: {{ $labels }}
   template:
     metadata:
-      labels: {{ $labels }}
-      {{- with $.Values.podAnnotations }}
-      annotations: {{ toJson . }}
-      {{- end }}
+      {{- include "fastpaxos.podMetadata" (list $ $labels dict) | nindent 6 }}
     spec:
       {{- include "fastpaxos.pod" $ | nindent 6 }}
       {{- include "fastpaxos.spread" (list $ $labels) | nindent 6 }}
@@ -82,6 +79,7 @@ spec:
             - {name: cell, mountPath: /etc/fastpaxos, readOnly: true}
             - {name: data, mountPath: /var/lib/fastpaxos}
             - {name: tmp, mountPath: /tmp}
+            {{- include "fastpaxos.items" $.Values.extraVolumeMounts | indent 12 }}
       volumes:
         {{- include "fastpaxos.volumes" $ | nindent 8 }}
   volumeClaimTemplates:

@@ -11,9 +11,10 @@
 {{- else }}
 {{- $command = slice $args 0 1 }}
 {{- end }}
+{{- $name := $.Values.job.name | default (include "fastpaxos.name" (list $ (join "-" $command))) }}
 apiVersion: batch/v1
 kind: Job
-metadata: {name: {{ $.Values.job.name | default (join "-" $command) | quote }}, namespace: {{ quote $.Release.Namespace }}}
+metadata: {{ include "fastpaxos.metadata" (dict "root" $ "name" $name) }}
 spec:
   {{- if $takesCells }}
   # The command fails while a cell is starting, and is safe to repeat.

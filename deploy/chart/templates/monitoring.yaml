@@ -18,10 +18,8 @@
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
-metadata:
-  name: {{ .name }}
-  namespace: {{ quote $namespace }}
-  labels: {{ toJson $.Values.podMonitor.labels }}
+{{- $name := include "fastpaxos.name" (list $ .name) }}
+metadata: {{ include "fastpaxos.metadata" (dict "root" $ "name" $name "labels" $.Values.podMonitor.labels) }}
 spec:
   selector:
     matchLabels: {{ .labels }}
@@ -51,10 +49,8 @@ spec:
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
-metadata:
-  name: fastpaxos
-  namespace: {{ quote $namespace }}
-  labels: {{ toJson .Values.alerts.labels }}
+{{- $name := include "fastpaxos.fullname" . | default "fastpaxos" }}
+metadata: {{ include "fastpaxos.metadata" (dict "root" . "name" $name "labels" .Values.alerts.labels) }}
 spec:
   groups:
     {{- (.Files.Get "alerts.yaml" | fromYaml).groups | required "the chart's alerts.yaml has no groups" | toYaml | nindent 4 }}

@@ -4,7 +4,7 @@
 {{- end }}
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
-metadata: {name: fastpaxos, namespace: {{ quote .Release.Namespace }}}
+metadata: {{ include "fastpaxos.metadata" (dict "root" . "name" (include "fastpaxos.fullname" . | default "fastpaxos")) }}
 spec:
   podSelector:
     matchExpressions:

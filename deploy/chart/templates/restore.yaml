@@ -30,18 +30,33 @@
 {{- if kindIs "slice" $from }}{{ $source = index $from $index }}{{ end }}
 {{- $config := printf "/etc/fastpaxos/%s.toml" (empty $.Values.cells | ternary "cell" $cell) }}
 {{- $labels := printf "{app.kubernetes.io/name: fastpaxos-restore, app.kubernetes.io/instance: %s}" $cell }}
+{{- /* Only an upgrade has a cell to stop. `--reuse-values` may lack the default of `check`. */}}
+{{- if and (not $restore.newClaims) (dig "check" true $restore) }}
+{{- $hook := dict "helm.sh/hook" "pre-upgrade" "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded" }}
+{{- $name := include "fastpaxos.name" (list $ (print "check-restore-" $cell)) }}
+{{- $args := list "restore" $source "--config" $config "--name" (print $cell "-0") "--dry-run" }}
+---
+apiVersion: batch/v1
+kind: Job
+metadata: {{ include "fastpaxos.metadata" (dict "root" $ "name" $name "annotations" $hook) }}
+spec:
+  backoffLimit: 0
+  template:
+    {{- include "fastpaxos.tool" (dict
+      "root" $ "labels" "{app.kubernetes.io/name: fastpaxos-check}" "name" "check" "resources" $.Values.resources
+      "restartPolicy" "Never" "rehearses" true "args" (concat $args $options)) | nindent 4 }}
+{{- end }}
 {{- range until (int $.Values.replicas) }}
 {{- $replica := printf "%s-%d" $cell . }}
 {{- $pod := include "fastpaxos.tool" (dict
   "root" $ "labels" $labels "name" "restore" "resources" $.Values.resources "restartPolicy" "Never" "replica" $replica
   "args" (concat (list "restore" $source "--config" $config "--name" $replica) $options)) }}
+{{- $name := include "fastpaxos.name" (list $ (printf "restore-%s-%s" $replica (sha256sum $pod | trunc 8))) }}
 ---
 apiVersion: batch/v1
 kind: Job
-metadata:
-  # A Job's pod can't change, so other values make another Job.
-  name: restore-{{ $replica }}-{{ sha256sum $pod | trunc 8 }}
-  namespace: {{ quote $.Release.Namespace }}
+# A Job's pod can't change, so other values make another name.
+metadata: {{ include "fastpaxos.metadata" (dict "root" $ "name" $name) }}
 spec:
   # The replica locks its directory until it has stopped. Three retries span 70 s, which is more than its grace period.
   backoffLimit: 3

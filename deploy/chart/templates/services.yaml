@@ -1,7 +1,7 @@
 # Gives each pod its name: POD.peers.{{ .Release.Namespace }}.svc.
 apiVersion: v1
 kind: Service
-metadata: {name: peers, namespace: {{ quote .Release.Namespace }}}
+metadata: {{ include "fastpaxos.metadata" (dict "root" . "name" "peers") }}
 spec:
   clusterIP: None
   # A replica gets ready only after it has found its peers.
@@ -11,12 +11,29 @@ spec:
     - {name: client, port: 7001}
     - {name: peer, port: 8001}
     - {name: admin, port: 9001}
+{{- $named := include "fastpaxos.fullname" . | default "client" }}
+{{- range $name := list "client" $named | uniq }}
+{{- $service := eq $name $named | ternary ($.Values.service | default dict) dict }}
+{{- $type := $service.type | default "ClusterIP" }}
+{{- if and $service.nodePort (eq $type "ClusterIP") }}
+{{- fail "service.nodePort needs the service.type NodePort or LoadBalancer" }}
+{{- end }}
 ---
 # For clients: any replica that is ready.
 apiVersion: v1
 kind: Service
-metadata: {name: client, namespace: {{ quote .Release.Namespace }}}
+metadata: {{ include "fastpaxos.metadata" (dict
+  "root" $ "name" $name "labels" $service.labels "annotations" $service.annotations) }}
 spec:
+  {{- if ne $type "ClusterIP" }}
+  type: {{ $type }}
+  {{- end }}
+  {{- range $field, $value := omit $service "type" "port" "nodePort" "labels" "annotations" }}
+  {{ $field }}: {{ toJson $value }}
+  {{- end }}
   selector: {app.kubernetes.io/name: fastpaxos}
   ports:
-    - {name: client, port: 7001}
+    {{- $port := int ($service.port | default 7001) }}
+    - {name: client, port: {{ $port }}{{ if ne $port 7001 }}, targetPort: 7001{{ end }}
+      {{- with $service.nodePort }}, nodePort: {{ int . }}{{ end }}}
+{{- end }}
