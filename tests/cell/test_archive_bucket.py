@@ -1,19 +1,23 @@
-"""An archive in the bucket of a real S3 server."""
+"""An archive in the bucket of a real S3 server, or of one that fails."""
 
+import shutil
 import signal
 import threading
 import time
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
+from random import Random
 
 import pytest
 import redis
 from tests.cell.test_archive import restore
+from tests.kit import buckets, clusters
 from tests.kit.archives import KEY, SECRET, Archiver, Tools, s3_server
 
+from fastpaxos_live.client import Client
 from fastpaxos_live.disk.tools.replay import Moment, entries
 from fastpaxos_live.ops.archive.reading import chosen, histories_at
 from fastpaxos_live.ops.archive.store import StoreFailed, open_store
-from fastpaxos_live.testing import Cell, wait_until
+from fastpaxos_live.testing import HOST, Cell, wait_until
 
 pytestmark = pytest.mark.long
 URL = "s3://bucket/shop"
@@ -124,3 +128,114 @@ def test_the_site_is_lost_after_many_faults(server, tmp_path, capsys):
         replica = chosen(histories_at(URL)[4711], moment).state_at(moment).replica
         values = [entry.value for entry in entries(replica, 0)]
         counter.check(values, moment.time_ms / 1000 - 0.1, moment.time_ms / 1000 + 0.1)
+
+
+def test_a_server_takes_the_checksums_of_object_lock(server, monkeypatch):
+    monkeypatch.setenv("AWS_CHECKSUM_ALGORITHM", "sha256")
+    store = open_store(URL)
+    store.upload("base", [bytes(1 << 20)] * 20, 20 << 20)
+    assert store.create("log", b"first") and store.read("base", (20 << 20) - 1, 9) == b"\0"
+
+
+def replace_ca(tool, cell, own, new):
+    """Take the steps of the manual, for the replicas and for the client in `own`. Yield after each."""
+    tool.text("cert", new, "--new-ca", *(f"r{i}={HOST}" for i in cell.ids))
+    tool.text("cert", new, "--client", "archiver")
+    both = (own / "ca.crt").read_text() + (new / "ca.crt").read_text()
+    (new / "both.crt").write_text(both)
+    steps = [
+        [(new / "both.crt", folder / "ca.crt") for folder in (own, cell.tls_dir)],
+        [(file, folder / file.name) for file in new.glob("*-*.*") for folder in (own, cell.tls_dir)],
+        [(new / "ca.crt", folder / "ca.crt") for folder in (own, cell.tls_dir)],
+    ]
+    for step in steps:
+        for source, target in step:
+            shutil.copy(source, target)
+        for i in cell.ids:  # no connection stays open, as after a theft
+            cell.restart(i)
+            cell.wait_counting()
+        yield
+
+
+class CertifiedCell(Cell):
+    """Its clients show a certificate, and have the present password."""
+
+    def client(self, i, **options):
+        files = {"ssl_certfile": self.tls_dir / "replica-r1.crt", "ssl_keyfile": self.tls_dir / "replica-r1.key"}
+        return super().client(i, **{name: str(path) for name, path in files.items()} | options)
+
+
+def test_an_archiver_outlives_its_credentials_and_a_bad_bucket(tmp_path, capsys, monkeypatch, fresh_seed):
+    tool, own, random, data = Tools(capsys), tmp_path / "own", Random(fresh_seed), {}
+    faults = [buckets.SLOW_DOWN, buckets.refusal(500, "InternalError"), buckets.CLOSED, buckets.CUT]
+    faults += [buckets.LOST, buckets.UNANSWERED]
+    limits, settings = {"snapshot_log_bytes": 1 << 20, "segment_bytes": 1 << 20}, {"tls_auth_clients": True}
+    cell = CertifiedCell(tmp_path / "cell", password="old", tls=True, restarts=True, limits=limits, settings=settings)
+    tool.text("cert", cell.tls_dir, "--client", "archiver")
+    shutil.copytree(cell.tls_dir, own)
+    (own / "password").write_text("old")
+    monkeypatch.setenv("FASTPAXOS_PASSWORD_FILE", str(own / "password"))
+    with buckets.bucket_in_memory(monkeypatch) as bucket, cell:
+        bucket.fault = lambda request: random.choice(faults) if random.random() < 0.2 else None
+        cell.wait_ready()
+        with Archiver(cell, URL, "--tls-dir", own, "--base-every", 10) as archiver:
+
+            def is_written(key):
+                with suppress(redis.RedisError), cell.client(cell.master()) as client:
+                    return client.set(key, data[key])
+
+            def write():
+                for _ in range(3):
+                    key = f"key:{len(data)}"
+                    data[key] = key.encode() * 20_000
+                    wait_until(lambda key=key: is_written(key), "a write")
+                    archiver.wait_for(cell)
+
+            write()
+            (own / "password").write_text("new")  # too early
+            write()
+            cell.client(cell.master()).execute_command("ACL SETUSER default >new")
+            cell.password = "new"
+            cell.client(cell.master()).execute_command("ACL SETUSER default <old")
+            write()
+            for _ in replace_ca(tool, cell, own, tmp_path / "new"):
+                write()
+            assert archiver.metric("gaps_total") == 0 and SECRET not in archiver.log.read_text()
+        cell.kill()
+        said = restore(tool, URL, cell)
+        bucket.fault = lambda request: None
+        assert not [remark for remark in tool("verify", URL)["remarks"] if "missed" in remark]
+        cell.start(*cell.ids)
+        assert said["keys"] == len(data) and cell.client(cell.wait_ready()).mget(*data) == [*data.values()]
+
+
+def test_the_drill_of_a_cluster_with_tls(server, tmp_path, capsys, monkeypatch):
+    tool, cells = Tools(capsys), []
+    for number in 1, 2:
+        if cells:  # the cells of a cluster share their CA
+            shutil.copytree(cells[0].tls_dir, tmp_path / f"c{number}/tls")
+        settings = {"name": f"c{number}", "id": 4710 + number, "cluster": True}
+        cells.append(Cell(tmp_path / f"c{number}", password="word", tls=True, restarts=True, settings=settings))
+    monkeypatch.setenv("FASTPAXOS_CA_FILE", str(cells[0].tls_dir / "ca.crt"))
+    monkeypatch.setenv("FASTPAXOS_PASSWORD", "word")
+    data = {f"key:{number}": b"%d" % number for number in range(1000)}
+    with cells[0], cells[1]:
+        clusters.tool("add", *cells)
+        with Archiver(cells[0], URL) as archiver, Client(cells[0].addresses()) as client:
+            for key, value in data.items():
+                client.set(key, value)
+            for cell in cells:
+                archiver.wait_for(cell)
+            assert all(cell.client(cell.master()).dbsize() for cell in cells)
+        for cell in cells:
+            cell.kill()
+        for cell in cells:
+            assert restore(tool, URL, cell)["needs_repair"]
+            cell.start(*cell.ids)
+            cell.master()
+        tool.text("cluster", "repair", *cells)
+        with Archiver(cells[1], URL) as archiver, Client(cells[1].addresses()) as client:
+            assert [*map(client.get, data)] == [*data.values()] and client.set("after", "1")
+            for cell in cells:
+                archiver.wait_for(cell)
+        assert sorted(history["cell"] for history in tool("verify", URL)["histories"]) == ["c1", "c1", "c2", "c2"]
