@@ -133,6 +133,8 @@ class Status(TypedDict):
     long_step: NotRequired[bool]  # its master has announced a long step, and may not answer meanwhile
     clock_offset_ms: NotRequired[int]  # wall time less log time
     timed_epoch: int  # the last epoch in which a write has given a key or a field a time to live
+    clock_lag_ms: NotRequired[int]  # by how much the log time may lag, as the log says
+    clock_relied_on: NotRequired[bool]  # clients may count on the pace of this replica's clock: it must not catch up
     clock_refused_ms: int  # how far ahead a clock was that this replica did not trust when it last became master
     disk_stalled_ms: int  # how long the disk has not answered, if that is too long; else 0
     disk_sync_us: int  # how long a write takes until it is durable, smoothed
@@ -1042,7 +1044,8 @@ class ReplicaDriver(LogInterface, ReplicaTools, _ReplicaCluster, Protocol):
     def answer_locally(self, wall_ns: Callable[[], int], syncs: bool) -> None:
         """Let the core answer TIME, WAIT and WAITAOF, except with unusual arguments, or for more than a majority.
 
-        `wall_ns` is the clock of TIME. `syncs`: the replicas sync each write before they acknowledge it.
+        `wall_ns` is the clock of TIME. `syncs`: a majority has synced all that is applied, and syncs each further write
+        before it acknowledges it. That holds until the next table of users, and only then a master answers WAITAOF.
         """
 
     def is_muted(self, conn: int) -> bool:

@@ -525,6 +525,8 @@ cdef class Replica(LogInterface):
             "long_step": replica.now < log_excused_until(&replica.log),
             "clock_offset_ms": replica.dbs.shared.offset_ms,
             "timed_epoch": replica.dbs.shared.timed_epoch,
+            "clock_lag_ms": replica.dbs.shared.lag_ms,
+            "clock_relied_on": bool(replica.clock.is_relied_on),
             "clock_refused_ms": replica.clock.refused_ms,
             "disk_stalled_ms": seen.disk_stalled_us // 1000,
             "disk_sync_us": seen.disk_sync_us,

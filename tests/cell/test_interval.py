@@ -52,6 +52,41 @@ def test_no_write_is_confirmed_while_an_unsynced_one_is_an_interval_old(tmp_path
         wait_until(lambda: cell.client(1).set("k", "third"), "a write")
 
 
+@pytest.mark.parametrize("core", ["cython", "python"])
+def test_waitaof_waits_for_the_sync(tmp_path, disks, core):
+    with cell_with(tmp_path, disks, 2000, core=core) as cell, cell.client(1) as client:
+        disks.strike(HANGS)
+        client.set("k", "first")
+        wait_until(lambda: disks.struck(1), "a sync")
+        assert client.waitaof(1, 0, 50) == [0, 0]
+        disks.release()
+        assert client.waitaof(1, 0, 0) == [1, 0]
+
+
+@pytest.mark.long(but=1)
+@pytest.mark.parametrize("core", ["cython", "python"])
+def test_waitaof_counts_the_syncs_of_followers_through_a_failover(tmp_path, core):
+    with Cell(tmp_path, 3, fsync="interval:100", core=core) as cell:
+        for followers in 2, 1:
+            for i in cell.running():
+                with cell.client(i) as client:
+                    wait_until(lambda: client.incr("n"), "a write")
+                    assert client.waitaof(1, followers, 0) == [1, followers]
+            cell.kill(cell.master())
+
+
+def test_the_end_of_a_trial_confirms_no_write_before_its_sync(tmp_path, disks):
+    with Cell(tmp_path / "cell", 1, env=disks.env) as cell, cell.client(1) as client:
+        client.execute_command("FPL.CONFIG", "TRY", 2, "fsync", "never")
+        wait_until(lambda: cell.info(1)["fsync"] == "never", "the relaxed policy")
+        disks.strike(HANGS)
+        client.set("k", "unsynced")
+        wait_until(lambda: client.config_get("appendfsync") == {"appendfsync": "always"}, "the end of the trial")
+        assert client.waitaof(1, 0, 50) == [0, 0]
+        disks.release()
+        assert client.waitaof(1, 0, 0) == [1, 0]
+
+
 def test_a_failed_sync_ends_an_idle_replica(tmp_path, disks):
     with cell_with(tmp_path, disks, 200) as cell, Connection(cell.ports[1]) as link:
         begin_sync(link, disks, Fault(LOGS, Call.SYNC, errno.EIO))

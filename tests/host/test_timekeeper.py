@@ -18,11 +18,12 @@ class Master(Bed):
 
     def __init__(self, walls, lag_ms=0):
         self.walls, self.lag_ms, self.offset_ms = walls, lag_ms, 0
-        self.timed_epoch, self.is_busy, self.is_held, self.borrowed = 0, False, False, []
+        self.is_relied_on, self.is_busy, self.borrowed = False, False, []
+        self.epoch, self.logged_lag_ms = 5, lag_ms
         self._refused_ms = max(0, max(walls.values()) + lag_ms - CLOCK_BOUND_MS)
         replica = SimpleNamespace(
             cell_clock=lambda: SimpleNamespace(base_ms=WALL_MS - self.lag_ms, base_us=0, offset_ms=self.offset_ms),
-            copy_clock=self._copy, _hold_writes=self._hold,
+            copy_clock=self._copy,
             levels=lambda: SimpleNamespace(current=4), advance_clock=self._advance, propose_offset=self._propose)
         super().__init__(replica, SimpleNamespace(directory=None))
         self.context.roster = SimpleNamespace(seats={id: Seat(id, f"r{id}") for id in (1, 2, 3)})
@@ -35,14 +36,11 @@ class Master(Bed):
         self.lag_ms -= 0 if self.is_busy else ms
         return not self.is_busy
 
-    def _hold(self, is_on):
-        self.is_busy, self.is_held = self.is_busy and not is_on, is_on
-
     def _copy(self, time_ms, now):
         self.borrowed.append(time_ms - WALL_MS - now // 1000)
 
     def _propose(self, offset_ms):
-        self.offset_ms = offset_ms
+        self.offset_ms, self.logged_lag_ms = offset_ms, 0
 
     def run(self, walls=(), delay_ms=0):
         """Set these clocks, and let seconds pass. Return how far the log time lags, and the offset."""
@@ -54,30 +52,33 @@ class Master(Bed):
                 self._timekeeper.on_facts(Facts(id, wall_ms=wall_ms), self.now, 2000 * delay_ms)
             status = {"serving": True, "sequence_number": 7, "quorum": 2, "heard": [*self.walls], "disk_full": False}
             clocks = {"clock_offset_ms": self.offset_ms, "clock_refused_ms": self._refused_ms}
-            epochs = {"epoch": 5, "timed_epoch": self.timed_epoch}
-            self._timekeeper.look(status | clocks | epochs, self.now)
+            lag = {"epoch": self.epoch, "clock_relied_on": self.is_relied_on, "clock_lag_ms": self.logged_lag_ms}
+            self._timekeeper.look(status | clocks | lag, self.now)
         return self.lag_ms, self.offset_ms
 
 
 @pytest.mark.parametrize("then", [{3: 0}, {2: 0}], ids=["the third comes", "the slow one is set"])
 def test_a_lag_is_made_up_once_a_majority_shows_it(then):
     master = Master({1: 0, 2: -DAY_MS}, lag_ms=20_000)
-    assert master.run() == (20_000, 0)
-    assert master.run(then) == (0, 0)
+    assert master.run() == (20_000, 0) and master.logged_lag_ms
+    assert master.run(then) == (0, 0) and not master.logged_lag_ms
 
 
-def test_writes_wait_until_the_clock_has_advanced():
+def test_the_clock_advances_once_no_entry_is_in_flight():
     master = Master({1: 0, 2: -DAY_MS}, lag_ms=20_000)
     master.run()
     master.is_busy = True
-    assert master.run({3: 0}) == (0, 0) and not master.is_held
+    assert master.run({3: 0}) == (20_000, 0)
+    master.is_busy = False
+    assert master.run() == (0, 0)
 
 
-@pytest.mark.parametrize(("timed_epoch", "result"), [(4, (0, 0)), (5, (20_000, 20_000))])
-def test_a_time_to_live_by_the_lagging_clock_keeps_the_lag(timed_epoch, result):
+@pytest.mark.parametrize(("is_relied_on", "epoch"), [(True, 5), (False, 7)], ids=["a client", "another master"])
+def test_a_lag_on_which_anybody_may_rely_becomes_the_offset(is_relied_on, epoch):
     master = Master({1: 0, 2: -DAY_MS}, lag_ms=20_000)
-    master.timed_epoch = timed_epoch
-    assert master.run({3: 0}) == result
+    master.run()
+    master.is_relied_on, master.epoch = is_relied_on, epoch
+    assert master.run({3: 0}) == (20_000, 20_000) and not master.logged_lag_ms
 
 
 @pytest.mark.parametrize(("walls", "borrowed"), [

@@ -50,7 +50,15 @@ MUTANTS = (
     ),
     Mutant(
         "make up the lag in spite of a time to live", "host/timekeeper",
-        ' or self.lag and status["timed_epoch"] >= self.lag.epoch', "", "clocks",
+        ' or status["clock_relied_on"]', "", "blackout",
+    ),
+    Mutant(
+        "count the lag of the last master as downtime", "reference/replica/clock",
+        "self.wall - lag_ms", "self.wall", "blackout",
+    ),
+    Mutant(
+        "make up a lag by which clients of an earlier master have written", "reference/replica/clock",
+        "self.is_relied_on |= lag_ms > 0", "pass", "blackout",
     ),
     Mutant(
         "boost although no write is synced", "reference/log/questions",

@@ -20,9 +20,23 @@ MUTANTS = (
     Mutant(
         "count the master's copy before its disk has it",
         "service/wait",
-        "own = next(filter(self._replica.keeps, earlier), 0)",
-        "own = applied",
+        "return next(filter(replica.keeps, earlier), 0)",
+        "return applied",
         "service",
+    ),
+    Mutant(
+        "confirm a sync as soon as the policy is strict",
+        "service/syncs",
+        "self._strict_after = self._replica.highest()",
+        "self._strict_after = -1",
+        "syncs",
+    ),
+    Mutant(
+        "report a written log as synced",
+        "service/syncs",
+        "while samples and samples[0][0] <= position:",
+        "while samples:",
+        "syncs",
     ),
     Mutant(
         "count copies by an answer from before the request",

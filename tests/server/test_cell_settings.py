@@ -92,6 +92,69 @@ def test_wait_counts_the_replicas_that_have_the_write(core, place):
     assert cell.heard(place) == b":2\r\n"
 
 
+SYNCED, UNSYNCED = b"*2\r\n:1\r\n:1\r\n", b"*2\r\n:0\r\n:0\r\n"
+
+
+def settled(cell, place, text):
+    cell.send(place, text)
+    cell.idle(30)
+    return cell.heard(place)
+
+
+@pytest.mark.parametrize("place", PLACES[:2])
+def test_a_majority_has_synced_each_write_under_always(core, place):
+    cell = opened(core)
+    for line in "WAITAOF 1 1 0", "WAITAOF 0 0 0", "WAITAOF 1 1 1":
+        assert cell.ask(place, f"SET a 1; {line}")[:-3] == OK + SYNCED[:-3]  # the third disk may have it, too
+    assert cell.ask(place, "MULTI; WAITAOF 1 2 0; EXEC").startswith(OK + QUEUED + b"*1\r\n" + SYNCED[:-3])
+
+
+def test_waitaof_does_not_end_the_batch_of_a_pipeline_at_the_master(core):
+    cell = opened(core)
+    cell.ask("master", "WAITAOF 0 0 0")
+    before = cell[cell.serving].status()["instance_applied"]
+    assert cell.ask("master", "; ".join(["SET a 1; WAITAOF 1 1 0"] * 20)) == (OK + SYNCED) * 20
+    assert cell[cell.serving].status()["instance_applied"] == before + 1
+
+
+def test_a_write_behind_a_change_of_the_policy_is_not_confirmed(core):
+    cell = opened(core)
+    cell.open("operator", cell.serving)
+    cell.ask("master", "WAITAOF 0 0 0")
+    cell.hanging |= set(cell.ids)
+    cell.ask("operator", "FPL.CONFIG SET fsync never")
+    assert cell.ask("master", "SET a 1; WAITAOF 1 1 0") == b""
+    cell.hanging.clear()
+    cell.idle()
+    assert cell.heard("master") == OK + UNSYNCED
+
+
+def test_a_follower_that_has_missed_a_change_of_the_policy_confirms_nothing(core):
+    cell = opened(core)
+    cell.stuck.add((cell.serving, cell.follower, 0))
+    assert cell.ask("master", "FPL.CONFIG SET fsync never") == OK
+    assert settled(cell, "follower", "SET a 1; WAITAOF 1 1 1") == OK + UNSYNCED
+    assert cell.services[cell.follower].settings["fsync"] == "always"
+
+
+@pytest.mark.parametrize("place", PLACES[:2])
+def test_only_what_may_wait_waits_for_an_interval_and_never_ends_that(place):
+    cell = opened()  # whose disks report no sync
+    assert cell.ask("master", "FPL.CONFIG SET fsync interval:100") == OK
+    assert settled(cell, place, "SET a 1; WAITAOF 0 0 0; WAITAOF 1 1 5") == OK + UNSYNCED * 2
+    assert cell.ask(place, "MULTI; WAITAOF 1 1 0; EXEC") == OK + QUEUED + b"*1\r\n" + UNSYNCED
+    assert cell.ask(place, "WAITAOF 1 0 0") == b""
+    assert settled(cell, "other", "FPL.CONFIG SET fsync never") == OK
+    assert cell.heard(place) == UNSYNCED
+
+
+def test_below_level_6_only_always_is_confirmed():
+    cell = opened(level=5, level_max=5)
+    assert [cell.ask(place, "SET a 1; WAITAOF 1 1 0") for place in PLACES] == [OK + SYNCED] * 3
+    assert cell.ask("master", "FPL.CONFIG SET fsync interval:100") == OK
+    assert [cell.ask(place, "SET a 1; WAITAOF 1 1 0") for place in PLACES] == [OK + UNSYNCED] * 3
+
+
 @pytest.mark.parametrize("end", ["DISCARD", "NOSUCH; EXEC", "RESET"])
 def test_a_transaction_that_is_not_executed_does_nothing(core, end):
     cell = opened(core)

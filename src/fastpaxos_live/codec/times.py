@@ -9,6 +9,7 @@ from ..spec.types.streams import STREAM_CONSUMER, STREAM_PENDING
 from .chunks import StoredEntry, entries_of, entry_encode, piece_encode, records_of
 
 OFFSET_KEY = b"clock"  # beside the table of users; it is missing until the offset changes
+LAG_KEY = b"lag"  # in the same place and form: by how much the log time may lag; it is missing while none is possible
 
 
 def offset_decode(value: bytes | None) -> int:

@@ -95,7 +95,7 @@ class Facts(Struct, frozen=True, omit_defaults=True):
     healed: Count = 0  # damages, by this process
     has_sentinels: bool = False  # a client in Sentinel mode has asked one of the cell's replicas
     rests: Annotated[tuple[Rest, ...], Meta(max_length=RESTS_MAX)] = ()
-    clock_lag: Lag | None = None  # of the master's clock, as long as one is possible
+    clock_lag: Lag | None = None  # only 0.5.0 and 0.4.0 send and read it
     login: Count = 0  # of the default user with the password in its file; 0: it does not say
 
     @property

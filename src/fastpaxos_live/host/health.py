@@ -182,7 +182,7 @@ class Health:
             clock_ms=self._timekeeper.clock_ms(now), clock_number=self._timekeeper.number,
             is_starved=self._starvation.is_starved, lossy=self.lossy, damage=self.damage, healed=self.healed,
             store_bytes_max=self.store_bytes_max, has_sentinels=self.has_sentinels, rests=self._sickness.rests(),
-            clock_lag=self._timekeeper.lag, login=self.login)
+            login=self.login)
 
     def _refused(self) -> tuple[Refused, ...]:
         # Any host may knock at the port. Only one with the secret, or at a member's address, says anything of the cell.

@@ -25,7 +25,7 @@ TRIED = "trial:"  # before the name of a setting that holds for the time of a tr
 TRIAL_UNTIL = "trial_until"  # the log time (ms) from which on the master ends the trial
 TRIAL_GENERATION = "trial_generation"  # of the cell, when the trial began
 FSYNC_GENERATION = "fsync_generation"  # of the cell, when its policy was logged
-ALWAYS = "always"
+ALWAYS, NEVER = "always", "never"
 POLL_S = 0.002  # while the writer syncs
 RETRY_S = 1.0  # after a lack of space or threads
 
@@ -38,6 +38,9 @@ class LogWriter(Protocol):
 
     def has_fsync(self) -> bool:
         """Return whether that sync has succeeded."""
+
+    def synced_position(self) -> int:
+        """Return the log position up to which this writer's finished syncs reach; 0: there was none."""
 
 
 def settings_in(table: bytes) -> dict[str, str]:
@@ -79,6 +82,7 @@ class LogTuning:
         """Take the settings of a replica that has replayed its log. The last four are the configured ones."""
         self._context, self._replica, self._writer = context, context.replica, writer
         self._configured = fsync
+        self._recovered: int = self._replica.status()["log_position"]  # the start has synced the log up to here
         self._limits = {BATCH_BYTES: batch_bytes, WINDOW: window, BATCH_REQUESTS: batch_requests}
         self.task: Task | None = None  # while the policy changes
         self._read(self._replica.get(b"users", USERS_AT) or b"")
@@ -92,6 +96,10 @@ class LogTuning:
     def generation(self) -> int:
         """That of the cell. A blank disk has adopted it before it applies anything."""
         return self._context.data_dir.meta.generation
+
+    def synced_position(self) -> int:
+        """Return the position up to which the log is synced."""
+        return max(self._recovered, self._writer.synced_position())
 
     def follow(self) -> None:
         """Take the settings that the replica has applied."""

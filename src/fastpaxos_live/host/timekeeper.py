@@ -5,7 +5,7 @@ which clients see the time of a majority's wall clocks. Both take their readings
 
 After all replicas have stopped, nobody has a copy, and a slow wall clock can make the master's clock begin too early.
 That lag is no step: the master makes it up as soon as it knows that a majority's clocks are further. But once a client
-has set a time to live by the lagging clock, the lag becomes an offset: a lock must never end early.
+relies on the lagging clock, or the master changes, the lag becomes an offset: a lock must never end early.
 """
 
 from collections.abc import Sequence
@@ -44,8 +44,7 @@ class Timekeeper:
     def __init__(self, context: Context) -> None:
         self._context, self._replica = context, context.replica
         self.number = 0  # of the master whose clock this replica has
-        self.lag: Lag | None = None  # that this clock may have, until a majority confirms it
-        self._holds_writes = False  # so that the clock can advance
+        self.lag: Lag | None = None  # that this replica may make up, as the master of that epoch
         self._first = _Reading(context.runtime.boot_us(), context.runtime.wall_ms())  # of this replica's wall clock
         self._walls: dict[int, _Wall] = {}  # by peer
         self._off_since: int | None = None
@@ -71,7 +70,7 @@ class Timekeeper:
         # A frame that was held up must not spoil a better copy.
         is_outdone = is_same and 0 < self.clock_ms(now) - facts.clock_ms <= reading.error_ms
         if is_outdone or self._replica.copy_clock(self._arrived_ms(facts.clock_ms, reading.error_ms), now):
-            self.number, self.lag = facts.clock_number, facts.clock_lag
+            self.number = facts.clock_number
 
     def _arrived_ms(self, sent_ms: int, way_ms_max: int) -> int:
         # Returns what the master's clock reads on arrival. If the way explains how far this replica's wall clock is
@@ -96,19 +95,20 @@ class Timekeeper:
                 self.lag = Lag(status["clock_refused_ms"] + 2 * CLOCK_APART_MS, status["epoch"])
             self.number = status["sequence_number"]
         if not status["serving"] or self._replica.levels().current < LEVEL_CLOCK_OFFSET:
-            self._off_since, self._holds_writes = None, False
+            self._off_since = None
             return
         walls, present = self._fresh_walls(status, now), status["clock_offset_ms"]
         is_confirmed = sum(self._offset(wall.last) <= present + NEAR_MS for wall in walls) >= status["quorum"]
-        if is_confirmed or self.lag and status["timed_epoch"] >= self.lag.epoch:
+        if is_confirmed or status["clock_relied_on"] or self.lag and self.lag.epoch != status["epoch"]:
             self.lag = None
         offset_ms = self._wanted(walls, status["quorum"], present)
         if offset_ms is not None and self._is_lag(walls, offset_ms, present):
             self._advance(offset_ms - present)
             return
-        self._hold_writes(False)
         if offset_ms is None:
             self._off_since = None
+            if is_confirmed and status["clock_lag_ms"] and not status["disk_full"]:
+                self._log_offset(present)  # so that the next master counts all downtime again
         elif self._off_since is None:
             self._off_since = now
         elif now >= self._off_since + self._context.limits.clock_s * 1e6 and not status["disk_full"]:
@@ -116,8 +116,11 @@ class Timekeeper:
             self._context.log.warning(
                 "the clocks have stepped: the cell's time follows them, and keys keep the time that they have left",
                 seconds=(offset_ms - present) / 1000)
-            self._replica.propose_offset(offset_ms)
-            self._context.touch()
+            self._log_offset(offset_ms)
+
+    def _log_offset(self, offset_ms: int) -> None:
+        self._replica.propose_offset(offset_ms)
+        self._context.touch()
 
     def _is_lag(self, walls: Sequence[_Wall], offset_ms: int, present: int) -> bool:
         # A clock that has never stepped must vouch for the later time, or a step would shorten times to live.
@@ -125,18 +128,9 @@ class Timekeeper:
         return self.lag is not None and is_vouched and 0 < offset_ms - present <= self.lag.most_ms
 
     def _advance(self, ms: int) -> None:
-        # An entry in flight may have a time to live, so writes wait until the next look finds none.
-        is_done = self._replica.advance_clock(ms)
-        self._hold_writes(not is_done)
-        if is_done:
+        if self._replica.advance_clock(ms):  # with an entry in flight, the next look tries again
             self._off_since = None
             self._context.log.warning("the cell began with a slow clock: its time catches up", seconds=ms / 1000)
-            self._context.touch()
-
-    def _hold_writes(self, is_on: bool) -> None:
-        if is_on != self._holds_writes:
-            self._holds_writes = is_on
-            self._replica._hold_writes(is_on)
             self._context.touch()
 
     def _fresh_walls(self, status: Status, now: int) -> list[_Wall]:

@@ -6,7 +6,6 @@ from .._api import ReplicaDriver
 from ..config.logged import EVENTS, MAXMEMORY
 from ..host.pushes.hub import Hub
 from ..host.pushes.outlets import BufferLimit
-from ..host.settings import ALWAYS, FSYNC_POLICY
 from .settings import BUFFERS, Settings
 
 CLIENTS_BYTES_MIN = 128 << 10  # as in Redis, a lower `maxmemory-clients` counts as this
@@ -44,7 +43,7 @@ def subscribe_core(
     settings.subscribe(limit_clients, MAXMEMORY, "maxmemory-clients", "client-query-buffer-limit", at_once=False)
     settings.subscribe(limit_encodings, *ENCODING_FIELDS)
     settings.subscribe(lambda: replica.limit_idle(settings.number("timeout") * 1_000_000), "timeout")
-    settings.subscribe(lambda: replica.answer_locally(wall_ns, settings[FSYNC_POLICY] == ALWAYS), FSYNC_POLICY)
+    replica.answer_locally(wall_ns, False)  # service/syncs.py says when it may answer WAITAOF, too
 
 
 def subscribe_hub(settings: Settings, hub: Hub) -> None:

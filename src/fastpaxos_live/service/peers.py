@@ -18,7 +18,10 @@ ASK_CLIENTS = 6
 CLIENTS = 7
 ASK_COPIES = 16
 COPIES = 17
-_ANSWERS = frozenset((NOT_DONE, DONE, CLIENTS, COPIES))
+ASK_SYNCED_COPIES = 18  # as ASK_COPIES, but about synced logs; the answer is COPIES
+ASK_SYNCED = 19  # how far the peer's own log is synced
+SYNCED = 20
+_ANSWERS = frozenset((NOT_DONE, DONE, CLIENTS, COPIES, SYNCED))
 
 
 class Answer(NamedTuple):

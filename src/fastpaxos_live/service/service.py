@@ -20,7 +20,7 @@ from ..host.preference import prefer
 from ..host.pushes.driver import Driver
 from ..host.pushes.hub import Hub
 from ..host.saving import Saving
-from ..host.settings import settings_in
+from ..host.settings import FSYNC_POLICY, settings_in
 from ..spec.eviction import POLICIES
 from . import limits
 from .arguments import Args
@@ -60,6 +60,7 @@ from .rate_limit import LogLimit
 from .request import Scheduler
 from .sentinel import Sentinel
 from .settings import Settings
+from .syncs import SyncCounter, SyncedLog
 from .system import System
 from .tools.tools import TOOL_SETTINGS, Tools
 from .trials import Trials
@@ -113,6 +114,9 @@ class Service:
         self.lists = RemoteLists(replica, runtime, self.peers, me.id, self.clients.by_id, self.lines.of)
         self.control = ClientControl(replica, self.cell, self.clients, self.peers)
         self.copies = CopyCounter(replica, runtime, self.peers, self.cell.readiness)
+        own = SyncedLog(replica, lambda: host.tuning.synced_position() if host.tuning else 0)
+        self.syncs = SyncCounter(replica, runtime, self.peers, self.cell.readiness, own, system.wall_ns)
+        self.syncs.follow(self.settings[FSYNC_POLICY])
         self.sentinel = Sentinel(replica, runtime, self.cell, self.hub, self._on_sentinel_client)
         self.access = Access(replica, runtime, self.cell, self.clients, self.settings, self.agent)
         self.audit = Audit(replica, runtime, self.cell, self.clients, self.access.gate)
@@ -168,7 +172,7 @@ class Service:
             ConfigCommands(
                 host, cell, self.settings, self.access, self.table, self.trials, self.follow_settings, messages
             ),
-            WaitCommands(replica, runtime, cell, self.settings, self.copies),
+            WaitCommands(replica, runtime, cell, self.settings, self.copies, self.syncs),
             SentinelCommands(replica, runtime, cell, self.sentinel, messages),
             UserCommands(runtime, system, cell, self.access, self.table),
             ClusterCommands(replica, cell, clients, self.agent),
@@ -284,6 +288,7 @@ class Service:
         self.settings.take_logged(gate.settings(), self._host.data_dir.meta.generation)
         self._host.context.replica.choose_eviction(POLICIES[self.settings[POLICY]], gate.users().revision)
         self.trials.follow()
+        self.syncs.follow(self.settings[FSYNC_POLICY])
 
     def _on_users(self) -> None:
         self.follow_settings()

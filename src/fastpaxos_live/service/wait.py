@@ -33,8 +33,16 @@ class _Waiter:
     ended: Event = field(default_factory=Event)
 
 
+def kept_instance(replica: ReplicaDriver, applied: int) -> int:
+    """Return an instance up to which a replica has written its log, at most twice as far from `applied` as the last."""
+    earlier = (applied + 1 - (1 << bits) for bits in range(applied.bit_length()))
+    return next(filter(replica.keeps, earlier), 0)
+
+
 class CopyCounter:
     """Counts the copies for the clients that wait at one replica, and answers the followers if it is the master."""
+
+    _question, _level = ASK_COPIES, LEVEL_WAIT  # of a follower, and from when on it may ask that
 
     def __init__(self, replica: ReplicaDriver, runtime: Runtime, peers: Peers, readiness: Readiness) -> None:
         self._replica = replica
@@ -46,11 +54,11 @@ class CopyCounter:
         self._arrival = Event()  # a request has come since the last round
         self._arrived_at = 0.0
         self._is_counting = False
-        peers.serve(ASK_COPIES, self._respond)
+        peers.serve(self._question, self._respond)
 
     async def count(self, wanted: int, timeout_s: float) -> int:
         """Return how many replicas besides one have the writes so far, once that is `wanted` or the time is over."""
-        waiter = _Waiter(wanted, self._replica.status()["quorum"] - 1, self._round + 1)
+        waiter = _Waiter(wanted, self._least_count(), self._round + 1)
         self._waiters[waiter] = None
         self._arrived_at = self._runtime.now()
         self._arrival.set()
@@ -63,6 +71,9 @@ class CopyCounter:
             del self._waiters[waiter]
         return waiter.count
 
+    def _least_count(self) -> int:
+        return self._replica.status()["quorum"] - 1  # a majority has each acknowledged write
+
     async def _take_rounds(self) -> None:
         while self._waiters:
             self._arrival.clear()
@@ -74,10 +85,10 @@ class CopyCounter:
 
     def _take_round(self) -> None:
         status = self._replica.status()
-        may_ask = self._replica.levels().current >= LEVEL_WAIT
+        may_ask = self._replica.levels().current >= self._level
         self._round += 1
         if status["role"] == "master":
-            if ends := self._ends(status):
+            if (ends := self._ends(status)) is not None:
                 self._count(self._round, status["instance_applied"], ends)
         elif may_ask and status["master"]:
             # The rounds go on meanwhile, since a question or its answer may be lost.
@@ -88,25 +99,23 @@ class CopyCounter:
 
     async def _ask(self, master: int, round: int) -> None:
         with suppress(Unreachable):
-            answer = await self._peers.ask(master, ASK_COPIES, 0, ANSWER_S)
+            answer = await self._peers.ask(master, self._question, 0, ANSWER_S)
             if answer is not None and not len(answer.payload) % 8:
                 self._count(round, answer.number, [instance for (instance,) in iter_unpack("<Q", answer.payload)])
 
     def _respond(self, _: int) -> Answer | None:
         status = self._replica.status()
         ends = self._ends(status)
-        return Answer(COPIES, status["instance_applied"], pack(f"<{len(ends)}Q", *ends)) if ends else None
+        return Answer(COPIES, status["instance_applied"], pack(f"<{len(ends)}Q", *ends)) if ends is not None else None
 
-    def _ends(self, status: Status) -> list[int]:
-        # Returns how far the disk of each voter that answers has the log. Without a majority this master may have been
-        # replaced, and the client's writes may lie beyond its log.
+    def _ends(self, status: Status) -> list[int] | None:
+        # Returns how far the disk of each voter that answers has the log. An empty list ends each wait. Without a
+        # majority this master may have been replaced, and the client's writes may lie beyond its log.
         if not status["serving"] or len(status["heard"]) < status["quorum"]:
-            return []
-        applied = status["instance_applied"]
+            return None
         followers = status["followers"]
         # The followers alone can be a majority, so the master's own disk may lack what the master has applied.
-        earlier = (applied + 1 - (1 << bits) for bits in range(applied.bit_length()))
-        own = next(filter(self._replica.keeps, earlier), 0)
+        own = kept_instance(self._replica, status["instance_applied"])
         return [followers[id].durable if id in followers else own for id in status["heard"]]
 
     def _count(self, round: int, applied: int, ends: Sequence[int]) -> None:
@@ -115,5 +124,5 @@ class CopyCounter:
                 continue
             waiter.instance = waiter.instance or applied
             waiter.count = max(waiter.count, sum(end >= waiter.instance for end in ends) - 1)
-            if waiter.count >= waiter.wanted:
+            if waiter.count >= waiter.wanted or not ends:
                 waiter.ended.set()

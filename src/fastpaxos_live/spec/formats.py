@@ -201,7 +201,8 @@ WATCHES_ASKED = 1
 OPERATIONS = 0
 """operations"""
 EPOCH = 1
-"""epoch (payload: u64 number of the master that opens, then u64 FEATURES; values of earlier versions lack them)"""
+"""epoch (payload: u64 number of the master that opens, then u64 FEATURES; values of earlier versions lack them. From
+level 6 on a u64 follows if the master's clock may lag: by at most that many ms)"""
 NOOP = 2
 """no-op"""
 MEMBERS = 3
@@ -377,7 +378,8 @@ class ValueHead:
     count: u32
     """of operations; for kind 3 the level from then on, 0: level 1, plus 65536 if the members are managed"""
     kind: u16
-    """0 operations, 1 epoch (payload: u64 number of the master that opens, u64 features), 2 no-op, 3 members (payload:
+    """0 operations, 1 epoch (payload: u64 number of the master that opens, u64 features, and from level 6 on, if its
+    clock may lag, the u64 bound of that in ms), 2 no-op, 3 members (payload:
     a MemberRecord for each replica; from level 3 on then the u64 founding of the cell)"""
     hash: u16
     """of the checksum: 0 XXH64, 1 XXH3 with 64 bits (only for operations, from level 2 on)"""

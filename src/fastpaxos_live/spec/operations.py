@@ -173,6 +173,7 @@ MAY_OUTGROW = CONTAINERS | {sorted_sets.OP_ZREMRANGE}  # its own limits don't ke
 # As in Redis, these are no use of a key, for eviction. The parts of a container count by themselves.
 IS_NO_USE = CONTAINERS | {OP_EXISTS, OP_TYPE, OP_TTL, OP_OBJECT, OP_DIGEST, OP_TEST, OP_VERSION}
 ON_HISTORY = {OP_CURSOR, OP_STOPCHANGES}  # the copies know nothing of the history of changes
+SETS_TABLE = {OP_USERS}  # and with it perhaps another fsync policy
 ENDS_SCRIPTS = ON_HISTORY | {OP_FOLLOW, OP_USERS, OP_EVICT}  # the copies can't show the whole effect to a later script
 MULTIPLIES = NEEDS_MEMORY & (LENGTHENS - APPENDS - MOVES)  # may need far more memory than the request has bytes
 

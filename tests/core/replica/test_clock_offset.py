@@ -128,6 +128,81 @@ def test_an_election_that_served_nobody_hides_no_lag(core, slow):
     assert cell.replicas[cell.master(1, 2)].status()["clock_refused_ms"] == pytest.approx(DAY_MS, abs=10_000)
 
 
+def restart_with_lag(core, level=6):
+    """Return a cell that was down for a day, and its master. The clock of r2 has missed that day, and r3 stays down."""
+    cell = start(core, "3", f"level={level}")
+    for line in "SET old 1 EX 1000000", "XADD s 1 f 1", "XGROUP CREATE s g 0", "XREADGROUP GROUP g c STREAMS s >":
+        cell.request("a", 1, line)
+    cell.do_stop("r1", "r2", "r3")
+    cell.ahead_ms[1] = cell.ahead_ms[3] = DAY_MS
+    return cell, elect(cell, 1, 2)
+
+
+def elect(cell, *ids):
+    for id in ids:
+        cell.do_start(f"r{id}")
+    cell.until(lambda: any(cell.replicas[id].status()["serving"] for id in ids))
+    return cell.master(*ids)
+
+
+@pytest.mark.parametrize(("down_ms", "is_held"), [(0, True), (500_000, True), (700_000, False)])
+def test_a_later_master_counts_only_the_downtime_beyond_the_lag(core, down_ms, is_held):
+    cell, master = restart_with_lag(core)
+    cell.request("b", master, "SET lock 1 EX 600")
+    cell.do_stop("r1", "r2")
+    cell.ahead_ms[1] = cell.ahead_ms[3] = DAY_MS + down_ms
+    master = elect(cell, 1, 3)
+    assert cell.replicas[master].status()["clock_relied_on"]
+    cell.request("c", master, "EXISTS lock")
+    assert cell.lines[-1] == f"c: {is_held:d}"
+
+
+def test_the_next_offset_ends_the_lag(core):
+    cell, master = restart_with_lag(core)
+    assert cell.replicas[master].status()["clock_lag_ms"] == pytest.approx(DAY_MS, abs=10_000)
+    cell.replicas[master].propose_offset(DAY_MS)
+    cell.request("b", master, "SET lock 1 EX 600")
+    cell.request("b", master, "SET other 1")
+    assert cell.replicas[master].status()["clock_lag_ms"] == 0
+    cell.do_stop("r1", "r2")
+    cell.ahead_ms[1] = cell.ahead_ms[3] = DAY_MS + 700_000
+    master = elect(cell, 1, 3)
+    cell.request("c", master, "EXISTS lock")
+    assert cell.lines[-1] == "c: 0"
+
+
+def test_the_time_goes_on_from_an_entry_that_a_lagging_master_takes_over(core):
+    cell = start(core, "3", "level=6")
+    cell.request("a", 1, "SET k v")
+    cell.run(2_000_000)
+    cell.do_lose("ACK")
+    cell.request("a", 1, "SET short 1 PX 500 &")
+    cell.run(10_000)
+    cell.do_stop("r1", "r2", "r3")
+    cell.do_deliver()
+    cell.ahead_ms[2] = -DAY_MS
+    master = elect(cell, 1, 2)
+    cell.request("b", master, "EXISTS short")
+    cell.run(700_000)
+    cell.request("b", master, "EXISTS short")
+    assert [line for line in cell.lines if line.startswith("b: ")] == ["b: 1", "b: 0"]
+
+
+def test_no_lag_is_logged_below_its_level(core):
+    cell, master = restart_with_lag(core, level=5)
+    assert cell.replicas[master].status()["clock_lag_ms"] == 0
+
+
+@pytest.mark.parametrize(("line", "relies"), [
+    *((line, True) for line in ("SET k 1", "TTL old", "XPENDING s g - + 1", "EVAL_RO return(redis.call('TIME')) 0")),
+    *((line, False) for line in ("GET old", "TTL missing", "PEXPIRETIME old"))])
+def test_a_write_or_a_reply_with_the_time_ends_the_right_to_catch_up(core, line, relies):
+    cell, master = restart_with_lag(core)
+    assert not cell.replicas[master].status()["clock_relied_on"]
+    cell.request("b", master, line)
+    assert cell.replicas[master].status()["clock_relied_on"] == relies
+
+
 def test_only_a_master_advances_its_clock(core):
     cell = start(core, "3", "level=4")
     cell.request("a", 1, "SET lock 1 EX 600")

@@ -1,6 +1,7 @@
 # Converts between log time and wall time. See "Time" in docs/internals/protocol.md.
 
 cdef const char *OFFSET_KEY = b"clock"  # beside the table of users; it is missing until the offset changes
+cdef const char *LAG_KEY = b"lag"  # in the same place and form: by how much the log time may lag, if that is possible
 
 
 cdef inline bint time_is_offset(int64_t ms) noexcept nogil:

@@ -140,6 +140,7 @@ cdef bint admit_write(ReplicaState *replica, Client *c) noexcept nogil:
     debug_expect(db_op_level(request_op(c)) <= log_level(&replica.log), b"no operation may be above the cell's level")
     if not connection_write(c):
         return False
+    replica.clock.is_relied_on = True
     if db_is_replica(&replica.dbs) and not c.request.needs & NEEDS_SCRIPT and db_op_has(request_op(c), CHANGES_KEYS):
         return replica_refuse(replica, c, REPLY_ERR_REPLICA)
     if replica_lacks_disk(replica, c):

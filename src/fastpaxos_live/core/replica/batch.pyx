@@ -205,6 +205,8 @@ cdef void replica_epoch_value(void *self, uint64_t number, Buf *value) noexcept 
     batch_reserve_header(value)
     buf_add(value, &number, sizeof(number))
     buf_add(value, &features, sizeof(features))
+    if replica.clock.lag_ms and log_level(&replica.log) >= LEVEL_LAG:
+        buf_add(value, &replica.clock.lag_ms, sizeof(replica.clock.lag_ms))
     value_seal(value, replica.settings.log.cell_id, &v)
 
 
@@ -269,6 +271,7 @@ cdef void replica_deliver(void *self, uint64_t instance, const char *value, size
     if replica.comparing.questions:
         compare_answer(replica, instance)
     if replica.dbs.has_new_users:
+        replica.local.syncs = False   # the table may have another fsync policy
         access_load(replica)
         pushes_note_users(replica)
         blocking_on_users(replica)
@@ -291,10 +294,11 @@ cdef void replica_open_epoch(ReplicaState *replica, const char *value, size_t si
     expect(size >= VALUE_BYTES + EPOCH_BYTES, b"an epoch entry must have a sequence number")
     replica.dbs.shared.epoch += 1
     memcpy(&replica.opened, value + VALUE_BYTES, EPOCH_BYTES)
-    if size == VALUE_BYTES + EPOCH_BYTES_MAX:
+    if size >= VALUE_BYTES + EPOCH_BYTES_MAX:
         memcpy(&features, value + VALUE_BYTES + EPOCH_BYTES, sizeof(features))
     if features & FEATURE_VERSIONS:
         db_count_versions(&replica.dbs)
+    db_store_lag(&replica.dbs, xx_u64(value + size - 8) if size == VALUE_BYTES + EPOCH_BYTES_LAGGING else 0)
     if replica.dbs.level < LEVEL_WATCHES:
         created_begin(&replica.dbs.shared.created, db_stamp(&replica.dbs.shared))
     else:

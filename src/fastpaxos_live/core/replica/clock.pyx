@@ -10,15 +10,18 @@ cdef struct MasterClock:
     uint64_t steady_ms   # its reading now
     uint64_t wall_ms     # as the driver has read it
     uint64_t refused_ms  # how far ahead the wall clock of a replica was that the new master did not trust
+    uint64_t lag_ms      # by how much the clock may have begun too early, as its epoch's entry says
+    bint is_relied_on    # a client may count on the clock's pace, so it must not catch up
     bint is_used         # whether the master's clock was copied or has served; if not, elections ignore it
 
 
 cdef void mclock_begin(
     MasterClock *c, uint64_t time_ms, uint64_t wall, const uint64_t *walls, uint32_t count, uint32_t quorum,
-    uint64_t now
+    uint64_t lag_ms, uint64_t now
 ) noexcept nogil:
+    # The clock of the last master may have lagged by `lag_ms`, so only the time beyond that has surely passed.
     cdef uint64_t sorted[REPLICAS_MAX]   # the highest first
-    cdef uint64_t agreed
+    cdef uint64_t agreed, ahead_ms
     cdef uint32_t i, j
     expect(quorum <= count <= REPLICAS_MAX, b"a new master needs the clocks of a quorum")
     for i in range(count):
@@ -28,10 +31,20 @@ cdef void mclock_begin(
             j -= 1
         sorted[j] = walls[i]
     agreed = sorted[quorum - 1]
+    wall -= u64_min(wall, lag_ms)
     c.base_ms = u64_max(time_ms, wall if wall <= agreed else u64_min(wall, agreed + CLOCK_BOUND_MS))
     c.base_us, c.steady_ms = now, c.base_ms
-    c.refused_ms = sorted[0] - c.base_ms if sorted[0] > c.base_ms else 0
-    c.refused_ms -= u64_min(c.refused_ms, CLOCK_BOUND_MS)
+    ahead_ms = sorted[0] - u64_min(sorted[0], c.base_ms)   # or a little more, since a promise is old when it arrives
+    c.refused_ms = ahead_ms - u64_min(ahead_ms, CLOCK_BOUND_MS)
+    c.lag_ms = u64_min(lag_ms + (ahead_ms + CLOCK_BOUND_MS if ahead_ms > CLOCK_NEAR_MS else 0), FAR_MS - 1)
+    c.is_relied_on |= lag_ms > 0   # no log shows what clients have read under an earlier master
+
+
+cdef void mclock_pass_log_time(MasterClock *c, uint64_t time_ms) noexcept nogil:
+    # Move the clock of a new master up to the entries that it has taken over, or the time would stand still.
+    if time_ms > c.steady_ms + CLOCK_NEAR_MS:
+        c.base_ms += time_ms - c.steady_ms
+        c.steady_ms = time_ms
 
 
 cdef inline uint64_t mclock_at(const MasterClock *c, uint64_t now) noexcept nogil:

@@ -1,16 +1,17 @@
 # TIME, WAIT and WAITAOF in their usual forms. The driver could answer them only after all earlier requests, which would
-# end the batch of a pipeline. A WAIT for at most a majority need not wait: its reply follows those of the writes.
+# end the batch of a pipeline. A WAIT for at most a majority need not wait: its reply follows those of the writes. The
+# same holds for WAITAOF at a master while the cell surely syncs each write. A follower may not know of a change yet.
 
 cdef struct Local:
     void *clock         # the driver's function, which the Replica keeps alive; NULL: the driver answers all of them
-    bint syncs          # the replicas sync before they acknowledge
+    bint syncs          # a majority syncs before it acknowledges, until the next table of users
+    uint64_t searched   # the entries in flight up to this instance have no table of users
     uint16_t time_row   # TIME, as numbered by resp_encode, once it was answered
 
 
 cdef void local_answer(ReplicaState *replica, Client *c) noexcept nogil:
     # Replace the call that was just encoded by its reply, if it is one of these.
     cdef Buf *reply = &c.request.data
-    cdef bint syncs = replica.local.syncs
     cdef const RespName *name
     debug_expect(c.request.kind == RESP_CALL and not request_size(c), b"only a call without a reply gets one here")
     if replica.local.clock == NULL or not c.request.command or c.peer:
@@ -22,12 +23,38 @@ cdef void local_answer(ReplicaState *replica, Client *c) noexcept nogil:
     elif resp_is(name, b"WAIT") and c.parser.argc == 3 and local_has_numbers(replica, c):
         reply_integer(reply, log_quorum(&replica.log) - 1)
     elif resp_is(name, b"WAITAOF") and c.parser.argc == 4 and local_has_numbers(replica, c):
+        if c.transaction != TRANSACTION_OUTSIDE or not local_is_strict(replica):
+            return
         reply_number(reply, c'*', 2)
-        reply_integer(reply, syncs)
-        reply_integer(reply, log_quorum(&replica.log) - 1 if syncs else 0)
+        reply_integer(reply, 1)
+        reply_integer(reply, log_quorum(&replica.log) - 1)
     else:
         return
     c.request.kind = RESP_REPLY
+
+
+cdef bint local_is_strict(ReplicaState *replica) noexcept nogil:
+    # Whether a majority syncs each write that was admitted so far. A table in the open batch can't affect those.
+    cdef Log *log = &replica.log
+    cdef Local *local = &replica.local
+    if not local.syncs or not replica_serving(replica):
+        return False
+    local.searched = u64_max(local.searched, log_applied(log))
+    while local.searched < log_proposed(log) and not local_has_table(&entries_get(log, local.searched + 1).value):
+        local.searched += 1
+    return local.searched >= log_proposed(log)
+
+
+cdef bint local_has_table(const Buf *value) noexcept nogil:
+    cdef const char *op = value.data + value.start + VALUE_BYTES
+    cdef ValueHead v
+    cdef uint32_t _i
+    memcpy(&v, value.data + value.start, VALUE_BYTES)
+    for _i in range(v.count if v.kind == OPERATIONS else 0):
+        if db_op_has(op, SETS_TABLE):
+            return True
+        op += db_op_size(op)
+    return False
 
 
 cdef bint local_has_numbers(ReplicaState *replica, const Client *c) noexcept nogil:

@@ -16,6 +16,8 @@ cdef bint replica_read(ReplicaState *replica, Client *c) noexcept nogil:
     what = connection_read(c)
     if not what:
         return False
+    if db_unlikely(not replica.clock.is_relied_on):
+        replica.clock.is_relied_on = db_shows_time_left(&replica.dbs, request_op(c))
     if db_op_code(request_op(c)) == OP_KEYS:
         return what == DO_RUN and replica_keys(replica, c)
     if what == DO_HOOK:

@@ -355,7 +355,10 @@ cdef void replica_on_role(void *self) noexcept nogil:
     if replica_serving(replica):
         debug_expect(replica.dbs.shared.epoch > 0, b"a serving master must have an epoch")
         replica.elections += 1
+        replica.local.searched = 0
         replica.clock.is_used = True
+        mclock_pass_log_time(&replica.clock, replica.time_ms)
+        replica_note_master_clock(replica)
         replica.pushes.has_new_epoch = True
         return
     forward_end_marked(replica)
@@ -371,6 +374,7 @@ cdef void replica_on_role(void *self) noexcept nogil:
 cdef void replica_on_opening(void *self, const uint64_t *walls, uint32_t count, uint32_t quorum) noexcept nogil:
     cdef ReplicaState *replica = <ReplicaState *>self
     replica_clock(replica, replica.now, replica.clock.wall_ms)   # it may have fetched a new offset a moment ago
-    mclock_begin(&replica.clock, replica.time_ms, replica.wall, walls, count, quorum, replica.now)
+    mclock_begin(
+        &replica.clock, replica.time_ms, replica.wall, walls, count, quorum, replica.dbs.shared.lag_ms, replica.now)
     replica.sealed_ms = 0
     replica_note_master_clock(replica)

@@ -92,6 +92,16 @@ cdef void db_end_history(Databases *all) noexcept nogil:
         db_delete(all.of[USERS_AT], HISTORY_KEY, strlen(HISTORY_KEY))
 
 
+cdef void db_store_lag(Databases *all, uint64_t lag_ms) noexcept nogil:
+    # Replace the bound of the log time's lag.
+    if lag_ms:
+        all.used |= <uint32_t>1 << USERS_AT
+        db_put(all.of[USERS_AT], LAG_KEY, strlen(LAG_KEY), <const char *>&lag_ms, 8, 0, FORM_SET)
+    elif all.shared.lag_ms:
+        db_delete(all.of[USERS_AT], LAG_KEY, strlen(LAG_KEY))
+    all.shared.lag_ms = lag_ms
+
+
 cdef inline void db_note_position(Databases *all) noexcept nogil:
     all.shared.is_time_held = db_entry(all.of[USERS_AT], POSITION_KEY, strlen(POSITION_KEY)) != NULL
 
@@ -130,6 +140,9 @@ cdef void db_resume_history(Databases *all) noexcept nogil:
     entry = db_entry(all.of[USERS_AT], OFFSET_KEY, strlen(OFFSET_KEY))
     if entry != NULL and entry.value_size == 8 and time_is_offset(<int64_t>xx_u64(db_value(entry))):
         all.shared.offset_ms = <int64_t>xx_u64(db_value(entry))
+    entry = db_entry(all.of[USERS_AT], LAG_KEY, strlen(LAG_KEY))
+    if entry != NULL and entry.value_size == 8 and xx_u64(db_value(entry)) < FAR_MS:
+        all.shared.lag_ms = xx_u64(db_value(entry))
 
 
 cdef void db_flush(Store *s) noexcept nogil:

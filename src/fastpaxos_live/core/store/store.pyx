@@ -105,6 +105,7 @@ cdef struct Shared:
     uint64_t choices     # calls of RANDOMKEY so far
     Fault *fault         # memory corruption; NULL: none was found
     int64_t offset_ms    # wall time less log time
+    uint64_t lag_ms      # by how much the log time may be behind the wall time less the offset
     uint64_t timed_epoch  # the last one in which a write has counted a deadline from the log time
     bint is_time_held    # by FPL.FOLLOW
     bint flipped         # a test has changed the memory: a debugging build must not end the process

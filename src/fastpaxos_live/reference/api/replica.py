@@ -411,6 +411,8 @@ def status(replica: ReplicaState) -> dict[str, Any]:
         "long_step": replica.times.now < replica.log.excused_until(),
         "clock_offset_ms": replica.dbs.shared.offset_ms,
         "timed_epoch": replica.dbs.shared.timed_epoch,
+        "clock_lag_ms": replica.dbs.shared.lag_ms,
+        "clock_relied_on": replica.times.is_relied_on,
         "clock_refused_ms": replica.times.refused_ms,
         "disk_stalled_ms": seen.disk_stalled_us // 1000,
         "disk_sync_us": seen.disk_sync_us,

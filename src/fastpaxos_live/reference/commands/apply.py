@@ -21,7 +21,7 @@ from ...codec.ops import (
 )
 from ...spec.errors import ERR_OPERATION, ERR_WRONGTYPE
 from ...spec.formats import EPOCH, FEATURES, MEMBERS, NOOP, OP_BYTES, OPERATIONS, VALUE_BYTES
-from ...spec.limits import TIME_MS_MAX
+from ...spec.limits import FAR_MS, TIME_MS_MAX
 from ...spec.operations import (
     EXISTS_USES,
     IS_NO_USE,
@@ -48,9 +48,10 @@ from .request import Refused
 from .scan import scan_reads_expired
 from .steps import export_write
 
-# After the header of a log entry that opens an epoch: with the number only, and with features.
+# After the header of a log entry that opens an epoch: with the number only, with features, and with a lag.
 EPOCH_BYTES = 8
 EPOCH_BYTES_MAX = 16
+EPOCH_BYTES_LAGGING = 24
 
 _RUN: dict[int, Callable[[Call], bytes]] = functions("run")
 _CHECK: Checks = functions("check")
@@ -74,10 +75,17 @@ def value_is_sound(seed: int, value: bytes) -> bool:
     )
 
 
+def epoch_fields(payload: bytes) -> tuple[int, int, int]:
+    """Return what an epoch's entry has: its master's number, the features, and the bound of its clock's lag."""
+    number, features, lag_ms = (int.from_bytes(payload[at : at + 8], "little") for at in (0, 8, 16))
+    return number, features, lag_ms
+
+
 def _epoch_is_sound(payload: bytes) -> bool:
     # A program must not ignore a feature that it does not know.
-    features = int.from_bytes(payload[EPOCH_BYTES:], "little")
-    return len(payload) in (EPOCH_BYTES, EPOCH_BYTES_MAX) and not features & ~FEATURES
+    _, features, lag_ms = epoch_fields(payload)
+    is_whole = len(payload) in (EPOCH_BYTES, EPOCH_BYTES_MAX, EPOCH_BYTES_LAGGING)
+    return is_whole and not features & ~FEATURES and lag_ms < FAR_MS
 
 
 def operations_level(value: bytes) -> int:

@@ -13,10 +13,12 @@ def check_clock(op: Operation) -> bool:
 
 
 def run_clock(call: Call) -> bytes:
-    """Replace the offset. A move of slots translates all its deadlines by the same two offsets."""
+    """Replace the offset, which ends any lag. A move of slots translates all its deadlines by the same two offsets."""
     shared = call.all.shared
     if shared.cluster.record.phase != PHASE_LOADING:
         call.all.of(USERS_AT).put(OFFSET_KEY, call.arg.to_bytes(8, "little", signed=True), 0)
         shared.offset_ms = call.arg
         shared.cluster.break_export()
+    if shared.offset_ms == call.arg:
+        call.all.store_lag(0)
     return OK

@@ -214,6 +214,7 @@ class Admission:
         """Add a write to the open batch, or refuse it."""
         if not machine.connection_write(client):
             return False
+        self.clock.is_relied_on = True
         batch, operation = self.batches.open, client.data
         if is_replica(self.dbs) and not client.needs & _NEEDS_SCRIPT and op_has(operation, CHANGES_KEYS):
             return self.refuse(client, ERR_REPLICA)

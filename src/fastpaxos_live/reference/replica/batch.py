@@ -5,10 +5,10 @@ from collections.abc import Callable
 from ...codec.frames import value_encode, value_header
 from ...codec.ops import op_size
 from ...spec.formats import EPOCH, FEATURE_VERSIONS, FEATURES, MEMBERS, NOOP, OPERATIONS, VALUE_BYTES
-from ...spec.levels import LEVEL_PRIMARY_ORDER, LEVEL_WATCHES
+from ...spec.levels import LEVEL_LAG, LEVEL_PRIMARY_ORDER, LEVEL_WATCHES
 from ...spec.limits import FLIGHT_BYTES_MAX, LEFT_BY_WRITES, SHOWN_AHEAD_MS
 from ...spec.pushes import MARK_TRACKED
-from ..commands.apply import EPOCH_BYTES, reads_expired, run
+from ..commands.apply import EPOCH_BYTES, epoch_fields, reads_expired, run
 from ..commands.bounds import Growth
 from ..log.paxos import PaxosLog
 from ..store.databases import Databases
@@ -110,6 +110,8 @@ class Batches:
     def epoch_value(self, number: int) -> bytes:
         """Return the log entry that begins the epoch of a new master."""
         payload = number.to_bytes(EPOCH_BYTES, "little") + FEATURES.to_bytes(8, "little")
+        if self.clock.lag_ms and self.log.level() >= LEVEL_LAG:
+            payload += self.clock.lag_ms.to_bytes(8, "little")
         return value_encode(self.config["cell_id"], self.clock._stamp_ms(), 0, 0, EPOCH, payload)
 
     # --- applying
@@ -147,9 +149,10 @@ class Batches:
     def _open_epoch(self, payload: bytes) -> None:
         shared = self.dbs.shared
         shared.epoch += 1
-        self.opened = int.from_bytes(payload[:EPOCH_BYTES], "little")
-        if int.from_bytes(payload[EPOCH_BYTES:], "little") & FEATURE_VERSIONS:
+        self.opened, features, lag_ms = epoch_fields(payload)
+        if features & FEATURE_VERSIONS:
             self.dbs.count_versions()
+        self.dbs.store_lag(lag_ms)
         if self.dbs.level < LEVEL_WATCHES:
             shared.created.begin(shared.stamp)
         else:

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable
 
-from ...spec.limits import CLOCK_NEAR_MS, SHOWN_AHEAD_MS
+from ...spec.limits import CLOCK_NEAR_MS, FAR_MS, SHOWN_AHEAD_MS
 
 CLOCK_BOUND_MS = 1000  # clocks that differ by less agree
 
@@ -18,17 +18,30 @@ class Clock:
         self.base_ms = 0  # the clock's reading at `base_us`; 0: it has not begun
         self.base_us = 0  # a time since boot, at whose rate the clock advances
         self.refused_ms = 0  # how far ahead the wall clock of a replica was that the new master did not trust
+        self.lag_ms = 0  # by how much the clock may have begun too early, as its epoch's entry says
+        self.is_relied_on = False  # a client may count on the clock's pace, so it must not catch up
         self._is_used = False  # whether the master's clock was copied or has served; if not, elections ignore it
         self._is_held: Callable[[], bool] = lambda: False  # whether FPL.FOLLOW holds the log time
 
-    def begin(self, walls: list[int], quorum: int) -> None:
-        """Start the master's clock; `walls` has the wall clock of each replica that promised, this one included."""
+    def begin(self, walls: list[int], quorum: int, lag_ms: int = 0) -> None:
+        """Start the master's clock; `walls` has the wall clock of each replica that promised, this one included.
+
+        The clock of the last master may have lagged by `lag_ms`, so only the time beyond that has surely passed.
+        """
         agreed = sorted(walls, reverse=True)[quorum - 1]  # the clocks of a majority have reached this
-        wall = self.wall
+        wall = self.wall - lag_ms
         self.base_ms = max(self.time_ms, wall if wall <= agreed else min(wall, agreed + CLOCK_BOUND_MS))
         self.base_us = self.now
-        self.refused_ms = max(0, max(walls) - self.base_ms - CLOCK_BOUND_MS)
+        ahead_ms = max(walls) - self.base_ms  # or a little more, since a promise is old when it arrives
+        self.refused_ms = max(0, ahead_ms - CLOCK_BOUND_MS)
+        self.lag_ms = min(lag_ms + (ahead_ms + CLOCK_BOUND_MS if ahead_ms > CLOCK_NEAR_MS else 0), FAR_MS - 1)
+        self.is_relied_on |= lag_ms > 0  # no log shows what clients have read under an earlier master
         self.sealed_ms = 0
+
+    def pass_log_time(self) -> None:
+        """Move the clock of a new master up to the entries that it has taken over, or the time would stand still."""
+        if (behind_ms := self.time_ms - self.steady_ms()) > CLOCK_NEAR_MS:
+            self.base_ms += behind_ms
 
     def read_wall(self, wall_ms: int, ignores_steps: bool) -> None:
         """Take the wall clock, less the clock offset. Against the clock of the last master, a step shows."""

@@ -1,14 +1,21 @@
 """TIME, WAIT and WAITAOF in their usual forms.
 
-The driver could answer them only after all earlier requests, which would end the batch of a pipeline. A WAIT for
-at most a majority has nothing to wait for: its reply follows those of the writes.
+The driver could answer them only after all earlier requests, which would end the batch of a pipeline. A WAIT for at
+most a majority has nothing to wait for: its reply follows those of the writes. The same holds for WAITAOF at a master
+while the cell surely syncs each write. A follower may not know of a change of the policy yet.
 """
 
 from collections.abc import Callable
 
+from ...codec.frames import value_header
 from ...codec.integer import parse_integer
+from ...codec.ops import op_has, op_places, op_size
 from ...codec.reply import array, bulk, integer
+from ...spec.formats import OPERATIONS, VALUE_BYTES
 from ...spec.limits import WAITED_MAX
+from ...spec.operations import SETS_TABLE
+from ..log.paxos import PaxosLog
+from . import connection as machine
 from .client import Client
 
 
@@ -21,12 +28,19 @@ def _has_numbers(args: list[bytes], *limits: int) -> bool:
     return len(args) == 1 + len(limits) and all(number is not None and 0 <= number <= most for number, most in pairs)
 
 
+def _has_table(value: bytes) -> bool:
+    places = op_places(value, VALUE_BYTES) if value_header(value).kind == OPERATIONS else ()
+    return any(op_has(value[at : at + op_size(value, at)], SETS_TABLE) for at in places)
+
+
 class Local:
     """What the driver has told a replica for these commands."""
 
     def __init__(self) -> None:
         self.clock: Callable[[], int] | None = None  # None: the driver answers all of them
-        self.syncs = False  # the replicas sync before they acknowledge
+        self.syncs = False  # a majority syncs before it acknowledges, until the next table of users
+        self.log: PaxosLog | None = None
+        self._searched = 0  # the entries in flight up to this instance have no table of users
 
     def answer(self, client: Client, quorum: int) -> None:
         """Replace the call that was just encoded by its reply, if it is one of these."""
@@ -38,7 +52,18 @@ class Local:
         elif command == "wait" and _has_numbers(args, quorum - 1, WAITED_MAX):
             client.answer(integer(quorum - 1))
         elif command == "waitaof" and _has_numbers(args, 1, quorum - 1, WAITED_MAX):
-            client.answer(array([integer(self.syncs), integer(quorum - 1 if self.syncs else 0)]))
+            if client.transaction == machine.TRANSACTION_OUTSIDE and self._is_strict():
+                client.answer(array([integer(1), integer(quorum - 1)]))
+
+    def _is_strict(self) -> bool:
+        # Whether a majority syncs each write that was admitted so far. A table in the open batch can't affect those.
+        log = self.log
+        if not self.syncs or log is None or not log.serving():
+            return False
+        self._searched = max(self._searched, log.applied())
+        while self._searched < log.proposed() and not _has_table(log.entries.get(self._searched + 1).value):
+            self._searched += 1
+        return self._searched >= log.proposed()
 
     def renewed(self, command: str, reply: bytes) -> bytes:
         """Return a reply that has waited, as for the writes before it. TIME is read again."""

@@ -49,6 +49,8 @@ class Reads:
         what = machine.connection_read(client)
         if not what:
             return False
+        if not self.clock.is_relied_on:
+            self.clock.is_relied_on = shows_time_left(self.dbs, client.data, 0)
         if op_code(client.data, 0) == OP_KEYS:
             return what == machine.DO_RUN and self._list_keys(client)
         if what == machine.DO_HOOK:

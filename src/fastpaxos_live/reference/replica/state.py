@@ -60,6 +60,7 @@ class ReplicaState:
         self.scheduler = scheduler = Scheduler(config.get("work_max", WORK_MAX))
         self.pushes = Pushes(log, dbs, clients, scheduler)
         self.replies = replies = Replies(dbs, clients, scheduler, self.pushes)
+        replies.local.log = log
         self.batches = batches = Batches(config, clock, log, dbs, counts, replies)
         self.forwarding = forwarding = Forwarding(clock, log, clients, scheduler, replies)
         self._resuming = forwarding._resuming = Resuming(forwarding, batches)
@@ -229,6 +230,7 @@ class ReplicaState:
             self.batches.apply(instance, value)
             self.comparing.on_applied(instance)
             if self.dbs.has_new_users:
+                self.replies.local.syncs = False  # the table may have another fsync policy
                 self.access.load()
                 self.pushes.note_users(self.access.users.table)
                 self.blocking.on_users()
@@ -253,7 +255,7 @@ class ReplicaState:
 
     def on_opening(self, walls: list[int], quorum: int) -> None:
         self.clock(self.times.now, self._wall_ms)  # it may have fetched a new offset a moment ago
-        self.times.begin(walls, quorum)
+        self.times.begin(walls, quorum, self.dbs.shared.lag_ms)
         self.log.note_master_clock(self.times.ahead_ms())
 
     def on_role(self) -> None:
@@ -261,7 +263,10 @@ class ReplicaState:
             self.pushes._note_cluster()
         if self.log.serving():
             self.elections += 1
+            self.replies.local._searched = 0
             self.times._is_used = True
+            self.times.pass_log_time()
+            self.log.note_master_clock(self.times.ahead_ms())
             self.pushes._has_new_epoch = True
         else:
             self._clustering.on_deposed()

@@ -11,7 +11,7 @@ from xxhash import xxh64_intdigest
 
 from ...codec.chunks import state_decode, state_encode
 from ...codec.stamps import stamp_at
-from ...codec.times import OFFSET_KEY, offset_decode
+from ...codec.times import LAG_KEY, OFFSET_KEY, offset_decode
 from ...spec.cluster import PHASE_SWEEPING, SLOTS_OF_CLUSTER, ClusterRecord
 from ...spec.events import EVENT_FLUSHALL, EVENT_FLUSHDB, EVENT_SWAPDB
 from ...spec.formats import SECTION_END, SECTION_ENTRIES, SECTION_STATE, SNAPSHOT_GIVEN_UP, STATE_BYTES, packing
@@ -162,6 +162,14 @@ class Databases:
             self.shared.feed.keep(0)
             self.of(USERS_AT).delete(HISTORY_KEY)
 
+    def store_lag(self, lag_ms: int) -> None:
+        """Replace the bound of the log time's lag."""
+        if lag_ms:
+            self.of(USERS_AT).put(LAG_KEY, lag_ms.to_bytes(8, "little"), 0)
+        elif self.shared.lag_ms:
+            self.of(USERS_AT).delete(LAG_KEY)
+        self.shared.lag_ms = lag_ms
+
     def _note_position(self) -> None:
         self.shared._is_time_held = self.of(USERS_AT).peek(_POSITION_KEY) is not None
 
@@ -300,6 +308,7 @@ class Databases:
                 if database == USERS_AT:
                     self._read_cluster()
                     self.shared.offset_ms = offset_decode(self.of(USERS_AT).string(OFFSET_KEY))
+                    self.shared.lag_ms = max(0, offset_decode(self.of(USERS_AT).string(LAG_KEY)))
                 if database == USERS_AT and (history := self.of(USERS_AT).get(HISTORY_KEY)):
                     self.shared.feed.resume(int.from_bytes(history[:8], "little"))
             else:

@@ -54,6 +54,7 @@ class Shared:
         self.hits = self.misses = 0  # keys that clients read so far and that existed, or did not
         self.failures: list[Failure] = []  # of the last MultiOp
         self.offset_ms = 0  # wall time less log time
+        self.lag_ms = 0  # by how much the log time may be behind the wall time less the offset
         self.timed_epoch = 0  # the last one in which a write has counted a deadline from the log time
         self._is_time_held = False  # by FPL.FOLLOW
         self._expired_fields = 0  # that were removed so far, alone or with their key

@@ -242,6 +242,13 @@ cdef class Edge:
         pthread_mutex_unlock(&self.writer.lock)
         return not is_pending
 
+    def synced_position(self):
+        cdef uint64_t position
+        pthread_mutex_lock(&self.writer.lock)
+        position = self.writer.synced
+        pthread_mutex_unlock(&self.writer.lock)
+        return position
+
     def use_threads(self, uint32_t count):
         if not self.halted:
             jobs_use(&self.jobs, max(count, 3) - 1 if self.jobs.is_shaken else max(count, 1) - 1)

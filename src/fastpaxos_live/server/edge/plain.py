@@ -90,6 +90,9 @@ class Edge:
     def has_fsync(self) -> bool:
         return not self.disk.new_policies
 
+    def synced_position(self) -> int:
+        return self.disk.synced
+
     def use_threads(self, count: int) -> None:
         pass
 
@@ -525,6 +528,8 @@ class Disk:
         self._writing: asyncio.Future[Any] | None = None
         self._syncing: asyncio.TimerHandle | None = None
         self._position = 0  # of the last group
+        self._end = 0  # of the last group that is written; only the writer's thread uses it
+        self.synced = 0  # a finished sync covers the log up to this position
         self._prepared = 0
         self._preparing = False
         self._disk_full = False  # the next file can't be prepared for now
@@ -537,7 +542,7 @@ class Disk:
     def choose_fsync(self, fsync: FsyncPolicy) -> None:
         """Sync all that the old policy has left, and go on with this one."""
         def change() -> None:
-            self._storage.sync()
+            self._sync_now()
             self._use(fsync)
 
         def changed(_: None) -> None:
@@ -561,9 +566,14 @@ class Disk:
 
     def _write(self, group: DiskWrite) -> int:
         self._storage.write(group.position, group.data)
+        self._end = group.position + len(group.data)
         if group.must_sync or self._fsync.kind == "always":
-            self._storage.sync()
-        return group.position + len(group.data)
+            self._sync_now()
+        return self._end
+
+    def _sync_now(self) -> None:
+        self._storage.sync()
+        self.synced = self._end
 
     def _written(self, end: int) -> None:
         self._writing = None
@@ -603,7 +613,7 @@ class Disk:
 
     def _sync(self) -> None:
         self._syncing = None
-        self._run(self._writer, self._storage.sync, lambda _: None)
+        self._run(self._writer, self._sync_now, lambda _: None)
 
     def start_reads(self) -> None:
         """Hand the reads that the replica wants to the reader, in order."""

@@ -22,7 +22,7 @@ cdef int syncer_begin(Writer *w) noexcept nogil:
             slot = &w.files[i ^ older]
             s.files[i] = slot.file if slot.dirty else -1
             slot.dirty = False
-        s.oldest_us = w.oldest_us
+        s.oldest_us, s.end = w.oldest_us, w.end
         w.oldest_us = 0
         s.busy = True
         writer_wake(&s.asleep, &w.lock)
@@ -39,6 +39,7 @@ cdef int syncer_finish(Writer *w) noexcept nogil:
     w.syncer.oldest_us = 0
     if w.syncer.error:
         return writer_fail(w, b"fdatasync of the log", w.syncer.error)
+    w.synced = w.syncer.end
     if w.files[0].file >= 0 and w.files[1].file >= 0 and not older.dirty:
         pthread_mutex_unlock(&w.lock)
         writer_close(w, older)  # nothing is written to it any more

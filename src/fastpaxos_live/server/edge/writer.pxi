@@ -180,6 +180,7 @@ cdef struct Syncer:        # the writer's lock guards the first five fields
     # The fields of the writer's thread.
     bint is_started
     pthread_t thread
+    uint64_t end           # of the last group that the sync covers
     uint64_t oldest_us     # when the oldest write ended that the sync covers; 0: the writer has seen it finish
 
 cdef struct Writer:
@@ -196,6 +197,7 @@ cdef struct Writer:
     int error              # errno of the first failure
     const char *failed     # the action that failed
     uint64_t submitted_us  # when the group was handed over
+    uint64_t synced        # a finished sync covers the log up to this position
     uint64_t groups        # written so far
     uint64_t group_bytes
     uint64_t wait_us       # time that groups waited for the thread
@@ -384,7 +386,7 @@ cdef int writer_prepare(Writer *w) noexcept nogil:
 
 
 cdef int writer_sync(Writer *w) noexcept nogil:
-    # Sync every dirty file, older first. Return an errno.
+    # Sync every dirty file, older first. The caller does not hold the lock. Return an errno.
     cdef SegmentFile *first = &w.files[0]
     cdef SegmentFile *second = &w.files[1]
     cdef int error = syncer_await(w)
@@ -403,6 +405,9 @@ cdef int writer_sync(Writer *w) noexcept nogil:
         second.dirty = False
     if first.file >= 0 and second.file >= 0:
         writer_close(w, first)  # nothing is written to it any more
+    pthread_mutex_lock(&w.lock)
+    w.synced = w.end
+    pthread_mutex_unlock(&w.lock)
     return 0
 
 

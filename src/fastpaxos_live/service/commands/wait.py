@@ -4,12 +4,13 @@ from math import inf
 
 from ..._api import ReplicaDriver
 from ...host.runtime import Runtime
-from ...host.settings import ALWAYS, FSYNC_POLICY
+from ...spec.levels import LEVEL_SYNCED
 from ..arguments import BAD_INTEGER, parse_integer, parse_timeout_ms
 from ..cell import Cell
 from ..reply import CommandError
 from ..request import Request
 from ..settings import Settings
+from ..syncs import NONE, SyncCounter
 from ..wait import CopyCounter
 
 
@@ -17,13 +18,19 @@ class WaitCommands:
     """The commands that wait for copies of a client's writes."""
 
     def __init__(
-        self, replica: ReplicaDriver, runtime: Runtime, cell: Cell, settings: Settings, copies: CopyCounter
+        self,
+        replica: ReplicaDriver,
+        runtime: Runtime,
+        cell: Cell,
+        settings: Settings,
+        copies: CopyCounter,
+        syncs: SyncCounter | None = None,
     ) -> None:
         self._replica = replica
         self._runtime = runtime
         self._cell = cell
-        self._settings = settings
         self._copies = copies
+        self._syncs = syncs
 
     async def wait(self, request: Request) -> object:
         if (replicas := parse_integer(request.args[1])) is None:
@@ -41,11 +48,20 @@ class WaitCommands:
         if replicas is None or replicas < 0:
             raise CommandError("ERR value is out of range, must be positive")
         timeout_ms = parse_timeout_ms(request.args[3], self._runtime.wall_ms())
-        count = await self._count(request, replicas if self._syncs() else 0, timeout_ms)
-        return [1, count] if self._syncs() else [0, 0]
+        count = await self._count_synced(request, replicas if local or replicas else NONE, timeout_ms)
+        return [0, 0] if count == NONE else [1, count]
 
-    def _syncs(self) -> bool:
-        return self._settings[FSYNC_POLICY] == ALWAYS
+    async def _count_synced(self, request: Request, wanted: int, timeout_ms: int) -> int:
+        if self._syncs is None:
+            return NONE
+        if request.is_scripted:
+            return self._syncs.known()
+        self._syncs.allow_core()
+        if self._replica.levels().current < LEVEL_SYNCED:  # no replica reports its syncs, so only strict ones count
+            count = await self._count(request, wanted, timeout_ms) if self._syncs.known() != NONE else NONE
+            return count if self._syncs.known() != NONE else NONE
+        wanted = NONE if request.in_transaction else min(wanted, len(self._cell.config.voters) - 1)
+        return await self._syncs.count(wanted, timeout_ms / 1000 or inf)
 
     async def _count(self, request: Request, wanted: int, timeout_ms: int) -> int:
         # The reply follows the replies to all earlier writes of the client, and a majority has each of those writes.

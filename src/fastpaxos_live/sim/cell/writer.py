@@ -39,6 +39,8 @@ class Writer:
         self.syncing = False  # the end of an interval is scheduled
         self.lacking = False  # the next log file can't be made for now
         self.durable = 0  # everything below was reported durable, or recovered
+        self._synced = 0  # a sync of this process covers everything below
+        self.synced_instance = 0  # the highest that a sync has ever covered; kept only for clients that ask
         self.vouched = 0  # a later group says that the groups below were durable
         self.vouched_told = 0  # `vouched`, as far as the process knows
         self.read_at = 0  # reads are answered in order
@@ -59,6 +61,7 @@ class Writer:
     def begin(self) -> None:
         """Begin a process, with the configured policy."""
         self.fsync, self._new_fsync = self.world.plan.fsync, ""
+        self._note_sync()  # by its recovery
 
     def choose_fsync(self, policy: str) -> None:
         """See `host.settings.LogWriter`."""
@@ -70,6 +73,14 @@ class Writer:
 
     def has_fsync(self) -> bool:
         return not self._new_fsync
+
+    def synced_position(self) -> int:
+        return self._synced
+
+    def _note_sync(self) -> None:
+        self._synced = self.durable
+        if self.world.plan.operators_us:
+            self.synced_instance = max(self.synced_instance, *self.world.check.views[self.node.id].records, 0)
 
     def _change_fsync(self, boots: int) -> None:
         if self.world.now < self.node.disk_hangs_until:
@@ -138,6 +149,8 @@ class Writer:
         self.writing = None
         self.durable, self.vouched = end, position
         self.world.check.durable(self.node.id, data)
+        if must_sync or self.fsync == "always":
+            self._note_sync()
         self.node.post(("durable", end))
         if not self.syncing and (interval_ms := self.fsync.partition(":")[2]):
             self.syncing = True
@@ -207,6 +220,8 @@ class Writer:
             self.node.storage.sync()
         except (OSError, Died) as error:
             self.node.fail(error)
+        else:
+            self._note_sync()
 
     def read(self, reads: list[tuple[int, int]]) -> None:
         world = self.world

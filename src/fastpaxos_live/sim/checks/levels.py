@@ -23,6 +23,7 @@ from ...spec.formats import (
     BUSY,
     CLIENT_CONTROL,
     ENTRY,
+    EPOCH,
     FACTS,
     GONE,
     HEADER_BYTES,
@@ -52,6 +53,7 @@ COMMAND_LEVELS = dict.fromkeys(
     b"DELIFEQ EVAL EVAL_RO EVALSHA EVALSHA_RO HSET HGET RPUSH BLPOP SADD ZADD BZPOPMIN XADD XGROUP XREAD".split(), 2)
 RELEASE_LEVEL = 2
 _BUSY_LEVEL = 3
+_LAG_LEVEL = 6
 _FAILOVER_LEVEL = 3  # of marks, GONE and CLIENT_CONTROL
 FACTS_LEVEL = 2
 PUSHES_LEVEL = 2
@@ -80,6 +82,8 @@ def is_data(value: bytes) -> bool:
 def level_of_value(value: bytes) -> int:
     """Return the level that a program needs for a log entry."""
     count, kind = _VALUE.unpack_from(value)
+    if kind == EPOCH and len(value) > VALUE_BYTES + 16:
+        return _LAG_LEVEL
     if kind != OPERATIONS:
         return max(1, count & 0xFFFF) if kind == MEMBERS else 1
     level, at = 1, VALUE_BYTES

@@ -6,9 +6,9 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from ..._api import CellClock
 from ...host.tolerance import CLOCK_APART_MS
-from ...spec.levels import LEVEL_CLOCK_OFFSET
+from ...spec.levels import LEVEL_CLOCK_OFFSET, LEVEL_LAG
 from ...spec.limits import CLOCK_NEAR_MS
-from ..cell.clock import PPM
+from ..cell.clock import PPM, WALL_MS
 from .invariants import Violation
 
 if TYPE_CHECKING:
@@ -25,6 +25,13 @@ def _clock_ms(node: "Node") -> int:
     return int(clock.base_ms + (node.boot_us() - clock.base_us) // 1000)
 
 
+class _Lagging(NamedTuple):
+    """A mastership that began with a clock behind the true time."""
+
+    lag_ms: int
+    operations: int  # that its replica had applied then
+
+
 class _Mastership(NamedTuple):
     began_us: int
     clock_ms: int  # then
@@ -39,6 +46,9 @@ class TimeCheck:
         self._world = world
         self._last: _Mastership | None = None
         self._clocks: dict[int, CellClock] = {}  # by replica, as of its last election or catch-up
+        self._lagging: dict[int, _Lagging] = {}  # by replica, until a write or a catch-up
+        self._kept_ms = 0  # the largest lag at which a client has written; to make it up would shorten its deadlines
+        self._may_keep_lag = False  # a master had a reason not to catch up
 
     def elected(self, master: "Node") -> None:
         """Check that the log time has not jumped, if all processes were there to copy the last master's clock."""
@@ -47,6 +57,11 @@ class TimeCheck:
         has_level = master.replica.levels().current >= LEVEL_CLOCK_OFFSET and not world.check.chosen.is_blind
         self._last = _Mastership(world.now, clock_ms, status["sequence_number"], boots) if has_level else None
         self._clocks[master.id] = master.replica.cell_clock()
+        self._check_kept(master)
+        self._lagging.pop(master.id, None)
+        if (lag_ms := self._lag_ms(master)) - status["clock_offset_ms"] > CLOCK_APART_MS:
+            self._lagging[master.id] = _Lagging(lag_ms, status["operations"])
+            self._may_keep_lag |= master.host.health._timekeeper.number > 0  # only a clock without a copy catches up
         running = (node for node in world.nodes[1:] if node.replica is not None)
         if last and last.boots == boots and all(node.host.health._timekeeper.number >= last.number for node in running):
             passed_ms = (world.now - last.began_us) * (PPM + world.drift_ppm_max) // PPM // 1000
@@ -54,15 +69,39 @@ class TimeCheck:
                 raise Violation(f"under replica {master.id}, all deadlines end {early_ms} ms early")
 
     def served(self, master: "Node") -> None:
-        """Allow a master's clock to make up its lag, unless a time to live was counted from it."""
-        if self._last is None or (lag := master.host.health._timekeeper.lag) is None:
+        """Allow a master's clock to make up its lag, unless a client has written by it."""
+        if lagging := self._lagging.get(master.id):
+            self._note_writes(master, lagging)
+        if self._last is None or master.host.health._timekeeper.lag is None:
             return
         before, clock = self._clocks[master.id], master.replica.cell_clock()
         if clock.base_us == before.base_us and (jump_ms := clock.base_ms - before.base_ms):
-            if master.replica.status()["timed_epoch"] >= lag.epoch:
-                raise Violation(f"replica {master.id} has caught up, so a time to live ends {jump_ms} ms early")
+            self._check_kept(master)
             self._clocks[master.id] = clock
             self._last = self._last._replace(clock_ms=self._last.clock_ms + jump_ms)
+
+    def _note_writes(self, master: "Node", lagging: _Lagging) -> None:
+        # Any write may have a deadline, absolute or not, or begin an idle time.
+        status = master.replica.status()
+        self._may_keep_lag |= status["clock_relied_on"]
+        if self._lag_ms(master) < lagging.lag_ms - CLOCK_APART_MS or not status["serving"]:
+            del self._lagging[master.id]
+        elif status["operations"] > lagging.operations:
+            del self._lagging[master.id]
+            if status["clock_lag_ms"] or master.program.level >= LEVEL_LAG and status["epoch"] > 1:
+                self._kept_ms = max(self._kept_ms, lagging.lag_ms)
+
+    def _lag_ms(self, master: "Node") -> int:
+        return int(WALL_MS + self._world.now // 1000 - _clock_ms(master))
+
+    def _drift_ms(self) -> int:
+        return int(2 * self._world.now * self._world.drift_ppm_max // PPM // 1000)
+
+    def _check_kept(self, master: "Node") -> None:
+        early_ms = self._kept_ms - self._lag_ms(master)
+        allowed_ms = CLOCK_APART_MS + 2 * CLOCK_NEAR_MS + self._drift_ms()
+        if self._kept_ms and early_ms > allowed_ms and self._had_right_clocks():
+            raise Violation(f"replica {master.id} has caught up, so a client's deadlines end {early_ms} ms early")
 
     def missing(self) -> str | None:
         """Return what is wrong with the time of a cell that has recovered, or None."""
@@ -76,8 +115,8 @@ class TimeCheck:
         if lacking := [node.id for node in voters if not node.replica.cell_clock().base_ms]:
             return f"replicas {lacking} have not copied the master's clock"
         offset_ms = master.replica.cell_clock().offset_ms
-        drift_ms = 2 * world.now * world.drift_ppm_max // PPM // 1000
-        if abs(offset_ms) > 2 * CLOCK_APART_MS + drift_ms and self._must_keep_deadlines(master):
+        has_moved = abs(offset_ms) > 2 * CLOCK_APART_MS + self._drift_ms()
+        if has_moved and not self._may_keep_lag and self._had_right_clocks():
             raise Violation(f"all deadlines have moved by {offset_ms} ms, though a majority of the clocks was right")
         time_ms = _clock_ms(master) + offset_ms
         for side, sign in ("ahead of", 1), ("behind", -1):
@@ -85,12 +124,9 @@ class TimeCheck:
                 return f"the cell's time is {side} a majority of the clocks"
         return None
 
-    def _must_keep_deadlines(self, master: "Node") -> bool:
+    def _had_right_clocks(self) -> bool:
         # Whether most wall clocks have never been wrong, in a cell that has always had these members and its own log.
-        # A time to live may have been set by a lagging clock, also in a new cell, and then it comes first.
         world = self._world
-        if master.replica.status()["timed_epoch"]:
-            return False
         clocks = [world.nodes[id]._clock for id in world.members.voters]
         right = sum(max(clock.wall_ahead_ms, clock.wall_behind_ms) < CLOCK_NEAR_MS for clock in clocks)
         return 2 * right > len(clocks) and not world.members.changes and not world.check.chosen.is_blind

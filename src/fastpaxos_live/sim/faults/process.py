@@ -1,5 +1,6 @@
 """Processes that die or pause, and clocks that are wrong."""
 
+from collections.abc import Iterable
 from random import Random
 from typing import TYPE_CHECKING
 
@@ -180,18 +181,34 @@ def throttle(ctx: FaultContext) -> str:
 
 
 def blackout(ctx: FaultContext) -> str | None:
-    """Kill all replicas for seconds. One comes back with a clock that is a day behind for a while, and one late."""
+    """Kill all replicas for seconds. One comes back with a clock that is a day behind for a while, and one late.
+
+    The first two may end once more before that, so that no copy of their master's clock is left.
+    """
     world, nodes = ctx.world, ctx.voters()
     if len(nodes) != 3 or any(node.offline or node.replica is None for node in nodes):
         return None
-    slow, _, late = ctx.random.sample(nodes, 3)
-    time, offset_ms = ctx.random.randint(2_500_000, 3_500_000), slow._clock.wall_offset_ms
+    if not any(node.serving for node in nodes) and ctx.random.random() < 0.8:  # a new cell has no deadlines to keep
+        return None
+    slow, other, late = ctx.random.sample(nodes, 3)
+    time, offset_ms = ctx.random.randint(2_000_000, 2_400_000), slow._clock.wall_offset_ms
     for node in nodes:
         node.crash()
         world.after(time + ctx.leases(6, 10) if node is late else time, node.start)
+    if ctx.random.random() < 0.5:
+        world.after(time + ctx.leases(4, 8), _restart_together, ctx, (slow, other), late)
     slow._clock.set_wall(offset_ms - DAY_MS)
     world.after(time + ctx.leases(6, 14), slow._clock.set_wall, offset_ms)
     return f"for {time} us; replica {slow.id} has a slow clock, and {late.id} is late"
+
+
+def _restart_together(ctx: FaultContext, nodes: Iterable["Node"], late: "Node") -> None:
+    if ctx.world.faulty and ctx.random.random() < 0.5:
+        ctx.world.after(ctx.leases(0, 1), late.start)
+    for node in nodes:
+        if ctx.world.faulty and node.replica is not None:
+            node.crash()
+            ctx.world.after(ctx.leases(0, 2), node.start)
 
 
 def kill_client(ctx: FaultContext) -> str | None:

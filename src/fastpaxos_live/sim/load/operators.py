@@ -1,9 +1,10 @@
-"""Clients of the commands that Python answers: WAIT, SENTINEL, users, and the connections of other clients."""
+"""Clients of the commands that Python answers: WAIT, WAITAOF, SENTINEL, users, and the connections of other clients."""
 
 from collections.abc import Callable
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
+from ...spec.levels import LEVEL_SYNCED
 from ..cell.link import Error
 from ..checks.invariants import Violation
 from ..checks.messages import Messages
@@ -55,6 +56,33 @@ class CopyWaiter(_Operator):
                 f"{instance}, and only {copies} disks have it"
             )
         self.world.count("waited_for_all" if reply + 1 == self.world.plan.replicas else "waited_in_vain")
+
+
+class SyncWaiter(_Operator):
+    """Sends WAITAOF, and counts the disks that have synced all that was applied before it.
+
+    A master that does not know yet that it was replaced vouches only for what it has applied itself.
+    """
+
+    def send(self) -> None:
+        plan, node, random = self.world.plan, self.link.node, self.random
+        timeout_ms = 1 + int(random.choice(WAIT_LEASES) * plan.lease_us / 1000)
+        words = b"WAITAOF", b"%d" % random.randrange(2), b"%d" % random.randrange(plan.replicas), b"%d" % timeout_ms
+        if node.replica is not None and node.program.level >= LEVEL_SYNCED:
+            instance = node.replica.status()["instance_applied"] if node.serving else len(self.world.check.applied_at)
+            self.ask((words, partial(self._on_counts, instance)))
+
+    def _on_counts(self, instance: int, reply: Any) -> None:
+        if isinstance(reply, Error):
+            return
+        synced = sum(node.writer.synced_instance >= instance for node in self.world.nodes[1:])
+        if sum(reply) > synced:
+            raise Violation(
+                f"replica {self.link.node.id} tells client {self.id} that {sum(reply)} disks have synced instance "
+                f"{instance}, and only {synced} have"
+            )
+        if sum(reply) and self.link.node.writer.fsync.startswith("interval"):
+            self.world.count("waited_for_interval")
 
 
 class SentinelClient(_Operator):
@@ -159,6 +187,8 @@ class Inspector(_Operator):
 def operator_clients(world: "World", first_id: int, messages: Messages) -> list[Pushed]:
     """Return the clients of a plan that uses the commands of Python."""
     kinds = [*[CopyWaiter] * 8, *[SentinelClient] * 3, UserAdmin, UserAdmin, Inspector, Inspector]
+    if "retune" in world.plan.faults:  # replicas rebuild then, and the others count on each disk
+        kinds = [SyncWaiter] * 6
     clients: list[Pushed] = [kind(world, id, messages) for id, kind in enumerate(kinds, first_id)]
     for client in clients:
         client.resp = 2

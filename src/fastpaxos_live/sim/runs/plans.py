@@ -114,7 +114,8 @@ def stepping_plan(random: Random) -> Plan:
 def blackout_plan(random: Random) -> Plan:
     """Draw a plan in which the whole cell is down for seconds, and begins again with one slow clock."""
     plan = replace(basic_plan(random), replicas=3, drift_ppm=(0,) * 3, wall_offset_ms=(0,) * 3)
-    return replace(plan, faults={"blackout": 500_000}, clients=2, readers=2)  # a new time to live would keep the lag
+    readers = random.choice((0, 0, 2))  # a write keeps the lag
+    return replace(plan, faults={"blackout": 150_000}, clients=2, readers=readers, think_us=20_000)
 
 
 def remedies_plan(random: Random) -> Plan:
@@ -942,6 +943,15 @@ def trials_plan(random: Random) -> Plan:
     return replace(plan, pipeline=4, faults=plan.faults | {"retune": 1_500_000, "trial": 700_000})
 
 
+def syncs_plan(random: Random) -> Plan:
+    """Draw a plan in which clients ask which disks have synced, while the fsync policy changes and followers lag."""
+    plan = settings_plan(random)
+    others = random.sample(("crash", "double_failover", "cut_link", "disk_hang", "isolate_master"), 2)
+    return replace(
+        plan, fsync=random.choice(("always", "never", "interval:200")), snapshot_us=0, segment_bytes=1 << 20,
+        operators_us=10_000, faults={"retune": 400_000, "trial": 1_500_000, **dict.fromkeys(others, 1_000_000)})
+
+
 def service_plan(random: Random) -> Plan:
     """Draw a plan whose clients use the commands that Python answers, beside slow disks and isolated masters."""
     replicas = random.choice((3, 3, 5))
@@ -1018,5 +1028,5 @@ PLANS.update((draw.__name__.removesuffix("_plan"), draw) for draw in (
     pushes_plan, feed_plan, collections_plan, queues_plan, slips_plan, late_nack_plan,
     long_steps_plan, troubled_long_steps_plan, script_reads_plan, eviction_plan, cluster_plan, moves_plan,
     stepping_plan, troubled_moves_plan, uncopied_clocks_plan, repairs_plan, settings_plan, blackout_plan,
-    remedies_plan, service_plan, trials_plan,
+    remedies_plan, service_plan, trials_plan, syncs_plan,
 ))  # fmt: skip
