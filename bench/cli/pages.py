@@ -29,7 +29,7 @@ def report(
     Without files, it takes the results in --out, or if that has none, those in its default.
     """
     try:
-        written = report_run.make(files or [out if any(out.glob("runs/*.json")) else OUT], out, docs_run.REPORTED)
+        written = report_run.make(files or [out if any(out.glob("runs/*.json")) else OUT], out)
     except report_run.ReportError as error:
         fail(str(error), 1)
     print(f"{written[0]}, with its figures in {out / report_run.FIGURES}")
@@ -49,7 +49,7 @@ def tables(
             fail("\n  ".join(["no page or picture was changed:", *objections]), 1)
 
     try:
-        made = markdown.make(files or [OUT], out, docs_run.SHOWS, check)
+        made = markdown.make(files or [OUT], out, check=check)
         for page in into or ():
             stale = markdown.put(page, made)
             if len(stale) == len(markdown.PLACE.findall(markdown._text_of(page))):
@@ -59,7 +59,8 @@ def tables(
     except report_run.ReportError as error:
         fail(str(error), 1)
     if not into:
-        print(*(f"<!-- bench: {name} -->\n{table}\n<!-- end -->" for name, table in made.items()), sep="\n\n")
+        present = (name for name in made if name not in markdown.FORMER)
+        print(*(f"<!-- bench: {name} -->\n{made[name]}\n<!-- end -->" for name in present), sep="\n\n")
 
 
 def docs(

@@ -24,7 +24,11 @@ TICKS_MAX = 7  # of a logarithmic axis, for a narrow screen
 LABEL_COLUMNS = 26
 DASHES = (("solid", "-"), ("dash", "--"), ("dot", ":"), ("dashdot", "-."))  # for plotly and for matplotlib
 # These series look the same in each figure; others take the remaining looks.
-LOOKS = {"compiled": 0, "reference": 1, "redis alone": 2, "paper, 2006": 6}
+LOOKS = {
+    "compiled": 0, "reference": 1, "redis alone": 2, "paper, 2006": 6, "compiled, 5 replicas": 0,
+    "reference, 5 replicas": 1, "compiled, 3 replicas": 8, "reference, 3 replicas": 9, "Paxos (2006, 5 servers)": 6,
+    "3DB (2006, 5 servers)": 7,
+}  # fmt: skip
 PNG_DPI = 150
 
 
@@ -326,7 +330,6 @@ def panels_to_png(title: str, rows: Sequence[Sequence[Dots | Lines]], path: Path
     for axes, figure in zip(places.flat, (figure for row in rows for figure in row), strict=True):
         if isinstance(figure, Dots):
             _png_dots(drawing, axes, figure)
-            axes.tick_params(labelleft=axes in places[:, 0])
         else:
             _png_lines(drawing, axes, figure)
         axes.set_title(figure.title, loc="left", fontsize=10, color=INK)

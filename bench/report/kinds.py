@@ -1,4 +1,4 @@
-"""How the report shows each kind of result: tables, figures, and the one metric that compares runs.
+"""How the report shows each kind of result besides its tables: figures, and the one metric that compares runs.
 
 Other commands write the results, perhaps in older or newer versions: a value that a row lacks is shown as a gap.
 """
@@ -9,33 +9,24 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from fastpaxos_live.ops.profile.labels import function_label, kind_label, stage_label
+from fastpaxos_live.ops.profile.labels import stage_label
 
 from . import curves as curves_of
+from . import paper
 from .aims import about_aim, about_rates
-from .choice import EQUAL, all_rows, more_text
+from .choice import all_rows, more_text
 from .figures import SERIES_MAX, Axis, Dots, Figure, Lines, Number, Series, short
-from .intervals import _deviation_text, has_samples, spread_text
-from .machine import _busy_remark
+from .intervals import has_samples
+from .machine import _busy_remark, emulation
 from .results import Row
-
-Result = dict[str, Any]
+from .tables import GAP, Result, Table, parts_of
 
 RATE = Axis("requests/s", log=True)
+TITLES = {
+    "redis WAIT 1": "Redis, WAIT 1", "redis WAIT 2": "Redis, WAIT 2", "zookeeper": "ZooKeeper",
+    "compiled alone": "cell of 1", "valkey WAITAOF": "Valkey, WAITAOF",
+}  # fmt: skip
 _CUT = 3  # the intervals of two noisy rounds would dwarf the curves
-GAP = "\N{EN DASH}"
-
-
-@dataclass(frozen=True)
-class Table:
-    """A table of texts; numbers are aligned right. A folded table shows only its title at first."""
-
-    title: str
-    columns: Sequence[str]
-    rows: Sequence[Sequence[str]]
-    folded: bool = False
-    prose: bool = False  # the last column has sentences
-    code: str = ""  # lines to copy, below the table
 
 
 @dataclass(frozen=True)
@@ -81,6 +72,12 @@ def any_text(value: Any) -> str:
     if isinstance(value, dict):
         return "; ".join(f"{key}: {any_text(one)}" for key, one in value.items()) or GAP
     return ", ".join(map(any_text, value)) or GAP if isinstance(value, list) else figure_text(value)
+
+
+def rounded_text(value: float) -> str:
+    """Return three significant digits, or two decimals below 1: no rate or time here is more exact."""
+    value = float(f"{value:.3g}") if value >= 1 else value  # rounding twice would turn 0.8152 into 0.81
+    return f"{value:,.0f}" if value >= 100 else f"{value:.1f}" if value >= 10 else f"{value:.2f}"
 
 
 def ratio_text(value: Any) -> str:
@@ -137,6 +134,20 @@ def _system(result: Result, key: str) -> str:
     return {"compiled": _cell(result), "reference": f"{_cell(result)}, reference core"}.get(key, key)
 
 
+def peer_title(run: Result, name: str) -> str:
+    """Return the name of a system of `peers`, with its version."""
+    if name == "compiled":
+        return _cell(run)
+    version = run["settings"]["versions"].get(name, "")
+    return "PySyncObj" if name == "pysyncobj" else TITLES.get(name) or version.rpartition(".")[0] or name
+
+
+def peer_versus(run: Result) -> dict[str, str]:
+    """Return the keys of a row's ratios to the faster lone server, by the title of their cell."""
+    keys = {"compiled alone": "alone", "compiled": "faster"}
+    return {peer_title(run, name): key for name, key in keys.items() if name in run["settings"]["guarantees"]}
+
+
 def _contest_points(result: Result) -> dict[str, Number]:
     rows = result["rows"]
     return {
@@ -144,49 +155,6 @@ def _contest_points(result: Result) -> dict[str, Number]:
         for row in rows
         for name in names_in([row], "results")
     }
-
-
-def _percentiles(figures: Any) -> str:
-    if not isinstance(figures, dict):
-        return GAP
-    return f"{figure_text(figures.get('p50_ms'))} / {figure_text(figures.get('p99_ms'))}"
-
-
-def _contest_tables(result: Result) -> list[Table]:
-    rows = result["rows"]
-    names, compared = names_in(rows, "results"), names_in(rows, "ratios")
-    old_ratios = [key for key in rest(rows, ()) if key.startswith("compiled_to_")]
-    others = rest(rows, ("load", "faster", "alone", "command", "clients", "depth", "value_bytes", *old_ratios))
-    ratios = [f"{_system(result, 'compiled')} / {key[len('compiled_to_') :]}" for key in old_ratios]
-    ratios += [f"ratio to {_system(result, name)}" for name in compared]
-    systems = [_system(result, name) for name in names]
-    speed = [
-        [
-            load_text(row),
-            *(figure_text(inner(row, "results", name, "rps")) for name in names),
-            *(ratio_text(row.get(key)) for key in old_ratios),
-            *(ratio_text(inner(row, "ratios", name)) for name in compared),
-            *(figure_text(row.get(key)) for key in others),
-        ]
-        for row in rows
-    ]
-    latency = [
-        [
-            load_text(row),
-            *(_percentiles(inner(row, "results", name)) for name in names),
-        ]
-        for row in rows
-    ]
-    told = [
-        Table(title, ["name", title.lower()], [[_system(result, name), any_text(of[name])] for name in of], prose=True)
-        for key, title in (("guarantees", "What an answer means"), ("skipped", "Not measured"))
-        if isinstance(of := inner(result, "settings", key), dict)
-    ]
-    return [
-        Table("Requests/s, and ratios", ["clients x pipeline", *systems, *ratios, *others], speed),
-        Table("Latency in ms: p50 / p99", ["clients x pipeline", *systems], latency),
-        *told,
-    ]
 
 
 def _contest_figures(kind: str) -> Callable[[Sequence[Result]], list[list[Figure]]]:
@@ -259,44 +227,32 @@ def _table1_points(result: Result) -> dict[str, Number]:
     return {f"{_paper_label(row)}: {row.get('core')}": number(row.get("rps")) for row in result["rows"]}
 
 
-def _table1_tables(result: Result) -> list[Table]:
-    rows = []
-    for row in result["rows"]:
-        ours, paper = number(row.get("rps")), number(row.get("paper_rps"))
-        rows.append([
-            _paper_label(row), figure_text(row.get("core")), _with_interval(row, "rps"), figure_text(paper),
-            ratio_text(ours / paper if ours is not None and paper else None),
-            ratio_text(paper / ours if ours and paper is not None else None),
-            *(_percentile_text(row, key, "requests") for key in ("p50_ms", "p99_ms", "p999_ms")), _with_snapshots(row),
-        ])  # fmt: skip
-    columns = ["workers x value", "core", "operations/s", "paper, 2006", "to the paper", "of ours", "p50 ms", "p99 ms"]
-    columns += ["p99.9 ms", "with snapshots / without (95 %), paper"]
-    return [Table("Throughput and latency, and the paper's", columns, rows)]
-
-
-def _with_snapshots(row: Row) -> str:
-    ratio, low, high = (figure_text(inner(row, "snapshots", key)) for key in ("ratio", "low", "high"))
-    return GAP if ratio == GAP else f"{ratio} ({low} to {high}), {figure_text(row.get('paper_snapshot_ratio'))}"
-
-
 def _table1_figures(runs: Sequence[Result]) -> list[list[Figure]]:
     return [[dots] for dots in table1_dots(runs[-1]["rows"])]
 
 
 def table1_dots(rows: Sequence[Row]) -> list[Dots]:
-    """Return the throughput, mean latency and p99 of each core, and of the paper as far as they follow from it."""
+    """Return the two halves of the paper's table, each in its unit, and then the mean latency and the p99."""
 
-    def dots(key: str, title: str, unit: str) -> Dots:
+    def dots(key: str, title: str, unit: str, some: Sequence[Row], theirs: dict[str, str]) -> Dots:
         lines: dict[str, dict[str, Number]] = {}
-        for row in rows:
-            values = {str(row.get("core")): number(row.get(key)), "paper, 2006": number(row.get(f"paper_{key}"))}
-            lines.setdefault(_paper_label(row), {}).update(values)
+        for row in some:
+            values = {name: number(row.get(other)) for name, other in theirs.items()}
+            values[f"{row.get('core')}, {row.get('replicas')} replicas"] = number(row.get(key))
+            size = int(number(row.get("value_bytes")) or 0)
+            lines.setdefault(paper.label(row.get("workers", 0), size), {}).update(values)
         names = dict.fromkeys(name for of in lines.values() for name in of if of[name])
-        series = {name: [of.get(name) for of in lines.values()] for name in names}
-        return Dots(f"table1-{key}", title, list(lines), {**series}, Axis(unit, log=True))
+        series: dict[str, Sequence[Number]] = {name: [of.get(name) for of in lines.values()] for name in names}
+        name = "kilobytes" if unit == "KB/s" else key.replace("figure", "rps")
+        return Dots(f"table1-{name}", title, list(lines), series, Axis(unit, log=True))
 
-    times = dots("mean_ms", "Mean latency (less is better)", "ms"), dots("p99_ms", "p99 (the paper has none)", "ms")
-    return [dots("rps", "Throughput (more is better)", "operations/s"), *(one for one in times if one.values)]
+    paxos, figures = "Paxos (2006, 5 servers)", {"3DB (2006, 5 servers)": "paper_figure_3db"}
+    found = [
+        dots("figure", title, unit, [row for row in rows if row.get("unit") == unit], figures | {paxos: "paper_figure"})
+        for unit, title in (("ops/s", "Ops/s throughput (more is better)"), ("KB/s", "KB/s throughput"))
+    ]
+    found.append(dots("mean_ms", "Mean latency (less is better)", "ms", rows, {paxos: "paper_mean_ms"}))
+    return [one for one in (*found, dots("p99_ms", "p99 (the paper has none)", "ms", rows, {})) if one.values]
 
 
 # --- sweep
@@ -316,57 +272,6 @@ def _sweep_points(result: Result) -> dict[str, Number]:
     }
 
 
-def _percentile_text(row: Row, key: str, samples: str) -> str:
-    """Return a percentile with its spread, or a gap if the row has too few samples for it."""
-    percent = {"p50_ms": 50, "p99_ms": 99, "p999_ms": 99.9}[key]
-    return _with_interval(row, key) if has_samples(percent, number(row.get(samples)) or math.inf) else GAP
-
-
-def _verdict_text(row: Row) -> str:
-    verdict, ratio = inner(row, "versus", "verdict"), inner(row, "versus", "rps", "value")
-    is_unsure = verdict == EQUAL and inner(row, "versus", "is_sure") is False
-    text = "too noisy to tell" if is_unsure else figure_text(verdict)
-    return text if number(ratio) is None else f"{ratio_text(ratio)}, {text}"
-
-
-def _with_interval(row: Row, key: str) -> str:
-    rounds = row.get(f"{key}_of_rounds")
-    if isinstance(rounds, list) and rounds and all(map(number, rounds)):
-        return f"{figure_text(row.get(key))} {_deviation_text(rounds)}".rstrip()
-    value, high = number(row.get(key)), number(row.get(f"{key}_high"))
-    return figure_text(row.get(key)) + (f" {spread_text(value, high)}" if value and high else "")
-
-
-def _sweep_tables(result: Result) -> list[Table]:
-    found = result.get("choice")
-    choices = [one for one in found if isinstance(one, dict)] if isinstance(found, list) else []
-    chosen = [
-        [_core(one), figure_text(one.get("fsync")), _setting(one), figure_text(one.get("why"))] for one in choices
-    ]
-    rows = [
-        [
-            _core(row), figure_text(row.get("fsync")), _setting(row), load_text(row),
-            _with_interval(row, "rps"), *(_percentile_text(row, key, "samples") for key in ("p50_ms", "p99_ms")),
-            *(figure_text(row.get(key)) for key in ("batch_operations", "syncs_per_s")),
-            figure_text(inner(row, "versus", "baseline")), _verdict_text(row),
-        ]
-        for row in all_rows(result)
-    ]  # fmt: skip
-    offered = [
-        [figure_text(row.get(key)) for key in ("fsync", "rate", "rps")]
-        + [_percentile_text(row, key, "samples") for key in ("p50_ms", "p99_ms")]
-        for row in result.get("rate_rows", ())
-    ]
-    setting = ["core", "fsync", "batch limit"]
-    columns = [*setting, "clients x pipeline, value", "requests/s", "p50 ms", "p99 ms", "writes a batch", "syncs/s"]
-    columns += ["baseline", "against it"]
-    return [
-        advice_table(result) or Table("Which setting to choose, and why", [*setting, "why"], chosen, prose=True),
-        Table("All points, with the standard deviation of their rounds", columns, rows, folded=True),
-        Table("At offered rates", ["fsync", "offered/s", "answered/s", "p50 ms", "p99 ms"], offered, folded=True),
-    ]
-
-
 def advice_sentences(result: Result) -> list[str]:
     """Return all sentences of a sweep's advice."""
     sentences = [*about_aim(result), *result["advice"]["sentences"], result["advice"].get("result")]
@@ -381,9 +286,10 @@ def advice_table(result: Result) -> Table | None:
     sentences, lines = inner(result, "advice", "sentences"), inner(result, "advice", "toml")
     if not isinstance(sentences, list) or not isinstance(lines, str):
         return None
-    heading, rows = f"for the {inner(result, 'advice', 'core')} core", [[one] for one in advice_sentences(result)]
+    where = " on the emulated hardware" if "machine" in result and emulation(result) else ""
+    heading = f"for the {inner(result, 'advice', 'core')} core{where}"
     code = str(result["advice"].get("command", f"# cell.toml\n{lines}"))
-    return Table("Advice", [heading], rows, prose=True, code=code)
+    return Table("Advice", [heading], [[one] for one in advice_sentences(result)], prose=True, code=code)
 
 
 def _groups(rows: Sequence[Row], label: Callable[[Row], str]) -> dict[str, list[Row]]:
@@ -502,17 +408,6 @@ def _failover_points(result: Result) -> dict[str, Number]:
     return {name + _fault(result): gap for name, gap in _usual_gaps(result).items()}
 
 
-def _failover_tables(result: Result) -> list[Table]:
-    gaps = _gaps(result)
-    values = [len(gaps), quantile(gaps, 0), *_usual_gaps(result).values()]
-    columns = ["faults", "shortest", "median", "p90", "longest"]
-    title = f"Gap in writes after the master failed{_fault(result)}, ms"
-    return [
-        Table(title, columns, [[figure_text(value) for value in values]]),
-        *plain_tables(result, "Each fault", folded=True),
-    ]
-
-
 def _failover_lines(run: Result) -> dict[str, Row]:
     """Return the figures of each kind of client in a run with `--beside`; those that the run lacks are left out."""
     survivors = inner(run, "summary", "survivors")
@@ -528,24 +423,6 @@ def _failover_lines(run: Result) -> dict[str, Row]:
 
 def _newest_beside(runs: Sequence[Result]) -> Result | None:
     return next((run for run in reversed(runs) if isinstance(run.get("beside"), dict) and run["beside"]), None)
-
-
-def _beside_tables(runs: Sequence[Result]) -> list[Table]:
-    if (run := _newest_beside(runs)) is None:
-        return []
-    rows = [
-        [
-            name, *(figure_text(inner(of, key)) for key in ("median_ms", "max_ms", "errors")),
-            figure_text(len(lost) if isinstance(lost := inner(of, "lost"), list) else None),
-        ]
-        for name, of in _failover_lines(run).items()
-    ]  # fmt: skip
-    columns = ["clients", "median, ms", "longest, ms", "writes without OK", "OK and lost"]
-    settings = [[name, any_text(inner(of, "settings"))] for name, of in run["beside"].items()]
-    return [
-        Table(f"Gap in writes{_fault(run)} beside Valkey: {run_name(run)}", columns, rows),
-        Table("Settings of this comparison", ["system", "settings"], settings, prose=True),
-    ]
 
 
 def _failover_figures(runs: Sequence[Result]) -> list[list[Figure]]:
@@ -576,11 +453,6 @@ def _outage_points(result: Result) -> dict[str, Number]:
     return {_outage_label(row): number(row.get("pause_ms")) for row in result["rows"]}
 
 
-def _outage_tables(result: Result) -> list[Table]:
-    keys = ("system", "fault", "pause_ms", "acknowledged", "lost")
-    return plain_tables({"rows": [{key: row.get(key) for key in keys} for row in result["rows"]]}, "Pauses and losses")
-
-
 def _outage_figures(runs: Sequence[Result]) -> list[list[Figure]]:
     figures: dict[str, list[Figure]] = {}
     for at, row in enumerate(runs[-1]["rows"], 1):
@@ -600,38 +472,10 @@ def _profile_points(result: Result) -> dict[str, Number]:
     return {f"{name}: {stage}": time for stage, time in times.items()}
 
 
-def _profile_tables(result: Result) -> list[Table]:
-    title = f"Functions with the most samples: {inner(result, 'settings', 'row')}"
-    labels = {"function": function_label, "part": kind_label}
-    rows = [
-        {key: labels[key](value) if key in labels else value for key, value in row.items()}
-        for row in result.get("functions", [])
-    ]
-    return [*_work_tables(result), *plain_tables({"rows": rows}, title)]
-
-
 def _profiled(result: Result) -> dict[str, Row]:
     # Returns the profiles of the master and of a follower, as far as the run has them.
     replicas = [one for one in result.get("replicas", ()) if isinstance(one, dict) and "kinds" in one]
     return dict(zip(("master", "follower"), replicas, strict=False))
-
-
-def _work_tables(result: Result) -> list[Table]:
-    def table(title: str, key: str, name: str, time: str, unit: str) -> Table:
-        found = {role: {row[name]: row for row in replica[key]} for role, replica in _profiled(result).items()}
-        rows = [
-            [label, *(text for of in found.values() for text in texts(of.get(label), time))]
-            for label in dict.fromkeys(label for of in found.values() for label in of)
-        ]
-        return Table(title, [name, *(f"{role}, {what}" for role in found for what in ("share", unit))], rows)
-
-    def texts(row: Row | None, time: str) -> tuple[str, str]:
-        return (GAP, GAP) if row is None else (f"{row['share']:.1%}", figure_text(row[time]))
-
-    return [
-        table("The loop's time by kind of work", "kinds", "kind", "ns_per_operation", "ns an operation"),
-        table("The core's time by command", "commands", "command", "ns_per_call", "ns a call"),
-    ]
 
 
 def _profile_figures(runs: Sequence[Result]) -> list[list[Figure]]:
@@ -650,23 +494,6 @@ def _profile_figures(runs: Sequence[Result]) -> list[list[Figure]]:
 # --- hotpath
 def _hotpath_points(result: Result) -> dict[str, Number]:
     return {f"{row.get('part')}: {row.get('core')}": number(row.get("ns_per_operation")) for row in result["rows"]}
-
-
-def _hotpath_tables(result: Result) -> list[Table]:
-    parts = _groups(result["rows"], lambda row: figure_text(row.get("part")))
-    cores = list(dict.fromkeys(figure_text(row.get("core")) for row in result["rows"]))
-    rows = []
-    for part, mine in parts.items():
-        of = {figure_text(row.get("core")): row for row in mine}
-        line = [part]
-        for core in cores:
-            rate = number(inner(of, core, "bytes_per_second"))
-            line += [
-                figure_text(inner(of, core, "ns_per_operation")), figure_text(None if rate is None else rate / 1e6)
-            ]
-        rows.append([*line, ratio_text(mine[0].get("compiled_to_reference"))])
-    columns = [title for core in cores for title in (f"{core}, ns", f"{core}, MB/s")]
-    return [Table("Cost of an operation", ["part", *columns, "compiled is faster"], rows)]
 
 
 def _hotpath_figures(runs: Sequence[Result]) -> list[list[Figure]]:
@@ -692,22 +519,6 @@ def _scale_points(result: Result) -> dict[str, Number]:
         for row in result["rows"]
         for name in names_in([row], "results")
     }
-
-
-def _scale_tables(result: Result) -> list[Table]:
-    keys = ("rss_per_key", "start_seconds", "snapshot_seconds", "longest_step_ms")
-    names = names_in(result["rows"], "results")
-    rows = [
-        [
-            _scale_label(row),
-            *(figure_text(inner(row, "results", name, key)) for name in names for key in ("rps", "p99_ms")),
-            *(figure_text(row.get(key)) for key in keys),
-        ]
-        for row in result["rows"]
-    ]
-    speeds = [text for name in names for text in (f"{name}/s", f"{name} p99 ms")]
-    columns = ["cell", *speeds, "bytes a key", "start, s", "snapshot, s", "longest step, ms"]
-    return [Table("Speed, memory, starts and snapshots", columns, rows)]
 
 
 def _scale_figures(runs: Sequence[Result]) -> list[list[Figure]]:
@@ -776,12 +587,6 @@ def _move_points(result: Result) -> dict[str, Number]:
     return {figure_text(row.get("data")): number(inner(row, "median", "pause_ms")) for row in result["rows"]}
 
 
-def _move_tables(result: Result) -> list[Table]:
-    rows = [row for row in result["rows"] if isinstance(row.get("moves"), list)]
-    moves = [{"data": row.get("data"), **move} for row in rows for move in row["moves"] if isinstance(move, dict)]
-    return plain_tables({"rows": moves}, "Each move")
-
-
 def _move_figures(runs: Sequence[Result]) -> list[list[Figure]]:
     rows = runs[-1]["rows"]
     waits = {"pause": "pause_ms", "longest wait": "longest_ms", "longest without a move": "control_longest_ms"}
@@ -798,11 +603,16 @@ def plain_tables(result: Result, title: str = "Rows", folded: bool = False) -> l
     for row in rows:
         if isinstance(stage := row.get("stage"), str):
             row["stage"] = stage_label(stage)
-        if isinstance(of := row.get("results"), dict):
-            row["results"] = {_system(result, name): figures for name, figures in of.items()}
+        for key in "results", "ratios":
+            if isinstance(of := row.get(key), dict):
+                row[key] = {_system(result, name): figures for name, figures in of.items()}
     keys = list(dict.fromkeys(key for row in rows for key in row))
     cells = [[any_text(row.get(key)) for key in keys] for row in rows]
     return [Table(title, [key.replace("_", " ") for key in keys], cells, folded)]
+
+
+def _tables(result: Result) -> list[Table]:
+    return [part for part in parts_of(result) if isinstance(part, Table)] or plain_tables(result)
 
 
 def _latency_points(result: Result) -> dict[str, Number]:
@@ -816,20 +626,6 @@ def _recovery_label(row: Row) -> str:
 
 def _recovery_points(result: Result) -> dict[str, Number]:
     return {_recovery_label(row): number(row.get("seconds")) for row in result["rows"]}
-
-
-def _recovery_tables(result: Result) -> list[Table]:
-    rows, shown = result["rows"], ("what", "keys", "seconds", "rss_bytes", "rss_per_key")
-    others = rest(rows, shown)
-    lines = [
-        [
-            *(figure_text(row.get(key)) for key in shown[:3]), bytes_text(row.get("rss_bytes")),
-            figure_text(row.get("rss_per_key")), *(figure_text(row.get(key)) for key in others),
-        ]
-        for row in rows
-    ]  # fmt: skip
-    columns = ["what", "keys", "seconds", "memory (RSS)", "bytes a key", *(key.replace("_", " ") for key in others)]
-    return [Table("Start-up time and memory", columns, lines)]
 
 
 def _catchup_points(result: Result) -> dict[str, Number]:
@@ -855,75 +651,75 @@ def run_name(result: Result) -> str:
 KINDS = {
     "against": Kind(
         "Against another commit", "Fresh cells of two commits in turns: ratio of medians with its 95 % interval.",
-        "this / that", True, _against_points, _contest_tables, _against_figures,
+        "this / that", True, _against_points, _tables, _against_figures,
     ),
     "quick": Kind(
         "Quick comparison", "Both cores and one redis-server alone, every write on disk before its reply.",
-        "requests/s", True, _contest_points, _contest_tables, _contest_figures("quick"),
+        "requests/s", True, _contest_points, _tables, _contest_figures("quick"),
     ),
     "beside": Kind(
         "Beside Redis", "A workload on a cell and on one redis-server alone, every write on disk before its reply.",
-        "requests/s", True, _contest_points, _contest_tables, _contest_figures("beside"),
+        "requests/s", True, _contest_points, _tables, _contest_figures("beside"),
     ),
     "peers": Kind(
         "Peers", "The same loads on a cell and on other systems.",
-        "requests/s", True, _contest_points, _contest_tables, _contest_figures("peers"),
+        "requests/s", True, _contest_points, _tables, _contest_figures("peers"),
     ),
     "table1": Kind(
         "Table 1 of the paper", "Workers that each wait for their answer: section 8 of Paxos Made Live.",
-        "operations/s", True, _table1_points, _table1_tables, _table1_figures,
+        "operations/s", True, _table1_points, _tables, _table1_figures,
     ),
     "latency": Kind(
         "Latency", "One client beside the disk and the loopback, and tails at half of the peak.",
-        "value", False, _latency_points, lambda result: plain_tables(result, "Times and ratios"), _no_figures,
+        "value", False, _latency_points, _tables, _no_figures,
     ),
     "failover": Kind(
         "Failover", "How long no write is answered after the master failed.",
-        "gap in ms", False, _failover_points, _failover_tables, _failover_figures, _beside_tables,
+        "gap in ms", False, _failover_points, _tables, _failover_figures,
     ),
     "outage": Kind(
         "Outage", "Writes while the master is killed or cut off, and the acknowledged ones that are lost.",
-        "pause in ms", False, _outage_points, _outage_tables, _outage_figures,
+        "pause in ms", False, _outage_points, _tables, _outage_figures,
     ),
     "recovery": Kind(
         "Recovery", "From the start of a process to serving, and the memory it then has.",
-        "seconds", False, _recovery_points, _recovery_tables, _no_figures,
+        "seconds", False, _recovery_points, _tables, _no_figures,
     ),
     "snapshot": Kind(
         "Snapshots", "The latency of writes while replicas take snapshots, compared with other times.",
-        "p99 without / with", True, _snapshot_points, _contest_tables, _snapshot_figures,
+        "p99 without / with", True, _snapshot_points, _tables, _snapshot_figures,
     ),
     "catchup": Kind(
         "Catch-up", "A replica that was down catches up while clients write.",
-        "seconds", False, _catchup_points, lambda result: plain_tables(result, "Times and latencies"), _no_figures,
+        "seconds", False, _catchup_points, _tables, _no_figures,
     ),
     "scale": Kind(
         "Scale", "Keys, values, connections and replicas, each varied alone around one cell.",
-        "requests/s", True, _scale_points, _scale_tables, _scale_figures,
+        "requests/s", True, _scale_points, _tables, _scale_figures,
     ),
     "cells": Kind(
         "Cells", "The work of a master, and the traffic between cells, as a cluster grows.",
-        "processor ns an operation", False, _cells_points, plain_tables, _cells_figures,
+        "processor ns an operation", False, _cells_points, _tables, _cells_figures,
     ),
     "move": Kind(
         "Moves", "How long a client's writes pause when their slots move to another cell.",
-        "pause in ms", False, _move_points, _move_tables, _move_figures,
+        "pause in ms", False, _move_points, _tables, _move_figures,
     ),
     "sweep": Kind(
         "Sweep", "Batch limits, fsync policy and I/O threads under many loads.",
-        "requests/s", True, _sweep_points, _sweep_tables, _sweep_figures,
+        "requests/s", True, _sweep_points, _tables, _sweep_figures,
     ),
     "profile": Kind(
         "Profile", "Where the master's loop spends its time, in one row of a sweep.",
-        "ns an operation", False, _profile_points, _profile_tables, _profile_figures,
+        "ns an operation", False, _profile_points, _tables, _profile_figures,
     ),
     "hotpath": Kind(
         "Hot path", "What the code of each part costs, without sockets and disk.",
-        "ns per operation", False, _hotpath_points, _hotpath_tables, _hotpath_figures,
+        "ns per operation", False, _hotpath_points, _tables, _hotpath_figures,
     ),
 }  # fmt: skip
 
 
 def kind_of(name: str) -> Kind:
-    """Return how to show a kind; an unknown one gets a plain table."""
-    return KINDS.get(name) or Kind(name, "", "", True, _no_points, plain_tables, _no_figures)
+    """Return how to show a kind; one without an entry gets only its tables."""
+    return KINDS.get(name) or Kind(name, "", "", True, _no_points, _tables, _no_figures)

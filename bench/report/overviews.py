@@ -14,7 +14,9 @@ def draw(result: Result, directory: Path) -> list[Path]:
     if result["kind"] == "table1":
         title = f'Table 1 of "Paxos Made Live": workers x size of their writes, with {paper.database_text(result)}. '
         title += f"The paper has five servers; here the replicas share one machine{remarks}"
-        return [panels_to_png(title, [table1_dots(rows)], directory / "table1.png")]
+        dots = table1_dots(rows)
+        pairs = [dots[at : at + 2] for at in range(0, len(dots), 2)] if len(dots) % 2 == 0 else [dots]
+        return [panels_to_png(title, pairs, directory / "table1.png")]
     drawn: list[Path] = []
     for core in dict.fromkeys(row["core"] for row in rows):
         mine = [row for row in rows if row["core"] == core]

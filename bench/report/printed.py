@@ -1,15 +1,15 @@
-"""The tables that a command prints for its result, as texts for the manual and the report."""
+"""The tables of a function that only prints its result, such as a program may have for its own kind of run."""
 
 import io
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterator
 from typing import Any
 
+import rich.table
 from rich.console import Console
-from rich.table import Table
 
-from . import kinds
+from .tables import Printer, Result, Table
 
-Show = Callable[[kinds.Result, Console], None]
+Show = Callable[[Result, Console], None]
 
 
 class _Recorder(Console):
@@ -20,16 +20,19 @@ class _Recorder(Console):
         self.tables: list[Table] = []
 
     def print(self, *things: Any, **how: Any) -> None:
-        self.tables += [thing for thing in things if isinstance(thing, Table) and thing.rows]
+        self.tables += [from_rich(thing) for thing in things if isinstance(thing, rich.table.Table) and thing.rows]
 
 
-def _texts(cells: Iterable[object]) -> list[str]:
-    return [" ".join(str(cell).split()) for cell in cells]
+def from_rich(table: rich.table.Table, title: str = "") -> Table:
+    """Return the texts of a table for the terminal."""
+    rows = zip(*([*map(str, column.cells)] for column in table.columns), strict=True)
+    return Table(title or str(table.title), [str(column.header) for column in table.columns], [*rows])
 
 
-def printed(show: Show, run: kinds.Result) -> Iterator[kinds.Table]:
+def printed(show: Show, run: Result) -> Iterator[Table]:
     """Yield the tables that this function prints."""
-    show(run, recorder := _Recorder())
-    for table in recorder.tables:
-        rows = zip(*(column.cells for column in table.columns), strict=True)
-        yield kinds.Table(str(table.title), _texts(column.header for column in table.columns), [*map(_texts, rows)])
+    if isinstance(show, Printer):
+        yield from (part for part in show.tables(run) if isinstance(part, Table))
+    else:
+        show(run, recorder := _Recorder())
+        yield from recorder.tables

@@ -14,7 +14,6 @@ from urllib.parse import quote
 from . import results
 from .figures import SERIES_MAX, Axis, Figure, Lines, Number, Series, _TooManySeriesError, to_html, to_png
 from .kinds import (
-    GAP,
     KINDS,
     Kind,
     Result,
@@ -28,13 +27,14 @@ from .kinds import (
 )
 from .machine import _beside, _busy_remark, _rivals, emulation
 from .printed import Show, printed
+from .tables import NUMBER_COLUMNS as NUMBER_COLUMNS
+from .tables import parts_of
 
 TITLE = "fastpaxos_live: benchmarks"
 PAGE, FIGURES = "report.html", "figures"
 NEEDED = ("plotly", "matplotlib")
 RUNS_MAX = 8  # columns that keep a table of runs readable; it has the newest runs
 OPEN_MAX = 2  # earlier runs of a kind that are unfolded at first
-NUMBER_COLUMNS = 24
 _LONG_COLUMNS = 80  # a text that would make its row tall in a narrow column
 SAME = 0.02  # a smaller difference is not worth a mark
 
@@ -100,7 +100,7 @@ class ReportError(Exception):
 def make(paths: Sequence[Path], out: Path, shows: Mapping[str, Show] | None = None) -> list[Path]:
     """Write the page and the PNGs for all results in these files and directories; return the paths written.
 
-    A kind that is not in KINDS gets the tables that its function in `shows` prints. Raises ReportError.
+    A kind that is not in KINDS may have a function in `shows` that prints its tables. Raises ReportError.
     """
     need(*NEEDED)
     runs = _by_kind([_with_link(run, out) | {"printed": _printed(run, shows or {})} for run in read(paths)])
@@ -327,9 +327,11 @@ def _run(kind: Kind, runs: Sequence[Result], usual: str, suffix: str = "") -> It
         yield f'<p><a href="{quote(os.fsencode(link))}">Flame graph, with zoom and search</a></p>\n'
     yield from _plots(kind.figures(runs), suffix)
     settings = Table("Settings of this run", ["setting", "value"], list(_settings(run).items()), folded=True)
-    for table in (*kind.tables_of_runs(runs), *(run.get("printed") or kind.tables(run)), settings):
-        if suffix or table.title != "Advice":  # that of the newest run heads the page
-            yield from _table(table)
+    for part in (*kind.tables_of_runs(runs), *(run.get("printed") or parts_of(run) or kind.tables(run)), settings):
+        if isinstance(part, str):
+            yield f'<p class="quiet">{escape(part)}</p>\n'
+        elif suffix or part.title != "Advice":  # that of the newest run heads the page
+            yield from _table(part)
 
 
 def _runs(name: str, kind: Kind, runs: Sequence[Result]) -> Iterator[str]:
@@ -360,19 +362,15 @@ def _runs(name: str, kind: Kind, runs: Sequence[Result]) -> Iterator[str]:
 def _table(table: Table) -> Iterator[str]:
     if not table.rows:
         return
-    right = [at > 0 and all(_is_number(row[at]) for row in table.rows) for at in range(len(table.columns))]
-    long = [not table.prose and max(map(len, cells)) > _LONG_COLUMNS for cells in zip(*table.rows, strict=True)]
+    columns, *rows = table.lines()
+    right = map(table.has_numbers, range(len(columns)))
+    long = [not table.prose and max(map(len, cells)) > _LONG_COLUMNS for cells in zip(*rows, strict=True)]
     style = [" class=number" if numbers else " class=long" * long[at] for at, numbers in enumerate(right)]
     title = escape(table.title)
     yield f"<details><summary>{title}</summary>\n" if table.folded else f"<h3>{title}</h3>\n"
     yield f"<div class=wide><table{' class=prose' if table.prose else ''}><tr>"
-    yield "".join(f"<th{style[at]}>{escape(column)}" for at, column in enumerate(table.columns))
-    for row in table.rows:
+    yield "".join(f"<th{style[at]}>{escape(column)}" for at, column in enumerate(columns))
+    for row in rows:
         yield "\n<tr>" + "".join(f"<td{style[at]}>{escape(cell)}" for at, cell in enumerate(row))
     code = f"<pre class=wide>{escape(table.code)}</pre>\n" if table.code else ""
     yield f"\n</table></div>\n{code}" + ("</details>\n" if table.folded else "")
-
-
-def _is_number(text: str) -> bool:
-    # A unit or a remark may follow, but not a whole sentence.
-    return len(text) <= NUMBER_COLUMNS and (text[:1].isdigit() or text[:1] in ("", "-", GAP))

@@ -1,49 +1,46 @@
 """The result of a sweep as text: a table for each load, the conditions of the run, and last the advice."""
 
 from collections.abc import Iterator, Sequence
-from textwrap import wrap
+from functools import partial
 from typing import Any
 
 from rich.console import Console
-from rich.markup import escape
-from rich.table import Table
 
 from ..places import PROGRAM
 from ..systems import distance
-from . import choice, intervals, machine
-from .kinds import advice_sentences, bytes_text
+from . import choice, intervals
+from .kinds import advice_table, bytes_text
 from .latencies import FLAWS, latency_notes, latency_text
 from .results import Row
-from .tables import new_table, print_notes
+from .tables import Parts, Printer, Table
 
 WIDE_COLUMNS = 110  # a narrower terminal gets the ratios without their intervals
 COUNTED = {"batch_operations": "writes\na batch", "syncs_per_s": "syncs\n/s"}
 
 
-def show(result: dict[str, Any], console: Console) -> None:
-    """Print the result."""
+def tables(result: dict[str, Any], is_wide: bool = True) -> Parts:
+    """Yield the tables, the notes and the advice."""
     rows = choice.all_rows(result)
     policies = list(dict.fromkeys(row["fsync"] for row in rows))
     for core, load in dict.fromkeys((row["core"], choice.load_text(row)) for row in rows):
         mine = [row for row in rows if (row["core"], choice.load_text(row)) == (core, load)]
-        mine.sort(key=lambda row: policies.index(row["fsync"]))
-        console.print(_table(mine, console.width >= WIDE_COLUMNS))
+        yield _table(sorted(mine, key=lambda row: policies.index(row["fsync"])), is_wide)
     if result.get("rate_rows"):
-        console.print(_rates_table(result["rate_rows"]))
-    print_notes(console, *distance.lines(result), *_notes(result), *machine.lines(result))
-    if not (advised := result.get("advice")):  # a result of a release
-        print_notes(console, "", *(chosen["why"] for chosen in result["choice"]))
+        yield _rates_table(result["rate_rows"])
+    yield from (*distance.lines(result), *_notes(result))
+    if not (advice := advice_table(result)):  # a result of a release
+        yield from (chosen["why"] for chosen in result["choice"])
         return
     settings = result["settings"].keys()
     if not {"program", "cell"} & settings and ("workload" not in settings or "workload_options" in settings):
         example = next(row["name"] for row in rows if choice.load_text(row) == choice.load_text(result["rows"][-1]))
-        print_notes(console, f"to profile a row: {PROGRAM} profile --quick {example}{_options(result)}")
-    emulated = " on the emulated hardware" if machine.emulation(result) else ""
-    console.print(f"\nAdvice for the {advised['core']} core{emulated}", style="bold")
-    for sentence in advice_sentences(result):
-        print_notes(console, *wrap(sentence, min(console.width, 120), initial_indent="* ", subsequent_indent="  "))
-    if code := advised.get("command", f"# cell.toml\n{advised['toml']}"):
-        print_notes(console, "", code, "")
+        yield f"to profile a row: {PROGRAM} profile --quick {example}{_options(result)}"
+    yield advice
+
+
+def show(result: dict[str, Any], console: Console) -> None:
+    """Print the result."""
+    Printer(partial(tables, is_wide=console.width >= WIDE_COLUMNS))(result, console)
 
 
 def _notes(result: dict[str, Any]) -> Iterator[str]:
@@ -88,8 +85,8 @@ def _table(rows: Sequence[Row], is_wide: bool) -> Table:
     reach += f" at {first['rate']:,.0f} requests/s" if "rate" in first else ""
     title = f"{choice.load_text(first)}{reach}, {first['core']} core, {rounds} round{'s' * (rounds != 1)}"
     counted = {key: heading for key, heading in COUNTED.items() if key in first} | _flaws(rows)
-    table = new_table(escape(title), "fsync, batch limit", "requests/s", "p99 ms", *counted.values())
-    table.add_column("rate against its baseline" if is_wide else "to baseline\n(?: unsure)")
+    versus = "rate against its baseline" if is_wide else "to baseline\n(?: unsure)"
+    table = Table.headed(title, "fsync, batch limit", "requests/s", "p99 ms", *counted.values(), versus)
     for row in rows:
         figures = figure(row, "rps", ",.0f"), _percentile(row, "p99_ms"), *(f"{row[key]:,.0f}" for key in counted)
         table.add_row(choice.setting_text(row), *figures, versus_text(row) if is_wide else _short_versus(row))
@@ -101,10 +98,10 @@ def _flaws(rows: Sequence[Row]) -> dict[str, str]:
 
 
 def _rates_table(rows: Sequence[Row]) -> Table:
-    title = escape(f"{choice.load_text(rows[0])} at offered rates")
+    title = f"{choice.load_text(rows[0])} at offered rates"
     counted = {"batch_operations": COUNTED["batch_operations"]} | _flaws(rows)
     times = "p50 ms", "p99 ms", "p99 ms in a\nlong window"
-    table = new_table(title, "fsync", "offered/s", "answered/s", *times, *counted.values())
+    table = Table.headed(title, "fsync", "offered/s", "answered/s", *times, *counted.values())
     for row in rows:
         long = latency_text(row["long_window"], "p99_ms", ",.2f") if "long_window" in row else ""
         figures = f"{row['rate']:,.0f}", f"{row['rps']:,.0f}", _percentile(row, "p50_ms"), _percentile(row, "p99_ms")

@@ -1,12 +1,13 @@
 """`bench beside`: a cell and Redis take turns under one load. quick, scripts, collections and tls are presets."""
 
-from collections.abc import Callable, Mapping
-from contextlib import ExitStack, closing
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import ExitStack, closing, contextmanager
 from functools import partial
+from operator import itemgetter
+from pathlib import Path
 from typing import Any
 
 from rich.console import Console
-from rich.markup import escape
 
 from fastpaxos_live.testing import HOST
 from fastpaxos_live.text import Address
@@ -16,13 +17,17 @@ from ..load.driver import Driver, Server, check
 from ..load.measuring import Steps, medians, steady
 from ..load.redis_benchmark import LoadError, Shape
 from ..load.workload import Workload
-from ..report import machine, results
-from ..report.intervals import _deviation_text, has_samples
-from ..report.tables import _rounds_text, new_table, print_notes
-from ..systems import distance, programs
-from ..systems.contestants import SHIPPED, master_port, redis_server
+from ..report import kinds, results
+from ..report.intervals import _deviation_text
+from ..report.latencies import latency_notes, latency_text
+from ..report.results import Row
+from ..report.tables import Parts, Printer, Table, _rounds_text
+from ..systems import contestants, programs
+from ..systems.contestants import redis_server
 
 CELL, REDIS = "compiled", "redis alone"
+SHARED = "Every write on disk; all processes and the load share this machine"
+RATIO = {"ratio": itemgetter("ratio")}
 
 Figures = dict[str, Any]
 Ports = Mapping[str, Callable[[], int]]  # by system: the port of its master
@@ -68,6 +73,15 @@ def counted_turns(
     return {name: figures | {"requests": requests[name]} for name, figures in found.items()}
 
 
+@contextmanager
+def cell_and_redis(directory: Path, program: str = "redis-server") -> Iterator[Ports]:
+    """Run a cell of three and one Redis, both with every write on disk."""
+    with ExitStack() as stack:
+        cell = stack.enter_context(contestants.cell(directory / CELL, "cython"))
+        alone = stack.enter_context(redis_server(directory / "redis", program=program))
+        yield {CELL: cell.port, REDIS: lambda: alone}
+
+
 def run(workload: Workload, rounds: int, seconds: float, redis: str, console: Console) -> dict[str, Any]:
     """Measure a workload on a cell of three and on one Redis, both with every write on disk. Raises LoadError."""
     check(workload)
@@ -85,29 +99,40 @@ def run(workload: Workload, rounds: int, seconds: float, redis: str, console: Co
 
     prepared: set[str] = set()
     label = f"{workload.name} {workload.shape}".strip() + f" at {workload.rate:,.0f}/s" * bool(workload.rate)
-    with results.workspace() as (directory, facts), ExitStack() as stack, Steps(2 * rounds, console) as step:
-        cell = distance.new_cell(stack, directory / CELL, 0, limits=SHIPPED)
-        cell.start()
-        distance.wait_started(cell)
-        alone = stack.enter_context(redis_server(directory / "redis", program=program.path))
-        found = in_turns({CELL: partial(master_port, cell), REDIS: lambda: alone}, label, measure, rounds, step)
+    with results.workspace() as (directory, facts), Steps(2 * rounds, console) as step:
+        with cell_and_redis(directory, program.path) as ports:
+            found = in_turns(ports, label, measure, rounds, step)
     row = {"load": label, "results": found, "ratios": {REDIS: found[CELL]["rps"] / found[REDIS]["rps"]}}
     settings = {"rounds": rounds, "seconds": seconds, "redis": str(program), "rate": workload.rate}
     return results.result("beside", facts, settings, [row])
 
 
-def show(result: dict[str, Any], console: Console) -> None:
-    """Print the table of a run and the conditions of the run."""
-    [row] = result["rows"]
-    table = new_table(
-        escape(f"{row['load']}, {_rounds_text(result['settings'])}"), "", "requests/s", "p50 ms", "p99 ms"
-    )
-    for name, found in row["results"].items():
-        p99 = f"{found['p99_ms']:.2f}" if has_samples(99, found["samples"]) else "-"
-        rate = f"{found['rps']:,.0f} {_deviation_text(found['rps_of_rounds']):>4}"
-        table.add_row("cell of 3" if name == CELL else name, rate, f"{found['p50_ms']:.2f}", p99)
-    console.print(table)
-    verdict = f"The cell has {row['ratios'][REDIS]:.2f} times the rate"
-    if result["settings"].get("rate"):
-        verdict = "Both were offered the same rate, so compare the latencies"
-    print_notes(console, f"{verdict}. Every write on disk; one machine for all", *machine.lines(result))
+def contest(result: dict[str, Any], title: str, ratios: Mapping[str, Callable[[Row], float]]) -> Table:
+    """Return the table of systems that took turns: a row for each load, with the ratios of rates under these names."""
+
+    def text(of: Figures | None) -> str:
+        if of is None:
+            return ""
+        rate = f"{of['rps']:,.0f} {_deviation_text(of.get('rps_of_rounds', ()))}".rstrip()
+        return f"{rate} ({latency_text(of, 'p99_ms', ',.2f')})"
+
+    rows, names = result["rows"], kinds.names_in(result["rows"], "results")
+    title = f"{title} (p99 in ms), {_rounds_text(result['settings'])}"
+    table = Table.headed(title, "load", *(kinds._system(result, name) for name in names), *ratios)
+    for row in rows:
+        rates = (text(row["results"].get(name)) for name in names)
+        table.add_row(kinds.load_text(row), *rates, *(f"{ratio(row):.2f}" for ratio in ratios.values()))
+    return table
+
+
+def tables(result: dict[str, Any]) -> Parts:
+    """Yield the table of a workload, and the conditions of the run."""
+    is_offered, [row] = result["settings"].get("rate"), result["rows"]
+    yield contest(result, "requests/s", {} if is_offered else {"cell / redis": lambda row: row["ratios"][REDIS]})
+    yield from ["Both were offered the same rate, so compare the latencies"] * bool(is_offered)
+    yield from latency_notes([*row["results"].values()], ["p99_ms"])
+    yield from (f"{name}: {of['misses']:,} misses" for name, of in row["results"].items() if of.get("misses"))
+    yield SHARED
+
+
+show = Printer(tables)

@@ -20,9 +20,9 @@ from ..load import generator, writes
 from ..load.generator import Load, stream
 from ..load.measuring import Steps, medians, steady
 from ..load.redis_benchmark import Shape
-from ..report import machine, results
+from ..report import results
 from ..report.results import Row
-from ..report.tables import new_table, print_notes
+from ..report.tables import Parts, Printer, Table
 from ..systems.contestants import REPLICAS, SHIPPED, master_port
 from ..systems.snapshots import ONLY_ASKED, taken_by_all
 
@@ -122,21 +122,22 @@ def _come_back(cell: Cell, i: int, port: int) -> float:
     return time.monotonic() - began
 
 
-def show(result: dict[str, Any], console: Console) -> None:
-    """Print the time and the latencies for each cell."""
+def tables(result: dict[str, Any]) -> Parts:
+    """Yield the time and the latencies for each cell."""
     settings = result["settings"]
     title = f"a replica that missed {settings['writes']:,} writes, median of {settings['rounds']} rounds"
     columns = ("seconds", "rounds with\na snapshot", "SET/s", "p99 ms\nbefore", "p99 ms\nduring", "before\n/ during")
-    table = new_table(title, "by", *columns)
+    table = Table.headed(title, "by", *columns)
     for row in result["rows"]:
         table.add_row(
             row["source"], f"{row['seconds']:.2f}", f"{row['by_snapshot']} of {settings['rounds']}",
             f"{row['rate']:,.0f}", f"{row['p99_ms_before']:.3g}", f"{row['p99_ms']:.3g}", f"{1 / row['ratio']:.2f}",
         )  # fmt: skip
-    console.print(table)
-    print_notes(
-        console,
-        "seconds: from the start of its process until it has applied all that the master has",
-        "by snapshot: the others have taken snapshots after these writes; a short log still has them all",
-        f"{settings['load']}; before: {settings['before']}", settings["where"], *machine.lines(result),
-    )  # fmt: skip
+    yield table
+    yield "seconds: from the start of its process until it has applied all that the master has"
+    yield "by snapshot: the others have taken snapshots after these writes; a short log still has them all"
+    yield f"{settings['load']}; before: {settings['before']}"
+    yield settings["where"]
+
+
+show = Printer(tables)

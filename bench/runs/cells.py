@@ -16,9 +16,9 @@ from ..load import generator, process_counts, traffic, writes
 from ..load.generator import Load
 from ..load.measuring import Steps
 from ..load.redis_benchmark import VALUE_BYTES, LoadError, Shape
-from ..report import machine, results
+from ..report import results
 from ..report.results import Row
-from ..report.tables import new_table, print_notes
+from ..report.tables import Parts, Printer, Table
 from ..systems import clusters
 from . import cost, cost_core
 from .cost_core import Counts
@@ -137,12 +137,12 @@ def _expect(connection: Connection, *replies: bytes) -> None:
             raise LoadError(f"pub/sub was answered {reply.decode(errors='replace')}")
 
 
-def show(result: dict[str, Any], console: Console) -> None:
-    """Print the work of a master, and then the traffic between cells."""
+def tables(result: dict[str, Any]) -> Parts:
+    """Yield the work of a master, and then the traffic between cells."""
     settings, rows = result["settings"], result["rows"]
     work = [(name, key) for key in WORK for name in COMMANDS if key in rows[0]["results"][name]]
     headings = (f"{name}\n{WORK[key]}" for name, key in work)
-    table = new_table(
+    table = Table.headed(
         f"a master's work for an operation at {settings['load']}, and for a message", "cells", *headings,
         "PUBLISH\nprocessor us", f"one of {settings['burst']}\nprocessor us", "idle\n% of a core",
     )  # fmt: skip
@@ -152,20 +152,22 @@ def show(result: dict[str, Any], console: Console) -> None:
             *(f"{row['publish'][name]['processor_ns'] / 1000:,.1f}" for name in BURSTS),
             f"{100 * row['idle']['processor_share']:.2f}",
         )  # fmt: skip
-    console.print(table)
-    table = new_table(
+    yield table
+    table = Table.headed(
         "between all cells", "cells", "connections", "idle\nbytes/s", "idle\npackets/s", "PUBLISH\nbytes",
         "PUBLISH\npackets", f"one of {settings['burst']}\nbytes", f"one of {settings['burst']}\npackets",
     )  # fmt: skip
     for row in rows:
         counts = (of[key] for of in (row["idle"], *map(row["publish"].get, BURSTS)) for key in ("bytes", "packets"))
         table.add_row(str(row["cells"]), str(row["idle"]["connections"]), *map(cost._figure, counts))
-    console.print(table)
-    print_notes(
-        console,
+    yield table
+    yield (
         f"cells of one replica; one has {settings['keys']:,} keys and all the load. Values and messages have "
-        f"{settings['value_bytes']} bytes",
-        "instructions: of the core alone, as `cost` counts them; the rest: of real processes",
-        "bytes and packets: the data of both directions, without the headers of TCP and IP",
-        *cost._skipped_lines(settings["skipped"]), *machine.lines(result),
-    )  # fmt: skip
+        f"{settings['value_bytes']} bytes"
+    )
+    yield "instructions: of the core alone, as `cost` counts them; the rest: of real processes"
+    yield "bytes and packets: the data of both directions, without the headers of TCP and IP"
+    yield from cost._skipped_lines(settings["skipped"])
+
+
+show = Printer(tables)

@@ -24,7 +24,7 @@ from fastpaxos_live.testing import Cell
 from ..load.measuring import Steps
 from ..load.noise import Stalls, beside, witness
 from ..report import results
-from ..report.tables import new_table, print_notes
+from ..report.tables import Parts, Printer, Table
 from ..systems import contestants
 from .failover import pressure
 
@@ -102,17 +102,19 @@ def _excuses(stalls: Stalls, change: float) -> bool:
     return any(till - since >= EXCUSE_S and change - SINCE_S <= till <= change for since, till in stalls)
 
 
-def show(result: dict[str, Any], console: Console) -> None:
-    """Print both parts."""
+def tables(result: dict[str, Any]) -> Parts:
+    """Yield both parts."""
     simulated, real = result["rows"]
-    table = new_table("master changes", "", "changes", "after a stall")
+    table = Table.headed("master changes", "", "changes", "after a stall")
     table.add_row(f"{simulated['hours']:g} simulated hours", str(simulated["changes"]), "")
     table.add_row(f"{real['minutes']:g} minutes at full load", str(real["changes"]), str(real["excused"]))
-    console.print(table)
-    print_notes(
-        console,
+    yield table
+    yield (
         f"instances with a full round: {simulated['full_share']:.3%} of {simulated['instances']:,} "
-        f"({simulated['boosts']} boosts)",
-        f"longest stall of the machine at full load: {real['longest_stall_ms']:.0f} ms",
-        *result["wrong"],
+        f"({simulated['boosts']} boosts)"
     )
+    yield f"longest stall of the machine at full load: {real['longest_stall_ms']:.0f} ms"
+    yield from result["wrong"]
+
+
+show = Printer(tables)

@@ -2,7 +2,6 @@
 
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack
-from functools import partial
 from itertools import islice
 from pathlib import Path
 from typing import Any
@@ -14,13 +13,13 @@ from fastpaxos_live.testing import Cell, connect, request, wait_until
 from ..load import redis_benchmark, writes
 from ..load.measuring import Steps
 from ..load.redis_benchmark import VALUE_BYTES, LoadError, Shape
-from ..report import machine, results
+from ..report import results
 from ..report.results import Row
-from ..report.tables import _rounds_text, new_table, print_notes
+from ..report.tables import Parts, Printer, Table
 from ..systems import programs
 from ..systems.contestants import SHIPPED, master_port, redis_server
 from ..systems.snapshots import ONLY_ASKED
-from .beside import counted_turns
+from .beside import RATIO, SHARED, cell_and_redis, contest, counted_turns
 
 CELL, REDIS = SYSTEMS = "compiled", "redis alone"
 SHAPE = Shape(50, 16)
@@ -45,10 +44,8 @@ def run(rounds: int, seconds: float, members: int, count: int, redis: str, conso
         raise LoadError("redis-server is not installed (Debian: apt install redis)")
     total = ((rounds + 1) * len(LOADS) + len(DATA)) * len(SYSTEMS)
     with results.workspace() as (directory, facts), Steps(total, console) as step:
-        with Cell(directory / CELL, 3, limits=SHIPPED, with_parent=True) as cell:
-            with redis_server(directory / "redis", program=program.path) as alone:
-                ports: dict[str, Callable[[], int]] = {CELL: partial(master_port, cell), REDIS: lambda: alone}
-                rows = [_speed(ports, load, rounds, seconds, members, step) for load in LOADS]
+        with cell_and_redis(directory, program.path) as ports:
+            rows = [_speed(ports, load, rounds, seconds, members, step) for load in LOADS]
         memory = [_memory(directory / data, data, count, program.path, step) for data in DATA]
     settings = {"rounds": rounds, "seconds": seconds, "members": members, "count": count, "redis": str(program)}
     return results.result("collections", facts, settings, rows, memory=memory)
@@ -125,25 +122,19 @@ def _resident(status: Path) -> int:
     return next(int(line.split()[1]) << 10 for line in status.read_text().splitlines() if line.startswith("VmRSS"))
 
 
-def show(result: dict[str, Any], console: Console) -> None:
-    """Print the tables of a run and its conditions."""
+def tables(result: dict[str, Any]) -> Parts:
+    """Yield the figures of a run, and its conditions."""
     settings = result["settings"]
-    title = f"requests/s at {SHAPE}, {_rounds_text(settings)} (p50 in ms)"
-    table = new_table(title, "load", *SYSTEMS, "ratio")
-    for row in result["rows"]:
-        cells = (f"{each['rps']:,.0f} ({each['p50_ms']:.2f})" for each in map(row["results"].get, SYSTEMS))
-        table.add_row(row["load"], *cells, f"{row['ratio']:.2f}")
-    console.print(table)
+    yield contest(result, f"requests/s at {SHAPE}", RATIO)
     title = f"resident bytes for each of {settings['count']:,} hashes or members"
-    table = new_table(title, "data", *SYSTEMS, "redis / cell")
+    table = Table.headed(title, "data", "cell of 3", REDIS, "redis / cell")
     for row in result["memory"]:
         cells = (f"{row['bytes'][name] / settings['count']:,.1f}" for name in SYSTEMS)
         table.add_row(row["data"], *cells, f"{1 / row['ratio']:.2f}" if row["ratio"] else "")
-    console.print(table)
-    print_notes(
-        console,
-        f"Loads: one key, {settings['members']:,} different members of 14 bytes, values of {VALUE_BYTES}; ZRANGE "
-        "returns ten. Every write on disk; all processes and redis-benchmark share this machine",
-        f"Memory: hashes have keys of 16 bytes, and {FIELDS} fields of 7 with values of 16. {settings['redis']}",
-        *machine.lines(result),
-    )
+    yield table
+    yield f"Loads: one key, {settings['members']:,} different members of 14 bytes, values of {VALUE_BYTES}"
+    yield f"ZRANGE returns ten members. {SHARED}"
+    yield f"Memory: hashes have keys of 16 bytes, and {FIELDS} fields of 7 with values of 16. {settings['redis']}"
+
+
+show = Printer(tables)

@@ -22,9 +22,9 @@ from ..load.measuring import Steps
 from ..load.process_counts import processor_ns
 from ..load.redis_benchmark import LoadError
 from ..load.uses import Use
-from ..report import machine, results
+from ..report import results
 from ..report.figures import Axis, Dots, Lines, Series, to_png
-from ..report.tables import new_table, print_notes
+from ..report.tables import Parts, Printer, Table
 from ..systems import distance, programs
 from ..systems.contestants import SHIPPED, master_port, redis_server
 
@@ -201,19 +201,20 @@ def _draw(rows: Sequence[dict[str, Any]], redis: str, out: Path) -> list[str]:
     return [str(to_png(figure, out)) for figure in figures]
 
 
-def show(result: dict[str, Any], console: Console) -> None:
-    """Print the table of a run, the costliest row last, and the conditions of the run."""
+def tables(result: dict[str, Any]) -> Parts:
+    """Yield the table of a run, the costliest row last, and the conditions of the run."""
     settings, idle = result["settings"], result["idle"]
-    table = new_table("processor time (us)", "requests", "in a pipeline", "cell of one", settings["redis"], "speed-up")
+    columns = "requests", "in a pipeline", "cell of one", settings["redis"], "speed-up"
+    table = Table.headed("processor time (us)", *columns)
     for row in result["rows"]:
         beside = (f"{row['redis_us']:.1f}", f"{1 / row['ratio']:.2f}") if row["ratio"] else ("lacks it", "")
         table.add_row(row["name"], str(row["depth"]), f"{row['cell_us']:.1f}", *beside)
-    console.print(table)
-    print_notes(
-        console,
-        *([f"geometric mean of the speed-ups: {1 / result['mean']:.2f}"] if result["mean"] else []),
-        f"idle: {idle['cell']:.1%} of a processor, Redis {idle['redis']:.1%}",
-        f"rounds: {settings['rounds']}, of which the median counts. Both write a log without syncs",
-        "pictures: " + (", ".join(result["pictures"]) or "none, they need matplotlib and a ratio"),
-        *machine.lines(result),
-    )
+    yield table
+    if result["mean"]:
+        yield f"geometric mean of the speed-ups: {1 / result['mean']:.2f}"
+    yield f"idle: {idle['cell']:.1%} of a processor, Redis {idle['redis']:.1%}"
+    yield f"rounds: {settings['rounds']}, of which the median counts. Both write a log without syncs"
+    yield "pictures: " + (", ".join(result["pictures"]) or "none, they need matplotlib and a ratio")
+
+
+show = Printer(tables)

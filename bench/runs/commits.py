@@ -18,8 +18,8 @@ from rich.console import Console
 from fastpaxos_live.testing import connect, wait_until
 
 from ..load.measuring import Steps
-from ..report import machine, results
-from ..report.tables import new_table, print_notes
+from ..report import results
+from ..report.tables import Parts, Printer, Table
 from ..systems import contestants, hardware
 
 DELAY_MS = 10.0
@@ -116,21 +116,20 @@ def run(samples: int, delay_ms: float, console: Console) -> dict[str, Any]:
     return results.result("commits", facts, settings, rows) | {"waits": waits}
 
 
-def show(result: dict[str, Any], console: Console) -> None:
-    """Print the mean wait of each case, and the standard deviation of its requests."""
+def tables(result: dict[str, Any]) -> Parts:
+    """Yield the mean wait of each case, and the standard deviation of its requests."""
 
     def text(row: dict[str, Any], beside: str) -> str:
         waits = result["waits"][row["name"]][beside] if "waits" in result else ()
         return f"{row[beside]:.2f}" + (f" \N{PLUS-MINUS SIGN}{stdev(waits):.2f}" if len(waits) > 1 else "")
 
     settings = result["settings"]
-    table = new_table("mean wait, in commits", "request", *BESIDE)
+    table = Table.headed("mean wait, in commits", "request", *BESIDE)
     for row in result["rows"]:
         table.add_row(row["name"], *(text(row, beside) for beside in BESIDE))
-    console.print(table)
-    print_notes(
-        console,
-        f"a commit is an emulated round trip of {settings['delay_ms']:g} ms plus a sync of {settings['sync_ms']:g} ms",
-        f"{settings['samples']} requests a figure, beside {settings['neighbours']} clients that write other keys",
-        *machine.lines(result),
-    )
+    yield table
+    yield f"a commit is an emulated round trip of {settings['delay_ms']:g} ms plus a sync of {settings['sync_ms']:g} ms"
+    yield f"{settings['samples']} requests a figure, beside {settings['neighbours']} clients that write other keys"
+
+
+show = Printer(tables)

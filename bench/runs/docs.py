@@ -4,26 +4,8 @@ from collections.abc import Callable, Sequence
 
 from rich.console import Console
 
-from ..report.kinds import Result
-from ..report.markdown import Show
-from . import (
-    catchup,
-    cells,
-    collections,
-    commands,
-    commits,
-    hotpath,
-    move,
-    past,
-    reads,
-    recovery,
-    saturation,
-    scale,
-    snapshot,
-    stages,
-    table1,
-    tls,
-)
+from ..report.printed import Show
+from ..report.tables import Printer, parts_of
 
 COMMANDS = (
     "peers --alone --beside valkey --beside etcd --seconds 0.7 --load "
@@ -47,21 +29,12 @@ def kind_of(line: Sequence[str]) -> str:
     return next((_KINDS[word] for word in line if word in _KINDS), line[0])
 
 
-def _show_large(result: Result, console: Console) -> None:
-    from . import large  # imports the probe, which only a whole build has
-
-    large.show(result, console)
-
-
-# The documentation has the tables of these kinds as their commands print them.
-SHOWS: dict[str, Show] = {
-    module.__name__.rpartition(".")[2]: module.show
-    for module in (catchup, collections, commits, hotpath, reads, recovery, saturation, scale, snapshot, stages, tls)
-} | {
-    "large": _show_large, "table1": lambda result, console: console.print(table1._throughput(result["rows"])),
-    "cells": cells.show, "move": move.show, "past": past.show,
-}  # fmt: skip
-REPORTED = SHOWS | {"commands": commands.show}  # the report lists each command; `tables` only sums them up
+# `tables` and `report` find the tables of each kind by themselves. Programs may import these.
+SHOWS: dict[str, Show] = dict.fromkeys(
+    "catchup cells collections commits hotpath large move past reads recovery saturation scale snapshot stages table1 "
+    "tls".split(), Printer(parts_of),
+)  # fmt: skip
+REPORTED = SHOWS | {"commands": Printer(parts_of)}
 
 
 def chosen(only: Sequence[str]) -> list[list[str]]:

@@ -20,7 +20,7 @@ from fastpaxos_live.sim.runs.simulation import Simulation
 
 from ..load.measuring import Steps
 from ..report import results
-from ..report.tables import new_table
+from ..report.tables import Parts, Printer, Table
 
 SIZES = (3, 5)
 RUN_S = 40.0  # of virtual time in one run
@@ -63,10 +63,13 @@ def gaps_of(seed: int, replicas: int) -> Iterator[float]:
             yield (served - fault.time) / lease_us
 
 
-def show(result: dict[str, Any], console: Console) -> None:
-    """Print the distributions."""
-    table = new_table("time without a master, in leases", "replicas", "masters", "shortest", "median", "longest")
+def tables(result: dict[str, Any]) -> Parts:
+    """Yield the distributions."""
+    table = Table.headed("time without a master, in leases", "replicas", "masters", "shortest", "median", "longest")
     for row in result["rows"]:
         figures = (f"{row[key]:.2f}" for key in ("min", "median", "max"))
         table.add_row(str(row["replicas"]), str(row["masters"]), *figures)
-    console.print(table)
+    yield table
+
+
+show = Printer(tables)

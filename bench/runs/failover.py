@@ -18,8 +18,8 @@ from ..load import generator
 from ..load.generator import Load
 from ..load.measuring import Steps
 from ..load.redis_benchmark import LoadError, Shape
-from ..report import machine, results
-from ..report.tables import new_table, print_notes
+from ..report import kinds, results
+from ..report.tables import Parts, Printer, Table
 from ..systems.faults import TEXTS, Fault, Faulty, faulty_cell
 
 INTERVAL_S = 0.002  # between a reply and the writer's next request
@@ -263,25 +263,40 @@ def distribution(gaps_ms: Sequence[float]) -> dict[str, float]:
     return dict(zip(("min_ms", "median_ms", "p90_ms", "max_ms"), (float(value) for value in values), strict=True))
 
 
-def show(result: dict[str, Any], console: Console) -> None:
-    """Print the distributions, and how many acknowledged writes are lost."""
+def tables(result: dict[str, Any]) -> Parts:
+    """Yield the distributions, and how many acknowledged writes are lost."""
     summary, settings = result["summary"], result["settings"]
     load = "under full load" if settings["load"] == "full" else "without other load"
     title = f"pause of writes, ms: {TEXTS[settings['fault']]}, {settings['times']} times, {load}"
-    table = new_table(title, "clients", "min", "median", "p90", "max")
+    table = Table.headed(title, "clients", "min", "median", "p90", "max", name="pauses")
     rows = {"all": summary, "of other replicas": summary["survivors"], "of the master": summary["victims"]}
     for name, figures in rows.items():
         table.add_row(name, *(f"{figures[f'{column}_ms']:,.1f}" for column in ("min", "median", "p90", "max")))
-    console.print(table)
+    yield table
     lease = settings["lease"]
-    print_notes(
-        console,
+    yield (
         f"{settings['replicas']} replicas; lease {lease['replica_ms']} ms, election timeout {lease['patience_ms']} ms "
-        f"plus up to {lease['election_ms']} ms, heartbeat every {lease['beat_ms']} ms",
-        f"{settings['writers']} writers, one write every {settings['interval_ms']:g} ms each",
-        f"writes without OK: {sum(row['not_acknowledged'] for row in result['rows'])}; "
-        f"of clients of other replicas: {sum(row.get('survivors_not_acknowledged', 0) for row in result['rows'])}",
-        f"elections that failed: {sum(row['failed_elections'] for row in result['rows'])}",
-        f"acknowledged writes: {summary['acknowledged']:,}; lost: {len(summary['lost'])}",
-        *machine.lines(result),
+        f"plus up to {lease['election_ms']} ms, heartbeat every {lease['beat_ms']} ms"
     )
+    yield f"{settings['writers']} writers, one write every {settings['interval_ms']:g} ms each"
+    yield (
+        f"writes without OK: {sum(row['not_acknowledged'] for row in result['rows'])}; "
+        f"of clients of other replicas: {sum(row.get('survivors_not_acknowledged', 0) for row in result['rows'])}"
+    )
+    yield f"elections that failed: {sum(row['failed_elections'] for row in result['rows'])}"
+    yield f"acknowledged writes: {summary['acknowledged']:,}; lost: {len(summary['lost'])}"
+    yield from kinds.plain_tables(result, "each fault", folded=True)
+    yield from beside_tables(result)
+
+
+def beside_tables(result: dict[str, Any]) -> Parts:
+    """Yield the comparison of a run with `--beside`."""
+    columns = "clients", "median pause, ms", "longest", "writes without OK", "acknowledged and lost"
+    table = Table.headed(f"kill -9 of the master, {result['settings']['times']} times", *columns, name="sentinels")
+    for name, of in kinds._failover_lines(result).items() if "beside" in result else ():
+        table.add_row(name, f"{of['median_ms']:,.0f}", f"{of['max_ms']:,.0f}", f"{of['errors']}", f"{len(of['lost'])}")
+    yield table
+    yield from (f"{name}: {of['settings']}" for name, of in result.get("beside", {}).items())
+
+
+show = Printer(tables)

@@ -12,11 +12,22 @@ from fastpaxos_live.testing import Cell, Connection, connect, wait_until
 
 from ..load.measuring import Steps
 from ..report import results
-from ..report.tables import new_table, print_notes
+from ..report.tables import Printer
 from ..systems import sentinels
 from ..systems.contestants import REPLICAS, SHIPPED
 from ..systems.programs import Program
-from .failover import INTERVAL_S, SETTLE_S, TIMEOUT_S, Writer, acknowledged_by, all_write_since, distribution, gap, lost
+from .failover import (
+    INTERVAL_S,
+    SETTLE_S,
+    TIMEOUT_S,
+    Writer,
+    acknowledged_by,
+    all_write_since,
+    beside_tables,
+    distribution,
+    gap,
+    lost,
+)
 
 CELL = "cell of 3"
 PATIENCE_S = 60  # Sentinels that could not agree try again only after seconds
@@ -110,11 +121,4 @@ def run(valkey: Program, times: int, console: Console) -> dict[str, dict[str, An
     return {CELL: ours | {"settings": "the defaults"}, str(valkey): theirs | {"settings": sentinels.SETTINGS}}
 
 
-def show(result: dict[str, Any], console: Console) -> None:
-    """Print the comparison."""
-    title = f"clients in Sentinel mode, at the master: kill -9, {result['settings']['times']} times"
-    table = new_table(title, "system", "median pause, ms", "longest", "writes without OK", "acknowledged and lost")
-    for name, of in result["beside"].items():
-        table.add_row(name, f"{of['median_ms']:,.0f}", f"{of['max_ms']:,.0f}", f"{of['errors']}", f"{len(of['lost'])}")
-    console.print(table)
-    print_notes(console, *(f"{name}: {of['settings']}" for name, of in result["beside"].items()))
+show = Printer(beside_tables, names_machine=False)

@@ -16,7 +16,7 @@ from rich.console import Console
 
 from ..report import results
 from ..report.results import Row
-from ..report.tables import new_table, print_notes
+from ..report.tables import Parts, Printer, Table, print_parts
 
 SUITE = Path(__file__).parents[1] / "test_hotpath.py"
 SETUP_ROUNDS = 30  # of a benchmark that needs new input for each call
@@ -97,16 +97,22 @@ def with_ratios(rows: Sequence[Row]) -> list[Row]:
     return found
 
 
-def show(result: dict[str, Any], console: Console) -> None:
-    """Print the table of a run and the conditions of the run."""
-    show_rows(result["rows"], console)
-    print_notes(console, result["settings"]["where"], result["settings"]["figure"])
+def tables(result: dict[str, Any]) -> Parts:
+    """Yield the table of a run, and its conditions."""
+    yield from (_table(result["rows"]), result["settings"]["where"], result["settings"]["figure"])
+
+
+show = Printer(tables)
 
 
 def show_rows(rows: Sequence[Row], console: Console) -> None:
     """Print one line for each part."""
+    print_parts([_table(rows)], console)
+
+
+def _table(rows: Sequence[Row]) -> Table:
     columns = "compiled", "MB/s", "reference", "MB/s", "speed-up", "ops a call"
-    table = new_table("the hot path in parts, ns per operation", "part", *columns)
+    table = Table.headed("the hot path in parts, ns per operation", "part", *columns)
     parts: dict[str, dict[str, Row]] = {}
     for one in rows:
         parts.setdefault(one["part"], {})[one["core"]] = one
@@ -119,7 +125,7 @@ def show_rows(rows: Sequence[Row], console: Console) -> None:
             f"{ratio:.1f}x" if ratio else "",
             f"{any_one['operations_per_call']:,}",
         )
-    console.print(table)
+    return table
 
 
 def _cost(row: Row | None) -> tuple[str, str]:

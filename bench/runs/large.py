@@ -24,7 +24,7 @@ from ..load.measuring import Steps
 from ..load.redis_benchmark import LoadError
 from ..report import results
 from ..report.results import Row
-from ..report.tables import new_table, print_notes
+from ..report.tables import Parts, Printer, Table
 from .stalls import FEW, SEED, TIME_MS
 
 KEY, DIGITS = b"collection", b"#" * 12
@@ -128,21 +128,23 @@ def _measure(kind: str, members: int) -> Row:
     return {"type": kind, "sizes": sizes, "longest_ms": longest, "left_bytes": _resident() - empty}
 
 
-def show(result: dict[str, Any], console: Console) -> None:
-    """Print the longest steps, then the growth."""
+def tables(result: dict[str, Any]) -> Parts:
+    """Yield the longest steps, then the growth."""
     members = result["settings"]["members"]
-    table = new_table(f"the longest step with {members:,} members, ms", "type", *PHASES)
+    table = Table.headed(f"the longest step with {members:,} members, ms", "type", *PHASES)
     for row in result["rows"]:
         table.add_row(row["type"], *(f"{ms:.2f}" for ms in row["longest_ms"].values()))
-    console.print(table)
-    table = new_table("for each member", "type", "members", "ns to add", "resident bytes", "counted bytes")
+    yield table
+    table = Table.headed("for each member", "type", "members", "ns to add", "resident bytes", "counted bytes")
     for row in result["rows"]:
         for size in row["sizes"]:
             figures = (f"{size[name]:,.0f}" for name in ("members", "ns", "bytes", "counted_bytes"))
             table.add_row(row["type"], *figures)
-    console.print(table)
-    print_notes(
-        console,
+    yield table
+    yield (
         f"Random members of 14 bytes. A step of the fill has {FEW} requests, and so many follow each step of the "
-        "snapshot. COPY includes later changes, and DEL all steps that free memory",
+        "snapshot. COPY includes later changes, and DEL all steps that free memory"
     )
+
+
+show = Printer(tables)

@@ -16,8 +16,8 @@ from ..load import generator, redis_benchmark, writes
 from ..load.generator import Load, Measured
 from ..load.measuring import Steps, steady
 from ..load.redis_benchmark import Shape
-from ..report import machine, results
-from ..report.tables import _rounds_text, new_table, print_notes
+from ..report import results
+from ..report.tables import Parts, Printer, Table, _rounds_text
 from ..systems import contestants, distance, hardware, patient
 from ..systems.contestants import Contestant
 from . import floor
@@ -215,20 +215,21 @@ def _row(name: str, values: list[float], target: float | None = None) -> dict[st
     return row if target is None else row | {"met": value <= target}
 
 
-def show(result: dict[str, Any], console: Console) -> None:
-    """Print all rows."""
+def tables(result: dict[str, Any]) -> Parts:
+    """Yield all rows."""
     settings = result["settings"]
-    table = new_table(_rounds_text(settings), "", "value")
+    table = Table.headed(_rounds_text(settings), "", "value")
     for row in result["rows"]:
         table.add_row(row["name"], f"{row['value']:,.{2 if row['value'] < 100 else 0}f}")
-    console.print(table)
+    yield table
     if "distance" in result:
-        print_notes(console, *distance.lines(result), *machine.lines(result))
+        yield from distance.lines(result)
         return
-    print_notes(
-        console,
+    yield (
         f"a SET of {settings['value_bytes']} bytes adds {settings['log_bytes_of_a_set']} bytes to the log; "
         f"at half of the peak values have {settings['value_bytes_at_half_of_the_peak']} bytes, and latency counts "
-        "from when a request was due",
-        *machine.lines(result),
+        "from when a request was due"
     )
+
+
+show = Printer(tables)

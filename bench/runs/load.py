@@ -8,7 +8,6 @@ from typing import Any
 
 import redis
 from rich.console import Console
-from rich.markup import escape
 
 from fastpaxos_live.client.login import Login
 from fastpaxos_live.client.routing import Shard, shards_of
@@ -24,8 +23,9 @@ from ..load.redis_benchmark import Shape
 from ..load.workload import Workload, plain
 from ..report import results
 from ..report.latencies import FLAWS, latency_notes, latency_text
-from ..report.tables import _rounds_text, new_table, print_notes
+from ..report.tables import Parts, Printer, Table
 from ..systems import contestants
+from .beside import contest
 
 SHAPES = (Shape(1, 1), Shape(50, 1), Shape(50, 16), Shape(50, 64))
 COMMANDS = {"SET": 0.0, "GET": 1.0}
@@ -144,27 +144,35 @@ def histogram(found: Measured, rows: slice) -> list[list[int]]:
     return [[int(found.lowest_ns[i]), int(counts[i])] for i in counts.nonzero()[0]]
 
 
-def show(result: dict[str, Any], console: Console) -> None:
-    """Print rate and latencies."""
-    settings = result["settings"]
+def tables(result: dict[str, Any]) -> Parts:
+    """Yield rates and latencies; after `compare`, those that each generator gets from the same server."""
+    settings, rows = result["settings"], result["rows"]
+    if result["kind"] == "load-compare":
+        ratios = {
+            "ratio": lambda row: row["ratios"]["redis-benchmark"],
+            "processors\nof loadgen": lambda row: row["results"]["loadgen"]["generator_cpu"],
+        }
+        yield contest(result, f"{settings['server']}, requests/s", ratios)
+        return
     rate = f"{settings['rate']:,g} requests/s offered" if settings["rate"] else "closed loop"
-    name, cells = escape(settings.get("workload", "")), settings.get("cells", 1)
+    name, cells = settings.get("workload", ""), settings.get("cells", 1)
     title = f"{name} {settings['clients']} x {settings['depth']}, {rate}".strip() + f", {cells} cells" * (cells > 1)
     times = {"p50_ms": "p50 ms", "p99_ms": "p99 ms", "p999_ms": "p99.9 ms", "max_ms": "max ms"}
-    table = new_table(title, "", "requests/s", *times.values(), *FLAWS.values())
-    rows = result["rows"]
+    table = Table.headed(title, "", "requests/s", *times.values(), *FLAWS.values())
     for row in rows:
         figures = (*(latency_text(row, key, ".3f") for key in times), *(f"{row.get(key, 0):,}" for key in FLAWS))
-        table.add_row(escape(row["requests"]), f"{row['rps']:,.0f}", *figures)
-    console.print(table)
+        table.add_row(row["requests"], f"{row['rps']:,.0f}", *figures)
+    yield table
     since, busy = "when a request was due" if settings["rate"] else "when it was sent", rows[0]["generator_cpu"]
-    print_notes(
-        console,
+    yield (
         f"latency counts from {since}, and is at most {settings['relative_error']:.1%} off; "
         f"{result['lost_connections']} connections lost; the generator took {busy:.0%} of a processor"
-        + (", so it may be the limit: try --threads" if busy > 0.9 and not settings["rate"] else ""),
-        *latency_notes(rows, times),
+        + (", so it may be the limit: try --threads" if busy > 0.9 and not settings["rate"] else "")
     )
+    yield from latency_notes(rows, times)
+
+
+show = show_compared = Printer(tables, names_machine=False)
 
 
 def compare(rounds: int, seconds: float, console: Console) -> dict[str, Any]:
@@ -194,19 +202,3 @@ def _compared(command: str, shape: Shape, found: dict[str, list[dict[str, float]
     ratio = of["loadgen"]["rps"] / of["redis-benchmark"]["rps"]
     shapes = {"clients": shape.clients, "depth": shape.depth}
     return {"command": command, **shapes, "results": of, "ratios": {"redis-benchmark": ratio}}
-
-
-def show_compared(result: dict[str, Any], console: Console) -> None:
-    """Print the rate that each generator gets from the same server."""
-    settings = result["settings"]
-    rounds = _rounds_text(settings)
-    table = new_table(f"{settings['server']}, requests/s, {rounds}", "", *BOTH, "ratio", "CPU of loadgen")
-    for row in result["rows"]:
-        cells = [row["results"][name] for name in BOTH]
-        table.add_row(
-            f"{row['command']} {row['clients']} x {row['depth']}",
-            *(f"{cell['rps']:,.0f}" for cell in cells),
-            f"{row['ratios']['redis-benchmark']:.2f}",
-            f"{cells[0]['generator_cpu']:.0%}",
-        )
-    console.print(table)

@@ -20,9 +20,9 @@ from fastpaxos_live.testing import Cell, Connection, request, wait_until
 from ..load import generator, writes
 from ..load.measuring import Steps
 from ..load.redis_benchmark import KEYS, VALUE_BYTES, LoadError
-from ..report import machine, results
+from ..report import kinds, results
 from ..report.results import Row
-from ..report.tables import new_table, print_notes
+from ..report.tables import Parts, Printer, Table
 from ..systems import clusters
 from ..systems.contestants import REPLICAS, SHIPPED
 from ..systems.snapshots import ONLY_ASKED, taken
@@ -191,9 +191,9 @@ def _growth(cell: Cell) -> Callable[[], int]:
     return lambda: max(peak() - before, 0)
 
 
-def show(result: dict[str, Any], console: Console) -> None:
-    """Print a line for each case."""
-    table = new_table(
+def tables(result: dict[str, Any]) -> Parts:
+    """Yield a line for each case."""
+    table = Table.headed(
         f"median (and most) of {result['settings']['times']} moves", "data", "writes\nat once", "pause\nms",
         "longest\nwait, ms", "without\na move", "usual\nwait, ms", "move\ns", "extra\nMiB", "without\na move",
         "budget\nMiB",
@@ -203,16 +203,18 @@ def show(result: dict[str, Any], console: Console) -> None:
         memory = (_both(row, key, 1 << 20) for key in ("extra_bytes", "control_extra_bytes"))
         usual = f"{row['median']['control_p50_ms']:.2f}", _both(row, "seconds", 1)
         table.add_row(row["data"], str(row["depth"]), *waits, *usual, *memory, str(row["budget_bytes"] >> 20))
-    console.print(table)
-    print_notes(
-        console, "pause: from sending the write that is redirected until the new owner has answered it",
-        "longest wait: of any write while `cluster move` runs",
-        f"without a move: in as long a time afterwards, but at most {CONTROL_S_MAX:g} s",
-        "extra: the peak of the resident memory of the source's master, above that before the move",
-        *(f"{row['data']}: without automatic snapshots" for row in result["rows"] if not row["has_snapshots"]),
-        *machine.lines(result),
-    )  # fmt: skip
+    yield table
+    moves = [{"data": row["data"], **move} for row in result["rows"] for move in row["moves"]]
+    yield from kinds.plain_tables({"rows": moves}, "each move", folded=True)
+    yield "pause: from sending the write that is redirected until the new owner has answered it"
+    yield "longest wait: of any write while `cluster move` runs"
+    yield f"without a move: in as long a time afterwards, but at most {CONTROL_S_MAX:g} s"
+    yield "extra: the peak of the resident memory of the source's master, above that before the move"
+    yield from (f"{row['data']}: without automatic snapshots" for row in result["rows"] if not row["has_snapshots"])
 
 
 def _both(row: Row, key: str, unit: int) -> str:
     return f"{row['median'][key] / unit:,.1f} ({row['max'][key] / unit:,.1f})"
+
+
+show = Printer(tables)

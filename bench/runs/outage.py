@@ -17,9 +17,9 @@ from rich.console import Console
 from fastpaxos_live.testing import wait_until
 
 from ..load.measuring import Steps
-from ..report import machine, results
+from ..report import results
 from ..report.results import Row
-from ..report.tables import new_table, print_notes
+from ..report.tables import Parts, Printer, Table, print_notes
 from ..report.timeline import FAULTS
 from ..systems import etcd, programs, sentinels, trios
 from ..systems.contestants import REPLICAS
@@ -145,18 +145,18 @@ def _clients(trio: Trio) -> Iterator[list[dict[bytes, float]]]:
         list(ends)  # raises what a client has raised
 
 
-def show(result: dict[str, Any], console: Console) -> None:
-    """Print each system's pause and losses."""
+def tables(result: dict[str, Any]) -> Parts:
+    """Yield each system's pause and losses."""
     settings = result["settings"]
     title = f"the master fails for {settings['seconds']:g} s"
-    table = new_table(title, "system", "fault", "pause, ms", "acknowledged", "of those, lost")
+    table = Table.headed(title, "system", "fault", "pause, ms", "acknowledged", "of those, lost")
     for row in result["rows"]:
         figures = (f"{row[key]:,.0f}" for key in ("pause_ms", "acknowledged", "lost"))
         table.add_row(row["system"], row["fault"], *figures)
-    console.print(table)
-    print_notes(
-        console,
-        f"a client beside each server writes every {settings['interval_ms']:g} ms; the master's is cut off with it",
-        "pause: the longest time without an acknowledged write that was kept",
-        *(f"{name}: {text}" for name, text in settings["systems"].items()), *machine.lines(result),
-    )  # fmt: skip
+    yield table
+    yield f"a client beside each server writes every {settings['interval_ms']:g} ms; the master's is cut off with it"
+    yield "pause: the longest time without an acknowledged write that was kept"
+    yield from (f"{name}: {text}" for name, text in settings["systems"].items())
+
+
+show = Printer(tables)

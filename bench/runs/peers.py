@@ -17,8 +17,9 @@ from ..load import bullmq, generator, redis_benchmark, writes
 from ..load.errors import through_failovers
 from ..load.measuring import Steps, medians, steady
 from ..load.redis_benchmark import LoadError, Shape, _SetupError
-from ..report import machine, results
-from ..report.tables import _rounds_text, new_table, print_notes
+from ..report import kinds, machine, results
+from ..report.intervals import _deviation_text
+from ..report.tables import Parts, Printer, Table, _rounds_text, print_notes
 from ..systems import contestants, distance, etcd, floor, hardware, programs, pysyncobj_peer, sentinels, zookeeper
 from ..systems.contestants import Contestant, Peer, Workload
 from ..systems.programs import Program
@@ -374,40 +375,52 @@ def row(workload: Workload, found: dict[str, list[dict[str, float]]]) -> dict[st
     }
 
 
-def show(result: dict[str, Any], console: Console) -> None:
-    """Print a table with a line for each load and system, the ratios, and the guarantees of each system's answers."""
+def tables(result: dict[str, Any]) -> Parts:
+    """Yield the rates beside replicated and beside lone systems, the costs, and the guarantees of each system."""
     settings, rows = result["settings"], result["rows"]
-    title = _rounds_text(settings)
-    rates = new_table(title, "", "requests/s", "lowest", "highest", "p50 ms", "p99 ms", "CPU us", "snap-\nshots")
-    cell = f"cell of {settings['replicas']}"
-    replicated = new_table(f"{cell} / replicated systems (range of rounds)", "", "other", "ratio")
-    cells = {"alone": "cell of 1", "faster": cell} if ONE in settings["guarantees"] else {"faster": cell}
-    lone = new_table("cell / the faster lone server (range of rounds)", "", "other", *cells.values())
-    for line in rows:
-        rates.add_row(line["load"], style="bold")
-        for name, of in line["results"].items():
-            rps = (f"{rate:,.0f}" for rate in (of["rps"], min(of["rps_of_rounds"]), max(of["rps_of_rounds"])))
-            more = (f"{of[key]:,.{places}f}" if key in of else "" for key, places in (("cpu_us", 2), ("snapshots", 0)))
-            rates.add_row(f" {name}", *rps, f"{of['p50_ms']:.3g}", f"{of['p99_ms']:.3g}", *more)
-        others = [name for name in line["ranges"] if name not in (ONE, *ALONE)]
-        for name in others:
-            ratio = _ratio_text(line["ratios"][name], *line["ranges"][name])
-            replicated.add_row(line["load"] if name == others[0] else "", name, ratio)
-        if faster := line["faster"]:
-            both = (_ratio_text(of["ratio"], of["low"], of["high"]) for of in map(line.get, cells))
-            lone.add_row(line["load"], faster["name"].split()[0], *both)
-    for table in (rates, replicated, lone):
-        if table.rows:
-            console.print(table)
-    print_notes(
-        console,
-        *distance.lines(result),
-        "CPU us: processor time of the master a request, with its snapshots; Redis's are rewrites of its AOF",
-        *(f"{name}: {text}. Load: {settings['load'][name]}" for name, text in settings["guarantees"].items()),
-        *(f"skipped: {why}" for why in dict.fromkeys((settings["skipped"] | settings["skipped_loads"]).values())),
-        *machine.lines(result),
-    )
+    titles = {name: kinds.peer_title(result, name) for name in settings["guarantees"]}
+    others = [name for name in titles if name not in (OURS, ONE, *ALONE)]
+
+    def table(title: str, key: str, names: Sequence[str], name: str, more: Mapping[str, Callable[[Any], str]]) -> Table:
+        made = Table.headed(title, "load", *(titles[one] for one in names), *more, name=name)
+        for line in rows:
+            figures = [_with_spread(key, line["results"].get(one, {})) for one in names]
+            if any(figures[1:]) or figures == figures[:1]:
+                made.add_row(line["load"], *figures, *(text(line) for text in more.values()))
+        return made
+
+    def to_other(name: str, line: results.Row) -> str:
+        return _ratio_text(line["ratios"][name], *line["ranges"][name]) if name in line["ranges"] else ""
+
+    def to_faster(key: str, line: results.Row) -> str:
+        return _ratio_text(of["ratio"], of["low"], of["high"]) if (of := line.get(key)) else ""
+
+    title, lone = f"requests/s, {_rounds_text(settings)}", [name for name in titles if name not in others]
+    if others:
+        ratios = {f"cell /\n{titles[name]}": partial(to_other, name) for name in others}
+        yield table(title, "rps", [OURS, *others], "others", ratios)
+    if lone != [OURS] or not others:
+        versus = kinds.peer_versus(result).items() if any(line["faster"] for line in rows) else ()
+        ratios = {f"{cell}\n/ the faster (range)": partial(to_faster, key) for cell, key in versus}
+        yield table(title, "rps", lone, "throughput", ratios)
+    yield table("p99, ms", "p99_ms", [*titles], "costs", {})
+    yield table("processor time, \N{MICRO SIGN}s a request", "cpu_us", lone, "costs", {})
+    yield table("p50, ms", "p50_ms", [*titles], "", {})
+    yield replace(table("snapshots in a round", "snapshots", lone, "", {}), folded=True)
+    yield from distance.lines(result)
+    yield "processor time: of the master, with its snapshots; Redis's are rewrites of its AOF"
+    yield from (f"{titles[one]}: {text}. Load: {settings['load'][one]}" for one, text in settings["guarantees"].items())
+    yield from (f"skipped: {why}" for why in dict.fromkeys((settings["skipped"] | settings["skipped_loads"]).values()))
+
+
+def _with_spread(key: str, figures: Mapping[str, Any]) -> str:
+    if key not in figures:
+        return ""
+    return f"{kinds.rounded_text(figures[key])} {_deviation_text(figures.get(f'{key}_of_rounds', ()))}".rstrip()
 
 
 def _ratio_text(ratio: float, low: float, high: float) -> str:
     return f"{ratio:.2f} ({low:.2f} to {high:.2f})"
+
+
+show = Printer(tables)

@@ -14,7 +14,6 @@ from pathlib import Path
 from typing import Any
 
 from rich.console import Console
-from rich.text import Text
 
 from fastpaxos_live.cli.output.work import Profile, by_role, work_tables
 from fastpaxos_live.client.login import Login
@@ -32,8 +31,9 @@ from ..load.measuring import Steps
 from ..load.redis_benchmark import LoadError
 from ..load.workload import Workload
 from ..report import machine, results
+from ..report.printed import from_rich
 from ..report.results import Row
-from ..report.tables import new_table, print_notes
+from ..report.tables import Parts, Table, print_parts
 from ..systems import distance, patient
 from ..systems.guest import RunningCell, Visit
 from ..systems.swept import SweptCell
@@ -186,16 +186,24 @@ def _functions(root: Node) -> list[Row]:
     ]
 
 
+def tables(result: dict[str, Any]) -> Parts:
+    """Yield the kinds of work, the commands, the stages, and the functions with the most samples."""
+    for work in work_tables(by_role(result)) if "replicas" in result else ():
+        yield from_rich(work, f"the loop's time by {work.columns[0].header}")
+    yield from _details(result)
+
+
+def _details(result: dict[str, Any]) -> Parts:
+    yield stages.stages_table(f"the master's loop: {result['settings']['row']}", result["rows"])
+    table = Table.headed("the most samples", "function", "part", "own share")
+    for row in result["functions"]:
+        table.add_row(function_label(row["function"]), kind_label(row["part"]), f"{row['share']:.1%}")
+    yield from (table, *result["notes"])
+
+
 def show(result: dict[str, Any], console: Console, earlier: Mapping[str, Profile] | None = None) -> None:
-    """Print the kinds of work, the commands, the stages, the functions with the most samples, and the files."""
+    """Print those tables, the first two as `fastpaxos-live profile` does, and last the files."""
     for work in work_tables(by_role(result), earlier) if "replicas" in result else ():
         console.print(work, "")
-    if result["rows"]:
-        console.print(stages.table(f"the master's loop: {result['settings']['row']}", result["rows"]))
-    table = new_table("the most samples", "function", "part", "own share")
-    for row in result["functions"]:
-        table.add_row(Text(function_label(row["function"])), kind_label(row["part"]), f"{row['share']:.1%}")
-    if table.rows:
-        console.print(table)
     files = [f"flame graph: {result['flame']}", f"for speedscope: {result['speedscope']}"] if "flame" in result else []
-    print_notes(console, *result["notes"], *machine.lines(result), *files)
+    print_parts([*_details(result), *machine.lines(result), *files], console)

@@ -2,6 +2,7 @@
 
 from functools import partial
 from itertools import product
+from operator import itemgetter
 from typing import Any
 
 from rich.console import Console
@@ -9,10 +10,10 @@ from rich.console import Console
 from ..load import redis_benchmark
 from ..load.measuring import Steps
 from ..load.redis_benchmark import Shape
-from ..report import machine, results
-from ..report.tables import _rounds_text, new_table, print_notes
+from ..report import results
+from ..report.tables import Parts, Printer
 from ..systems import contestants
-from .beside import counted_turns
+from .beside import SHARED, contest, counted_turns
 
 COMMANDS = ("set", "get")
 CONTESTANTS = ("compiled", "reference", "redis alone")
@@ -73,25 +74,13 @@ def _row(command: str, shape: Shape, of: dict[str, dict[str, Any]]) -> dict[str,
     }
 
 
-def show(result: dict[str, Any], console: Console) -> None:
-    """Print the table of a run and the conditions of the run."""
+def tables(result: dict[str, Any]) -> Parts:
+    """Yield the figures of a run, and its conditions."""
     settings = result["settings"]
-    rounds = _rounds_text(settings)
-    title = f"requests/s, {rounds} (p99 in ms); ratios of the compiled core"
-    table = new_table(title, "clients x pipeline", *CONTESTANTS, "to redis", "to reference")
-    for row in result["rows"]:
-        cells = [row["results"][name] for name in CONTESTANTS]
-        table.add_row(
-            f"{row['command']} {row['clients']} x {row['depth']}",
-            *(f"{cell['rps']:,.0f} ({cell['p99_ms']:.1f})" for cell in cells),
-            f"{row['compiled_to_redis']:.2f}",
-            f"{row['compiled_to_reference']:.1f}",
-        )
-    console.print(table)
-    print_notes(
-        console,
-        f"compiled, reference: {settings['replicas']} replicas, fsync {settings['fsync']}; "
-        f"redis alone: {settings['redis']}",
-        f"values of {settings['value_bytes']} bytes, {settings['keys']:,} keys; {settings['where']}",
-        *machine.lines(result),
-    )
+    ratios = {f"to {name}": itemgetter(f"compiled_to_{name}") for name in ("redis", "reference")}
+    yield contest(result, "requests/s", ratios)
+    yield f"values of {settings['value_bytes']} bytes, {settings['keys']:,} keys; redis alone: {settings['redis']}"
+    yield SHARED
+
+
+show = Printer(tables)

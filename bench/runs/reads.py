@@ -12,10 +12,11 @@ from ..load import generator, redis_benchmark
 from ..load.generator import Load
 from ..load.measuring import Steps, medians
 from ..load.redis_benchmark import LoadError, Shape
-from ..report import machine, results
-from ..report.tables import _rounds_text, new_table, print_notes
+from ..report import results
+from ..report.tables import Parts, Printer
 from ..systems import distance
 from ..systems.contestants import SHIPPED
+from .beside import RATIO, SHARED, contest
 
 ON, OFF = "everywhere", "lease"
 SHAPES = (Shape(1, 1), Shape(50, 1), Shape(50, 16))
@@ -83,22 +84,10 @@ def _name(place: Place) -> str:
     return f"{place.role}, {'on' if place.reads == ON else 'off'}"
 
 
-def show(result: dict[str, Any], console: Console) -> None:
-    """Print the table of a run and the conditions of the run."""
-    settings = result["settings"]
-    title = f"requests/s, {_rounds_text(settings)} (p50 in ms)"
-    table = new_table(title, "clients x pipeline", *map(_name, PLACES), "ratio")
-    for row in result["rows"]:
-        cells = [row["results"].get(_name(place)) for place in PLACES]
-        table.add_row(
-            f"{row['command']} {row['clients']} x {row['depth']}",
-            *(f"{cell['rps']:,.0f} ({cell['p50_ms']:.2f})" if cell else "" for cell in cells),
-            f"{row['ratio']:.2f}",
-        )
-    console.print(table)
-    print_notes(
-        console,
-        f'on: reads = "{ON}". Ratio: for GET of a follower to the master, else of on to off. Three replicas, every '
-        "write on disk; all processes and the load share this machine",
-        *machine.lines(result),
-    )
+def tables(result: dict[str, Any]) -> Parts:
+    """Yield the figures of a run, and its conditions."""
+    yield contest(result, "requests/s", RATIO)
+    yield f'on: reads = "{ON}". Ratio: for GET of a follower to the master, else of on to off. {SHARED}'
+
+
+show = Printer(tables)

@@ -20,7 +20,7 @@ from ..load.measuring import Steps, medians
 from ..report import machine, results
 from ..report.intervals import _deviation_text
 from ..report.results import Row
-from ..report.tables import new_table, print_notes
+from ..report.tables import Parts, Printer, Table
 from ..systems import contestants
 from ..systems.contestants import REPLICAS, SHIPPED, master_port
 from ..systems.snapshots import ONLY_ASKED, taken_by_all
@@ -191,11 +191,11 @@ def _redis(directory: Path, port: int) -> Iterator[subprocess.Popen[bytes]]:
         yield process
 
 
-def show(result: dict[str, Any], console: Console) -> None:
-    """Print the table and the conditions of the run."""
+def tables(result: dict[str, Any]) -> Parts:
+    """Yield the table and the conditions of the run."""
     settings = result["settings"]
     columns = "keys", "start\ns", "speed-up\nto redis", "replay\ns", "log\nMB", "RSS\nMB", "empty\nMB", "RSS/key\nB"
-    table = new_table("start-up and memory", "", *columns)
+    table = Table.headed("start-up and memory", "", *columns)
     for row in result["rows"]:
         table.add_row(
             row["what"],
@@ -208,18 +208,19 @@ def show(result: dict[str, Any], console: Console) -> None:
             _cell(row, "rss_empty_bytes", 1 << 20, ".0f"),
             _cell(row, "rss_per_key", 1, ".0f"),
         )
-    console.print(table)
-    print_notes(
-        console,
+    yield table
+    yield (
         f"keys of {settings['key_bytes']} bytes, values of {settings['value_bytes']}; {settings['writes']}; "
-        f"median of {settings['rounds']} starts after kill -9",
-        f"start: {settings['seconds']}; speed-up: Redis's start / this one; replay: what the process itself logs",
-        f"snapshot: {settings['snapshot']}",
-        f"RSS/key: {settings['rss_per_key']}",
-        f"the cells: {settings['replicas']} replicas, fsync {settings['fsync']}; redis alone: {settings['redis']}",
-        *machine.lines(result),
+        f"median of {settings['rounds']} starts after kill -9"
     )
+    yield f"start: {settings['seconds']}; speed-up: Redis's start / this one; replay: what the process itself logs"
+    yield f"snapshot: {settings['snapshot']}"
+    yield f"RSS/key: {settings['rss_per_key']}"
+    yield f"the cells: {settings['replicas']} replicas, fsync {settings['fsync']}; redis alone: {settings['redis']}"
 
 
 def _cell(row: Row, key: str, unit: int, form: str) -> str:
     return format(row[key] / unit, form) if key in row else ""
+
+
+show = Printer(tables)

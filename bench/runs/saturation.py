@@ -21,8 +21,8 @@ from fastpaxos_live.testing import HOST, WAIT_S, connect, request
 from ..load.measuring import Steps
 from ..load.process_counts import processor_ns
 from ..load.redis_benchmark import LoadError, Shape
-from ..report import machine, results
-from ..report.tables import new_table, print_notes
+from ..report import results
+from ..report.tables import Parts, Printer, Table
 from ..systems import distance, programs
 from ..systems.contestants import SHIPPED, master_port, redis_server
 from .commands import END, receive
@@ -191,23 +191,24 @@ def run(keys: int, io_threads: int, rounds: int, redis: str, console: Console) -
     return results.result("saturation", facts, settings, rows, mean=geometric_mean(row["ratio"] for row in rows))
 
 
-def show(result: dict[str, Any], console: Console) -> None:
-    """Print the times, and the ceiling that follows from them."""
+def tables(result: dict[str, Any]) -> Parts:
+    """Yield the times, and the ceiling that follows from them."""
     settings = result["settings"]
     columns = "cell's loop", "its process", "Redis's main thread", "its process", "speed-up", "range", "derived ceiling"
-    table = new_table("processor time of a request at saturation (us)", "load", *columns)
+    table = Table.headed("processor time of a request at saturation (us)", "load", *columns)
     for row in result["rows"]:
         times = (f"{row[key]:.2f}" for key in ("loop_us", "process_us", "redis_us", "redis_process_us"))
         each = [1 / ratio for ratio in row["ratio_of_rounds"]]
         speed_up = f"{1 / row['ratio']:.2f}", f"{min(each):.2f} to {max(each):.2f}"
         table.add_row(row["name"], *times, *speed_up, f"{round(1e6 / row['loop_us'], -3):,.0f}")
-    console.print(table)
-    print_notes(
-        console,
-        f"speed-up: the time of Redis's main thread / that of the loop; its geometric mean is {1 / result['mean']:.2f}",
-        "the ceiling is not measured: it is the inverse of the loop's time, in requests a second, given idle cores",
+    yield table
+    yield f"speed-up: Redis's main thread / the loop; its geometric mean is {1 / result['mean']:.2f}"
+    yield "the ceiling is not measured: it is the inverse of the loop's time, in requests a second, given idle cores"
+    yield (
         f"a cell of one and {settings['redis']}, with {settings['keys']:,} keys, a log without syncs, and io-threads "
-        f"{settings['io_threads']}, of which the cell uses {settings['io_threads_in_use']}",
-        f"rounds: {settings['rounds']}, of which the median counts",
-        *machine.lines(result),
+        f"{settings['io_threads']}, of which the cell uses {settings['io_threads_in_use']}"
     )
+    yield f"rounds: {settings['rounds']}, of which the median counts"
+
+
+show = Printer(tables)

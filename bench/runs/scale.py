@@ -16,9 +16,9 @@ from ..load import generator, writes
 from ..load.generator import Load
 from ..load.measuring import Steps, medians, steady
 from ..load.redis_benchmark import LoadError, Shape
-from ..report import machine, results
+from ..report import results
 from ..report.results import Row
-from ..report.tables import _rounds_text, new_table, print_notes
+from ..report.tables import Parts, Printer, Table, _rounds_text
 from ..systems.contestants import SHIPPED, master_port
 from ..systems.snapshots import ONLY_ASKED, taken
 from .recovery import restart
@@ -118,22 +118,19 @@ def _rates(cell: Cell, name: str, load: Load, seconds: float) -> dict[str, float
     )  # fmt: skip
 
 
-def show(result: dict[str, Any], console: Console) -> None:
-    """Print a line for each point, axis by axis."""
+def tables(result: dict[str, Any]) -> Parts:
+    """Yield a line for each point, axis by axis."""
     settings = result["settings"]
     title = _rounds_text(settings)
     columns = ("keys", "value\nB", "clients", "replicas", "SET/s", "p99\nms", "GET/s", "p99\nms", "RSS/key\nB")
-    table = new_table(title, "axis", *columns, "start\ns", "snapshot\ns", "longest\nstep, ms")
+    table = Table.headed(title, "axis", *columns, "start\ns", "snapshot\ns", "longest\nstep, ms")
     for row in result["rows"]:
         place = (f"{row[key]:,}" for key in ("keys", "value_bytes", "clients", "replicas"))
         table.add_row(row["axis"].replace("_", " "), *place, *(["failed"] if "error" in row else _figures(row)))
-    console.print(table)
-    print_notes(
-        console,
-        *(f"failed: {row['error']}" for row in result["rows"] if "error" in row),
-        f"{settings['load']}; start: {settings['start']}; keys: {settings['keys']}", settings["where"],
-        *machine.lines(result),
-    )
+    yield table
+    yield from (f"failed: {row['error']}" for row in result["rows"] if "error" in row)
+    yield f"{settings['load']}; start: {settings['start']}; keys: {settings['keys']}"
+    yield settings["where"]
 
 
 def _figures(row: Row) -> list[str]:
@@ -143,3 +140,6 @@ def _figures(row: Row) -> list[str]:
     ]  # fmt: skip
     times = (f"{row[key]:.2f}" for key in ("start_seconds", "snapshot_seconds", "longest_step_ms"))
     return [*speeds, f"{row['rss_per_key']:,.0f}", *times]
+
+
+show = Printer(tables)

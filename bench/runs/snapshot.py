@@ -18,9 +18,9 @@ from ..load.generator import Load
 from ..load.measuring import Steps, medians, steady
 from ..load.noise import pieces
 from ..load.redis_benchmark import Shape
-from ..report import machine, results
+from ..report import results
 from ..report.results import Row
-from ..report.tables import new_table, print_notes
+from ..report.tables import Parts, Printer, Table
 from ..systems.contestants import REPLICAS, SHIPPED, master_port
 from ..systems.snapshots import ONLY_ASKED, Snapshots, settle
 from .against import RESAMPLES, interval
@@ -110,13 +110,13 @@ def row(
     }  # fmt: skip
 
 
-def show(result: dict[str, Any], console: Console) -> None:
-    """Print latencies, their ratio and the snapshots."""
+def tables(result: dict[str, Any]) -> Parts:
+    """Yield latencies, their ratio and the snapshots."""
     settings = result["settings"]
     title = f"p99 of SETs in ms, median of {settings['pairs']} pairs of windows of {settings['seconds']:g} s"
     columns = ("SET/s", "with\nsnapshots", "without", "without\n/ with", "95 %", "snapshots", "s each")
     steps = ("share\nof time", "longest\nstep, ms", "at\nmost", "of a\ncontrol")
-    table = new_table(title, "store, load", *columns, *steps)
+    table = Table.headed(title, "store, load", *columns, *steps)
     for row in result["rows"]:
         found = row["results"]
         table.add_row(
@@ -126,18 +126,20 @@ def show(result: dict[str, Any], console: Console) -> None:
             f"{row['snapshot_share']:.0%}", _figure(row, "median_longest_step_ms"),
             _figure(row, "longest_step_ms"), _figure(row, "longest_control_ms"),
         )  # fmt: skip
-    console.print(table)
+    yield table
     given_up = sum(row["snapshots_given_up"] for row in result["rows"])
-    print_notes(
-        console,
-        f"{settings['load']}; {settings['snapshots']}",
-        f"without / with: the median of the pairs' ratios; {settings['interval']}",
+    yield f"{settings['load']}; {settings['snapshots']}"
+    yield f"without / with: the median of the pairs' ratios; {settings['interval']}"
+    yield (
         "longest step: CPU time for which a snapshot blocked a loop; "
         "median: of the longest step of each snapshot; control: the longest of many equal pieces of work in another "
-        "process, which take as long as most steps",
-        f"{given_up} snapshots were aborted; {settings['where']}", *machine.lines(result),
-    )  # fmt: skip
+        "process, which take as long as most steps"
+    )
+    yield f"{given_up} snapshots were aborted; {settings['where']}"
 
 
 def _figure(row: Row, key: str) -> str:
     return f"{row[key]:.2f}" if key in row else ""
+
+
+show = Printer(tables)

@@ -1,9 +1,10 @@
 """`python -m bench stages`: the master's profile under SET 50 x 16, as a result that can be saved and compared."""
 
+import sys
 from typing import Any
 
+import rich.table
 from rich.console import Console
-from rich.table import Table
 
 from fastpaxos_live.ops.errors import CommandFailed
 from fastpaxos_live.ops.profile.labels import stage_label
@@ -12,8 +13,8 @@ from fastpaxos_live.server.edge.stages import DOES
 
 from ..load.measuring import Steps
 from ..load.redis_benchmark import LoadError, Shape
-from ..report import machine, results
-from ..report.tables import new_table, print_notes
+from ..report import results
+from ..report.tables import Parts, Printer, Table, _pieces
 
 SHAPE = Shape(50, 16)
 
@@ -35,17 +36,23 @@ def rows(replica: dict[str, Any]) -> list[results.Row]:
     return [{key: row[key] for key in ("stage", "share", "ns_per_operation")} for row in replica["stages"]]
 
 
-def table(title: str, stages: list[results.Row]) -> Table:
+def stages_table(title: str, stages: list[results.Row]) -> Table:
     """Return a table of such rows."""
-    shown = new_table(title, "stage", "share", "ns an operation")
-    shown.add_column("what the loop does")
+    shown = Table.headed(title, "stage", "share", "ns an operation", "what the loop does")
     for row in stages:
         nanoseconds = f"{row['ns_per_operation'] or 0:,.0f}"
         shown.add_row(stage_label(row["stage"]), f"{row['share']:.1%}", nanoseconds, DOES.get(row["stage"], ""))
     return shown
 
 
-def show(result: dict[str, Any], console: Console) -> None:
-    """Print the table of a run and the conditions of the run."""
-    console.print(table(f"the master's loop in {result['settings']['seconds']:g} s of SET {SHAPE}", result["rows"]))
-    print_notes(console, *machine.lines(result))
+def table(title: str, stages: list[results.Row]) -> rich.table.Table:
+    """Return that table for a terminal."""
+    return next(_pieces(stages_table(title, stages), sys.maxsize))
+
+
+def tables(result: dict[str, Any]) -> Parts:
+    """Yield the table of a run."""
+    yield stages_table(f"the master's loop in {result['settings']['seconds']:g} s of SET {SHAPE}", result["rows"])
+
+
+show = Printer(tables)

@@ -18,11 +18,12 @@ from fastpaxos_live.codec.frames import value_encode
 from fastpaxos_live.server.memory import give_back
 from fastpaxos_live.spec import operations
 from fastpaxos_live.spec.formats import OPERATIONS
+from fastpaxos_live.spec.levels import LEVEL_MAX
 from fastpaxos_live.spec.limits import BATCH_BYTES
 
 from ..report import results
 from ..report.results import Row
-from ..report.tables import new_table
+from ..report.tables import Parts, Printer, Table
 
 SEED = 4711
 TIME_MS = 1_700_000_000_000
@@ -60,7 +61,7 @@ def _sets(first: int, count: int, deadline_ms: int, value: bytes) -> list[bytes]
 
 
 def _value(operations: list[bytes], time_ms: int = TIME_MS) -> bytes:
-    return value_encode(SEED, time_ms, 0, len(operations), OPERATIONS, b"".join(operations))
+    return value_encode(SEED, time_ms, 0, len(operations), OPERATIONS, b"".join(operations), LEVEL_MAX)
 
 
 def _values(
@@ -104,7 +105,9 @@ class Watch:
 
 
 def _probe() -> Probe:
-    return Probe(SEED, LARGE_BYTES, 2)
+    probe = Probe(SEED, LARGE_BYTES, 2)
+    probe.set_level(LEVEL_MAX)
+    return probe
 
 
 def _grow(keys: int) -> list[Row]:
@@ -166,9 +169,12 @@ def _large(keys: int) -> list[Row]:
     return [watch.apply(probe, [_value([FLUSH])]).apply(probe, _values(10 * count)).row()]
 
 
-def show(result: dict[str, Any], console: Console) -> None:
-    """Print one line for each phase."""
-    table = new_table("how long a batch blocks a replica, ms", "phase", "steps", "p50", "longest")
+def tables(result: dict[str, Any]) -> Parts:
+    """Yield one line for each phase."""
+    table = Table.headed("how long a batch blocks a replica, ms", "phase", "steps", "p50", "longest")
     for row in result["rows"]:
         table.add_row(row["phase"], f"{row['steps']:,}", f"{row['p50_ms']:.3f}", f"{row['longest_ms']:.2f}")
-    console.print(table)
+    yield table
+
+
+show = Printer(tables)

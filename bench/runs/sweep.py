@@ -48,6 +48,7 @@ WARM_UP_S = windows.WARM_UP_S
 WIDE_COLUMNS = sweep_text.WIDE_COLUMNS
 new_cell = windows.new_cell
 show = sweep_text.show
+tables = sweep_text.tables
 
 
 @dataclass(frozen=True)

@@ -11,19 +11,17 @@ from pathlib import Path
 from statistics import fmean, median
 from typing import Any
 
-from rich import box
 from rich.console import Console
-from rich.table import Table
 
 from fastpaxos_live.testing import Cell
 
 from ..load.generator import Load
 from ..load.measuring import Steps, medians
 from ..load.redis_benchmark import Shape
-from ..report import machine, paper, results
+from ..report import paper, results
 from ..report.intervals import _deviation_text, has_samples
 from ..report.results import Row
-from ..report.tables import _rounds_text, print_notes
+from ..report.tables import Parts, Printer, Table, _rounds_text
 from ..systems import distance, patient
 from ..systems.contestants import CORES, SHIPPED
 from ..systems.snapshots import ONLY_ASKED, is_busy, settle, taken_by_all, under_way, whole
@@ -36,7 +34,7 @@ FILL_SHARE = 0.4  # of `limit_s`, after which a database stays as it is: on a bu
 # As in the paper, nearly every write creates a key. Large values reuse keys, which bounds the memory of a cell.
 KEYS_MAX = 10_000_000
 KEYS_BYTES = 64 << 20
-BOTH_WAYS = (("to_paper", 1), ("of_paper", 4))
+BOTH_WAYS = (("to_paper", 1), ("of_paper", 4))  # kept for programs that import it
 SNAPSHOTS = 9  # begun in each round, for two pairs of windows with and without each
 SHORT = 16  # parts of a window: the load goes on in such parts until a cancelled snapshot is gone
 SNAPSHOT_TARGET = 0.95  # least throughput with snapshots, relative to that without
@@ -284,36 +282,29 @@ def _row(line: paper.Line, replicas: int, core: str, runs: list[Figures]) -> Row
     }
 
 
-def show(result: dict[str, Any], console: Console) -> None:
-    """Print throughput, its ratios and latency, then the conditions of the run."""
+def tables(result: dict[str, Any]) -> Parts:
+    """Yield throughput, its ratios and latency, then the conditions of the run."""
     settings, has_snapshots = result["settings"], any("snapshots" in row for row in result["rows"])
-    for table in (_throughput, _ratios, _latency, _snapshots):
-        if (made := table(result["rows"])).rows:
-            console.print(made)
+    yield from (table(result["rows"]) for table in (_throughput, _ratios, _latency, _snapshots))
     fewest = min(map(_samples, result["rows"]))
     slow = sum(min(row["rps_of_rounds"]) < max(row["rps_of_rounds"]) / 2 for row in result["rows"])
-    print_notes(
-        console,
+    yield (
         f"{_rounds_text(settings)} \N{PLUS-MINUS SIGN} their standard deviation; fsync {settings['fsync']}; "
-        f"{paper.database_text(result)}; {settings['load']}",
-        settings["where"],
-        "Paxos, 3DB: the paper's Chubby of about 2006 on its Paxos and on 3DB; five servers, which may not",
-        "share a machine there as they do here. A range: with and without a snapshot being taken.",
-        f"*: {settings['latency_of_the_paper']}",
-        *["-: too few writes for that percentile"] * (not has_samples(99.9, fewest)),
-        *[f"the machine had slow minutes: in {slow} of the rows, a round has under half of the best rate"] * bool(slow),
-        *[f"with snapshots: {settings['snapshots']}; {settings['interval']}"] * has_snapshots,
-        *machine.lines(result),
+        f"{paper.database_text(result)}; {settings['load']}"
     )
+    yield settings["where"]
+    yield "Paxos, 3DB: the paper's Chubby of about 2006, on five servers. A range: with and without a snapshot"
+    yield f"*: {settings['latency_of_the_paper']}"
+    if not has_samples(99.9, fewest):
+        yield "-: too few writes for that percentile"
+    if slow:
+        yield f"the machine had slow minutes: in {slow} of the rows, a round has under half of the best rate"
+    if has_snapshots:
+        yield f"with snapshots: {settings['snapshots']}; {settings['interval']}"
 
 
-def _table(title: str, *columns: str) -> Table:
-    table = Table(title=title, box=box.SIMPLE_HEAD, padding=(0, 2, 0, 0), collapse_padding=True)
-    for column in ("workers\nx value", "replicas"):
-        table.add_column(column, no_wrap=True)
-    for column in columns:
-        table.add_column(column, justify="right", no_wrap=True)
-    return table
+def _table(title: str, *columns: str, name: str = "paper") -> Table:
+    return Table.headed(title, "workers\nx value", "replicas", *columns, name=name)
 
 
 def _what(row: Row) -> tuple[str, str]:
@@ -326,7 +317,7 @@ def _pairs(rows: list[Row]) -> Iterator[tuple[Row, Row]]:
 
 
 def _throughput(rows: list[Row]) -> Table:
-    table = _table("throughput", "unit", "3DB", "Paxos", "compiled", "reference")
+    table = _table("throughput", "unit", "3DB", "Paxos", "compiled", "reference", name="table1")
     for compiled, reference in _pairs(rows):
         low, high = compiled["paper_figure_with_snapshots"], f"{compiled['paper_figure']:g}"
         table.add_row(
@@ -340,10 +331,9 @@ def _throughput(rows: list[Row]) -> Table:
 
 
 def _ratios(rows: list[Row]) -> Table:
-    over = ("compiled\n/ Paxos", "Paxos\n/ compiled", "reference\n/ Paxos", "Paxos\n/ reference")
-    table = _table("ratios of throughput", *over, "compiled\n/ reference")
+    table = _table("ratios of throughput", "compiled\n/ Paxos", "reference\n/ Paxos", "compiled\n/ reference")
     for compiled, reference in _pairs(rows):
-        each = [f"{row[key]:.{digits}f}" for row in (compiled, reference) for key, digits in BOTH_WAYS]
+        each = [f"{row['to_paper']:.1f}" for row in (compiled, reference)]
         table.add_row(*_what(compiled), *each, f"{compiled['compiled_to_reference']:.1f}")
     return table
 
@@ -379,3 +369,6 @@ def _times(row: Row) -> tuple[str, str]:
     percents = {"p50_ms": 50, "p99_ms": 99, "p999_ms": 99.9}
     texts = (f"{row[key]:.2f}" if has_samples(percent, _samples(row)) else "-" for key, percent in percents.items())
     return f"{row['mean_ms']:.2f}", " / ".join(texts)
+
+
+show = Printer(tables)

@@ -13,11 +13,11 @@ from fastpaxos_live.testing import HOST, connect, free_ports, wait_until
 from ..load import redis_benchmark
 from ..load.measuring import Steps
 from ..load.redis_benchmark import KEYS, Shape
-from ..report import machine, results
-from ..report.tables import _rounds_text, new_table, print_notes
+from ..report import results
+from ..report.tables import Parts, Printer
 from ..systems import distance
 from ..systems.contestants import REPLICAS, SHIPPED, master_port, redis_server
-from .beside import counted_turns
+from .beside import RATIO, SHARED, contest, counted_turns
 
 CELL, REDIS, ALONE = SYSTEMS = "compiled", "redis", "redis alone"
 COMMANDS = ("set", "get")
@@ -65,18 +65,10 @@ def _row(
     return {"command": command.upper(), "clients": SHAPE.clients, "depth": SHAPE.depth, "results": of, "ratio": ratio}
 
 
-def show(result: dict[str, Any], console: Console) -> None:
-    """Print the table of a run and the conditions of the run."""
-    settings = result["settings"]
-    title = f"requests/s with TLS, {_rounds_text(settings)} (p50 in ms)"
-    table = new_table(title, "clients x pipeline", *SYSTEMS, "ratio")
-    for row in result["rows"]:
-        cells = (f"{each['rps']:,.0f} ({each['p50_ms']:.2f})" for each in map(row["results"].get, SYSTEMS))
-        table.add_row(f"{row['command']} {row['clients']} x {row['depth']}", *cells, f"{row['ratio']:.2f}")
-    console.print(table)
-    print_notes(
-        console,
-        f"Ratio: of {CELL} to {REDIS}, which has two replicas and does not wait for them. Every write on disk; all "
-        "processes and redis-benchmark share this machine",
-        *machine.lines(result),
-    )
+def tables(result: dict[str, Any]) -> Parts:
+    """Yield the figures of a run, and its conditions."""
+    yield contest(result, "requests/s with TLS", RATIO)
+    yield f"Ratio: of the cell to {REDIS}, which has two replicas and does not wait for them. {SHARED}"
+
+
+show = Printer(tables)

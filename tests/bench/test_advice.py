@@ -133,7 +133,7 @@ def test_a_sweep_without_the_safe_policy_warns():
 
 def test_the_report_has_the_lines_to_copy():
     result = {"advice": advised(curve(50_000), 0, BULK), "rows": []}
-    table = report.kind_of("sweep").tables(result)[0]
+    table = kinds.advice_table(result)
     assert f"{escape(result['advice']['command'])}</pre>" in "".join(report._table(table))
 
 

@@ -15,6 +15,7 @@ from bench.cli.running import run
 from bench.cli.systems import Beside
 from bench.load.redis_benchmark import LoadError, Shape
 from bench.report import markdown, results
+from bench.report.tables import Table, parts_of
 from bench.runs import churn, duels, failover, hotpath, latency, load, peers, scale, workloads
 from bench.runs.failover import Acknowledged
 from bench.systems import etcd
@@ -47,6 +48,7 @@ def result_of(out: Path, *arguments: str, kind: str = "") -> dict[str, Any]:
     assert json.loads((out / f"{kind}.json").read_text()) == result
     assert result["kind"] == kind
     assert lost_keys(result) == []
+    assert any(isinstance(part, Table) and part.rows for part in parts_of(result))
     return result
 
 
@@ -151,7 +153,7 @@ def test_a_row_has_medians_and_verdicts() -> None:
     assert row["targets"] == {"redis alone": 0.55, "etcd": 3}
     assert row["met"] == {"redis alone": True, "etcd": False}
     assert row["results"]["compiled"]["p99_ms"] == 1000 / 60
-    assert markdown._with_spread("p99_ms", row["results"]["compiled"]) == "16.7 \N{PLUS-MINUS SIGN}143%"
+    assert peers._with_spread("p99_ms", row["results"]["compiled"]) == "16.7 \N{PLUS-MINUS SIGN}143%"
 
 
 @pytest.mark.parametrize("size", [5, 100, 200])

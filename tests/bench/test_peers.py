@@ -141,12 +141,12 @@ def test_the_table_and_the_picture_of_the_readme(tmp_path: Path) -> None:
     machine = {"processors": 2, "processor": "a fast one", "file_system": "ext4", "fdatasync_us_p50": 130}
     settings = {
         "replicas": 3, "rounds": 3, "seconds": 2, "guarantees": dict.fromkeys(sets_row()["results"]),
-        "versions": {"redis alone": "Redis 8.8.0", "valkey alone": "Valkey 9.1.0"},
+        "versions": {"redis alone": "Redis 8.8.0", "valkey alone": "Valkey 9.1.0"}, "skipped": {}, "skipped_loads": {},
+        "load": dict.fromkeys(sets_row()["results"]),
     }  # fmt: skip
     facts = results.Facts(machine, "", "2026-01-01T10:00:00+00:00")
     results.save(results.result("peers", facts, settings, [sets_row()]), tmp_path)
-    assert markdown.make([tmp_path], tmp_path)["headline"].splitlines()[::2] == [
-        "| requests/s | Redis 8.8 | Valkey 9.1 | cell of 1 / the faster | cell of 3 / the faster |",
-        "| SET 50 x 1, 100 B | 800 | 1,000 | 1.50 | 1.30 |",
-    ]
+    made = markdown.make([tmp_path], tmp_path)
+    assert "| Redis 8.8 | Valkey 9.1 | cell of 1 / the faster (range) |" in made["throughput"] == made["headline"]
+    assert "| 1.50 (" in made["throughput"] and "| 1.30 (" in made["throughput"]
     assert (tmp_path / "throughput.png").read_bytes().startswith(b"\x89PNG")

@@ -39,7 +39,8 @@ def rows_of(factor: float) -> dict[str, list[results.Row]]:
         "peers": [{**load, "value_bytes": 100, "results": contest(9876 * factor), "ratios": {"redis alone": 0.5},
                    "targets": {"redis alone": 0.45}}],
         "table1": [
-            {"workers": 4, "value_bytes": 8192, "replicas": 3, "core": core, "rps": rps * factor, "paper_rps": 118.6}
+            {"workers": 4, "value_bytes": 8192, "replicas": 3, "core": core, "rps": rps * factor, "paper_rps": 118.6,
+             "unit": "KB/s", "figure": 8 * rps * factor}
             for core, rps in (("compiled", 3000.0), ("reference", 1000.0))
         ],
         "latency": [{"name": "SET p50 / disk", "value": 1.43, "target": 1.6}],
@@ -164,7 +165,7 @@ def test_the_page_has_each_figure_and_the_pngs_are_drawn(report: Path) -> None:
 def test_the_page_has_the_values(report: Path) -> None:
     page = Page((report / PAGE).read_text())
     for text in (
-        "8,642", "19,752", "0.5x", "6,000", "1.43", "410", "2.25", "5.62", "a<b", "a <fast> one",
+        "8,642", "19,752", "0.5", "6,000", "1.43", "410", "2.25", "5.62", "a<b", "a <fast> one",
         "8,642 (+100%)", "42.8 (-50%)", "2026-01-02 10:00 22222222", "fdatasync of a small append 86",
     ):  # fmt: skip
         assert text in page.text, text
@@ -238,7 +239,7 @@ def test_the_comparison_with_valkey_outlasts_later_runs() -> None:
     kill = run_of("failover", 1, {"fault": "kill"}) | {"rows": [{"gap_ms": 10}], "beside": {"Valkey 9": valkey}}
     stop = run_of("failover", 2, {"fault": "stop"}) | {"rows": [{"gap_ms": 600}]}
     text = Page("".join(_section("failover", [kill, stop], ""))).text
-    assert "Valkey 9, Sentinel mode1,6971,845301" in text and "3 Sentinels" in text
+    assert "Gap in writes (kill) beside Valkey" in text.partition("Earlier run")[0]
     assert "Change between runs" not in text  # their faults differ
     assert "Valkey" not in "".join(_section("failover", [stop], ""))
 
