@@ -3,19 +3,18 @@
 import signal
 import sys
 from collections.abc import Callable, Sequence
-from typing import Any
+from typing import Annotated, Any
 
 import typer
 
-from fastpaxos_live.cli.output.help import WithExamples, grouped
-
 from .cli import capacity, pages, profiling, regressions, settings, systems, targets
+from .cli.help import ALL, WithGroups, with_brief_help
 from .places import PROGRAM
 
 AGAIN_S = 0.05
 Command = Callable[..., None]
 # The sections of --help, with a summary of each command.
-SECTIONS: dict[str, dict[Command, str]] = {
+FIRST: dict[str, dict[Command, str]] = {
     "Start here (each takes --quick)": {
         settings.sweep_: "Which batch size and fsync policy should I choose?",
         settings.table1_: "How do the two cores compare with the paper?",
@@ -23,18 +22,22 @@ SECTIONS: dict[str, dict[Command, str]] = {
     },
     "Workloads and results": {
         targets.workloads: "List the presets of --workload, or print one.",
+        capacity.load: "Put a load on a running server or cluster.",
         pages.report: "Put all saved runs on one page, with plots.",
     },
     "Compare with other systems": {
+        systems.beside: "A workload, or one of four presets, beside Redis.",
         systems.peers: "Throughput beside Redis, Valkey, etcd and others.",
         systems.outage: "Writes through a kill and a partition, and what is lost.",
+    },
+}
+FURTHER: dict[str, dict[Command, str]] = {
+    "Pauses, latency and processor time": {
         systems.failover: "The pause of writes when the master fails.",
         settings.latency: "A lone SET, GETs beside writers, and tails.",
-        systems.beside: "A workload, or one of four presets, beside Redis.",
         systems.commands: "The processor time of each command.",
     },
     "Plan capacity": {
-        capacity.load: "Put a load on a running server or cluster.",
         capacity.scale: "More keys, connections, replicas or cells.",
         capacity.reads: "Reads at followers.",
         capacity.recovery_: "Start-up time and memory.",
@@ -55,10 +58,11 @@ SECTIONS: dict[str, dict[Command, str]] = {
         pages.docs: "Measure and write all of the manual's tables.",
     },
 }
+SECTIONS = FIRST | FURTHER
 PRESETS_OF_BESIDE: tuple[Command, ...] = settings.quick, systems.scripts, systems.collections, systems.tls
 EXAMPLES = (
     "sweep --quick", "sweep --quick --sync 1ms --delay 1ms --load 50x16 --value-bytes 4KiB", "table1 --quick",
-    "sweep --quick --workload sessions --config cell.toml", "profile --quick always,4KiB,50x16", "latency --sync 1ms",
+    "sweep --quick --workload sessions --config cell.toml", "profile --quick always,4KiB,50x16",
     "load db1:7001 --workload ycsb-b --rate 20000", "beside queue",
 )  # fmt: skip
 
@@ -67,16 +71,34 @@ def _name(command: Command) -> str:
     return command.__name__.removesuffix("_")
 
 
+def _summaries(sections: dict[str, dict[Command, str]]) -> dict[str, dict[str, str]]:
+    return {title: {_name(one): text for one, text in commands.items()} for title, commands in sections.items()}
+
+
+def _list_all(context: typer.Context, is_asked: bool) -> None:
+    if is_asked:
+        context.meta[ALL] = True
+        print(context.get_help())
+        raise typer.Exit
+
+
+def _options(
+    everything: Annotated[
+        bool, typer.Option(ALL, callback=_list_all, is_eager=True, help="List all commands.")
+    ] = False,
+) -> None:
+    """Benchmarks of fastpaxos_live, on this machine."""
+
+
 def _application() -> typer.Typer:
-    summaries = {title: {_name(one): text for one, text in commands.items()} for title, commands in SECTIONS.items()}
     made = typer.Typer(
-        cls=grouped(summaries), help="Benchmarks of fastpaxos_live, on this machine.", epilog="\n".join(EXAMPLES),
-        rich_markup_mode=None, add_completion=False, pretty_exceptions_enable=False,
+        cls=with_brief_help(_summaries(FIRST), _summaries(FURTHER)), callback=_options,
+        epilog="\n".join(EXAMPLES), rich_markup_mode=None, add_completion=False, pretty_exceptions_enable=False,
         context_settings={"help_option_names": ["-h", "--help"]},
     )  # fmt: skip
     for command in (*(one for commands in SECTIONS.values() for one in commands), *PRESETS_OF_BESIDE):
         examples = "\n".join(line for line in EXAMPLES if line.split()[0] == _name(command))
-        made.command(_name(command), cls=WithExamples, epilog=examples)(command)
+        made.command(_name(command), cls=WithGroups, epilog=examples)(command)
     return made
 
 

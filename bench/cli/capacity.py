@@ -24,7 +24,20 @@ from ..runs import recovery
 from ..runs import scale as scale_run
 from ..runs import snapshot as snapshot_run
 from . import targets
-from .options import AsJson, Out, Rounds, Seconds, parse_integers, parse_shapes, parse_size
+from .options import (
+    AsJson,
+    Clients,
+    Depth,
+    OneLoad,
+    Out,
+    Rounds,
+    Seconds,
+    load_of,
+    parse_integers,
+    parse_shapes,
+    parse_size,
+    shape_of,
+)
 from .running import REDIS, fail, run, warn
 
 
@@ -35,7 +48,7 @@ def load(
     host: Annotated[str, typer.Option(help="Host of the server to load.")] = HOST,
     rate: Annotated[float, typer.Option(min=0, help="Requests/s to offer; 0: closed loop.")] = 0.0,
     clients: Annotated[int, typer.Option(min=1, max=10_000, help="Connections.")] = 50,
-    depth: Annotated[int, typer.Option(min=1, max=10_000, help="Requests that a connection sends at once.")] = 1,
+    depth: Depth = 1,
     reads: Annotated[float, typer.Option(min=0, max=1, help="Share of GETs among the requests.")] = 0.0,
     keys: Annotated[int, typer.Option(min=1, max=10**12, help="Number of keys, drawn at random.")] = KEYS,
     value_bytes: Annotated[
@@ -59,6 +72,7 @@ def load(
     tls_dir: targets.TlsDir = None,
     context: typer.Context = None,  # type: ignore[assignment]
     strict: Annotated[bool, typer.Option("--strict", help="Fail if a request fails or gets no reply.")] = False,
+    load: OneLoad = "",
 ) -> None:
     """Load a server or a cluster, in a closed loop or at a fixed rate, and record a histogram of latencies.
 
@@ -84,7 +98,8 @@ def load(
         keys=typed("keys", keys), value_bytes=typed("value_bytes", value_bytes),
     )  # fmt: skip
     assert asked is not None
-    shape = Shape(typed("clients", clients) or asked.shape.clients, typed("depth", depth) or asked.shape.depth)
+    parts = (part if is_typed(name) or not context else None for name, part in (("clients", clients), ("depth", depth)))
+    shape = shape_of(load, next(parts), next(parts), asked.shape)
     # The server may be somebody's, so plain GETs write to it only on request.
     asked = replace(filled(asked) if is_typed("fill") else asked, shape=shape)
     asked = asked.below(prefix) if prefix else asked
@@ -134,11 +149,14 @@ def snapshot(
     out: Out = OUT,
     megabytes: Annotated[str, typer.Option(help="Sizes of the store in MB, separated by commas.")] = "100,1000",
     pairs: Annotated[int, typer.Option(min=1, help="Pairs of windows, with snapshots and without.")] = 9,
-    load: Annotated[str, typer.Option(help="Loads, such as 50x1,50x16: clients x depth.")] = "50x1",
+    load: Annotated[str, typer.Option(help="Loads, such as 50x1,50x16: clients x pipeline.")] = "50x1",
     seconds: Seconds = None,
+    clients: Clients = None,
+    depth: Depth = None,
 ) -> None:
     """Compare the p99 of writes while replicas take snapshots with the p99 at other times."""
     sizes = parse_integers(megabytes)
+    load = load_of("" if load == "50x1" else load, clients, depth, Shape(50, 1)) or load
     run(
         lambda console: snapshot_run.run(sizes, parse_shapes(load), pairs, seconds or 10.0, console),
         snapshot_run.show, as_json, out, (),

@@ -46,6 +46,11 @@ AsJson = Annotated[bool, typer.Option("--json", help="Print the result as JSON."
 Out = Annotated[Path, typer.Option(help="Directory for the result, COMMAND.json.")]
 Rounds = Annotated[int | None, typer.Option(min=1, help="Number of rounds; the median is reported.")]
 Seconds = Annotated[float | None, seconds_option("Length of one measurement.", 0.05)]
+Clients = Annotated[int | None, typer.Option(min=1, max=10_000, help="Connections, as the first part of --load.")]
+Depth = Annotated[
+    int | None, typer.Option("--pipeline", "--depth", min=1, max=10_000, help="Requests that each sends at once.")
+]
+OneLoad = Annotated[str, typer.Option("--load", help="Clients x pipeline, such as 50x16.")]
 Delay = Annotated[
     float, typer.Option(parser=_milliseconds, metavar="MS", help="Emulate this round trip between replicas, in ms.")
 ]
@@ -83,5 +88,19 @@ def parse_shapes(text: str) -> list[Shape]:
     found = [re.fullmatch(r" *(?:set[: ])?([1-9]\d*) ?x ?([1-9]\d*) *", word) for word in text.lower().split(",")]
     shapes = [Shape(int(match[1]), int(match[2])) for match in found if match]
     if len(shapes) < len(found):
-        fail(f"{text!r}: expected loads such as 50x16 (clients x depth), separated by commas", 2)
+        fail(f"{text!r}: expected loads such as 50x16 (clients x pipeline), separated by commas", 2)
     return shapes
+
+
+def load_of(load: str | None, clients: int | None, depth: int | None, usual: Shape) -> str:
+    """Return the text of --load, which --clients and --pipeline may give in parts; "" if none of them is given."""
+    if load and (clients or depth):
+        fail("--load is --clients x --pipeline: give either that or these", 2)
+    return str(Shape(clients or usual.clients, depth or usual.depth)) if clients or depth else load or ""
+
+
+def shape_of(load: str, clients: int | None, depth: int | None, usual: Shape) -> Shape:
+    """Return the one load that these options give."""
+    if len(shapes := parse_shapes(load_of(load, clients, depth, usual) or str(usual))) > 1:
+        fail(f"{load!r}: give one load", 2)
+    return shapes[0]

@@ -23,7 +23,7 @@ from ..runs import stages as stages_run
 from ..runs.cost_core import OnMembers
 from ..runs.grid import BASE, Load, parse_row
 from . import targets
-from .options import AsJson, Delay, Out, Seconds, Sync, parse_size
+from .options import AsJson, Clients, Delay, Depth, Out, Seconds, Sync, load_of, parse_size
 from .running import REDIS, fail, need_checkout, run
 
 _ADDRESS = re.compile(r"(?!.*(?:interval|\d ?x ?\d+|set):)(?:.*://.*|.*:\d+)")  # other words are parts of a row
@@ -63,7 +63,7 @@ def profile(
     window: Annotated[int | None, typer.Option(min=0, help="Batches in flight; 0 adapts.")] = None,
     fsync: Annotated[str, typer.Option(help="The fsync policy.")] = "",
     value_bytes: Annotated[int | None, typer.Option(parser=parse_size, metavar="SIZE", help="Such as 4KiB.")] = None,
-    load: Annotated[str, typer.Option(help="The load, such as 50x16: clients x depth.")] = "",
+    load: Annotated[str, typer.Option(help="The load, such as 50x16: clients x pipeline.")] = "",
     core: Annotated[Core | None, typer.Option(help="The cell's core.")] = None,
     delay: Delay = 0.0,
     sync: Sync = 0.0,
@@ -80,6 +80,8 @@ def profile(
     password_file: targets.PasswordFile = None,
     tls_dir: targets.TlsDir = None,
     allow_unconfined: targets.AllowUnconfined = False,
+    clients: Clients = None,
+    depth: Depth = None,
 ) -> None:
     """Profile one row of a sweep: the work of master and follower, and a flame graph with zoom and search.
 
@@ -105,8 +107,9 @@ def profile(
         setting = replace(setting, core=core.value) if core else setting
         setting = setting if window is None else replace(setting, window=window)
         setting.check()
+        load = load_of(load, clients, depth, asked.shape)
         if load and "x" not in load.lower():
-            fail(f"{load!r}: expected a load such as 50x16 (clients x depth)", 2)
+            fail(f"{load!r}: expected a load such as 50x16 (clients x pipeline)", 2)
         if load:
             given = parse_row(load)[1]
             asked = given if re.search(r"\d(:| of )", load) else replace(asked, shape=given.shape)

@@ -17,6 +17,7 @@ from rich.console import Console
 
 from fastpaxos_live.text import quoted
 
+from ..load.redis_benchmark import Shape
 from ..load.workload import Workload
 from ..report import kinds, overviews, paper
 from ..report import report as report_run
@@ -28,7 +29,21 @@ from ..runs import sweep, table1
 from ..systems.contestants import CORES
 from ..systems.guest import Visit
 from . import targets
-from .options import AsJson, Delay, Out, Rounds, Seconds, Sync, parse_integers, parse_latency, parse_shapes, parse_sizes
+from .options import (
+    AsJson,
+    Clients,
+    Delay,
+    Depth,
+    Out,
+    Rounds,
+    Seconds,
+    Sync,
+    load_of,
+    parse_integers,
+    parse_latency,
+    parse_shapes,
+    parse_sizes,
+)
 from .running import REDIS, fail, run
 
 QUICK_ROUNDS = 6  # a quick sweep of a large grid shortens its windows, to have time for about so many
@@ -74,7 +89,7 @@ def sweep_(
     window: Annotated[str | None, typer.Option(help="Batches in flight, separated by commas; 0 adapts.")] = None,
     fsync: Annotated[str | None, typer.Option(help="Fsync policies, separated by commas.")] = None,
     value_bytes: Annotated[str | None, typer.Option(help="Value sizes, such as 100,4KiB.")] = None,
-    load: Annotated[str | None, typer.Option(help="Loads, such as 1x1,50x16: clients x depth.")] = None,
+    load: Annotated[str | None, typer.Option(help="Loads, such as 1x1,50x16: clients x pipeline.")] = None,
     core: Annotated[Core | None, typer.Option(help="The cells' core; by default both, with --quick compiled.")] = None,
     twice: Annotated[bool, typer.Option("--twice", help="A control: measure the first setting as two.")] = False,
     delay: Delay = 0.0,
@@ -98,6 +113,8 @@ def sweep_(
     allow_settings: targets.AllowSettings = False,
     allow_relaxed_fsync: targets.AllowRelaxed = False,
     allow_unconfined: targets.AllowUnconfined = False,
+    clients: Clients = None,
+    depth: Depth = None,
 ) -> None:
     """Compare batch limits and fsync policies: curves of throughput and p99, and advice.
 
@@ -110,6 +127,7 @@ def sweep_(
     if visit and (core or delay or sync):
         fail("--core, --delay and --sync are for the sweep's own cell, not for a running one", 2)
     asked = targets.workload_of(workload, command, reads, keys=keys, zipf=zipf, rate=rate, threads=threads)
+    load = load_of(load, clients, depth, asked.shape if asked else Shape(50, 1))
     if program:
         _check_program(program, bool(asked or load or value_bytes or rates and _offers(rates, p99)), core)
     usual = _usual(sweep.QUICK if quick or visit else sweep.FULL, asked, bool(workload or command))

@@ -2,6 +2,7 @@
 
 import sys
 from collections.abc import Callable
+from dataclasses import replace
 from enum import StrEnum
 from functools import partial
 from typing import Annotated, Any
@@ -26,7 +27,7 @@ from ..runs import scripts as scripts_run
 from ..runs import tls as tls_run
 from ..systems import programs
 from ..systems.faults import Fault
-from .options import AsJson, Delay, Out, Rounds, Seconds, Sync
+from .options import AsJson, Clients, Delay, Depth, OneLoad, Out, Rounds, Seconds, Sync, shape_of
 from .running import REDIS, fail, run
 from .settings import quick
 from .targets import refusing
@@ -137,12 +138,7 @@ def failover(
         found = failover_run.run(fault, times, replicas, loaded, console, fill)
         return found | {"beside": failover_beside.run(program, times, console)} if program else found
 
-    def show(result: dict[str, Any], console: Console) -> None:
-        failover_run.show(result, console)
-        if beside:
-            failover_beside.show(result, console)
-
-    result = run(measure, show, as_json, out, ())
+    result = run(measure, failover_run.show, as_json, out, ())
     if lost := result["summary"]["lost"] or beside and result["beside"][failover_beside.CELL]["lost"]:
         fail(f"acknowledged writes are lost: {', '.join(lost[:5])}", 1)
 
@@ -210,6 +206,9 @@ def beside(
     rounds: Rounds = None,
     seconds: Seconds = None,
     redis: Annotated[str, typer.Option(help="Path of redis-server, for a workload or collections.")] = "",
+    shape: OneLoad = "",
+    clients: Clients = None,
+    depth: Depth = None,
 ) -> None:
     """Set a cell beside Redis under one load, with every write on disk.
 
@@ -223,8 +222,11 @@ def beside(
     if load.lower() in presets:
         if redis and load.lower() != "collections":
             fail(f"{load} runs the redis-server of PATH: leave out --redis", 2)
+        if shape or clients or depth:
+            fail(f"{load} has its own loads: --load, --clients and --pipeline are for a workload", 2)
         presets[load.lower()](as_json, out, rounds, seconds)
         return
     with refusing():
         workload = workload_file.read(load)
+    workload = replace(workload, shape=shape_of(shape, clients, depth, workload.shape))
     run(partial(beside_run.run, workload, rounds or 5, seconds or 1.0, redis), beside_run.show, as_json, out, ())

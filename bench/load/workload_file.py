@@ -60,6 +60,9 @@ class _Top(Struct):
     fill: _Texts = []
 
 
+_ONLY_ON_TOP = {*_Top.__struct_fields__, "depth", "load"} - {"value_bytes"}
+
+
 class _Request(Struct):
     command: _Texts = []
     script: str = ""
@@ -147,6 +150,7 @@ class _File:
         sections = tables.pop("request", [])
         if not isinstance(sections, list) or not all(isinstance(section, dict) for section in sections):
             raise InputError(f"{self._where(0, 'request')}: each request is a table under [[request]]")
+        self._respell(tables)
         top = self._converted(tables, _Top, 0, dict.fromkeys(_Request.__struct_fields__, "[[request]]"))
         requests = tuple(self._request(section, number) for number, section in enumerate(sections, 1))
         if not any(request.weight for request in requests):
@@ -168,8 +172,22 @@ class _File:
             fill=self._commands(top.fill, 0, "fill"),
         )
 
+    def _respell(self, top: dict[str, Any]) -> None:
+        # The spellings of the command line work here, too.
+        for key, parts in ("depth", ["pipeline"]), ("load", ["clients", "pipeline"]):
+            if key not in top:
+                continue
+            if other := next((part for part in parts if part in top), None):
+                raise InputError(f"{self._where(0, key)}: `{key}` and `{other}` say the same: keep one of them")
+            value = top.pop(key)
+            found = re.fullmatch(r" *(\d{1,9}) ?x ?(\d{1,9}) *" if key == "load" else r"(\d{1,9})", str(value).lower())
+            if not found or not all(1 <= int(part) <= CLIENTS_MAX for part in found.groups()):
+                example = '"50x16"' if key == "load" else "16"
+                raise InputError(f"{self._where(0, key)}: expected {key} = {example}, or up to {CLIENTS_MAX}")
+            top |= dict(zip(parts, map(int, found.groups()), strict=True))
+
     def _request(self, section: dict[str, Any], number: int) -> Request:
-        if late := next((key for key in section if key in {*_Top.__struct_fields__} - {"value_bytes"}), None):
+        if late := next((key for key in section if key in _ONLY_ON_TOP), None):
             hint = "; those of a script are `script_keys`" if late == "keys" else ""
             raise InputError(f"{self._where(number, late)}: `{late}` belongs above the first [[request]]{hint}")
         found = self._converted(section, _Request, number, {})

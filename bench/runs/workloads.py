@@ -92,7 +92,7 @@ def parse(text: str) -> list[Workload]:
         plain = "".join(word.lower().split())
         if plain in GROUPS:
             named += GROUPS[plain]
-        elif found := LOAD.fullmatch(plain):
+        elif found := LOAD.fullmatch(f"set:{plain}" if plain[:1].isdigit() else plain):
             command, percent, clients, depth, size, unit = found.groups()
             value_bytes = int(size or VALUE_BYTES) << {None: 0, "k": 10, "m": 20}[unit]
             shape = Shape(int(clients), int(depth))

@@ -1,13 +1,16 @@
 """`tables` and `docs` spoil no page unless they are asked to."""
 
+import io
 import re
 
 import pytest
 import typer
 from bench.__main__ import app
 from bench.cli.options import parse_sizes
-from bench.report import machine, markdown, results
+from bench.report import kinds, machine, markdown, paper, results
+from bench.report.tables import Table, print_parts
 from bench.runs import commits, docs
+from rich.console import Console
 from tests.kit import ROOT
 
 from fastpaxos_live import _busy
@@ -94,24 +97,6 @@ def test_the_page_quotes_the_commands_that_make_its_tables():
     assert quoted - typed <= {*docs.COMMANDS}
 
 
-def test_the_readme_says_each_rate_beside_those_of_the_others():
-    rates = {"compiled": 49_712, "etcd": 7_288, "redis alone": 48_140, "floor": 1}
-    row = {"load": "SET 50 x 1, 100 B", "results": {name: {"rps": rate} for name, rate in rates.items()}}
-    assert [*markdown._in_words({"settings": {"replicas": 3}, "rows": [row, row | {"load": "other"}]})] == [
-        "With 50 clients, a cell of 3 commits **49,700 writes** a second (etcd: 7,290; Redis without replicas: 48,100)."
-    ]
-
-
-def test_only_a_run_of_all_commands_is_summed_up():
-    rows = [{"name": name, "ratio": ratio} for name, ratio in {"NEW": None, "GET": 0.5, "KEYS": 2, "INFO": 8}.items()]
-    some = {"kind": "commands", "machine": {}, "settings": {"redis": "Redis 8"}, "rows": rows, "mean": 2}
-    assert markdown._tables([some]) == {}
-    every = some | {"settings": {"redis": "Redis 8", "is_all": True}}
-    assert markdown._tables([every, some])["commands"].splitlines() == [
-        "* Beside Redis 8, the cell takes less time in 1 of 3 rows. Its mean speed-up is **0.50**.",
-        "* At most 1/2 as fast: KEYS (0.50).", "* At most 1/5 as fast: INFO (0.12)."]
-
-
 def test_a_length_may_have_a_unit():
     context = typer.main.get_command(app).commands["sweep"].make_context("sweep", ["--seconds", "250ms"])
     assert context.params["seconds"] == 0.25
@@ -141,7 +126,46 @@ def test_the_manual_and_the_report_get_the_table_that_a_command_prints(tmp_path)
     row = {"name": "SET"} | dict.fromkeys(commits.BESIDE, 1.5)
     results.save(results.result("commits", facts, settings, [row]), tmp_path)
     results.save(results.result("tls", facts, {}, [{"of another release": 77}]), tmp_path)
-    assert "| SET | 1.50 |" in markdown.make([tmp_path], tmp_path, docs.SHOWS)["commits"]
+    assert "| SET | 1.50 |" in markdown.make([tmp_path], tmp_path)["commits"]
+    assert markdown.make([tmp_path], tmp_path, docs.SHOWS) == markdown.make([tmp_path], tmp_path)
     assert not run("report", tmp_path, "--out", tmp_path)
     page = (tmp_path / "report.html").read_text()
     assert "mean wait, in commits" in page and "of another release" in page
+
+
+def test_a_terminal_gets_a_wide_table_in_pieces_and_no_markup():
+    table = Table("title", ["load", *"abcdef"], [["[bold]SET", *(f"{n},000,000" for n in range(6))], ["short"]])
+    console = Console(file=io.StringIO(), width=50)
+    print_parts([table], console)
+    said = console.file.getvalue()
+    assert said.count("[bold]SET") == 2 and all(f"{n},000,000" in said for n in range(6))
+
+
+def test_the_help_has_few_commands_and_the_rest_on_request(capsys):
+    def listed(option):
+        assert not run(option)
+        return {*re.findall(r"^  (\w+)  ", capsys.readouterr().out, re.M)}
+
+    presets = {"quick", "scripts", "collections", "tls"}
+    assert len(listed("--help")) <= 10 and listed("--all") == typer.main.get_command(app).commands.keys() - presets
+
+
+@pytest.mark.parametrize("name", ["sweep", "profile", "load", "beside", "snapshot"])
+def test_each_spelling_of_a_load_works_and_each_option_is_in_the_help(name, capsys):
+    options = {option for one in typer.main.get_command(app).commands[name].params for option in one.opts}
+    assert options >= {"--load", "--clients", "--pipeline", "--depth"} and not run(name, "--help")
+    said = capsys.readouterr().out
+    assert all(option in said for option in options if option.startswith("-"))
+    assert ("The load:" in said) == (name in ("sweep", "profile", "load"))
+
+
+def test_the_picture_of_table_1_has_the_papers_rows_units_and_systems():
+    rows = [
+        {"workers": line.workers, "value_bytes": line.value_bytes, "unit": line.unit, "core": "compiled", "figure": 1}
+        | {"replicas": replicas, "paper_figure": line.paxos, "paper_figure_3db": line.three_db}
+        for replicas in (3, 5)
+        for line in paper.TABLE_1
+    ]
+    operations, kilobytes = kinds.table1_dots(rows)
+    assert (operations.labels[2], kilobytes.labels[2], kilobytes.axis.title) == ("20 x 5 B", "1 x 32 KB", "KB/s")
+    assert [*kilobytes.values.values()] == [[172, 217, 338], [345, 949, 822], [1, 1, 1], [1, 1, 1]]

@@ -229,3 +229,8 @@ def test_slips_get_their_cause(tmp_path, text, said):
 
 def test_most_of_many_skewed_keys_occur():
     assert len(np.unique(np.frombuffer(generator.skewed(500_000, 0.99), np.uint32))) > 400_000
+
+
+@pytest.mark.parametrize("text", ['load = "7 x 3"', "clients = 7\ndepth = 3", "clients = 7\npipeline = 3"])
+def test_a_file_takes_each_spelling_of_a_load(tmp_path, text):
+    assert read(tmp_path, f"{text}\n{REQUEST}").shape == Shape(7, 3)
