@@ -94,11 +94,11 @@ def test_a_cell_is_restored_and_a_mistake_is_undone(tmp_path, tool):
 def recorded(tmp_path_factory):
     """Return an archive with several bases, in which the key `n` counts the objects of the log."""
     folder = tmp_path_factory.mktemp("recorded")
-    with Cell(folder / "cell", 1) as cell, Archiver(cell, folder / "archive", "--base-every", 1) as archiver:
+    with Cell(folder / "cell", 1) as cell, Archiver(cell, folder / "archive") as archiver:
         for number in range(1, 6):
             cell.client(1).set("n", number)
             archiver.wait_for(cell)
-            if number == 2:
+            if number == 2:  # the first snapshot follows the empty base at once
                 cell.client(1).save()
                 wait_until(lambda: len(objects_in(folder / "archive", "note")) == 2, "the second base")
     return folder / "archive"
@@ -363,7 +363,7 @@ def test_a_line_break_in_a_key_is_named(monkeypatch):
 def test_retention_frees_a_full_store(tmp_path, monkeypatch):
     store, stop = open_store(str(url := tmp_path / "archive")), Event()
     with Cell(tmp_path / "cell", 1) as cell, ThreadPoolExecutor(1) as pool:
-        with Archiver(cell, url, "--base-every", 1) as archiver:
+        with Archiver(cell, url) as archiver:
             archiver.wait_for(cell)
             cell.client(1).save()
             wait_until(lambda: len(objects_in(url, "note")) == 2, "the second base")

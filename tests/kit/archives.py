@@ -26,25 +26,31 @@ class Tools:
     def __call__(self, *words, code=0):
         """Return the JSON of a command, or None if it has printed none."""
         self.text(*words, "--json", code=code)
+        return self.json()
+
+    def json(self):
         return json.loads(self.out) if self.out else None
 
-    def text(self, *words, code=0):
+    def code(self, *words):
         self._capsys.readouterr()
         found = run([word.addresses() if hasattr(word, "addresses") else str(word) for word in words])
         self.out, self.err = self._capsys.readouterr()
-        assert found == code, self.out + self.err
+        return found
+
+    def text(self, *words, code=0):
+        assert self.code(*words) == code, self.out + self.err
         return self.out
 
 
 class Archiver:
     """A process of `archive`, which a context kills."""
 
-    def __init__(self, cell, url, *words):
+    def __init__(self, cell, url, *words, env=None):
         (self.port,) = free_ports(1)
         self.log = cell.directory / f"archiver-{self.port}.log"
         with self.log.open("wb") as log:
             words = "archive", cell.addresses(), url, "--metrics", f"{HOST}:{self.port}", *words
-            self.process = subprocess.Popen(command(*words), stdout=log, stderr=log)
+            self.process = subprocess.Popen(command(*words), stdout=log, stderr=log, env=os.environ | (env or {}))
 
     def __enter__(self):
         return self

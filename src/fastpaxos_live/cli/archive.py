@@ -1,6 +1,8 @@
 """`fastpaxos-live archive`: copies the bases and the log of a cell or cluster to another site, continuously."""
 
+import os
 import signal
+import sys
 from threading import Event
 from typing import Annotated, Any
 
@@ -12,6 +14,7 @@ from ..ops.archive.store import open_store
 from ..ops.remote.query import ADDRESS_HELP
 from ..server.logging import configure_logging
 from ..text import InputError, parse_address
+from ..text.hosts import ANY
 from .choices import seconds_option
 
 BARE_KEEP_S = 3600  # a smaller number without a unit may well mean days
@@ -36,7 +39,7 @@ def archive(
         str | None, typer.Argument(metavar="URL", help="A directory, or a bucket such as s3://name/folder.")
     ] = None,
     keep: Annotated[float | None, _keep_option()] = None,
-    base_every: Annotated[float, seconds_option("Add the cell's next snapshot once a base is this old.", 1)] = 86_400,
+    base_every: Annotated[float, seconds_option("Add a new base once the last one is this old.", 1)] = 86_400,
     metrics: Annotated[
         str | None, typer.Option(metavar="HOST:PORT", help="Serve metrics for Prometheus at this address.")
     ] = None,
@@ -45,12 +48,12 @@ def archive(
     """Copy each write of a cell or cluster to a directory or a bucket, within seconds, until it is stopped.
 
     `restore`, `undo`, `deletions` and `verify` read that URL. A bucket's keys come from variables, such as
-    AWS_ACCESS_KEY_ID. Several archivers may write to one URL.
+    AWS_ACCESS_KEY_ID. Several archivers may write to one URL. A stop first copies what the cell has committed.
     """
     if url is None:
         raise InputError("Missing argument 'URL'.")
-    listens = None if metrics is None else parse_address(f"0.0.0.0{metrics}" if metrics.startswith(":") else metrics)
-    store, stop = open_store(url), Event()
+    listens = None if metrics is None else parse_address(ANY + metrics if metrics.startswith(":") else metrics)
+    store, stop = open_store(url, is_patient=False), Event()
     configure_logging()
     service = Service(address, store, Options(keep or 0.0, base_every), one_cell)
     before = {each: signal.signal(each, lambda *_: stop.set()) for each in (signal.SIGTERM, signal.SIGINT)}
@@ -59,3 +62,6 @@ def archive(
     finally:
         for each, handler in before.items():
             signal.signal(each, handler)
+    if service.is_stuck:  # Python would wait for that thread's request
+        sys.stderr.flush()
+        os._exit(0)

@@ -9,6 +9,7 @@ import typer
 
 from ..disk.names import META
 from ..disk.tools.verify import Verified
+from ..ops import feedback
 from ..ops.archive.verifying import of_archive
 from ..ops.backup.cell_files import is_of_cluster
 from ..ops.backup.verify import of_backup, of_cluster, of_replica
@@ -56,7 +57,7 @@ def _verify_archive(url: str, as_json: bool) -> None:
             {"cell": one.name, "url": one.url, "earliest": time_text(one.earliest_ms) if one.earliest_ms else None,
              "latest": time_text(one.latest_ms), "instance": one.committed, "bases": len(one.notes)}
             for one in found.histories]
-        more = {"directory": url, "histories": histories, "remarks": found.remarks}
+        more = {"directory": url, "histories": histories, "remarks": found.remarks, "warnings": found.warnings}
         print(json.dumps(described(Path(), summary) | more, indent=2))
     else:
         for one in found.histories:
@@ -65,6 +66,8 @@ def _verify_archive(url: str, as_json: bool) -> None:
             print(escape(remark))
         if not found.damages:
             print(escape(f"{url}: {found.files} objects, {found.size} bytes: no damage found"))
+    for warning in found.warnings:
+        feedback.warn(f"warning: {warning}")
     if found.damages:
         sys.stdout.flush()
         first, *others = (f"{each.file}: {each.what}" for each in found.damages)

@@ -4,74 +4,62 @@ The *tip* is the last entry that the archive has, in an object of the log or in 
 after it, so it can always be restored. Where the cell has none there any more, a new base moves the tip first.
 """
 
+import math
 import re
 import time
 from collections import deque
 from collections.abc import Callable, Iterator
-from concurrent.futures import Future, ThreadPoolExecutor
-from contextlib import suppress
-from dataclasses import dataclass
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing, suppress
 from functools import partial
 from threading import Event
-from typing import NamedTuple, TypeVar
+from typing import TypeVar
 
 import redis
 import structlog
 
 from ...codec.times import shifted
-from ...disk.tools.past import BadBase, Gap, Span
-from ...disk.undo import Base
+from ...disk.tools.past import Gap, Span
 from ...text import parse_address
 from ..backup.snapshot import take
 from ..errors import CommandFailed
 from ..migrate.write.target import Target
-from ..remote.query import members_of
+from ..remote.identity import is_older
+from ..remote.query import Asker, members_of
 from ..remote.retries import NotYet
 from ..undo.files import Unreadable, past_at
-from .bases import copy_base, expire
+from ..words import time_text
 from .follower import TIMEOUT_S, Follower, Offer
-from .generation import Generation, Note
-from .objects import NUMBER, Damaged, Head, Kind, Missing, fork_of, name_of
+from .generation import Generation, numbers_in
+from .objects import NUMBER, Damaged, Head, Kind, Missing, fork_of
+from .origins import (
+    FOUNDING_ENTRIES,
+    Origin,
+    began_at_replica,
+    founded_ms,
+    founding_of_replica,
+    is_other_founding,
+    last_founding,
+)
 from .store import Store, StoreFailed
+from .upkeep import BASE_TIMES, COPY_RETRY_S, EXPIRE_S, Counts, Options, Shared, Upkeep
+
+__all__ = ["BASE_TIMES", "COPY_RETRY_S", "EXPIRE_S", "Archiver", "Counts", "FoundedAnew", "Options", "OtherHistory"]
 
 T = TypeVar("T")
 
 ROUND_S = 1.0  # so there is at most one small object a second
 RETRY_S = 0.25
 MARK_S = 30.0  # between two marks of the end
-EXPIRE_S = 3600.0
-COPY_RETRY_S = 60.0
-BASE_TIMES = 2  # a new base follows when the log since the last one is so many times as large
-
-
-class Options(NamedTuple):
-    """How much an archive keeps."""
-
-    keep_s: float = 0.0  # 0: all
-    base_s: float = 86_400.0  # the age at which a base is followed by the cell's next snapshot
-    base_log_bytes: int = 1 << 30  # the least log that leads to a base before that
-
-
-@dataclass
-class Counts:
-    """What the archiver of a cell has done."""
-
-    complete_at: float  # the monotonic time up to which the archive is known to have all that was committed
-    instance: int = 0  # of the tip
-    base_ms: int = 0  # the time of the newest base
-    uploaded_bytes: int = 0
-    gaps: int = 0
-    errors: int = 0
-    is_current: bool = False  # it has caught up once
-
-    @property
-    def lag_s(self) -> float:
-        """The age of the oldest committed entry that may not be archived."""
-        return max(0.0, time.monotonic() - self.complete_at)
+LAST_ROUND_S = 8.0  # after a stop, for what the cell has committed by then
 
 
 class OtherHistory(CommandFailed):
     """The archive has other entries than the cell."""
+
+
+class FoundedAnew(OtherHistory):
+    """The cell has only the id in common with the one in the archive."""
 
 
 class _Stopped(Exception):
@@ -84,36 +72,42 @@ class Archiver:
     def __init__(self, cell: Target, store: Store, options: Options, stop: Event) -> None:
         self.name, self.follower = str(cell.info["cell"]), Follower(cell)
         self.counts = Counts(time.monotonic())
-        self._store, self._options, self._stop = store, options, stop
+        self.wanted: int | None = None  # after a stop: the last instance that the cell had committed by then
+        self._store, self._stop = store, stop
+        self._ends_at = math.inf  # the monotonic time at which the last round is given up
         self._log = structlog.get_logger().bind(cell=self.name)
         self._generation: Generation | None = None
+        self._upkeep: Upkeep | None = None  # of that generation
         self._cell_generation = 0  # the cell's own number for it
+        self._founding = 0  # of the cell, once the archive is known to fit it
         self._fork = 0  # how many histories of that generation come before it
-        self._note: Note | None = None  # of the newest base
         self._tip = 0
         self._hash: int | None = None  # of the log up to the tip; None: only a new base can follow
         self._tip_head: Head | None = None  # of the object that ends with the tip
-        self._log_bytes = 0  # since the newest base, as far as this process has seen
         self._samples = deque[tuple[int, float]](maxlen=2)  # the master's commit index, and when it was asked
-        self._bad_bases: set[tuple[str, int]] = set()
-        self._marked_at = self._expired_at = -EXPIRE_S
+        self._marked_at = -math.inf
         self._reading, self._keeping = ThreadPoolExecutor(1), ThreadPoolExecutor(1)
-        self._upkeep: Future[None] | None = None
-        self._copies_from = 0.0  # a failed copy may have taken the space that the log needs
+        self._shared = Shared(cell, options, self.counts, self._log, self._keeping, self._end_upkeep)
         self._trouble = ""
 
+    @property
+    def is_complete(self) -> bool:
+        """Whether the archive has all that the cell had committed when the archiver was told to stop."""
+        return self.wanted is not None and self.wanted <= self._tip and self._hash is not None
+
     def run(self) -> None:
-        """Archive until the process ends. Raises OtherHistory."""
+        """Archive until `stop` is set, and then what the cell has committed by that time. Raises OtherHistory."""
         try:
-            while True:
+            while not self.is_complete:
                 began = time.monotonic()
                 try:
                     self._retried(self._round)
-                except OtherHistory:
-                    if not self._may_lose_writes():
+                except OtherHistory as error:
+                    if isinstance(error, FoundedAnew) or not self._may_lose_writes():
                         raise
                     self._begin_fork()
-                self._pause(began + ROUND_S - time.monotonic())
+                if not self.is_complete:
+                    self._pause(began + (RETRY_S if self._stop.is_set() else ROUND_S) - time.monotonic())
         except _Stopped:
             pass
         finally:
@@ -130,12 +124,21 @@ class Archiver:
     def _begin_fork(self) -> None:
         self._log.error("the cell has lost archived writes, so a new history begins", after=self._tip)
         self.counts.gaps += 1
-        self._generation, self._fork = None, self._fork + 1
+        self._generation, self._fork, self.wanted = None, self._fork + 1, None
         self._samples.clear()
         self.follower.leave()
 
     def _pause(self, seconds: float = 0.0) -> None:
-        if self._stop.wait(seconds):
+        """Wait. The first call that sees the stop begins the time of the last round."""
+        if self._ends_at < math.inf:
+            time.sleep(max(0.0, seconds))
+        elif self._stop.wait(seconds):
+            self._ends_at, self._marked_at = time.monotonic() + LAST_ROUND_S, -math.inf
+        if time.monotonic() > self._ends_at:
+            raise _Stopped
+
+    def _end_upkeep(self) -> None:
+        if self._stop.is_set():
             raise _Stopped
 
     def _retried(self, attempt: Callable[[], T]) -> T:
@@ -165,10 +168,11 @@ class Archiver:
     def _round(self) -> None:
         follower, asked_at = self.follower, time.monotonic()
         before = follower.offer and follower.offer.past.manifest  # its clock was read before the master is asked
-        committed = int(follower.ask_master()["instance_committed"])
+        is_last = self._ends_at < math.inf
+        committed = self._committed()
         earlier = self._samples[-1][0] if self._samples else 0  # a follower learns of a commit a little later
-        if follower.offer is not None and committed < self._tip:
-            raise self._other_history(f"the cell has only {committed} instances")
+        if committed < self._tip:
+            follower.leave()  # `_begin` finds out why
         is_mark_due = asked_at >= self._marked_at + MARK_S
         if (committed > self._tip or is_mark_due) and not self._is_in_place():
             return
@@ -176,8 +180,11 @@ class Archiver:
             before = None
             self._begin(follower.offers(min(earlier, committed)), committed)
         self._samples.append((committed, asked_at))
+        if is_last and self.wanted is None:
+            self.wanted = committed
         try:
             for span in self._ahead(follower.spans()):
+                self._pause()
                 self._retried(partial(self._add, span))
         except Gap:
             follower.note_gap(self._tip)
@@ -189,6 +196,13 @@ class Archiver:
         if before is not None and committed == self._tip and self._hash is not None and is_mark_due:
             self._mark(shifted(before.now_ms, before.offset_ms), before.offset_ms)
         self._keep_up()
+
+    def _committed(self) -> int:
+        try:
+            return int(self.follower.ask_master()["instance_committed"])
+        except NotYet:
+            self._check_stranger()
+            raise
 
     def _ahead(self, spans: Iterator[Span]) -> Iterator[Span]:
         # Reads the next entries while the last ones are uploaded.
@@ -206,18 +220,63 @@ class Archiver:
                     self._log.info("the archive is up to date", instance=self._tip)
                 counts.is_current = True
 
+    # --- the founding
+    def _check_founding(self, offer: Offer) -> None:
+        """Fail unless the archive is that of this replica's cell. Raises FoundedAnew, NotYet."""
+        meta, founding = offer.past.meta, founding_of_replica(offer.past)
+        if founding and (founding, meta.generation) == (self._founding, self._cell_generation):
+            return
+        own, known = 0, set[int]()
+        for number, root in numbers_in(self._store, meta.cell_id).items():
+            generation = Generation(self._store, meta.cell_id, number)
+            if found := last_founding(generation, generation.notes()[0])[0]:
+                known.add(found)
+                own = found if root == meta.generation else own
+        if known and not founding and offer.past.manifest.chosen < FOUNDING_ENTRIES:
+            raise NotYet(f"cell {self.name} has not stated its founding yet")
+        if known and all(is_other_founding(founding, each) for each in ([own] if own else known)):
+            raise self._founded_anew(founding)
+        if is_other_founding(founding, self._founding):  # the archive was emptied for it
+            self._generation, self._fork = None, 0
+            self._samples.clear()
+        self._founding = founding
+
+    def _check_stranger(self) -> None:
+        """Fail if a cell that was founded anew has the addresses. Tools pass over it, as of an earlier generation."""
+        cell = self.follower.cell
+        if not self._founding or not cell.info.get("generation"):
+            return
+        with closing(Asker(login=cell.login)) as asker:
+            infos = asker.ask_all(members_of(self.follower.master))
+        for info in infos:
+            if info and info["lease_held"] and is_older(info, cell.info):
+                admin = next(member.admin for member in members_of(info) if member.name == info["replica"])
+                founding = founding_of_replica(past_at(parse_address(admin), cell.login, TIMEOUT_S))
+                if is_other_founding(founding, self._founding):
+                    raise self._founded_anew(founding)
+
+    def _founded_anew(self, founding: int) -> FoundedAnew:
+        when = f" at {time_text(founded_ms(founding))}" * bool(founded_ms(founding))
+        return FoundedAnew(
+            f"cell {self.name} was founded anew{when}: {self._store.url} has the data of another cell with its id",
+            "If the replicas have lost that data, stop them and `restore` it. Otherwise give this cell a new URL.",
+        )
+
     # --- the tip
     def _begin(self, offers: list[Offer], committed: int) -> None:
         """Choose a replica that has the entries after the tip, or else begin with a new base."""
-        meta = offers[0].past.meta
+        meta, master = offers[0].past.meta, self.follower.master
+        self._check_founding(offers[0])
         if self._generation is None or self._cell_generation != meta.generation:
             self._fork *= self._cell_generation == meta.generation
             folders = self._store.folders(f"{meta.cell_id:016x}")
             while f"{fork_of(meta.generation, self._fork + 1):016x}" in folders:
                 self._fork += 1
             generation = Generation(self._store, meta.cell_id, fork_of(meta.generation, self._fork))
-            self._find_tip(generation)
-            self._generation, self._cell_generation = generation, meta.generation
+            began_ms = began_at_replica(offers[0].past, master["epoch"] if master["serving"] else 0)
+            self._find_tip(upkeep := Upkeep(generation, Origin(self._founding, began_ms), self._shared))
+            self._generation, self._upkeep, self._cell_generation = generation, upkeep, meta.generation
+            self._marked_at = -math.inf
             self._log.info("archiving", to=generation.url, instance=self._tip)
             committed = int(self.follower.ask_master()["instance_committed"])  # another archiver may have gone on
         if committed < self._tip:
@@ -237,8 +296,8 @@ class Archiver:
 
         A mount may have gone or come back, somebody may have emptied the bucket, or another archiver has gone on.
         """
-        generation, note, tip, tip_head = self._generation, self._note, self._tip, self._tip_head
-        if generation is None or note is None or tip_head is None:
+        generation, upkeep, tip, tip_head = self._generation, self._upkeep, self._tip, self._tip_head
+        if generation is None or upkeep is None or (note := upkeep.note) is None or tip_head is None:
             return True
         try:
             for head in {note.head, tip_head}:
@@ -246,14 +305,15 @@ class Archiver:
                     raise Damaged(f"{head.name} was replaced")
         except Damaged as error:
             self.follower.leave()
-            self._find_tip(generation)
-            if self._tip < tip or self._note is None:
+            self._find_tip(upkeep)
+            if self._tip < tip or upkeep.note is None:
                 self.counts.gaps += 1
                 self._log.error("the archive has lost objects", reason=f"{generation.url}: {error}", instance=self._tip)
             return False
         return True
 
-    def _find_tip(self, generation: Generation) -> None:
+    def _find_tip(self, upkeep: Upkeep) -> None:
+        generation = upkeep.generation
         notes, damages = generation.notes()
         note = notes[-1] if notes else None
         tip, tip_head = (note.head.last, note.head) if note else (0, None)
@@ -266,55 +326,38 @@ class Archiver:
             damages.append(error)
             if firsts[-1] > tip:
                 tip, tip_head = firsts[-1] - 1, None
-        self._note, self._log_bytes = note, 0  # only now: the store may have failed
+        upkeep.take_note(note)  # only now: the store may have failed
         self._set_tip(tip, tip_head)
         for damage in damages:
             self._log.error("an object is damaged", reason=f"{generation.url}: {damage}")
-        self.counts.base_ms = self._note.head.time_ms if self._note else 0
+        self.counts.base_ms = upkeep.base_ms
 
     def _set_tip(self, instance: int, head: Head | None) -> None:
         self._tip, self._tip_head, self.counts.instance = instance, head, instance
         self._hash = None if head is None else head.after
 
     def _begin_anew(self, offers: list[Offer]) -> None:
-        assert self._generation is not None
-        tip, is_first = self._tip, self._note is None
-        self._find_tip(self._generation)
+        upkeep = self._upkeep
+        assert upkeep is not None
+        tip, is_first = self._tip, upkeep.note is None
+        self._find_tip(upkeep)
         if self._tip > tip and self._hash is not None:  # another archiver has gone on
             return
-        bases = [pair for pair in self._bases(offers) if is_first or pair[1].instance > self._tip]
+        bases = [pair for pair in upkeep.bases(offers) if is_first or pair[1].instance > self._tip]
         if not bases:
             take(offers[0].member.client)
             raise NotYet(f"no replica has the entries after instance {self._tip}, so one has taken a snapshot")
-        note = self._copy(self._generation, *max(bases, key=lambda pair: pair[1].instance), follows_gap=not is_first)
+        note = upkeep.copy(*max(bases, key=lambda pair: pair[1].instance), self._pause, follows_gap=not is_first)
+        self.counts.base_ms = upkeep.base_ms
         if not is_first:
             self.counts.gaps += 1
             self._log.error("the archive has a gap, and goes on with a new base", after=tip, until=note.head.last)
         self._set_tip(note.head.last, note.head)
 
-    def _bases(self, offers: list[Offer]) -> list[tuple[Offer, Base]]:
-        found = ((offer, base) for offer in offers for base in offer.past.manifest.files.bases)
-        return [(offer, base) for offer, base in found if (offer.member.name, base.instance) not in self._bad_bases]
-
-    def _copy(self, generation: Generation, offer: Offer, base: Base, follows_gap: bool = False) -> Note:
-        self._log.info("copying a base", replica=offer.member.name, instance=base.instance, bytes=base.size)
-        past = past_at(
-            parse_address(offer.member.admin), self.follower.cell.login, 2 * TIMEOUT_S
-        )  # a reader of its own
-        try:
-            note = copy_base(generation, past, base, follows_gap, self._pause)
-        except (BadBase, Damaged):
-            self._bad_bases.add((offer.member.name, base.instance))
-            raise
-        if generation is self._generation:
-            self._note, self._log_bytes, self.counts.base_ms = note, 0, note.head.time_ms
-        self.counts.uploaded_bytes += note.about.size
-        return note
-
     def _add(self, span: Span) -> None:
         """Add those of these entries that the archive lacks."""
         generation, offer = self._generation, self.follower.offer
-        assert generation is not None and offer is not None
+        assert generation is not None and offer is not None and self._upkeep is not None
         manifest = offer.past.manifest
         while span.last >= self._tip and self._hash is not None:
             span = span.split(self._tip)[1]
@@ -330,7 +373,7 @@ class Archiver:
             elif (head := self._winner(generation, span.first)) is None:
                 break
             self._set_tip(head.last, head)
-        self._log_bytes += len(span.data)
+        self._upkeep.log_bytes += len(span.data)
         if span.last >= self._tip:
             age_s = max(0, manifest.now_ms - span.time_ms) / 1000
             self.counts.complete_at = max(self.counts.complete_at, self.follower.described_at - age_s)
@@ -372,41 +415,8 @@ class Archiver:
                         generation.store.remove(generation.path(f"end/{name}"))
 
     def _keep_up(self, *, may_copy: bool = True) -> None:
-        """Begin to copy a base or to remove old objects, if that is due. Entries are archived meanwhile."""
         if self._hash is None and may_copy:
             self.follower.leave()
-        if self._upkeep is not None and not self._upkeep.done():
-            return
-        upkeep, self._upkeep = self._upkeep, None
-        if upkeep is not None:
-            try:
-                upkeep.result()
-            except (CommandFailed, Gap) as error:
-                self.counts.errors += 1
-                self._log.warning("a base was not copied or not removed", reason=str(error))
-                self._copies_from = time.monotonic() + min(COPY_RETRY_S, self._options.base_s)
-        generation, offer, note = self._generation, self.follower.offer, self._note
-        if generation is None or note is None:
-            return
-        bases = self._bases([offer] if offer and may_copy and time.monotonic() >= self._copies_from else [])
-        newer = [pair for pair in bases if note.head.last < pair[1].instance <= self._tip]
-        is_long = self._log_bytes >= max(self._options.base_log_bytes, BASE_TIMES * note.about.size)
-        if self._options.keep_s and time.monotonic() >= self._expired_at + min(EXPIRE_S, self._options.keep_s):
-            self._expired_at = time.monotonic()
-            self._upkeep = self._keeping.submit(self._expire, generation)
-        elif newer and (is_long or time.time() - note.head.time_ms / 1000 >= self._options.base_s):
-            self._upkeep = self._keeping.submit(self._renew_base, generation, *newer[-1])
-
-    def _renew_base(self, generation: Generation, offer: Offer, base: Base) -> None:
-        names = [
-            *filter(NUMBER.fullmatch, generation.names("note", name_of(self._note.head.last if self._note else 0)))
-        ]
-        if names:  # another archiver has added one
-            self._note, self._log_bytes = generation.note(names[-1]), 0
-            self.counts.base_ms = self._note.head.time_ms
-        else:
-            self._copy(generation, offer, base)
-
-    def _expire(self, generation: Generation) -> None:
-        if count := expire(generation, round(1000 * (time.time() - self._options.keep_s)), self._pause):
-            self._log.info("removed old objects", count=count)
+        if self._generation is not None and self._upkeep is not None and not self._stop.is_set():
+            self._upkeep.step(self._tip, self.follower.offer if may_copy else None)
+            self.counts.base_ms = self._upkeep.base_ms

@@ -13,17 +13,31 @@ from ...disk.snapshots import OF_DATABASES, BadSnapshot, _chunks, _handle, check
 from ...disk.tools.past import BadBase, Past, handle_of
 from ...disk.tools.slots import MAP_KEY, Share
 from ...disk.undo import Base
+from ...peers.lineage import founding_of
 from ...spec.formats import CHUNK_BYTES, SECTION_ENTRIES
 from ...spec.limits import USERS_AT
 from ..backup.cell_files import map_of
-from .generation import Generation, Note, fetched
+from .generation import MANY_AHEAD, Generation, Note, fetched
 from .objects import BASES, NUMBER, About, Damaged, Head, Kind, name_of
+from .origins import Origin, is_other_founding, last_founding
+from .writes import last_write
 
 END_BYTES = CHUNK_BYTES + 8  # the last chunk of a snapshot has one checksum
 
 
-def copy_base(generation: Generation, past: Past, base: Base, follows_gap: bool, go_on: Callable[[], None]) -> Note:
-    """Add a base, and then its note. `go_on` is called now and then. Raises Gap, Unreadable, StoreFailed."""
+def copy_base(
+    generation: Generation,
+    past: Past,
+    base: Base,
+    follows_gap: bool,
+    go_on: Callable[[], None],
+    origin: Origin | None = None,
+    previous: Note | None = None,
+) -> Note:
+    """Add a base, and then its note. `go_on` is called now and then. Raises Gap, Unreadable, StoreFailed.
+
+    The note states what a reader can't find out once the log since the `previous` base is removed.
+    """
     handle, beside = handle_of(past, base), dict[bytes, bytes]()
     history, size = (handle.history, base.size) if handle else (0, 0)
     if handle:
@@ -48,7 +62,10 @@ def copy_base(generation: Generation, past: Past, base: Base, follows_gap: bool,
     ids = generation.cell_id, generation.generation
     time_ms = shifted(base.time_ms, offset_ms)
     head = Head(Kind.NOTE, *ids, base.instance + 1, base.instance, history, history, time_ms, offset_ms)
-    about = About(past.meta.cell, size, follows_gap, map.ranges if map else ())
+    founding, began_ms = origin or Origin()
+    began_ms = min(began_ms, previous.about.began_ms or began_ms) if previous else began_ms
+    written = last_write(generation, [previous] if previous else [], base.instance, time_ms)
+    about = About(past.meta.cell, size, follows_gap, map.ranges if map else (), founding, began_ms, written)
     is_own = generation.create(head, msgspec.json.encode(about))
     return Note(head, about) if is_own else generation.note(name_of(base.instance))
 
@@ -72,15 +89,17 @@ def expire(generation: Generation, before_ms: int, go_on: Callable[[], None]) ->
     """Remove what no moment from that time on needs; return the number of objects. Raises StoreFailed, Damaged.
 
     The newest base before that time stays, once it is verified, with all that follows. So does whatever can't be read
-    as an object of this generation.
+    as an object of this generation, and all of an earlier founding.
     """
     notes, _ = generation.notes()
-    old = [note for note in notes if note.head.time_ms <= before_ms]
+    founding, foreign = last_founding(generation, notes)
+    old = [note for note in notes[foreign:] if note.head.time_ms <= before_ms]
     if not old:
         return 0
     kept = old.pop()
-    logs = [name for name in generation.names("log") if NUMBER.fullmatch(name) and int(name) <= kept.head.last]
-    bases = [name for name in generation.names(BASES) if NUMBER.fullmatch(name) and int(name) < kept.head.last]
+    least = notes[foreign].head.last if foreign else 0
+    logs = [name for name in filter(NUMBER.fullmatch, generation.names("log")) if least < int(name) <= kept.head.last]
+    bases = [name for name in filter(NUMBER.fullmatch, generation.names(BASES)) if least <= int(name) < kept.head.last]
     if not old and not bases and len(logs) < 2:  # one object of the log may reach beyond the base
         return 0
     try:
@@ -93,17 +112,19 @@ def expire(generation: Generation, before_ms: int, go_on: Callable[[], None]) ->
         generation.store.remove(generation.path(note.head.name))
     count = len(old)
     names = [f"{BASES}/{name}" for name in bases] + [f"log/{name}" for name in logs]
-    for result in fetched(partial(_remove_if_old, generation, kept.head.last), names):
+    for result in fetched(partial(_remove_if_old, generation, founding, kept.head.last), names, MANY_AHEAD):
         go_on()
-        with suppress(Damaged, BadSnapshot, FileNotFoundError):
+        with suppress(Damaged):
             count += result.result()
     return count
 
 
-def _remove_if_old(generation: Generation, instance: int, name: str) -> bool:
+def _remove_if_old(generation: Generation, founding: int, instance: int, name: str) -> bool:
     if name.startswith(BASES):
-        with closing(generation.open_base(Base(0, 0, 0, name, 0))) as file:
-            last = _handle(file, generation.cell_id).instance
+        handle = generation.handle(name)
+        if is_other_founding(founding, founding_of(handle.members)):
+            return False
+        last = handle.instance
     else:
         last = generation.read(name, only_head=True)[0].last
     if last <= instance:

@@ -70,6 +70,10 @@ class About(msgspec.Struct, frozen=True):
     size: int  # of the base; 0: the empty state, which needs none
     follows_gap: bool = False  # the archiver has missed entries before it
     ranges: Ranges = ()  # of its map, in a cluster
+    # Release 0.5.0 neither writes nor reads the following.
+    founding: int = 0  # of the cell
+    began_ms: int = 0  # the wall time of the restore or recovery that began the history
+    written: tuple[int, int] | None = None  # bounds for the wall time of the last client's write in the base
 
 
 def name_of(number: int) -> str:
@@ -87,6 +91,12 @@ def forks_among(generation: int, numbers: Collection[int]) -> list[int]:
     while (following := fork_of(generation, len(found))) in numbers:
         found.append(following)
     return found
+
+
+def roots_among(numbers: Collection[int]) -> dict[int, int]:
+    """Return the cell's own generation for each of these folders, the oldest first. A fork's number has no order."""
+    forks = {fork for number in numbers for fork in forks_among(number, numbers)[1:]}
+    return {each: number for number in sorted(numbers) if number not in forks for each in forks_among(number, numbers)}
 
 
 def encode(head: Head, payload: bytes = b"") -> bytes:

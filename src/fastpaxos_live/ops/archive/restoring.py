@@ -1,5 +1,6 @@
-"""Makes a backup of a moment in an archive, from which `restore` goes on."""
+"""Makes a backup of a moment in an archive, from which `restore` and the other readers of backups go on."""
 
+import shutil
 import tempfile
 from collections.abc import Iterator, Sequence
 from contextlib import closing, contextmanager
@@ -12,43 +13,118 @@ from ...disk.tools.replay import Moment, save
 from ...disk.tools.slots import MAP_KEY, RECORD_KEY, Share
 from ...host.cluster.slots import Range, Ranges, slots_text
 from ...host.cluster.state import Map
+from ...peers.lineage import RANDOM_BITS, is_restored
 from ...server.files import OsDirectory
 from ...spec.cluster import ClusterRecord
 from ...spec.formats import packing
 from ...spec.limits import INSTANCE_MAX, USERS_AT
-from ..backup.cell_files import map_of
+from .. import feedback
+from ..backup.cell_files import SUFFIX, flaw_of, map_in, map_of, slots_in
 from ..errors import CommandFailed
 from ..files import lack_of_room
-from ..words import time_text
-from .reading import StoredHistory, chosen, histories_at
+from ..words import size_text, time_text
+from .generation import numbers_in
+from .reading import StoredHistory, by_beginning, chosen, histories_at
+
+AHEAD_MS = 365 * 86_400_000  # by which the generation of a recovery may be ahead of the clock
 
 
-@contextmanager
-def backup_at(url: str, cell_id: int | None, moment: Moment) -> Iterator[tuple[Path, str]]:
-    """Yield a temporary file with the state of a cell at that moment, and the URL of its history.
+def history_at(url: str, cell_id: int | None, moment: Moment) -> StoredHistory:
+    """Return the history of a cell that has that moment, without a replay. Raises CommandFailed, InputError.
 
-    Without an id, the URL must name one cell. Raises CommandFailed, InputError.
+    Without an id, the URL must name one cell.
     """
     found = histories_at(url)
     if cell_id not in found and len(found) > 1:
-        listed = (f"{each[0].url.rpartition('/')[0]}  {each[-1].name}" for each in found.values())
-        raise CommandFailed("the archive has several cells: restore each one, from its own URL", "\n".join(listed))
-    history = chosen(found.get(cell_id or 0) or next(iter(found.values())), moment)
+        raise _several_cells(found)
+    return _usable(found.get(cell_id or 0) or next(iter(found.values())), moment)
+
+
+def _several_cells(found: dict[int, list[StoredHistory]]) -> CommandFailed:
+    listed = (f"{each[0].url.rpartition('/')[0]}  {each[-1].name}" for each in found.values())
+    return CommandFailed("the archive has several cells: take each one from its own URL", "\n".join(listed))
+
+
+def _usable(histories: Sequence[StoredHistory], moment: Moment) -> StoredHistory:
+    history = chosen(histories, moment)
     history.check_reach(moment)
     if history.unusable and moment == Moment():
         raise CommandFailed(
             f"the latest history of cell {history.name} has lost its base or its note: {history.unusable[-1]}",
             f"To do without its writes, restore this one: {history.url}  {history.reach_text}",
         )
-    with tempfile.TemporaryDirectory(prefix="fastpaxos-") as name:
-        instance, map, given_ms = _save(history, moment, Path(name))
+    return history
+
+
+def generations_beside(history: StoredHistory) -> set[int]:
+    """Return the generations that the archive has of that cell, as `restore` prints them."""
+    numbers = numbers_in(history.generation.store, history.cell_id).values()
+    # A fork whose first history was removed looks like a generation of the far future.
+    most = history.now_ms + AHEAD_MS
+    return {number >> RANDOM_BITS for number in numbers if is_restored(number) or number >> RANDOM_BITS < most}
+
+
+@contextmanager
+def backup_at(url: str, cell_id: int | None, moment: Moment) -> Iterator[tuple[Path, str]]:
+    """Yield a temporary file with the state of a cell at that moment, and the URL of its history; see `history_at`."""
+    history = history_at(url, cell_id, moment)
+    with backup_of(history, moment) as path:
+        yield path, history.url
+
+
+@contextmanager
+def backup_of(history: StoredHistory, moment: Moment) -> Iterator[Path]:
+    """Yield a temporary file with the state at a moment that the history has. Raises CommandFailed."""
+    with _folder() as folder:
+        instance, map, given_ms = _save(history, moment, folder)
         if map is not None and map.gifts and moment.instance == INSTANCE_MAX:
             _check_gifts(history, map, given_ms, moment)
-        yield Path(name) / snapshot_name(instance), history.url
+        yield folder / snapshot_name(instance)
+
+
+@contextmanager
+def backups_at(url: str, moment: Moment) -> Iterator[Path]:
+    """Yield what `backup` would have made at that moment: a temporary file, or a directory for a cluster.
+
+    Raises CommandFailed, InputError.
+    """
+    found = histories_at(url)
+    if len(found) == 1:
+        with backup_of(_usable(*found.values(), moment), moment) as path:
+            yield path
+        return
+    if moment.instance < INSTANCE_MAX:
+        raise _several_cells(found)
+    with _folder() as folder:
+        paths = []
+        for cell_id, histories in found.items():  # some may have joined later, or left earlier
+            if any(one.has(moment) for one in histories):
+                instance, map, _ = _save(_usable(histories, moment), moment, folder)
+                path = (folder / snapshot_name(instance)).rename(folder / f"{cell_id:016x}{SUFFIX}")
+                if map is not None and slots_in(map):
+                    paths.append(path)
+                else:
+                    path.unlink()
+        if not paths:
+            raise _several_cells(found)
+        if flaw := flaw_of({path: map_in(path) for path in paths}):
+            raise CommandFailed(f"the archive has no whole cluster at that moment: {flaw}", _several_cells(found).more)
+        yield folder
+
+
+@contextmanager
+def _folder() -> Iterator[Path]:
+    try:
+        folder = tempfile.TemporaryDirectory(prefix="fastpaxos-")
+    except OSError as error:
+        raise lack_of_room(error) from None
+    with folder as name:
+        yield Path(name)
 
 
 def _save(history: StoredHistory, moment: Moment, folder: Path) -> tuple[int, Map | None, int]:
     # Returns the instance, the map, and the time at which the cell last gave slots away, if it still knows that.
+    _check_room(history, moment, folder)
     state = history.state_at(moment)
     if not state.instance:
         raise CommandFailed(f"cell {history.name} did not exist yet: its archive reaches {history.reach_text}")
@@ -61,6 +137,16 @@ def _save(history: StoredHistory, moment: Moment, folder: Path) -> tuple[int, Ma
     record = state.replica.get(RECORD_KEY, USERS_AT)
     horizon_ms = packing(ClusterRecord).unpack(record)[1] if record else 0
     return state.instance, _map_in(state), shifted(horizon_ms, state.replica.cell_clock().offset_ms)
+
+
+def _check_room(history: StoredHistory, moment: Moment, folder: Path) -> None:
+    # The state may be smaller than its base, so this only warns.
+    sizes = [note.about.size for note in history.notes if moment.has(note.head.last, note.head.time_ms)]
+    if sizes and (free := shutil.disk_usage(folder).free) < sizes[-1]:
+        feedback.warn(
+            f"warning: {folder.parent} has {size_text(free)} free, and the base has {size_text(sizes[-1])}: "
+            "TMPDIR can name another place"
+        )
 
 
 def _map_in(state: Replay) -> Map | None:
@@ -93,7 +179,7 @@ def _has_taken(histories: Sequence[StoredHistory], given: Sequence[Range], momen
 
     if not (having := [one for one in histories if one.has(moment) or one.latest_ms < moment.time_ms]):
         return False
-    history = chosen(having)
+    history = by_beginning(having)[-1]
     if any(covers(note.about.ranges) for note in history.notes if moment.has(note.head.last, note.head.time_ms)):
         return True
     map = _map_in(history.state_at(moment))

@@ -1,6 +1,7 @@
 """The process of `archive`: an archiver for each cell of a cluster, and their metrics."""
 
 import secrets
+import socket
 import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import Future
@@ -15,6 +16,7 @@ from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metri
 from ...host.cluster.calls import Look, Refusal
 from ...host.cluster.state import Cell
 from ...text import Address, parse_address
+from ...text.hosts import ANY
 from ..cluster.cells import Remote
 from ..cluster.layout import is_in_cluster
 from ..errors import CommandFailed
@@ -25,16 +27,16 @@ from .store import Store, StoreFailed
 
 SURVEY_S = 1.0  # between two looks for new cells
 GONE_S = 60.0  # a cell that no other one names is left after so long without an answer
-STOP_S = 10.0  # for requests under way
+STOP_S = 10.0  # for the last round, and requests under way
 
 GAUGES = {
     "lag_seconds": ("The age of the oldest committed entry that may not be in the archive.", "lag_s", 1),
     "instance": ("The last log entry in the archive.", "instance", 1),
-    "base_timestamp_seconds": ("The time of the state in the newest base.", "base_ms", 1000),
+    "base_timestamp_seconds": ("The time of the newest base; 0 while it or its log is lost.", "base_ms", 1000),
 }
 COUNTERS = {
     "uploaded_bytes": ("Bytes of bases and entries that this process has stored.", "uploaded_bytes", 1),
-    "gaps": ("Times that entries were missed, so that a new base was needed.", "gaps", 1),
+    "gaps": ("Times that entries were missed or lost, so that a new base was needed.", "gaps", 1),
     "errors": ("Failed attempts, at the cell or at the store.", "errors", 1),
 }
 
@@ -90,6 +92,11 @@ class Service:
         self._named = Target(answering(address))
         check_store(store)
 
+    @property
+    def is_stuck(self) -> bool:
+        """After `run`: whether a thread still waits for a request, which would keep the process from ending."""
+        return any(cell.thread.is_alive() for cell in self._cells.values())
+
     def run(self, stop: Event, metrics: Address | None = None) -> None:
         """Archive until `stop` is set, or until an archive turns out to have another history."""
         with ExitStack() as stack:
@@ -108,11 +115,17 @@ class Service:
     def _serve(self, address: Address) -> Callable[[], None]:
         registry = CollectorRegistry()
         registry.register(self)
-        try:
-            server, _ = start_http_server(address.port, address.host, registry)
-        except OSError as error:
-            raise CommandFailed(f"can't serve the metrics at {address}: {error.strerror or error}") from None
-        return server.shutdown
+        hosts = ["::"] * socket.has_dualstack_ipv6() + ["0.0.0.0"] if address.host == ANY else [address.host]
+        with ExitStack() as stack:
+            for host in hosts:
+                try:
+                    server, _ = start_http_server(address.port, host, registry)
+                except OSError as error:
+                    raise CommandFailed(f"can't serve the metrics at {address}: {error.strerror or error}") from None
+                stack.callback(server.shutdown)
+                if host == "::" and not server.socket.getsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY):
+                    break  # it serves IPv4, too
+            return stack.pop_all().close
 
     def _end(self) -> None:
         for cell in self._cells.values():
@@ -121,6 +134,18 @@ class Service:
         for cell in self._cells.values():
             cell.thread.join(max(0.0, until - time.monotonic()))
             cell.remote.close()
+            if not cell.result.done() or cell.result.exception() is None:
+                self._say_how_far(cell.archiver)
+        for name, _ in self._awaited.values():
+            self._log.warning("stopped, and the archive may lack writes", cell=name)
+
+    def _say_how_far(self, archiver: Archiver) -> None:
+        log, counts = self._log.bind(cell=archiver.name, instance=archiver.counts.instance), archiver.counts
+        if archiver.is_complete:
+            log.info("stopped, and the archive has all that the cell had committed")
+        else:
+            known = {} if archiver.wanted is None else {"committed": archiver.wanted}
+            log.warning("stopped, and the archive may lack writes", **known, lag_s=round(counts.lag_s, 1))
 
     def _survey(self) -> None:
         said = {id: cell.others() for id, cell in self._cells.items()}

@@ -9,9 +9,9 @@ from ...disk.tools.replay import Moment
 from .. import feedback
 from ..undo.history import Start
 from ..words import time_text
-from .generation import Generation, Note, fetched
+from .generation import Generation, Note
 from .objects import BASES, HEAD_BYTES, ID, NUMBER, Damaged, Missing, name_of
-from .reading import StoredHistory, generations_at
+from .reading import StoredHistory, dispute, generations_at, linked
 
 ATTEMPTS = 3
 
@@ -28,6 +28,7 @@ class Findings:
     damages: list[Damage] = field(default_factory=list)  # the file is a URL
     remarks: list[str] = field(default_factory=list)
     histories: list[StoredHistory] = field(default_factory=list)
+    warnings: list[str] = field(default_factory=list)
 
 
 def of_archive(url: str) -> Findings:
@@ -41,6 +42,10 @@ def of_archive(url: str) -> Findings:
         one = _checked(generation)
         for name, value in vars(one).items():
             setattr(found, name, getattr(found, name) + value)
+    for cell_id in dict.fromkeys(one.cell_id for one in found.histories):
+        histories = linked([one for one in found.histories if one.cell_id == cell_id])
+        if why := dispute(histories):
+            found.warnings.append(f"`restore` needs the URL of one history, or --until: {why}")
     return found
 
 
@@ -105,7 +110,7 @@ class _Check:
         # A replay ends at the first damage, and this names all.
         with feedback.progress() as bar:
             task = bar.add_task("the log", total=len(names))
-            for result in fetched(self._generation.span, map(int, names)):
+            for result in self._generation.fetch_spans(map(int, names)):
                 try:
                     self._found.size += HEAD_BYTES + len(result.result()[1].data)
                 except Damaged as error:

@@ -1,0 +1,40 @@
+"""Checks that a store still has the newest base and its log. It reads only headers; `verify` reads everything."""
+
+from collections.abc import Callable
+
+from .generation import MANY_AHEAD, Generation, Note, fetched
+from .objects import Damaged, Missing, name_of
+
+
+class Audit:
+    """Reads the header of each object once, and then watches its name. Its methods raise Damaged, StoreFailed."""
+
+    def __init__(self, generation: Generation) -> None:
+        self._generation = generation
+        self._reached = 0  # the log leads from the base to this instance
+        self._names = 0  # a hash of the base and the names up to there
+
+    def check_base(self, note: Note) -> None:
+        if note.head.last and self._generation.handle(note.base.name).history != note.head.after:
+            raise Damaged(f"{note.base.name} is foreign: it is of another history")
+
+    def check_log(self, note: Note, tip: int, go_on: Callable[[], None]) -> None:
+        """Check that the objects lead from a base to that instance. `go_on` is called now and then."""
+        base = note.head.last
+        firsts = self._generation.firsts_from(base + 1) if tip > base else []
+
+        def names(until: int) -> int:
+            return hash((base, *(first for first in firsts if first <= until)))
+
+        reached = self._reached if names(self._reached) == self._names else base
+        unread = [first for first in firsts if first <= tip and (first > reached or reached == base)]
+        try:
+            for first, result in zip(unread, fetched(self._generation.head, unread, MANY_AHEAD), strict=True):
+                go_on()
+                if first > reached + 1:
+                    break
+                reached = max(reached, result.result().last)
+        finally:
+            self._reached, self._names = reached, names(reached)
+        if reached < tip:
+            raise Missing(f"log/{name_of(reached + 1)} is missing")
