@@ -24,13 +24,14 @@ from ..ops.migrate.selection import Selection
 from ..spec.limits import BULK_BYTES_MAX
 from ..text import STANDARD, InputError, Url, escape
 from .choices import seconds_option
+from .places import as_backup
 from .selecting import Databases, Exclude, Match
 
 TITLES = {
     kinds.ONLY_IN_A: "only in A", kinds.ONLY_IN_B: "only in B", kinds.TYPE: "another type",
     kinds.VALUE: "another value", kinds.DEADLINE: "another deadline", kinds.UNREADABLE: "a value that can't be read",
 }  # fmt: skip
-SIDE_HELP = "A cell as HOST:PORT, any server as redis://HOST:PORT, or a file that `import` reads."
+SIDE_HELP = "A cell as HOST:PORT, any server as redis://HOST:PORT, or a file or an archive that `import` reads."
 
 
 def compare(
@@ -70,25 +71,26 @@ def compare(
     """
     if first == second == STANDARD:
         raise typer.BadParameter("only one side can be standard input")
-    places = [place_of(text, password_file) for text in (first, second)]
-    databases = {place.database for place in places if isinstance(place, Url)} - {None}
-    selection = Selection.of(match, exclude, db)
-    if databases and selection.databases:
-        raise InputError("name the databases either in the URLs or with --db")
-    if len(databases) > 1:
-        raise InputError("the URLs name different databases: leave them out there, and use --db N:M")
-    database = next(iter(databases), None)
-    gaps = _gaps(places, one_node, require_compatible)
-    tallies = [
-        Tally(
-            BULK_BYTES_MAX, takes_collections=True, selection=each, _extras=Extras(None if no_functions else {}),
-            _databases=math.inf)
-        for each in (selection, selection.at_target())]
-    sources = [keys_at(place, tally, database, one_node) for place, tally in zip(places, tallies, strict=True)]
-    try:
-        result = compared(sources, tallies, round(1000 * tolerance), limit, as_replica)
-    except sqlite3.Error as error:
-        raise CommandFailed(f"a temporary file (TMPDIR can name another place): {error}") from None
+    with as_backup(first) as one, as_backup(second) as other:
+        places = [place_of(text, password_file) for text in (one, other)]
+        databases = {place.database for place in places if isinstance(place, Url)} - {None}
+        selection = Selection.of(match, exclude, db)
+        if databases and selection.databases:
+            raise InputError("name the databases either in the URLs or with --db")
+        if len(databases) > 1:
+            raise InputError("the URLs name different databases: leave them out there, and use --db N:M")
+        database = next(iter(databases), None)
+        gaps = _gaps(places, one_node, require_compatible)
+        tallies = [
+            Tally(
+                BULK_BYTES_MAX, takes_collections=True, selection=each, _extras=Extras(None if no_functions else {}),
+                _databases=math.inf)
+            for each in (selection, selection.at_target())]
+        sources = [keys_at(place, tally, database, one_node) for place, tally in zip(places, tallies, strict=True)]
+        try:
+            result = compared(sources, tallies, round(1000 * tolerance), limit, as_replica)
+        except sqlite3.Error as error:
+            raise CommandFailed(f"a temporary file (TMPDIR can name another place): {error}") from None
     print(json.dumps(_fields(result) | gaps.fields(), indent=2) if as_json else "\n".join(_lines(result)))
     gaps.announce()
     if result.counts or result.libraries:

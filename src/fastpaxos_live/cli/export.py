@@ -22,6 +22,7 @@ from ..ops.migrate.export import keys_of
 from ..ops.remote.query import answering
 from ..server.rdb_file import Unportable, _rdb_of_all
 from ..text import STANDARD, InputError, escape
+from .places import Until, as_backup
 
 
 class _Output(StrEnum):
@@ -41,7 +42,7 @@ def export(
         str, typer.Argument(
             metavar="HOST:PORT|FILE",
             help="A replica's client address, or several with commas; or a backup (- for standard input), also "
-            "the directory with that of a cluster.")
+            "the directory with that of a cluster, or an archive.")
     ],
     format: Annotated[
         _Output, typer.Option(
@@ -56,6 +57,7 @@ def export(
             "--older-server", help="Write the dump for a release before Redis 8.8 or Valkey 9.1. This matters only for "
             "a few streams, and `export` says when.")
     ] = False,
+    until: Until = None,
 ) -> None:
     """Print all keys with their values and expiry times, as they were at one instant; in a cluster, for each slot."""
     if as_json and format != _Output.JSON:
@@ -64,6 +66,11 @@ def export(
         raise typer.BadParameter("--older-server belongs to --format rdb and rdb-valkey")
     if format in _DUMPS and sys.stdout.isatty():
         raise CommandFailed("a dump is binary: send standard output to a file or a pipe")
+    with as_backup(source, until) as name:
+        _export(name, format, one_cell, older_server)
+
+
+def _export(source: str, format: _Output, one_cell: bool, older_server: bool) -> None:
     if source != STANDARD and os.path.isdir(source) and is_of_cluster(Path(source)):
         return _write_all(files_in(Path(source)), format, older_server)
     if source == STANDARD or os.path.exists(source):

@@ -18,12 +18,13 @@ from ..ops.remote.query import ADDRESS_HELP, answering
 from ..spec.limits import DATABASES_MAX
 from ..text import STANDARD, InputError, escape, is_url
 from .choices import seconds_option
+from .places import Until, as_backup, is_archive
 from .selecting import Databases, Exclude, Match
 
 _SOURCE = typer.Argument(
     metavar="FILE|redis://HOST:PORT",
-    help="JSON, CSV, RESP, a dump.rdb, an appendonlydir or a backup (- for standard input), compressed or not; or a "
-    "running redis-server.")
+    help="JSON, CSV, RESP, a dump.rdb, an appendonlydir or a backup (- for standard input), compressed or not; an "
+    "archive; or a running redis-server.")
 _FOLLOW = typer.Option(
     "--follow", help="Keep the cell an exact copy of a running Redis, as its replica, until --cutover. It resumes a "
     "copy that was interrupted.")
@@ -71,6 +72,7 @@ def import_(
     exclude: Exclude = None,
     db: Databases = None,
     require_compatible: Annotated[bool, _COMPATIBLE] = False,
+    until: Until = None,
 ) -> None:
     """Write keys from a file or a redis-server to a running cell; in a cluster, each to the cell of its slot.
 
@@ -90,6 +92,8 @@ def import_(
     if follow or cutover or abandon:
         if as_json or strict or one_node or allow_partial or abandon and (follow or cutover):
             raise typer.BadParameter(_ONLY_WHOLE)
+        if until is not None:
+            raise typer.BadParameter("--until is for an archive, which can't be followed")
         options = command.Options(
             replace, cutover, not no_compare, pause, not no_functions, not no_users, selection, dry_run,
             require_compatible)
@@ -103,7 +107,8 @@ def import_(
     if address is not None and (address == STANDARD or os.path.exists(address)) and not _has_port(address):
         raise InputError(f"{address} is no address: the source comes first, as in `import FILE HOST:PORT`")
     target = None if address is None else importer.target_of(address, dry_run)
-    report = importer.run(source, target, how) if target and not dry_run else importer.rehearse(source, target, how)
+    with as_backup(source, until) as name:
+        report = importer.run(name, target, how) if target and not dry_run else importer.rehearse(name, target, how)
     if dry_run and _is_server(source) and (obstacle := command.obstacle_at(url_of(source, password_file))):
         print(escape(f"--follow would fail: {obstacle}"), file=sys.stderr)
     _conclude(report, as_json, strict, allow_partial)
@@ -130,13 +135,14 @@ def _follow(source: str, address: str | None, options: command.Options, how: imp
 
 
 def _is_server(source: str) -> bool:
-    return is_url(source) or is_address(source)
+    return is_url(source) and not is_archive(source) or is_address(source)
 
 
 def _check_databases(selection: Selection, source: str) -> None:
     if (highest := max(selection.databases.values(), default=0)) >= DATABASES_MAX:
         raise InputError(f"a cell has no db{highest}: --db N:M puts db N into db M, from 0 to {DATABASES_MAX - 1}")
-    named = url_of(source, None).database if selection.databases and is_url(source) else None
+    has_url = is_url(source) and _is_server(source)
+    named = url_of(source, None).database if selection.databases and has_url else None
     if named is not None and selection.databases.keys() != {named}:
         raise InputError(f"the URL names only db{named}, but --db names others")
 

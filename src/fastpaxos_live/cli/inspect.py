@@ -19,10 +19,11 @@ from ..host.cluster.slots import slots_text
 from ..host.cluster.state import PHASES
 from ..ops.backup.cell_files import map_of, slots_in
 from ..ops.errors import CommandFailed
-from ..ops.files import ReadFile, file_name, read
+from ..ops.files import ReadFile, read
 from ..ops.words import number_text, time_text
 from ..server.files import ReadOnlyDirectory
 from ..text import escape
+from .places import backup_in, file_or_url
 
 
 class Kind(StrEnum):
@@ -36,7 +37,7 @@ class Kind(StrEnum):
 def inspect(
     kind: Annotated[Kind, typer.Argument(help="What the file is.")],
     file: Annotated[Path, typer.Argument(
-        metavar="FILE", parser=file_name, help="log.*, snapshot.* or a backup, or meta.json.")],
+        metavar="FILE", parser=file_or_url, help="log.*; snapshot.*, a backup or an archive; or meta.json.")],
     as_json: Annotated[bool, typer.Option("--json", help="Print JSON; for a log, an object a line.")] = False,
 ) -> None:
     """Show what one file of a replica contains; the replica may run."""
@@ -45,7 +46,7 @@ def inspect(
             print(json.dumps(fields) if as_json else line_of(fields))
         return
     if kind == Kind.SNAPSHOT:
-        with read(file) as opened:
+        with backup_in(file) as path, read(path) as opened:
             found = snapshot_fields(opened)
             found |= _of_cluster(opened, found["keys"])
     else:

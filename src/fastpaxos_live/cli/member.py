@@ -64,7 +64,7 @@ def member(
     action: Annotated[Action, typer.Argument(
         metavar="ACTION", case_sensitive=False, help="list, add, promote, replace, remove, move or transfer.")],
     address: Annotated[str, typer.Argument(
-        metavar="HOST:PORT", help=f"{ADDRESS_HELP} `list` also takes a backup or a data directory.")],
+        metavar="HOST:PORT", help=f"{ADDRESS_HELP} `list` also takes a backup, an archive or a data directory.")],
     names: Annotated[list[str] | None, typer.Argument(
         metavar="[NAME...]", help="Members; a new one, or one that moves, as NAME=HOST[:PORT].")] = None,
     learner: Annotated[bool, typer.Option("--learner", help="With `add`: don't wait, and don't promote.")] = False,
@@ -116,11 +116,12 @@ def member(
 
 
 def _list(source: str, config: Path | None, *, as_toml: bool, as_json: bool, dry_run: bool) -> None:
-    from ..ops.files import file_name
     from ..ops.members.recorded import stored_view, toml_of  # late: a change needs none of its imports
+    from .places import backup_in, file_or_url, is_archive
 
-    if _is_file(source):
-        view = stored_view(file_name(source))
+    if _is_file(source) or is_archive(source):
+        with backup_in(file_or_url(source)) as path:
+            view = stored_view(path)
     elif "/" in source and "://" not in source:
         raise InputError(f"there is no file or directory {quoted(source)}")
     else:

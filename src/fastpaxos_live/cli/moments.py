@@ -8,6 +8,7 @@ import typer
 
 from ..disk.compaction import TIME_MAX
 from ..disk.tools.replay import Moment
+from ..ops import feedback
 from ..ops.words import time_text
 from ..spec.limits import INSTANCE_MAX
 from ..text import InputError, parse_duration, quoted
@@ -16,8 +17,11 @@ METAVAR = "INSTANCE|TIME"
 FORMS = "an entry's number, a time such as 14:05 or '2026-03-01 14:05', or an age such as 90s, 5m, 2h"
 
 
-def moment_of(text: str, now_ms: int) -> Moment:
-    """Return the moment that a user means. A time without a zone is local. Raises typer.BadParameter."""
+def moment_of(text: str, now_ms: int, *, warns: bool = True) -> Moment:
+    """Return the moment that a user means. Raises typer.BadParameter.
+
+    A time without a zone is local. If the zone has it twice or never, this `warns`.
+    """
     text = text.strip()
     try:
         if text.isdecimal():
@@ -25,7 +29,14 @@ def moment_of(text: str, now_ms: int) -> Moment:
         if text[-1:].isalpha():  # a number alone is not an age
             with suppress(InputError):
                 return Moment(time_ms=int(now_ms - parse_duration(text.removesuffix(" ago").removeprefix("-"), "ms")))
-        return Moment(time_ms=round(1000 * _time_of(re.sub(r" ?UTC\Z", "Z", text), now_ms).timestamp()))
+        typed = _time_of(re.sub(r" ?UTC\Z", "Z", text), now_ms)
+        time_ms, other_ms = (round(1000 * typed.replace(fold=fold).timestamp()) for fold in (0, 1))
+        if warns and time_ms != other_ms:
+            how = "twice" if time_ms < other_ms else "never"
+            feedback.warn(
+                f"warning: the local time {text} occurs {how}, since the clocks change. This takes "
+                f"'{time_text(time_ms)}', not '{time_text(other_ms)}'")
+        return Moment(time_ms=time_ms)
     except (ValueError, OverflowError):
         raise typer.BadParameter(f"{quoted(text[:40])} is not {FORMS}") from None
 
@@ -39,7 +50,7 @@ def _time_of(text: str, now_ms: int) -> datetime:
     return today - timedelta(days=today - now > timedelta(hours=12))  # 23:55, typed after midnight
 
 
-def period_of(text: str, now_ms: int) -> tuple[Moment, Moment]:
+def period_of(text: str, now_ms: int, *, warns: bool = True) -> tuple[Moment, Moment]:
     """Return the moment before a range such as 17..20 or 14:05.., and its last one. Raises typer.BadParameter.
 
     An instance alone is that entry, and a time alone means all from then on.
@@ -49,17 +60,17 @@ def period_of(text: str, now_ms: int) -> tuple[Moment, Moment]:
         raise typer.BadParameter("expected a range such as 17..20, or 10m.. for the last ten minutes")
     if not dots and re.fullmatch(r"[0-9]+ ?[-,] ?[0-9]+", first):
         raise typer.BadParameter(f"expected two dots, as in {'..'.join(re.findall('[0-9]+', first))}")
-    after = just_before(first or "0", now_ms)
+    after = just_before(first or "0", now_ms, warns=warns)
     last = first if not dots and first.isdecimal() else last
-    until = moment_of(last, now_ms) if last else Moment()
+    until = moment_of(last, now_ms, warns=warns) if last else Moment()
     if until.instance <= after.instance < INSTANCE_MAX or until.time_ms <= after.time_ms < TIME_MAX:
         raise typer.BadParameter(f"{quoted(text[:60])} ends before it begins")
     return after, Moment() if until.time_ms >= now_ms and until.instance >= INSTANCE_MAX else until
 
 
-def just_before(text: str, now_ms: int) -> Moment:
+def just_before(text: str, now_ms: int, *, warns: bool = True) -> Moment:
     """Return the last moment before the one that a user means. Raises typer.BadParameter."""
-    moment = moment_of(text, now_ms)
+    moment = moment_of(text, now_ms, warns=warns)
     if moment.time_ms == TIME_MAX:
         return Moment(instance=max(0, min(moment.instance, INSTANCE_MAX) - 1))
     if moment.time_ms > now_ms:

@@ -1,11 +1,23 @@
 """An argument that names a file, a directory or the URL of an archive."""
 
 import re
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
+from typing import Annotated
 
+import typer
+
+from ..disk.tools.replay import Moment
 from ..ops.archive.reading import is_archive
-from ..ops.files import file_name
+from ..ops.files import file_name, unwinding
 from ..text import STANDARD
+from .moments import FORMS, METAVAR, moment_of
+
+Until = Annotated[
+    str | None, typer.Option(metavar=METAVAR, help=f"For an archive, the last moment: {FORMS}. By default its end.")
+]
 
 
 class _Url(type(Path())):  # type: ignore[misc]
@@ -28,3 +40,35 @@ def archive_in(argument: Path) -> str | None:
     if isinstance(argument, _Url):
         return argument.text
     return str(argument) if str(argument) != STANDARD and is_archive(str(argument)) else None
+
+
+def moment_in(source: str, until: str | None, is_of_archive: bool) -> Moment:
+    """Return the moment of --until. Raises typer.BadParameter."""
+    if until is not None and not is_of_archive:
+        raise typer.BadParameter(f"--until is for an archive, and there is none at {source.rpartition('@')[2]}")
+    return Moment() if until is None else moment_of(until, time.time_ns() // 1_000_000)
+
+
+@contextmanager
+def as_backup(source: str, until: str | None = None) -> Iterator[str]:
+    """Yield the argument of a command that reads backups, and for an archive the name of a temporary backup of it."""
+    moment = moment_in(source, until, is_of_archive := source != STANDARD and is_archive(source))
+    if not is_of_archive:
+        yield source
+        return
+    from ..ops.archive.restoring import backups_at  # late: only an archive needs its imports
+
+    with unwinding(), backups_at(source, moment) as path:
+        yield str(path)
+
+
+@contextmanager
+def backup_in(argument: Path) -> Iterator[Path]:
+    """Yield the argument of a command that reads one backup, and for the archive of one cell a temporary backup."""
+    if (url := archive_in(argument)) is None:
+        yield argument
+        return
+    from ..ops.archive.restoring import backup_at  # late: only an archive needs its imports
+
+    with unwinding(), backup_at(url, None, Moment()) as (path, _):
+        yield path

@@ -13,29 +13,30 @@ import re
 import shlex
 import sys
 import time
-from contextlib import AbstractContextManager, nullcontext, suppress
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 from typing import Annotated
 
 import typer
 
-from ..config.cell import ConfigError, load_config
 from ..config.environment import load_settings, named_replica
 from ..disk.names import META
+from ..disk.snapshots import cell_of
 from ..disk.tools.replay import Moment
 from ..disk.tools.restore import Refused, Restore
 from ..disk.tools.slots import own_keys, share_of
 from ..disk.tools.walk import time_of
+from ..ops import feedback
 from ..ops.backup.cell_files import is_of_cluster
-from ..ops.backup.restore import check_options, restore_cell, restore_one, settings_of
+from ..ops.backup.restore import Destination, check_options, restore_cell, restore_one, settings_of
 from ..ops.errors import CommandFailed
-from ..ops.files import of_redis, read, unwinding
-from ..ops.local.cell import CLUSTER, CONFIG
+from ..ops.files import ReadFile, of_redis, read, unwinding
+from ..ops.local.cell import CLUSTER
 from ..ops.words import time_text
 from ..peers.notes import RANDOM_BITS
 from ..text import STANDARD, escape
-from .moments import FORMS, METAVAR, moment_of
-from .places import archive_in, file_or_url
+from .places import Until, archive_in, file_or_url, moment_in
 from .serve_early import _cell_file
 
 GENERATION_MAX = 1 << 46
@@ -63,29 +64,35 @@ def restore(
         min=1, max=GENERATION_MAX, help="The number that `restore` printed for the cell's other replicas.")] = None,
     other_members: Annotated[bool, typer.Option(
         "--other-members", help="Restore although the configuration lacks voters of the old cell.")] = False,
-    until: Annotated[str | None, typer.Option(
-        metavar=METAVAR, help=f"For an archive, the last moment: {FORMS}. By default its end.")] = None,
+    until: Until = None,
+    dry_run: Annotated[bool, typer.Option("--dry-run", help="Read and check everything, but write nothing.")] = False,
 ) -> None:
     """Make a cell, or one replica of it, with the keys of a backup or of an archive.
 
     With --data, `up --data DIR` starts it. If there is a cell already, it keeps its configuration, and all its data is
     replaced. For a cell on several machines, stop all replicas, and run it with --config and --name on each machine.
     """
-    one = None
+    moment = moment_in(str(file), until, archive_in(file) is not None)
     if data is None or config is not None or name is not None:
         config, name = named_replica(config, name)
         config = _cell_file(config)
         if data is not None or name is None:
             raise typer.BadParameter("give either --data, or --config and --name")
-        cell = load_settings(config, name)
-        check_options(cell, replicas, port)
-        one = cell.replica(name)
-        data = one.data
-    assert data is not None
-    with unwinding(), _backup(file, until, cell.id if one else _id_in(data)) as (path, url), read(path) as source:
+        settings = load_settings(config, name)
+        check_options(settings, replicas, port)
+        target = Destination(settings.replica(name).data, settings, settings.replica(name))
+    else:
+        target = Destination.in_directory(data, replicas, port)
+    data, cell, one = target
+    with unwinding(), _backup(file, moment, target, discard_newer) as (source, url, archived):
         job = Restore(source, time.time(), discard_newer=discard_newer, generation=generation)
+        job.follow(max(archived, default=0))
+        if generation in archived:
+            feedback.warn(f"warning: the archive has generation {generation} already, so its archiver may refuse this")
         try:
-            if one is None:
+            if dry_run:
+                target.rehearse(job, other_members)
+            elif cell is None or one is None:
                 restore_cell(job, source.size, data, replicas, port, other_members)
             else:
                 restore_one(job, source.size, cell, one, other_members)
@@ -97,19 +104,24 @@ def restore(
         "data": str(data), "keys": keys, "instance": job.handle.instance, "time": time_text(time_ms),
         "generation": job.generation >> RANDOM_BITS, **({"needs_repair": True} if needs_repair else {}),
         "settings": inherited, "settings_ignored": ignored, **({"history": url} if url else {}),
+        **({"dry_run": True} if dry_run else {}),
     }  # fmt: skip
     if needs_repair:
         print(_NEEDS_REPAIR, file=sys.stderr)
     if as_json:
         print(json.dumps(said, indent=2))
         return
-    start = _start_of(data)
-    if one is not None:
-        source_option = "" if config is None else f" --config {config}"
-        start = f"serve{source_option} --name {name}{' --new' if cell.bootstrap == 'all' else ''}` starts it"
-    print(escape(f"{data}: {keys} keys, as at {said['time']}; `fastpaxos-live {start}"))
-    if one is not None and len(cell.replicas) > 1:
-        _print_for_others(url, job)
+    state = f"{keys} keys, as at {said['time']}"
+    if dry_run:
+        print(escape(f"{data} would get {state}; nothing was written"))
+    elif cell is None or one is None:
+        print(escape(f"{data}: {state}; `fastpaxos-live {_start_of(data)}"))
+    else:
+        options = f" --config {config}" * (config is not None) + f" --name {name}"
+        options += " --new" * (cell.bootstrap == "all")
+        print(escape(f"{data}: {state}; `fastpaxos-live serve{options}` starts it"))
+        if len(cell.replicas) > 1:
+            _print_for_others(url, job)
     _print_settings("These settings come from the backup, and win over the configuration", inherited)
     _print_settings("These settings of the backup are not restored (`config set` sets them again)", ignored)
 
@@ -128,21 +140,27 @@ def _print_for_others(url: str | None, job: Restore) -> None:
     print(escape(f"This is generation {generation}. {advice}"))
 
 
-def _backup(file: Path, until: str | None, cell_id: int | None) -> AbstractContextManager[tuple[Path, str | None]]:
-    if (url := archive_in(file)) is not None:
-        from ..ops.archive.restoring import backup_at  # late: only an archive needs its imports
+@contextmanager
+def _backup(
+    file: Path, moment: Moment, target: Destination, discard_newer: bool
+) -> Iterator[tuple[ReadFile, str | None, set[int]]]:
+    """Yield the backup, and for an archive its history and the cell's generations. Cheap checks come first."""
+    if (url := archive_in(file)) is None:
+        _refuse_directory(file)
+        target.check()
+        with read(file) as source:
+            target.check_id(cell_of(source))
+            yield source, None, set()
+        return
+    from ..ops.archive.restoring import backup_of, generations_beside, history_at  # late: few restores need them
 
-        return backup_at(url, cell_id, Moment() if until is None else moment_of(until, time.time_ns() // 1_000_000))
-    if until is not None:
-        raise typer.BadParameter(f"--until is for an archive, and there is none at {file}")
-    _refuse_directory(file)
-    return nullcontext((file, None))
-
-
-def _id_in(data: Path) -> int | None:
-    with suppress(ConfigError):
-        return load_config(data / CONFIG).id if os.path.exists(data / CONFIG) else None
-    return None
+    target.check()
+    history = history_at(url, target.cell.id if target.cell else None, moment)
+    target.check_id(history.cell_id)
+    if not discard_newer:
+        target.check_older(history.instance_near(moment))
+    with backup_of(history, moment) as path, read(path) as source:
+        yield source, history.url, generations_beside(history)
 
 
 def _refuse_directory(file: Path) -> None:

@@ -72,14 +72,14 @@ def undo(
     how = {"replaces": replace, "is_dry": dry_run, "one_cell": one_cell}
     if deleted is not None:
         conflicts = Conflicts(save, None if prefix is None else os.fsencode(prefix))
-        histories = _histories(address, archive, one_cell, lambda now_ms: period_of(deleted, now_ms)[0])
+        histories = _histories(address, archive, one_cell, lambda now_ms: period_of(deleted, now_ms, warns=False)[0])
         period = Period(*period_of(deleted, histories[0].now_ms))
         for history in histories if period.until == Moment() else ():
             if isinstance(history, StoredHistory):
                 history.reach_present()
         report = bring_back_deleted(histories, period, selection, conflicts, **how)
         return _end_deleted(report, conflicts, dry_run, as_json, bool(match or database))
-    histories = _histories(address, archive, one_cell, partial(just_before, before or ""))
+    histories = _histories(address, archive, one_cell, partial(just_before, before or "", warns=False))
     report = bring_back(histories, just_before(before or "", histories[0].now_ms), selection, **how)
     if as_json:
         print(json.dumps(_fields(report, dry_run), indent=2))

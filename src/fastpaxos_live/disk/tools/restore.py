@@ -30,6 +30,7 @@ from .recover import DAY_S
 from .survey import FoundLog, MakeReplica, survey_all
 
 COPY_BYTES = 4 << 20  # at a time
+RESTORE_ENTRIES = 2  # that a restore adds to the log
 BACKUPS = 1 << 20  # generations that the backups restored on one day are spread over
 
 
@@ -50,15 +51,13 @@ class Restore:
         self._now_s = int(now_s)
         self._discard_newer = discard_newer
         self._wanted = generation
+        self._archived = 0
         self._logs: list[FoundLog] = []
         self._members: list[tuple[tuple[int, int], list[Seat]]] = []  # of the directories, by generation and instance
 
     def examine(self, directory: Directory, identity: Identity, make: MakeReplica) -> None:
         """Note the logs in a replica's locked directory. Raises DataDirError if it is another replica's."""
-        with suppress(LostState):  # after changes of members, a replica's id is not its place in the configuration
-            if (meta := read_meta(directory)).replica == identity.replica:
-                identity = identity._replace(replica_id=meta.replica_id)
-        check_owner(directory, identity)
+        identity = owner_of(directory, identity)
         if any(log_sets(directory).values()):
             logs, unusable = survey_all(directory, make, identity)
             doubts = [str(error) for _, error in unusable]
@@ -99,6 +98,10 @@ class Restore:
             f"compared with {source}, the configuration {what} {', '.join(names)}"
             for what, names in differences.items() if names]
 
+    def follow(self, generation: int) -> None:
+        """Note a generation that the cell has had, as an archive shows it. The next one must be another history."""
+        self._archived = max(self._archived, generation)
+
     def decide(self, *, whole_cell: bool) -> None:
         """Choose a generation after those of the old logs. Raises Refused, also if writes might be lost unasked.
 
@@ -113,7 +116,8 @@ class Restore:
         if self._wanted is not None and self._wanted <= latest:
             raise Refused(f"the cell has had generation {latest} already: give all replicas a higher --generation")
         midnight = (self._now_s // DAY_S + 1) * DAY_S * 1000
-        self.generation = (self._wanted or max(midnight, latest + 1) + self.handle.history % BACKUPS) << RANDOM_BITS
+        least = max(midnight, latest + 1, self._archived + 1)
+        self.generation = (self._wanted or least + self.handle.history % BACKUPS) << RANDOM_BITS
 
     def _check_nothing_is_lost(self) -> None:
         handle = self.handle
@@ -132,11 +136,10 @@ class Restore:
             raise Refused(f"{self.doubt}; if there is nothing newer, use --discard-newer")
 
     def _has_only_this_backup(self, log: FoundLog) -> bool:
-        # A restore adds two entries.
         begins, handle = log.meta.begins, self.handle
         return (
             is_restored(log.meta.generation) and (begins.instance, begins.history) == (handle.instance, handle.history)
-            and log.instances <= handle.instance + 2)
+            and log.instances <= handle.instance + RESTORE_ENTRIES)
 
     def write(
         self, directory: Directory, identity: Identity, replicas: Iterable[int], fsync: str, segment_bytes: int,
@@ -158,6 +161,15 @@ class Restore:
             file.pwrite(part, at)
             at += len(part)
             copied(len(part))
+
+
+def owner_of(directory: Directory, identity: Identity) -> Identity:
+    """Return that replica as its directory has it. Raises DataDirError if the directory is another replica's."""
+    with suppress(LostState):  # after changes of members, a replica's id is not its place in the configuration
+        if (meta := read_meta(directory)).replica == identity.replica:
+            identity = identity._replace(replica_id=meta.replica_id)
+    check_owner(directory, identity)
+    return identity
 
 
 def _named(members: bytes) -> list[Seat]:

@@ -3,10 +3,13 @@
 import json
 import os
 import re
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import ExitStack, closing
+from errno import EACCES, ENOTDIR
+from functools import partial
 from itertools import count
 from pathlib import Path
+from typing import NamedTuple
 
 from ..._select import load_core
 from ...config.cell import (
@@ -22,11 +25,13 @@ from ...config.environment import variable_of
 from ...config.logged import OBEYS, OF_CELL, has_limit
 from ...config.secret import cell_secret, make_secret
 from ...config.settings import BY_NAME
-from ...disk.datadir import DataDirError
+from ...disk.datadir import DataDirError, Identity, lock, unknown_files
 from ...disk.files import Directory, Readable
 from ...disk.names import is_of_volume
+from ...disk.removal import log_sets
 from ...disk.snapshots import beside_users
-from ...disk.tools.restore import Restore, lock_empty
+from ...disk.tools.restore import RESTORE_ENTRIES, Restore, lock_empty, owner_of
+from ...disk.tools.survey import survey_all
 from ...host.settings import settings_in
 from ...server.files import OsDirectory
 from .. import feedback
@@ -56,19 +61,97 @@ def settings_of(backup: Readable) -> tuple[dict[str, str], dict[str, str]]:
     return inherited, {name: logged[name] for name in names if name not in inherited}
 
 
-def restore_one(job: Restore, size: int, cell: CellConfig, replica: ReplicaConfig, other_members: bool = False) -> None:
-    """Restore one replica in its directory, from a backup of `size` bytes. Raises CommandFailed, ConfigError."""
-    if cell.id != job.cell_id:
-        wanted = cell_id_text(job.cell_id)
+class Destination(NamedTuple):
+    """What a restore replaces: one replica of a cell, or the directory of `up`.
+
+    Its checks need no backup, so they come before a long copy or replay. They change nothing, and raise CommandFailed
+    and ConfigError.
+    """
+
+    data: Path
+    cell: CellConfig | None  # None: a new one
+    replica: ReplicaConfig | None = None
+
+    @classmethod
+    def in_directory(cls, data: Path, replicas: int | None, port: int | None) -> "Destination":
+        """Return the directory of `up`, whose cell must fit the options."""
+        if not os.path.lexists(data):
+            return cls(data, None)
+        os.close(lock_directory(data))
+        if (data / CONFIG).exists():
+            check_options(cell := load_config(data / CONFIG), replicas, port)
+            return cls(data, cell)
+        if not (data / RESTORED).exists():  # or the restore first removes what an interrupted one has left
+            refuse_others(data)
+        return cls(data, None)
+
+    def _visit(self, look: Callable[[Directory, Identity], object]) -> None:
+        if (cell := self.cell) is None:
+            return
+        for replica in [self.replica] if self.replica else cell.replicas:
+            if os.path.exists(replica.data):
+                with opened(replica.data) as directory:
+                    if unknown_files(directory):
+                        lock(directory)  # refuses, and names them
+                    look(directory, identity_of(cell, replica))
+
+    def check(self) -> None:
+        """Fail if a directory is in use, is another replica's or can't be written, or if the secret is missing."""
+        self._visit(owner_of)
+        nearest = next(path for path in (self.data.absolute(), *self.data.absolute().parents) if os.path.exists(path))
+        if not nearest.is_dir() or not os.access(nearest, os.W_OK | os.X_OK):
+            raise CommandFailed(f"{self.data}: {os.strerror(EACCES if nearest.is_dir() else ENOTDIR)}")
+        cell, replica = self.cell, self.replica
+        if cell and replica and cell.secret is not None and not _makes_secret(cell, replica):
+            cell_secret(cell, new=False)
+
+    def check_id(self, cell_id: int) -> None:
+        """Fail if the backup is of another cell."""
+        if (cell := self.cell) is None or cell.id == cell_id:
+            return
+        if self.replica is None:
+            raise CommandFailed(
+                f"{self.data} has cell {cell.id:#x}, and the backup is of cell {cell_id:#x}: choose another --data")
+        wanted = cell_id_text(cell_id)
         if variable := variable_of("cell", "id"):
             raise CommandFailed(f"{variable} is cell {cell.id:#x}, and the backup is of another: set it to {wanted}")
         raise CommandFailed(f'{cell.path} has cell {cell.id:#x}, and the backup is of another one: set id = "{wanted}"')
+
+    def check_older(self, instance: int) -> None:
+        """Fail if a log goes beyond a backup that ends with that instance or earlier. This replays the logs."""
+        def look(directory: Directory, identity: Identity) -> None:
+            if not any(log_sets(directory).values()):
+                return
+            logs, _ = survey_all(directory, load_core("cython").Replica, owner_of(directory, identity))
+            if (more := max((log.instances for log in logs), default=0) - instance) > RESTORE_ENTRIES:
+                raise CommandFailed(
+                    f"the cell has at least {more} more instances than the backup: --discard-newer gives them up")
+
+        self._visit(look)
+
+    def rehearse(self, job: Restore, other_members: bool) -> None:
+        """Decide as the restore would, and write nothing. Also raises Refused."""
+        if self.cell is not None:
+            self._visit(partial(job.examine, make=load_core("cython").Replica))
+            for replica in () if self.replica else self.cell.replicas:
+                _note_if_empty(job, replica)
+            _compare_members(job, self.cell, other_members)
+        job.decide(whole_cell=self.replica is None)
+
+
+def _makes_secret(cell: CellConfig, replica: ReplicaConfig) -> bool:
+    return replica.id == 1 and cell.bootstrap != "all"  # the machines must not each make their own
+
+
+def restore_one(job: Restore, size: int, cell: CellConfig, replica: ReplicaConfig, other_members: bool = False) -> None:
+    """Restore one replica in its directory, from a backup of `size` bytes. Raises CommandFailed, ConfigError."""
+    Destination(replica.data, cell, replica).check_id(job.cell_id)
     with opened(replica.data, changes=True, make=True) as directory:
         job.examine(directory, identity_of(cell, replica), load_core("cython").Replica)
         _compare_members(job, cell, other_members)
         job.decide(whole_cell=False)
         if cell.secret is not None:
-            if replica.id == 1 and cell.bootstrap != "all":  # the machines must not each make their own
+            if _makes_secret(cell, replica):
                 make_secret(cell.secret)
             cell_secret(cell, new=False)
         write_replica(job, size, cell, replica, directory)
@@ -90,9 +173,7 @@ def restore_cell(
         if path.exists():
             cell = load_config(path)
             check_options(cell, replicas, port)
-            if cell.id != job.cell_id:
-                raise CommandFailed(
-                    f"{data} has cell {cell.id:#x}, and the backup is of cell {job.cell_id:#x}: choose another --data")
+            Destination(data, cell).check_id(job.cell_id)
             examine_cell(job, cell, locks)
             _compare_members(job, cell, other_members)
             before = config_file_text(path)
@@ -170,11 +251,15 @@ def check_options(cell: CellConfig, replicas: int | None, port: int | None) -> N
 def examine_cell(job: Restore, cell: CellConfig, locks: ExitStack) -> None:
     """Lock the directories of all replicas, and show them to the restore. Raises CommandFailed."""
     for replica in cell.replicas:
-        if not replica.data.exists() or is_empty(replica.data):
-            job.doubt = f"{replica.data} is empty or missing, so what {replica.name} had is unknown"
-        else:
+        if not _note_if_empty(job, replica):
             directory = locks.enter_context(opened(replica.data, changes=True, make=True))
             job.examine(directory, identity_of(cell, replica), load_core("cython").Replica)
+
+
+def _note_if_empty(job: Restore, replica: ReplicaConfig) -> bool:
+    if is_lost := not replica.data.exists() or is_empty(replica.data):
+        job.doubt = f"{replica.data} is empty or missing, so what {replica.name} had is unknown"
+    return is_lost
 
 
 def fill(job: Restore, size: int, cell: CellConfig) -> None:
