@@ -17,7 +17,7 @@ from fastpaxos_live.ops.migrate.read.server import connect
 from fastpaxos_live.ops.migrate.read.source import url_of
 from fastpaxos_live.ops.remote.query import Asker, fetch
 from fastpaxos_live.ops.remote.tunnel import _tunnel
-from fastpaxos_live.testing import HOST, Cell, free_ports, wait_until
+from fastpaxos_live.testing import HOST, WAIT_S, Cell, free_ports, wait_until
 from fastpaxos_live.testing import connect as client_at
 from fastpaxos_live.text import Address
 
@@ -85,6 +85,16 @@ def test_a_file_that_does_not_help_leaves_the_refusal(cell, file, text):
     file.write_text("new")
     for way in ways:
         way()
+
+
+def test_a_subscriber_comes_back_with_the_new_password(cell, file):
+    with Client(cell.addresses()) as client, client.pubsub() as subscriber:
+        subscriber.subscribe("news")
+        assert subscriber.get_message(timeout=WAIT_S)["type"] == "subscribe"
+        file.write_text("new")
+        accept_only(cell, "new")
+        assert next(subscriber.listen())["type"] == "subscribe"
+        assert client.publish("news", "a") == 1 and subscriber.get_message(timeout=WAIT_S)["data"] == b"a"
 
 
 def test_a_clients_own_login_is_not_replaced(cell, file):

@@ -127,6 +127,11 @@ def is_unsent(error: BaseException) -> bool:
     return "is_unsent" in vars(error)
 
 
+def is_renewed(error: BaseException) -> bool:
+    """Return whether a login was refused, and the next one will have another password."""
+    return "is_renewed" in vars(error)
+
+
 def _uncached(connection: Any) -> Any:
     return getattr(connection, "_conn", connection)  # client-side caching wraps it
 
@@ -151,7 +156,7 @@ class Pool(redis.ConnectionPool):
             if connection:
                 connection.disconnect()
                 self.release(connection)
-            if "is_renewed" in vars(error):
+            if is_renewed(error):
                 return self.get_connection(*args, **options)
             raise
         return connection
@@ -177,7 +182,7 @@ class AsyncPool(redis.asyncio.ConnectionPool):
             if connection:
                 await connection.disconnect(nowait=True)
                 await self.release(connection)
-            if "is_renewed" in vars(error):
+            if is_renewed(error):
                 return await self.get_connection(*args, **options)
             raise
         return connection

@@ -11,6 +11,7 @@ import redis.retry
 from redis.backoff import ConstantBackoff
 
 from ..text import Address
+from .connections import is_renewed
 
 PAUSE_S = 0.1  # after no replica has answered
 RETRIES_MAX = 1 << 30  # `retry_timeout` may be infinite
@@ -18,7 +19,8 @@ RETRIES_MAX = 1 << 30  # `retry_timeout` may be infinite
 
 def _unless_denied(fail: Any) -> Any:
     def failed(error: Exception, *rest: Any) -> Any:
-        if isinstance(error, redis.AuthenticationError):  # for redis-py it is an error of the connection
+        # For redis-py a refusal is an error of the connection.
+        if isinstance(error, redis.AuthenticationError) and not is_renewed(error):
             raise error
         return fail(error, *rest)
 
