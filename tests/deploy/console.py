@@ -38,7 +38,7 @@ def follow(cluster: Cluster, block: list[Step]) -> None:
                 assert waiting.returncode == 0
             case ["kubectl", *_]:  # its validation is strict; a warning is about Pod Security or an outdated field
                 done = cluster.control.attempt(["sh", "-c", step.line], **AS_OPERATOR)
-                assert (done.returncode, done.stderr) == (0, "")
+                assert (done.returncode, done.stderr) == (0, ""), done.stderr
             case _:
                 type_line(cluster.control, step.line)
 

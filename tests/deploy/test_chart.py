@@ -31,6 +31,7 @@ EVERYTHING = {
     "networkPolicy": {"enabled": True, "monitors": [{"podSelector": {"matchLabels": {"app": "prometheus"}}}]},
 }
 ZONE = {"key": "topology.kubernetes.io/zone", "operator": "In", "values": ["a"]}
+AWAY = {"topologyKey": "rack", "labelSelector": {"matchLabels": {"app": "batch"}}}
 USUAL = {
     "fullnameOverride": "orders",
     "commonLabels": {"team": "shop"},
@@ -43,7 +44,7 @@ USUAL = {
         "nodeAffinity": {
             "requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [{"matchExpressions": [ZONE]}]}
         },
-        "podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [{"topologyKey": "rack"}]},
+        "podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [AWAY]},
     },
     "topologySpreadConstraints": [{"topologyKey": "rack", "maxSkew": 1, "whenUnsatisfiable": "ScheduleAnyway"}],
     "extraEnv": [{"name": "AWS_CA_BUNDLE", "value": "/etc/own-ca/ca.crt"}],
