@@ -70,7 +70,7 @@ MUTANTS = (
     ),
     Mutant(
         "call only the first open request unknown", "reference/replica/replies",
-        "range(min(unknown, UNKNOWNS_MAX))", "range(min(unknown, 1))", "remedies",
+        "for _ in range(count):", "for _ in range(min(count, 1)):", "remedies",
     ),
     Mutant(
         "give slow disks no more time for an election", "spec/coordinator",

@@ -12,7 +12,13 @@ from fastpaxos_live.spec import handover_codes
 from fastpaxos_live.spec.formats import ACCEPT, LEARN, STREAM_DATA, STREAM_REPLIES
 from fastpaxos_live.spec.levels import LEVEL_MAX
 from fastpaxos_live.spec.limits import PAUSE_NONE, PAUSE_WRITE, REPLIES_BYTES_MAX
-from fastpaxos_live.spec.types.blocking import ERR_UNBLOCKED, SESSION_TRY_US, UNBLOCK_ERROR, UNBLOCK_TIMEOUT
+from fastpaxos_live.spec.types.blocking import (
+    ERR_UNBLOCKED,
+    SESSION_TRY_US,
+    UNBLOCK_ERROR,
+    UNBLOCK_HUNG_UP,
+    UNBLOCK_TIMEOUT,
+)
 
 pytestmark = pytest.mark.long(but=2)
 
@@ -270,6 +276,18 @@ def test_the_end_of_a_connection_removes_its_waiter(cell: Queues, me: int, how: 
     assert not cell.heard[gone]
     assert how == "close_client" or replica.is_closing(gone)
     assert replica.waiting() == (0, 0, 0)
+
+
+def test_a_client_that_has_hung_up_takes_only_what_is_there(cell: Queues, me: int) -> None:
+    replica, waiting = cell.replicas[me], cell.block(me, "BLPOP q 0")
+    cell.do("RPUSH p a")
+    popping = cell.send(me, "BLPOP p 0", "INCR n", "BLPOP p 0", "INCR n")
+    for conn in waiting, popping:
+        replica.unblock_client(conn, UNBLOCK_HUNG_UP)
+    cell.do("RPUSH q a")
+    cell.until(lambda: replica.is_closing(waiting) and replica.is_closing(popping), SOON_US)
+    assert (cell.heard[waiting], cell.heard[popping]) == (b"", popped("p", "a") + b":1\r\n")
+    assert cell.do("LLEN q") == b":1\r\n"
 
 
 def test_nothing_blocks_in_transactions_and_scripts(cell: Queues, me: int) -> None:

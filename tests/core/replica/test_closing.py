@@ -3,6 +3,7 @@
 import pytest
 from tests.kit.scenario import start
 
+from fastpaxos_live.spec.limits import UNKNOWNS_MAX
 from fastpaxos_live.spec.pushes import MARK_LISTENS
 from fastpaxos_live.testing import request
 
@@ -32,6 +33,21 @@ def test_each_open_request_is_called_unknown(core, at, how):
         replica.cut_client(conn) if how == "killed" else replica.abandon_requests()
     cell.do_run("10ms")
     assert heard(cell) == [CLOSED, CLOSED, CLOSED, "disconnected"]
+
+
+@pytest.mark.long(but=1)
+def test_more_errors_than_a_buffer_holds_come_in_parts(core):
+    cell, count = start(core, "1"), UNKNOWNS_MAX + 5
+    cell.request("a", 1, "SET n 0")
+    replica = cell.replicas[1]
+    replica.open_client(99)
+    replica.feed_client(99, request(b"INCR", b"n") * count + request(b"CLIENT", b"GETNAME"))
+    while replica.counts()["calls"].get("incr", 0) < count:  # the disk is never drained
+        replica.turn(cell.now_us, cell.wall_ms(1))
+    replica.cut_client(99)
+    parts = [part.splitlines() for part in iter(lambda: replica.drain_client(99), b"")]
+    assert [len(part) for part in parts] == [UNKNOWNS_MAX, 6]
+    assert [line.split()[0] for part in parts for line in part] == [b"-UNKNOWN"] * count + [b"-TRYAGAIN"]
 
 
 @PLACES

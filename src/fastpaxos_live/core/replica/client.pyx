@@ -204,6 +204,11 @@ cdef struct Client:         # a connection to this replica, or one that a peer f
     uint8_t may_continue    # the last pipeline was long, and more of it may follow
     uint8_t is_within_reply  # the bytes that have left may end inside a reply
     uint8_t is_dismissed    # the connection ends as soon as that does no harm
+    uint8_t has_hung_up     # its FIN has come, perhaps behind unread requests
+    # The last errors of a connection that ends, as far as they are not in `output` yet.
+    uint32_t untold         # UNKNOWN
+    uint32_t untried        # TRYAGAIN, after those
+    uint8_t told_reason
     # For replica_check.
     uint32_t hooked         # its hooks
     uint32_t places         # its entries in lists

@@ -22,6 +22,7 @@ from ...spec.types.blocking import (
     TRY_WOKEN,
     UNBLOCK_CLOSE,
     UNBLOCK_ERROR,
+    UNBLOCK_HUNG_UP,
 )
 from ..commands.dispatch import encode
 from ..commands.request import NOTHING, READ, WRITE
@@ -118,7 +119,8 @@ class Blocking:
         if waiter.ending == UNBLOCK_CLOSE and client.writes:  # in silence, its pipeline would be sent again
             self.replies.close(client, CLOSED)
             return False
-        if waiter.ending == UNBLOCK_CLOSE or waiter.is_blocked and client.receiving == machine.RECEIVING_ENDED:
+        may_be_gone = client.has_hung_up or client.receiving == machine.RECEIVING_ENDED
+        if waiter.ending == UNBLOCK_CLOSE or waiter.is_blocked and may_be_gone:
             self.drop(client)
             machine.connection_finish(client)  # later requests might take elements for a client that is gone, too
             self.replies.clients.touch(client)
@@ -234,9 +236,11 @@ class Blocking:
     def unblock(self, client: Client, how: int) -> bool:
         """See `_api.ReplicaTools.unblock_client`."""
         waiter = client.waiter
+        client.has_hung_up |= how == UNBLOCK_HUNG_UP
         if waiter is None or waiter.state == ANSWERED or waiter.state == DUE and not waiter.is_blocked:
             return False
-        waiter.ending = waiter.ending or how
+        if how != UNBLOCK_HUNG_UP:  # then a try that is under way decides whether it waits at all
+            waiter.ending = waiter.ending or how
         self.scheduler.queue(client)
         return True
 

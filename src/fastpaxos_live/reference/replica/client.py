@@ -339,6 +339,11 @@ class Client:
     may_continue: bool = field(default=False, kw_only=True)  # the last pipeline was long, and more of it may follow
     is_within_reply: bool = field(default=False, kw_only=True)  # the bytes that have left may end inside a reply
     is_dismissed: bool = field(default=False, kw_only=True)  # the connection ends as soon as that does no harm
+    has_hung_up: bool = field(default=False, kw_only=True)  # its FIN has come, perhaps behind unread requests
+    # The last errors of a connection that ends, as far as they are not in `output` yet.
+    untold: int = field(default=0, kw_only=True)  # UNKNOWN
+    untried: int = field(default=0, kw_only=True)  # TRYAGAIN, after those
+    told_reason: int = field(default=0, kw_only=True)
 
     # --- questions of the machines
     def owed(self) -> bool:
@@ -407,6 +412,7 @@ class Client:
         self.output.clear()
         self.replies = 0
         self.unmuted = 0
+        self.untold = 0
 
     def unread_bytes(self) -> int:
         """Return the size of the replies that the client has not read, here and on their way."""

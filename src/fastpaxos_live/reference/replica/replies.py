@@ -163,6 +163,9 @@ class Replies:
         elif client.pipeline_bytes and client.is_idle():
             client.may_continue = client.pipeline_bytes >= PIPELINE_BYTES
             client.writes = client.pipeline_bytes = 0
+        if client.untold:
+            self._tell(client)
+            self.clients.account(client)
         self.let_go(client)
 
     def omit(self, client: Client) -> None:
@@ -211,11 +214,20 @@ class Replies:
             tells = tells and not client.is_within_reply  # an error would pass for data there
             client.drop_replies()
         if tells:
-            for _ in range(min(unknown, UNKNOWNS_MAX)):
-                client.write_last(ERR_UNKNOWN[reason])
-            for _ in range(client.waiting_requests(UNKNOWNS_MAX) if client.writes and unknown <= UNKNOWNS_MAX else 0):
-                client.write_last(ERR_NOT_DONE[reason])
+            client.untold = unknown if client.hearing == machine.HEARING_ALL else min(unknown, UNKNOWNS_MAX)
+            client.untried = client.waiting_requests(UNKNOWNS_MAX) if client.writes else 0
+            client.told_reason = reason
+            self._tell(client)
         if what & machine.DO_LOOK:
             self.clients.drop_waiter(client)
             client.stream.end_reason = reason
             self.clients.touch(client)
+
+    def _tell(self, client: Client) -> None:
+        # Writes the next part of the last errors. They may be many times longer than their requests.
+        reason, count = client.told_reason, min(client.untold, UNKNOWNS_MAX)
+        client.untold -= count
+        for _ in range(count):
+            client.write_last(ERR_UNKNOWN[reason])
+        for _ in range(0 if client.untold else client.untried):
+            client.write_last(ERR_NOT_DONE[reason])

@@ -20,6 +20,7 @@ AWAITS_GROUP = 3  # entries that its consumer group has not had
 UNBLOCK_TIMEOUT = 1
 UNBLOCK_ERROR = 2
 UNBLOCK_CLOSE = 3  # this replica can't serve it. Libraries reconnect, whereas an error reply may end their workers
+UNBLOCK_HUNG_UP = 4  # the client has sent a FIN and may be gone, so no later request of it waits either
 
 PLACES_MAX = 1_000_000  # keys of all waiters of a replica
 AWAITED_KEY_BYTES = 256  # of a client's memory for each key that it waits for, besides the key itself
