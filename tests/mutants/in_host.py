@@ -4,6 +4,16 @@ from fastpaxos_live.mutants.core_mutant import Mutant
 
 MUTANTS = (
     Mutant(
+        "close a socket right after its last replies", "host/lingering",
+        "self._deadlines[sock] = self._now() + LINGER_S", "self._deadlines[sock] = self._now()",
+        "remedies",
+    ),
+    Mutant(
+        "take any input of a closing connection for its end", "host/lingering",
+        "if sock in self._deadlines and sock.discard():", "if sock in self._deadlines:",
+        "remedies",
+    ),
+    Mutant(
         "keep the notes about others' disks in memory only", "peers/notes",
         "self._known = dict(past.notes)", "self._known = {}",
         "rollback",

@@ -4,6 +4,7 @@ from collections.abc import Iterable
 from typing import Protocol
 
 from ..._api import COMPLAINTS
+from ...host.lingering import Lingering
 from ...service.service import Service
 from ..checks import trace as t
 from ..checks.invariants import Violation
@@ -12,6 +13,8 @@ from .link import Link
 from .outbound import Cell, Outbound
 from .peer_side import Traced
 from .system import SimulatedSystem
+
+CLIENTS_MAX = 10_000
 
 
 class Serving(Traced, Protocol):
@@ -31,6 +34,7 @@ class ClientSide:
         self.stopped: dict[int, list[bytes]] = {}  # client id -> data that arrives while the replica refuses it
         self.undrained: dict[int, Link] = {}  # have output, or are to be closed, and a full window
         self.drainable: list[int] = []  # their windows have opened again
+        self._lingering = Lingering(lambda: world.now / 1e6, lambda: CLIENTS_MAX - len(self.links))
 
     def on_open(self, link: Link) -> None:
         """Accept a connection, unless the replica is stopping."""
@@ -55,6 +59,11 @@ class ClientSide:
     def on_data(self, link: Link, data: bytes) -> None:
         """Feed the bytes of a client, or keep them until the replica wants more."""
         node = self._node
+        if link.ended:
+            self._lingering.trim()  # in place of a timer: only input shows that a socket is closed
+            link.on_late_input()
+            self._lingering.on_input(link)
+            return
         if self.links.get(link.id) is not link:
             return
         if link.id in self.stopped or not node.replica.wants_client(link.id):
@@ -122,9 +131,9 @@ class ClientSide:
             node.note(self._world.now, node.id, t.TO_CLIENT, id, 0, data)
             outputs.append((link.deliver, data))
         if replica.is_closing(id):
-            link.ended = True
+            link.ended, link.has_unread_input = True, id in self.stopped
             outputs += self._outbound.ends()
-            outputs.append((link.hang_up,))
+            outputs.append((self._lingering.add, link))
             node.post(("close_client", link))
         elif id in self.stopped and replica.wants_client(id):
             node._turns.inbox[:0] = [("feed_client", link, data) for data in self.stopped.pop(id)]

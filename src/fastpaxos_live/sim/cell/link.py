@@ -10,6 +10,8 @@ from ..checks.requests import Request
 from .environment import Process
 from .network import Networked
 
+PATIENCE_US = 5_000_000  # a client that has not read its last replies by then may lose them
+
 
 class Client(Protocol):
     """The client at the end of a connection."""
@@ -82,6 +84,9 @@ class Link:
 
     With a `window` the client reads only now and then, on average every `nap_us`. At most the window is on its way or
     unread. The rest stays at the node, which takes nothing more from its replica.
+
+    The node's end is a `lingering.Ending`. As in TCP, input that is unread when it is closed, or comes later, resets
+    the connection, and the client loses all that it has not read.
     """
 
     def __init__(
@@ -100,6 +105,11 @@ class Link:
         self.lost = False  # an outcome is unknown: only the end may follow
         self.ended = False  # the replica wants to close it
         self.unsent = False  # forwarded requests may never have left: the connection was full when it broke
+        # The node's socket
+        self.has_unread_input = False  # since the replica has ended the connection
+        self.is_overdue = False  # it was reset, but only after PATIENCE_US
+        self._shut_at = 0
+        self._is_closed = self._is_reset = False
         # Slow readers
         self.window = window
         self.nap_us = nap_us
@@ -167,7 +177,11 @@ class Link:
             self.kept += data
             self._push()
         else:
-            self._down(self.client.on_data, self, data)
+            self._down(self._receive, data)
+
+    def _receive(self, data: bytes) -> None:
+        if not self._is_reset:
+            self.client.on_data(self, data)
 
     def hang_up(self) -> None:
         """Close the connection after all output of the replica."""
@@ -175,6 +189,29 @@ class Link:
             self._down(self.client.on_closed, self)
         else:
             self._end_read()
+
+    def shut(self) -> None:
+        """Send a FIN after all output of the replica."""
+        self._shut_at = self.client.world.now
+        self.hang_up()
+
+    def discard(self) -> bool:
+        """Drop the input; return whether the client has left."""
+        self.has_unread_input = False
+        return self.client.link is not self
+
+    def close(self) -> None:
+        """Close the node's socket."""
+        self._is_closed = True
+        if self.has_unread_input:
+            self.on_late_input()
+
+    def on_late_input(self) -> None:
+        """Take input that the replica does not read any more."""
+        self.has_unread_input = True
+        if self._is_closed and not self._is_reset:
+            self._is_reset = True
+            self.is_overdue = self.client.world.now >= self._shut_at + PATIENCE_US
 
     def _down(self, call: Callable, *arguments: object) -> None:
         world = self.client.world
@@ -202,8 +239,8 @@ class Link:
         self._arrived.clear()
         self.unread -= len(data)
         self.read_at = self.client.world.now
-        self.client.on_data(self, data)
-        if self.dead:
+        self._receive(data)
+        if self.dead or self._is_reset:
             self.kept.clear()
         was_full = self.full
         self._push()

@@ -355,7 +355,8 @@ class Client:
         """Handle the end of a connection: the replica closed it, died or was not there."""
         if link is self.link:
             check_unnoticed(self.world, link, "a closed connection")
-            if link.ended and not link.dead and not self.buffer:  # no error can follow a part of a reply
+            # No error can follow a part of a reply, or reach a client that reads too late.
+            if link.ended and not link.dead and not self.buffer and not link.is_overdue:
                 for request in self.asked:
                     request.failed = True
             self._next_node()
