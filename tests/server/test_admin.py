@@ -112,6 +112,18 @@ def test_what_is_answered() -> None:
     run(test)
 
 
+@pytest.mark.parametrize("head, status", [(b"POST /status HTTP/1.1\r\n\r\n", b"405"), (b"GET /", b"431")])
+def test_a_refusal_reaches_a_client_that_sends_much_more(head: bytes, status: bytes) -> None:
+    async def test(served: Served) -> None:
+        reader, writer = await asyncio.open_connection(HOST, served.port)
+        with closing(writer):
+            writer.write(head + b"x" * (16 << 20))
+            await writer.drain()
+            assert (await reader.read()).split()[1] == status
+
+    run(test)
+
+
 def test_liveness_and_readiness() -> None:
     async def test(served: Served) -> None:
         async def answers() -> tuple[int, str]:

@@ -80,7 +80,7 @@ def test_a_client_that_reads_nothing_is_ended(cell: Cell, port: int) -> None:
         assert stalled.socket.recv(1)  # from now on its replies fill all buffers
         assert other.ask(b"PING") == b"+PONG"
         data = request(b"SET", b"taken", b"y" * MIB)
-        assert KEPT < send_until_stopped(stalled, data, 4 * KEPT) < 4 * KEPT
+        assert send_until_stopped(stalled, data, 4 * KEPT) > KEPT  # the rest is discarded
         wait_until(lambda: "does not read its replies" in cell.log(1).read_text(), "a line in the log")
         assert SANITIZED or cell.memory(1) - before < MEMORY_BYTES
         assert other.ask(b"PING") == b"+PONG"

@@ -1,47 +1,159 @@
-"""Closes connections without losing their last bytes.
-
-If a socket is closed while it has unread input, or gets some later, the kernel resets the connection and drops what it
-has not delivered. So this sends a FIN, discards the input, and closes when the other side has acknowledged everything
-(RFC 9112, 9.6).
-"""
+"""Closes real sockets without losing their last bytes; `host/lingering.py` says why and when."""
 
 import asyncio
 import fcntl
+import select
 import socket
 import sys
 import termios
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from contextlib import suppress
+from math import inf
 
-CLOSE_S = 1.0  # for all connections; after that the kernel delivers the rest, unless the client sends more
+from ..host.lingering import Lingering
+
+CLOSE_S = 1.0  # for all connections at a stop; after that the kernel delivers the rest, unless the client sends more
+QUIET_S = 0.1  # at a stop, a connection that has all its bytes and is silent for so long counts as idle
 POLL_S = 0.005
-DISCARD_BYTES = 4 << 20  # from one connection in one poll
+DISCARD_BYTES = 4 << 20  # from one connection in one poll, at a stop
+_STEP_BYTES = 256 << 10  # from one connection in one step, while the replica serves
+_STEP_SOCKETS = 32
+
+
+class Linger:
+    """The sockets of a replica's former clients.
+
+    They have an epoll set of their own, so that thousands which go on sending get one short step of the loop at a time.
+    """
+
+    def __init__(self, loop: asyncio.AbstractEventLoop, vacancies: Callable[[], int]) -> None:
+        """`vacancies` returns how many more clients the replica takes."""
+        self._loop = loop
+        self._lingering = Lingering(loop.time, vacancies)
+        self._epoll = select.epoll()
+        self._sockets: dict[int, _Socket] = {}  # by descriptor
+        self._scratch = bytearray()
+        self._timer: asyncio.TimerHandle | None = None
+        self._timer_at = inf
+
+    def __len__(self) -> int:
+        return len(self._lingering)
+
+    def add(self, descriptor: int) -> None:
+        """Take a socket that has been given its last bytes."""
+        sock = socket.socket(fileno=descriptor)
+        try:
+            self._epoll.register(sock, select.EPOLLIN)
+        except (OSError, ValueError):  # the kernel lacks memory, or `close` was called
+            sock.close()
+            return
+        if not self._scratch:
+            self._scratch = bytearray(_STEP_BYTES)
+            self._loop.add_reader(self._epoll.fileno(), self._on_input)
+        self._sockets[descriptor] = _Socket(sock, self._scratch, self._forget)
+        self._lingering.add(self._sockets[descriptor])
+        self._plan()
+
+    def trim(self) -> None:
+        """Close the sockets whose time is up, or whose places new clients have taken."""
+        if self._sockets:
+            self._lingering.trim()
+            self._plan()
+
+    async def finish(self) -> None:
+        """Wait for the clients, for up to CLOSE_S, and `close`."""
+        deadline = self._loop.time() + CLOSE_S
+        while self._sockets and self._loop.time() < deadline:
+            await asyncio.sleep(POLL_S)
+        self.close()
+
+    def close(self) -> None:
+        """Close all sockets, and each later one at once."""
+        self._lingering.clear()
+        if self._timer is not None:
+            self._timer.cancel()
+        if self._scratch and not self._epoll.closed:
+            self._loop.remove_reader(self._epoll.fileno())
+        self._epoll.close()
+
+    def _on_input(self) -> None:
+        for descriptor, _ in self._epoll.poll(0, _STEP_SOCKETS):
+            self._lingering.on_input(self._sockets[descriptor])
+
+    def _forget(self, descriptor: int) -> None:
+        self._epoll.unregister(descriptor)  # a child process may have a copy, which would keep it there
+        del self._sockets[descriptor]
+
+    def _plan(self) -> None:
+        if (due_at := self._lingering.due_at()) < self._timer_at:
+            if self._timer is not None:
+                self._timer.cancel()
+            self._timer = self._loop.call_later(max(due_at - self._loop.time(), POLL_S), self._on_timer)
+            self._timer_at = due_at
+
+    def _on_timer(self) -> None:
+        self._timer, self._timer_at = None, inf
+        self.trim()
+
+
+class _Socket:
+    """Implements `lingering.Ending`."""
+
+    def __init__(self, sock: socket.socket, scratch: bytearray, on_close: Callable[[int], None]) -> None:
+        self._sock, self._scratch, self._on_close = sock, scratch, on_close
+
+    def shut(self) -> None:
+        _shut(self._sock)
+
+    def discard(self) -> bool:
+        return _discard(self._sock, self._scratch) == 0
+
+    def close(self) -> None:
+        self._on_close(self._sock.fileno())
+        self._sock.close()
 
 
 async def close_gently(descriptors: Iterable[int]) -> None:
-    """Close these TCP sockets, within CLOSE_S."""
+    """Close these sockets within CLOSE_S: each one when its other side has closed it too, or is idle."""
     loop = asyncio.get_running_loop()
     deadline = loop.time() + CLOSE_S
-    sockets = [socket.socket(fileno=descriptor) for descriptor in descriptors]
-    for sock in sockets:
-        with suppress(OSError):
-            sock.shutdown(socket.SHUT_WR)
-    scratch = bytearray(DISCARD_BYTES if sockets else 0)
-    while sockets:
-        is_late = loop.time() >= deadline
-        for sock in sockets:
-            if _is_done(sock, scratch) or is_late:
+    heard_at = {socket.socket(fileno=descriptor): loop.time() for descriptor in descriptors}
+    for sock in heard_at:
+        _shut(sock)
+    scratch = bytearray(DISCARD_BYTES if heard_at else 0)
+    while heard_at:
+        now = loop.time()
+        for sock in list(heard_at):
+            if size := _discard(sock, scratch):
+                heard_at[sock] = now
+            if size == 0 or now >= deadline or now >= heard_at[sock] + QUIET_S and _is_delivered(sock):
+                del heard_at[sock]
                 sock.close()
-        if sockets := [sock for sock in sockets if sock.fileno() >= 0]:
+        if heard_at:
             await asyncio.sleep(POLL_S)
 
 
-def _is_done(sock: socket.socket, scratch: bytearray) -> bool:
+def unacknowledged_bytes(descriptor: int) -> int:
+    """Return how much of what a socket has sent the other side has not got. A FIN counts as a byte."""
+    size = bytearray(4)
+    fcntl.ioctl(descriptor, termios.TIOCOUTQ, size)
+    return int.from_bytes(size, sys.byteorder)
+
+
+def _is_delivered(sock: socket.socket) -> bool:
+    return unacknowledged_bytes(sock.fileno()) <= 1  # the ACK of the FIN may be delayed
+
+
+def _shut(sock: socket.socket) -> None:
+    with suppress(OSError):  # the next read shows that the connection is gone
+        sock.shutdown(socket.SHUT_WR)
+
+
+def _discard(sock: socket.socket, scratch: bytearray) -> int | None:
+    # Returns the number of bytes; 0 at the end of the input, after which no reset can come; None if there are none yet.
     try:
-        return not sock.recv_into(scratch, 0, socket.MSG_DONTWAIT)  # after the end of the input no reset can come
+        return sock.recv_into(scratch, 0, socket.MSG_DONTWAIT)
     except BlockingIOError:
-        unacknowledged = bytearray(4)
-        fcntl.ioctl(sock, termios.TIOCOUTQ, unacknowledged)
-        return int.from_bytes(unacknowledged, sys.byteorder) <= 1  # the FIN counts, and its ACK may be delayed
+        return None
     except OSError:
-        return True
+        return 0

@@ -1,8 +1,8 @@
 """Admin HTTP of one replica: the page, /metrics, /status and /profile for tools, the health checks, and /snapshot.
 
 A connection carries one request, which must arrive within REQUEST_S. At most CONNECTIONS_MAX connections are open at a
-time; one more closes the oldest, downloads last. So a client that opens connections and sends nothing can't block
-others for long, nor use up descriptors.
+time; one more closes the oldest, answered ones first and downloads last. So a client that opens connections and sends
+nothing can't block others for long, nor use up descriptors.
 """
 
 import asyncio
@@ -57,7 +57,7 @@ PART_S = 30.0  # for the client to take one
 NONE = b"HTTP/1.1 404 Not Found\r\nContent-Length: 0\r\nConnection: close\r\n\r\n"
 
 CONNECTIONS_MAX = 32
-REQUEST_S = 5.0  # from the connection to the end of the reply
+REQUEST_S = 5.0  # from the connection to the end of the reply, and again for the client to close it
 DOWNLOAD = "/snapshot"
 FROM_MEMORY = "/snapshot/new"
 LIVE = "/livez"
@@ -199,6 +199,7 @@ class HttpServer(ABC):
         self._listener: Listener | None = None
         self._tasks: dict[asyncio.Task[None], socket.socket] = {}  # of the connections, oldest first
         self._downloads: set[socket.socket] = set()
+        self._answered: set[socket.socket] = set()
         self.on_backup: Callable[[], None] = lambda: None  # called when a client has got a whole snapshot
 
     def start(self) -> None:
@@ -220,7 +221,7 @@ class HttpServer(ABC):
 
     def _on_socket(self, sock: socket.socket, address: tuple) -> None:
         if len(self._tasks) >= CONNECTIONS_MAX:
-            oldest = min(self._tasks, key=lambda task: self._tasks[task] in self._downloads)
+            oldest = min(self._tasks, key=lambda task: self._worth(self._tasks[task]))
             del self._tasks[oldest]
             oldest.cancel()
         stream = Stream(self._loop, sock)
@@ -228,30 +229,39 @@ class HttpServer(ABC):
         self._tasks[task] = sock
         task.add_done_callback(lambda done: self._forget(done, stream))
 
+    def _worth(self, sock: socket.socket) -> tuple[bool, bool]:
+        return sock not in self._answered, sock in self._downloads
+
     def _forget(self, task: asyncio.Task[None], stream: Stream) -> None:
         self._tasks.pop(task, None)
         self._downloads.discard(stream.sock)
+        self._answered.discard(stream.sock)
         stream.close()
 
     async def _serve(self, stream: Stream, client: str) -> None:
         try:
-            async with asyncio.timeout(REQUEST_S):
-                try:
-                    reply = self._reply((await self._request(stream))._replace(client=client))
-                except BadRequest as error:
-                    reply = response((error.status, f"{error}\n"))
-                if isinstance(reply, Awaitable):
-                    reply = await reply
-                if isinstance(reply, bytes):
-                    await stream.sendall(reply)
-                    return
-            self._downloads.add(stream.sock)
-            if not isinstance(reply, Download):
-                await _send_parts(stream, reply)
-            elif await send_snapshot(self._loop, stream, *reply):
-                self.on_backup()
+            await self._respond(stream, client)
         except (OSError, TimeoutError):
-            pass  # the client is gone, or sent nothing in time
+            return  # the client is gone, or sent nothing in time
+        self._answered.add(stream.sock)
+        await stream.linger(REQUEST_S)  # a body, or a second request, may still come
+
+    async def _respond(self, stream: Stream, client: str) -> None:
+        async with asyncio.timeout(REQUEST_S):
+            try:
+                reply = self._reply((await self._request(stream))._replace(client=client))
+            except BadRequest as error:
+                reply = response((error.status, f"{error}\n"))
+            if isinstance(reply, Awaitable):
+                reply = await reply
+            if isinstance(reply, bytes):
+                await stream.sendall(reply)
+                return
+        self._downloads.add(stream.sock)
+        if not isinstance(reply, Download):
+            await _send_parts(stream, reply)
+        elif await send_snapshot(self._loop, stream, *reply):
+            self.on_backup()
 
     async def _request(self, stream: Stream) -> Request:
         # Health checks need no TLS: they have no password, and many probes can't show a certificate.

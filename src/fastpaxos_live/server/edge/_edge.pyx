@@ -24,11 +24,12 @@ from ..._core cimport *
 from ...disk.segments import encode_header, reserve_bytes
 from ...disk.storage import StorageError, log_damaged
 from ...service.system import IoThreads
+from ...spec.types.blocking import UNBLOCK_HUNG_UP
 from ..files import allocates_safely
-from ..linger import CLOSE_S, POLL_S
+from ..linger import CLOSE_S, POLL_S, Linger
 from ..tls import native
 from ..tls.session import UNASKED_BYTES_MAX
-from .interface import GONE_S, LINGER_S, EdgeFailed, MetaWriter, limit_unsent, report
+from .interface import GONE_S, LINGER_S, UNHEARD_BYTES_MAX, EdgeFailed, MetaWriter, limit_unsent, report, vacancies
 
 include "../../generated/limits.pxi"
 include "../../core/base/xxh64.pyx"
@@ -75,6 +76,12 @@ cdef extern from *:
         int size = 0;
         return ioctl(file, SIOCOUTQ, &size) ? 0 : size;
     }
+    /* Whether a connection that is gone had ended in order: a reset that follows a FIN gives EPIPE. */
+    static int edge_had_fin(int file) {
+        int error = 0;
+        socklen_t size = sizeof(error);
+        return !getsockopt(file, SOL_SOCKET, SO_ERROR, &error, &size) && (!error || error == EPIPE);
+    }
     static void set_errno(int error) { errno = error; }
     """
     void set_errno(int) nogil
@@ -85,6 +92,7 @@ cdef extern from *:
     int edge_timer() nogil
     void edge_arm(int, uint64_t) nogil
     uint64_t edge_unsent(int) nogil
+    bint edge_had_fin(int) nogil
     ctypedef union epoll_data_t:
         uint64_t u64
     struct epoll_event:
@@ -128,6 +136,7 @@ cdef class Edge:
     """One replica's sockets, disk and clock; see `interface.Edge`."""
 
     cdef readonly int clients
+    cdef readonly object linger
     cdef object loop, replica, storage, hooks, _reads, _meta_writer
     cdef list _free, _gone, _lost
     cdef UsualCalls usual
@@ -170,8 +179,9 @@ cdef class Edge:
         profile_calibrate(&self.profiled)
         log_watch(self.log, &self.profiled, profile_lap, False)
         self._free = []
-        self._gone = []
+        self._gone = []   # (connection, its descriptor if that has to linger, else -1)
         self._lost = []
+        self.linger = Linger(loop, self._vacancies)
         self._reads = asyncio.Lock()
         self._meta_writer = MetaWriter(loop, replica, hooks, self.touch, self._fail)
         self.epoll = epoll_create1(EPOLL_CLOEXEC)
@@ -280,6 +290,9 @@ cdef class Edge:
     def watch_turns(self, bint is_on):
         self.watches_turns = is_on
 
+    def _vacancies(self):
+        return vacancies(self.hooks, self.clients)
+
     def adopt_client(self, sock, address, session=None):
         cdef uint32_t conn
         cdef Socket *client
@@ -293,8 +306,10 @@ cdef class Edge:
         client.file = -1
         sock_open(client, sock, session)
         client.watched = client.lingering = 0
+        client.unheard_left = UNHEARD_BYTES_MAX
         client.generation += 1
         self.clients += 1
+        self.linger.trim()
         replica_client_open(self.state, conn)
         self.hooks.on_open(conn, address)
         if edge_add(
@@ -361,16 +376,26 @@ cdef class Edge:
         self._halt()
         edge_end_lending(self)
         deadline = self.loop.time() + CLOSE_S
-        while not self._flush_clients() and self.loop.time() < deadline:   # to the core these bytes have left
+        while not self._flush_clients() and self.loop.time() < deadline:
             await asyncio.sleep(POLL_S)
+        self._report_closed()
         return self._take_sockets()
 
     cdef bint _flush_clients(self) noexcept:
+        # Send what has left for the core, and the last replies of the connections that it has ended.
         cdef bint is_done = True
         cdef uint32_t conn
+        cdef Socket *client
         for conn in range(self.conns_used):
-            if self.conns[conn].file >= 0 and not sock_flush(&self.conns[conn]):
+            client = &self.conns[conn]
+            if client.file < 0:
+                continue
+            if not sock_flush(client):
                 is_done &= errno != EAGAIN
+            elif replica_client_closing(self.state, conn):
+                client.blocked, client.readable = 0, 1   # no events come any more
+                edge_send_client(self, conn, False)
+                is_done &= client.file < 0
         return is_done
 
     async def stop(self):
@@ -382,6 +407,7 @@ cdef class Edge:
         async with self._reads:
             pass  # the last read is done, so its files can be closed
         self._close_sockets()
+        self.linger.close()
         log_watch(self.log, NULL, NULL, False)  # the replica may outlive this object
         if reason:
             raise EdgeFailed(reason)
@@ -517,8 +543,10 @@ cdef class Edge:
     cdef int _report_closed(self) except -1:
         # Report closed connections. From now on their numbers may be used again.
         while self._gone:
-            conn = self._gone.pop()
+            conn, file = self._gone.pop()
             self.clients -= 1
+            if file >= 0:
+                self.linger.add(file)
             self.hooks.on_close(conn)
             heappush(self._free, conn)
         while self._lost:
@@ -588,10 +616,12 @@ cdef class Edge:
         self.loop.call_later(LINGER_S, self._end_linger, conn, self.conns[conn].generation)
 
     def _end_linger(self, uint32_t conn, uint32_t generation):
-        cdef Socket *client = &self.conns[conn]
-        if client.file >= 0 and client.generation == generation and not self.halted:
+        if self._is_served(conn, generation):
             edge_close_client(self, conn)
             self._report_closed()
+
+    cdef bint _is_served(self, uint32_t conn, uint32_t generation) noexcept:
+        return self.conns[conn].file >= 0 and self.conns[conn].generation == generation and not self.halted
 
     cdef void _watch(self, uint32_t conn) noexcept:
         self.loop.call_later(GONE_S, self._end_watch, conn, self.conns[conn].generation, self._read_bytes(conn))
@@ -601,12 +631,15 @@ cdef class Edge:
         return client.sent - edge_unsent(client.file) + self.replica.omitted_bytes(conn)
 
     def _end_watch(self, uint32_t conn, uint32_t generation, before):
-        cdef Socket *client = &self.conns[conn]
-        cdef bint here = client.file >= 0 and client.generation == generation and not self.halted
-        if here and self._read_bytes(conn) != before:
-            self._watch(conn)
-        else:
-            self._end_linger(conn, generation)
+        if not self._is_served(conn, generation):
+            return
+        if self._read_bytes(conn) == before:
+            if self.conns[conn].lingering:   # it does not take even its last replies
+                self._end_linger(conn, generation)
+                return
+            self.replica.cut_client(conn)   # the core tells the client of writes that may still take effect
+            self.touch()
+        self._watch(conn)
 
 
 cdef int edge_rounds(Edge self, bint forced, bint *again) noexcept nogil:
@@ -726,14 +759,14 @@ cdef int edge_dispatch(Edge self, int count) noexcept nogil:
         if kind == TAG_CLIENT:
             if self.conns[index].file < 0:
                 continue
-            if events & (EPOLLHUP | EPOLLERR):  # the connection is gone, whatever is left to read
-                edge_close_client(self, index)
-                continue
-            edge_note(&self.conns[index], events)
-            if events & EPOLLRDHUP and self.conns[index].lent != NULL:
+            if events & (EPOLLRDHUP | EPOLLHUP | EPOLLERR):
+                if events & EPOLLERR and not edge_had_fin(self.conns[index].file):   # whatever is left to read
+                    edge_close_client(self, index)
+                    continue
                 edge_note_hang_up(self, index)
+            edge_note(&self.conns[index], events)
             edge_queue(self, index)
-            if events & (EPOLLOUT | EPOLLRDHUP):
+            if events & (EPOLLOUT | EPOLLRDHUP) or self.conns[index].lingering:
                 edge_push(self, TO_SEND, index)
         elif kind == TAG_PEER:
             edge_note(&self.links[index // CHANNELS][index % CHANNELS], events)

@@ -22,14 +22,16 @@ cdef struct Socket:
     uint8_t readable        # there may be bytes to read
     uint8_t unread          # with TLS: a short read has left some of them
     uint8_t hung_up         # the other side sends no more: read up to the end
+    uint8_t has_ended       # it has been read up to the end
     uint8_t watched         # hung up, and a Python timer runs
     uint8_t blocked         # the kernel's buffer is full: wait for EPOLLOUT
-    uint8_t lingering       # to be closed, and a Python timer runs
+    uint8_t lingering       # its last replies are blocked: its input is discarded, and a Python timer runs
     uint8_t pipelined       # its last requests came when it awaited no reply, and none of them is answered yet
     uint8_t queued[QUEUES]  # it is in that queue
     uint32_t next[QUEUES]   # the next one in that queue
     uint32_t generation     # distinguishes successive connections with this number
     uint64_t sent           # bytes so far
+    size_t unheard_left     # bytes that may still count as sent although the other side has closed its socket
     Tls *tls                # NULL: a plain connection
     char *rest              # bytes that count as sent, but that the kernel did not take; meanwhile it is `blocked`
     size_t rest_size

@@ -11,19 +11,23 @@ from typing import Any, NamedTuple, Protocol
 from ..._api import MemoryFault, ReplicaDriver, SnapshotFrame
 from ...disk.files import EXHAUSTED
 from ...host.exits import Fatal
+from ...host.lingering import LINGER_S as LINGER_S
 from ...host.settings import LogWriter
 from ...service.system import IoThreads
 from ...spec.limits import BULK_WAITING_BYTES
+from ..linger import Linger
 from ..tls.session import Session
 
 # The module that drives each core. The plain edge can drive both, but that has no advantage.
 EDGES = {"cython": "._edge", "python": ".plain"}
 RETRY_S = 1.0  # before retrying what failed for lack of disk space
-LINGER_S = 10.0  # how long a closing connection may take to read its last reply
 # A half-closed client must read something within each period of this length, so that a dead one is removed within a
 # second. That also holds while it waits for a reply: only sending one would tell it from a dead client. Redis does not
 # wait for half-closed clients at all. A reply that CLIENT REPLY discards counts as read.
 GONE_S = 0.7
+# A client that has closed its socket after its requests takes no reply. Those requests still run, until their replies
+# have this size.
+UNHEARD_BYTES_MAX = 1 << 20
 TCP_NOTSENT_LOWAT = 25  # of linux/tcp.h; a Python that was built with old headers, as conda's, lacks the name
 
 EdgeFailed = Fatal
@@ -66,6 +70,7 @@ class Edge(LogWriter, Protocol):
     """Connects a replica to sockets, disk and clock."""
 
     clients: int  # open connections
+    linger: Linger  # has the sockets of former clients
 
     def start(self) -> None:
         """Take the first turn. The replica must have been started."""
@@ -156,6 +161,11 @@ class MetaWriter:
         """Wait for the current write."""
         while self._writing is not None and not self._writing.done():
             await self._writing
+
+
+def vacancies(hooks: Hooks, clients: int) -> int:
+    """Return how many more clients a replica takes that has so many."""
+    return 0 if hooks.context is None else int(hooks.context.settings.number("maxclients")) - clients
 
 
 def limit_unsent(sock: socket, channel: int) -> None:

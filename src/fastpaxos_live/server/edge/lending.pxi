@@ -21,7 +21,7 @@ cdef Job *edge_lend(Edge self, uint32_t conn, bint sends) noexcept nogil:
         return NULL
     if replica_client_gets_pushes(self.state, conn):   # an invalidation must keep its order with other connections
         return NULL
-    if replica_client_is_blocked(self.state, conn):   # the loop must see at once if it hangs up
+    if replica_client_is_blocked(self.state, conn):   # the loop must see at once if it ends its TLS session
         return NULL
     job = jobs_take(&self.jobs)
     if job != NULL:
@@ -56,12 +56,6 @@ cdef inline bint edge_lend_send(Edge self, uint32_t conn, const char *data, size
     return True
 
 
-cdef void edge_note_hang_up(Edge self, uint32_t conn) noexcept nogil:
-    # A client that was blocked after its job began must take no element now, so its end can't wait for that job.
-    if replica_client_is_blocked(self.state, conn) and replica_client_wants(self.state, conn):
-        replica_client_end(self.state, conn)
-
-
 cdef void edge_take_back(Edge self) noexcept nogil:
     # Take the sockets of the jobs that have returned. This never calls the core, which may be gone at the end.
     cdef JobList finished = jobs_collect(&self.jobs)
@@ -85,6 +79,7 @@ cdef inline void edge_end_job(Edge self, Job *job) noexcept nogil:
         self.profiled.send_calls += 1
         self.profiled.send_bytes += job.size
         client.sent = job.socket.sent
+        client.unheard_left = job.socket.unheard_left
         client.rest = job.socket.rest
         client.rest_size = job.socket.rest_size
         sock_writable(client)   # an event may have come while the loop could not use it

@@ -5,11 +5,9 @@ and starts its outputs, the disk first, because the others must wait for it.
 """
 
 import asyncio
-import fcntl
+import errno
 import os
 import select
-import sys
-import termios
 import time
 from abc import ABC, abstractmethod
 from collections.abc import Callable
@@ -17,7 +15,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from functools import partial, wraps
 from heapq import heappop, heappush
-from socket import socket
+from socket import SO_ERROR, SOL_SOCKET, socket
 from typing import Any
 
 from ..._api import DiskWrite, ReplicaDriver
@@ -26,8 +24,9 @@ from ...disk.storage import NoSpace, Storage, StorageError, log_damaged
 from ...peers.handshake import CHANNELS
 from ...service.system import IoThreads
 from ...spec.limits import BULK_WAITING_BYTES
+from ...spec.types.blocking import UNBLOCK_HUNG_UP
 from ..files import allocates_safely
-from ..linger import CLOSE_S, POLL_S
+from ..linger import CLOSE_S, POLL_S, Linger, unacknowledged_bytes
 from ..sockets import error_text
 from ..tls.session import Session
 from . import interface
@@ -70,6 +69,7 @@ class Edge:
         self._storage = storage
         self.disk = Disk(self, storage, fsync)
         self.watch = Watch(loop)
+        self.linger = Linger(loop, lambda: interface.vacancies(hooks, self.clients))
         self.meta_writer = interface.MetaWriter(loop, replica, hooks, self.touch, self.fail)
         self._connections: dict[int, Client] = {}
         self._free: list[int] = []
@@ -108,6 +108,7 @@ class Edge:
     def adopt_client(self, sock: socket, address: str, session: Session | None = None) -> None:
         conn = heappop(self._free) if self._free else self.clients
         self.clients += 1
+        self.linger.trim()
         client = self._connections[conn] = Client(self, conn)
         self.touch()
         self.replica.open_client(conn)
@@ -136,7 +137,8 @@ class Edge:
 
     async def release(self) -> list[int]:
         self.halted = True
-        transports = [each.transport for each in [*self._connections.values(), *self._links.values()] if each.transport]
+        every = [*self._connections.values(), *self._links.values()]
+        transports = [each.transport for each in every if each.transport and not each.transport.is_closing()]
         deadline = self.loop.time() + CLOSE_S
         while self.loop.time() < deadline and any(transport.get_write_buffer_size() for transport in transports):
             await asyncio.sleep(POLL_S)
@@ -158,6 +160,7 @@ class Edge:
         finally:
             for connection in [*self._connections.values(), *self._links.values()]:
                 connection.abort()
+            self.linger.close()
 
     def fail(self, reason: str) -> None:
         """Stop after a failure that must never be retried."""
@@ -217,9 +220,10 @@ class Edge:
 
     @guarded
     def _turn(self) -> None:
-        self._turning = False
         if self.halted:
             return
+        self.watch.look()
+        self._turning = False
         self._answer_calls()
         self.replica.turn(boot_us(), wall_ms())
         if not self._is_healthy():
@@ -293,17 +297,22 @@ class Connection(asyncio.Protocol, ABC):
             self.take(data)
             return
         parts, part, self.is_fresh = [], None, False
+        if not self._takes_input():
+            return
         try:
             self.session.feed(data)
-            while not self.transport.is_closing() and (part := self.session.read()):
+            while part := self.session.read():
                 parts.append(part)
         except OSError:
-            self.transport.abort()
+            self.abort()
             return
         if parts:
             self.take(b"".join(parts))
         if part is not None and not self.eof_received():
-            self.transport.abort()
+            self.abort()
+
+    def _takes_input(self) -> bool:
+        return not self.transport.is_closing()
 
     @abstractmethod
     def take(self, data: bytes) -> None:
@@ -353,14 +362,21 @@ class Client(Connection):
         self.reading = True
         self.closing = False
         self._hung_up = self._lost = False
-        self._written = 0
+        self._has_ended = False  # it has been read up to the end
+        self._is_answered = False  # the kernel has its last replies
+        self._is_deaf = False  # it has closed its socket, and the transport is gone, but its requests still run
+        self._written = self._unheard = 0
+        self._timer: asyncio.TimerHandle | None = None  # limits the time for its last replies
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self.file = transport.get_extra_info("socket").fileno()
         super().connection_made(transport)
 
+    def _takes_input(self) -> bool:
+        return not self.closing and (self._is_deaf or super()._takes_input())
+
     def take(self, data: bytes) -> None:
-        if not self.edge.halted and not self.closing:
+        if not self.edge.halted and not self.closing and not self._lost:
             self.edge.touch()
             self.edge.replica.feed_client(self.conn, data)
             self._apply_backpressure()
@@ -369,7 +385,8 @@ class Client(Connection):
     def eof_received(self) -> bool:
         if self.session is not None and self.is_fresh:
             self.data_received(b"")
-        if not self.edge.halted and not self.closing:
+        self._has_ended = True
+        if not self.edge.halted and not self.closing and not self._lost:
             self.edge.touch()
             self.edge.replica.end_client(self.conn)
             self._apply_backpressure()
@@ -377,9 +394,11 @@ class Client(Connection):
         return True  # replies may follow
 
     def hung_up(self) -> None:
-        """Limit the time between two reads of a client that sends no more."""
-        if not self._hung_up:
+        """End the waits of a client that sends no more, and limit the time between two of its reads."""
+        if not self._hung_up and not self._lost and not self.edge.halted:
             self._hung_up = True
+            self.edge.touch()
+            self.edge.replica.unblock_client(self.conn, UNBLOCK_HUNG_UP)
             self._keep_watch()
 
     def _keep_watch(self) -> None:
@@ -387,30 +406,71 @@ class Client(Connection):
 
     def _read_bytes(self) -> int:
         # Bytes in the system's buffer do not count as read: they may be megabytes.
-        size = bytearray(4)
-        fcntl.ioctl(self.file, termios.TIOCOUTQ, size)
-        unsent = int(self.transport.get_write_buffer_size()) + int.from_bytes(size, sys.byteorder)
+        unsent = 0 if self._is_deaf else int(self.transport.get_write_buffer_size()) + unacknowledged_bytes(self.file)
         return self._written - unsent + self.edge.replica.omitted_bytes(self.conn)
 
     def _end_watch(self, before: int) -> None:
         if self._lost or self.edge.halted:
             return
-        if before != self._read_bytes():
-            self._keep_watch()
-        else:
-            self.transport.abort()
+        if before == self._read_bytes():
+            if self.closing:  # it does not take even its last replies
+                self.abort()
+                return
+            self.edge.touch()
+            self.edge.replica.cut_client(self.conn)  # the core tells the client of writes that may still take effect
+        self._keep_watch()
 
     @guarded
     def connection_lost(self, exc: Exception | None) -> None:
-        self._lost = True
+        # The transport closes its descriptor after this call.
         self.edge.watch.discard(self)
-        if not self.edge.halted:
+        if isinstance(exc, BrokenPipeError) and self.transport is not None and not (self.closing or self.edge.halted):
+            self._take_rest()  # a reset without a FIN before it is ECONNRESET
+            return
+        self._forget()
+        if self._is_answered and not self._has_ended:
+            with suppress(OSError):  # no descriptor is left
+                self.edge.linger.add(os.dup(self.file))
+
+    def _take_rest(self) -> None:
+        self._is_deaf, self.blocked = True, False
+        with suppress(OSError):
+            while not self._lost and (data := os.read(self.file, CLIENT_BUFFER_BYTES)):
+                self.data_received(data)
+        self.eof_received()
+        self.drain()
+
+    def _forget(self) -> None:
+        was_lost, self._lost = self._lost, True
+        if self._timer is not None:
+            self._timer.cancel()
+        if not was_lost and not self.edge.halted:
             self.edge.forget_client(self.conn)
 
+    def abort(self) -> None:
+        if self._is_deaf:
+            self._forget()
+        else:
+            super().abort()
+
+    def resume_writing(self) -> None:
+        if self.closing:
+            self._finish()
+        else:
+            super().resume_writing()
+
     def drain(self) -> None:
-        if self.transport is None or self.closing:
+        if self.transport is None or self.closing or self._lost:
             return
         replica = self.edge.replica
+        if self._is_deaf:
+            size = len(replica.drain_client(self.conn))
+            self._written, self._unheard = self._written + size, self._unheard + size
+            if replica.is_closing(self.conn) or self._unheard > interface.UNHEARD_BYTES_MAX:
+                self._forget()
+            return
+        if self.transport.is_closing():  # `connection_lost` follows
+            return
         ends = replica.is_closing(self.conn)
         # Even a full transport takes the last output, whose time limit starts now. All other output is taken in parts,
         # since the replica counts only the bytes that it still has.
@@ -423,17 +483,25 @@ class Client(Connection):
 
     def _close(self) -> None:
         self.closing = True
-        self.edge.watch.add(self)
         if self.session is not None and not self.transport.is_closing():
             self.transport.write(self.session.goodbye())
+        if not self.transport.get_write_buffer_size():
+            self._finish()
+            return
+        self.transport.set_write_buffer_limits(high=0)  # `resume_writing` follows when all is sent
+        self._timer = self.edge.loop.call_later(LINGER_S, self.abort)
+        self._read_on(not self._has_ended)  # a client may read only when it has sent all its requests
+
+    def _finish(self) -> None:
+        self._is_answered = True
         self.transport.close()
-        if self.transport.get_write_buffer_size():
-            self.edge.loop.call_later(LINGER_S, self.transport.abort)
 
     def _apply_backpressure(self) -> None:
         # Read on, or pause until the replica wants more. It does not matter whether the client reads its replies.
-        wants = self.edge.replica.wants_client(self.conn)
-        if wants != self.reading:
+        self._read_on(self.edge.replica.wants_client(self.conn))
+
+    def _read_on(self, wants: bool) -> None:
+        if wants != self.reading and not self._is_deaf and not self.transport.is_closing():
             self.reading = wants
             if wants:
                 self.edge.watch.discard(self)
@@ -464,15 +532,21 @@ class Watch:
         if self._clients.pop(client.file, None) is not None:
             self._poll.unregister(client.file)
 
-    def _poll_clients(self) -> None:
-        for file, events in self._poll.poll(0):
+    def look(self) -> None:
+        """Tell the clients whose connections have ended."""
+        for file, events in self._poll.poll(0) if self._clients else ():
             client = self._clients[file]
             if events & (select.POLLERR | select.POLLHUP | select.POLLNVAL):  # the connection is gone
                 self.discard(client)
-                client.transport.abort()
             else:
                 self._poll.modify(file, 0)
+            if not events & select.POLLNVAL:
                 client.hung_up()
+            if events & select.POLLNVAL or events & select.POLLERR and not _had_fin(client.transport):
+                client.abort()
+
+    def _poll_clients(self) -> None:
+        self.look()
         self._timer = self._loop.call_later(WATCH_S, self._poll_clients) if self._clients else None
 
 
@@ -684,6 +758,11 @@ class Disk:
         finally:
             self._writer.shutdown(wait=False)
             self._reader.shutdown(wait=False)
+
+
+def _had_fin(transport: asyncio.BaseTransport) -> bool:
+    # Whether a connection that is gone had ended in order: a reset that follows a FIN gives EPIPE.
+    return transport.get_extra_info("socket").getsockopt(SOL_SOCKET, SO_ERROR) in (0, errno.EPIPE)
 
 
 def _reason(error: BaseException) -> str:

@@ -89,6 +89,7 @@ cdef void edge_read_client(Edge self, uint32_t conn) noexcept nogil:
                 client.readable = client.hung_up | client.unread
                 break
         elif size == 0:
+            client.has_ended = 1
             replica_client_end(self.state, conn)
         elif errno == EAGAIN:
             client.readable = client.hung_up | client.unread
@@ -169,21 +170,48 @@ cdef size_t edge_send_client(Edge self, uint32_t conn, bint may_lend) noexcept n
             edge_close_client(self, conn)
             return total
     if replica_client_closing(self.state, conn):
-        if not client.blocked:
-            edge_close_client(self, conn)
-        elif not client.lingering:
-            client.lingering = 1
-            with gil:
-                self._linger(conn)
-        return total
+        return total + edge_end_client(self, conn)
     edge_queue(self, conn)
     return total
 
 
+cdef size_t edge_end_client(Edge self, uint32_t conn) noexcept nogil:
+    # Take the next step with a connection that the core has ended. Return the work, in bytes.
+    cdef Socket *client = &self.conns[conn]
+    cdef const char *data = NULL
+    cdef int file
+    if client.rest != NULL or replica_client_output(self.state, conn, &data):
+        if not client.lingering:
+            client.lingering = 1
+            with gil:
+                self._linger(conn)
+        if not sock_discard(client, self.records):   # a client may read only when it has sent all its requests
+            return 0
+        edge_push(self, TO_SEND, conn)
+        return TLS_BUFFER_BYTES
+    if client.has_ended:   # so no input can cause a reset
+        edge_close_client(self, conn)
+        return 0
+    edge_remove(self.epoll, client.file)
+    file = edge_release_client(self, conn)
+    replica_client_close(self.state, conn)
+    with gil:
+        self._gone.append((conn, file))
+    return 0
+
+
+cdef void edge_note_hang_up(Edge self, uint32_t conn) noexcept nogil:
+    # A waiter must take no element from now on, although unread requests or a job may hold up the end of its input.
+    if not self.conns[conn].hung_up:
+        with gil:
+            self.replica.unblock_client(conn, UNBLOCK_HUNG_UP)
+
+
 cdef void edge_close_client(Edge self, uint32_t conn) noexcept nogil:
+    # Close a connection at once.
     cdef int file = edge_release_client(self, conn)
     replica_client_close(self.state, conn)
     if file >= 0:
         close(file)
     with gil:
-        self._gone.append(conn)
+        self._gone.append((conn, -1))

@@ -54,7 +54,8 @@ cdef int sock_open(Socket *s, sock, session) except -1:
             t.incoming, t.outgoing = openssl.get_rbio(t.ssl), openssl.get_wbio(t.ssl)
     s.tls = t
     s.file = sock.detach()
-    s.hung_up = s.blocked = s.unread = s.reads_here = s.sends_next = s.failed = 0
+    s.unheard_left = 0
+    s.hung_up = s.has_ended = s.blocked = s.unread = s.reads_here = s.sends_next = s.failed = 0
     s.readable = t != NULL  # data may have come with the end of the handshake
     return 0
 
@@ -128,7 +129,18 @@ cdef inline ssize_t raw_send(Socket *s, const char *data, size_t size, int more)
     cdef ssize_t sent = send(s.file, data, size, MSG_DONTWAIT | MSG_NOSIGNAL | more)
     if sent > 0:
         s.sent += sent
+    elif sent < 0 and errno == EPIPE and size <= s.unheard_left:   # a reset without a FIN before it is ECONNRESET
+        s.unheard_left -= size
+        s.sent += size
+        return size
     return sent
+
+
+cdef bint sock_discard(Socket *s, char *buffer) noexcept nogil:
+    # Drop some input, and return whether there is more.
+    if s.readable:
+        s.readable = recv(s.file, buffer, TLS_BUFFER_BYTES, MSG_DONTWAIT) > 0
+    return s.readable
 
 
 cdef inline ssize_t failing(int error) noexcept nogil:

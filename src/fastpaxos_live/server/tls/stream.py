@@ -84,14 +84,22 @@ class Stream:
             session.feed(data)
 
     async def refuse(self, last: bytes) -> None:
-        """Send these bytes as they are, and wait a moment for the end: unread input would reset the connection."""
+        """Send these bytes as they are, and wait a moment for the end."""
+        await self._end_with(last, REFUSAL_S)
+
+    async def linger(self, seconds: float) -> None:
+        """End the session, and wait that long at most for the other side's end. Only `close` may follow."""
+        session, self.session = self.session, None
+        await self._end_with(b"" if session is None else session.goodbye(), seconds)
+
+    async def _end_with(self, last: bytes, seconds: float) -> None:
+        # Unread input would reset the connection: see host/lingering.py.
         with suppress(OSError):
-            async with asyncio.timeout(REFUSAL_S):
+            async with asyncio.timeout(seconds):
                 await self._loop.sock_sendall(self.sock, last)
                 self.sock.shutdown(socket.SHUT_WR)
-                for _ in range(4):
-                    if not await self._loop.sock_recv(self.sock, RECORD_BYTES):
-                        break
+                while await self._loop.sock_recv(self.sock, 4 * RECORD_BYTES):
+                    await asyncio.sleep(0)  # the input may never pause
 
     async def recv(self, size: int) -> bytes:
         """Return up to `size` bytes; none at the end. What came with them stays in the session."""
