@@ -305,8 +305,9 @@ class Archiver:
                     raise Damaged(f"{head.name} was replaced")
         except Damaged as error:
             self.follower.leave()
+            is_counted = upkeep.has_loss
             self._find_tip(upkeep)
-            if self._tip < tip or upkeep.note is None:
+            if (self._tip < tip or upkeep.note is None) and not is_counted and not upkeep.has_loss:
                 self.counts.gaps += 1
                 self._log.error("the archive has lost objects", reason=f"{generation.url}: {error}", instance=self._tip)
             return False

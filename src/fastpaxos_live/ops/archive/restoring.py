@@ -90,7 +90,7 @@ def backups_at(url: str, moment: Moment) -> Iterator[Path]:
     """
     found = histories_at(url)
     if len(found) == 1:
-        with backup_of(_usable(*found.values(), moment), moment) as path:
+        with backup_of(_usable(next(iter(found.values())), moment), moment) as path:
             yield path
         return
     if moment.instance < INSTANCE_MAX:

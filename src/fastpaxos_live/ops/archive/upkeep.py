@@ -86,9 +86,14 @@ class Upkeep:
         self._copies_from = 0.0  # a failed copy may have taken the space that the log needs
 
     @property
+    def has_loss(self) -> bool:
+        """Whether it has counted a loss, and waits for the base that makes up for it."""
+        return self._needed is not None
+
+    @property
     def base_ms(self) -> int:
         """The time of the newest base, or 0 if a restore can't count on it."""
-        if self.note is None or self._needed is not None:
+        if self.note is None or self.has_loss:
             return 0
         return self.note.head.time_ms if self.note.head.last else founded_ms(self._origin.founding)
 
@@ -193,7 +198,8 @@ class Upkeep:
                 self._audit.check_log(note, tip, self._go_on)
                 self._needed = None
         except Damaged as error:
-            if not self._finds_newer() and self._needed is None:  # else its retention may have removed them
+            # The retention of another archiver may have removed them, or this one has just noticed it, too.
+            if not self._finds_newer() and self.note is note and not self.has_loss:
                 self._needed, self._asked_at = tip, -math.inf
                 self._counts.gaps += 1
                 reason = f"{self.generation.url}: {error}"
