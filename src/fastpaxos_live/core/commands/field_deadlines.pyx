@@ -2,6 +2,8 @@
 
 cdef enum:
     FIELDS_SHOWN_BYTES = 128  # of an unknown argument
+    FIELDS_KEY_MISSING = FLAG_GT  # NX of HSETEX, whose FNX is FLAG_NX
+    FIELDS_KEY_PRESENT = FLAG_LT  # XX
 
 # What the words of such a command ask for.
 cdef struct FieldsRequest:
@@ -106,6 +108,9 @@ cdef bint fields_read_ex(DbCall *call, bint sets, FieldsRequest *r) noexcept nog
         elif sets and (text_is_option(word, b"FNX") or text_is_option(word, b"FXX")):
             options_require(&o, not r.flags & (FLAG_NX | FLAG_XX), REPLY_ERR_HSETEX_CONDITIONS)
             r.flags |= FLAG_NX if text_is_option(word, b"FNX") else FLAG_XX
+        elif sets and fields_condition(word) & (FLAG_NX | FLAG_XX) and call.all.level >= LEVEL_VALKEY:
+            r.flags |= FIELDS_KEY_MISSING if text_is_option(word, b"NX") else FIELDS_KEY_PRESENT
+            options_require(&o, not (r.flags & FIELDS_KEY_MISSING and r.flags & FIELDS_KEY_PRESENT), REPLY_ERR_SYNTAX)
         else:
             fields_refuse_unknown(&o, word)
     return options_require(&o, r.count > 0, REPLY_ERR_FIELDS_ABSENT)
@@ -247,6 +252,9 @@ cdef void db_run_hsetex(DbCall *call) noexcept nogil:
     cdef bint has_passed = db_has_passed(call, r.deadline)
     cdef uint32_t i
     if c == NULL:
+        return
+    if r.flags & (FIELDS_KEY_MISSING if c.exists else FIELDS_KEY_PRESENT):
+        reply_integer(call.out, 0)
         return
     db_remove_hidden(call, c, r.first, r.count // 2, 2)
     for i in range(r.count // 2 if r.flags & (FLAG_NX | FLAG_XX) else 0):

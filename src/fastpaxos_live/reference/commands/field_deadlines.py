@@ -3,7 +3,9 @@
 from ...codec.integer import parse_integer
 from ...codec.reply import array, bulk, integer
 from ...spec.collections import FIELD_DEADLINE_MAX, TYPE_HASH
+from ...spec.errors import ERR_SYNTAX
 from ...spec.events import EVENT_HDEL, EVENT_HEXPIRE, EVENT_HPERSIST, EVENT_HSET
+from ...spec.levels import LEVEL_VALKEY
 from ...spec.operations import FLAG_GT, FLAG_KEEP, FLAG_LT, FLAG_NX, FLAG_XX
 from ...spec.types import hashes as spec
 from ..store import fields as timed_fields
@@ -14,6 +16,7 @@ from .options import Options
 from .request import Refused, option_of
 
 _CONDITIONS = {b"NX": FLAG_NX, b"XX": FLAG_XX, b"GT": FLAG_GT, b"LT": FLAG_LT}
+_KEY_MISSING, _KEY_PRESENT = FLAG_GT, FLAG_LT  # NX and XX of HSETEX, whose FNX and FXX are FLAG_NX and FLAG_XX
 _TIMES = {
     b"PX": 0, b"EX": spec.FIELDS_SECONDS, b"PXAT": spec.FIELDS_ABSOLUTE,
     b"EXAT": spec.FIELDS_SECONDS | spec.FIELDS_ABSOLUTE,
@@ -92,6 +95,10 @@ def _ex_options(call: Call, *, sets: bool) -> tuple[int, int, list[bytes]]:
             if flags & (FLAG_NX | FLAG_XX):
                 raise Refused(spec.ERR_HSETEX_CONDITIONS)
             flags |= _CONDITIONS[name[1:]]
+        elif sets and name in (b"NX", b"XX") and call.all.level >= LEVEL_VALKEY:
+            flags |= _KEY_MISSING if name == b"NX" else _KEY_PRESENT
+            if flags & _KEY_MISSING and flags & _KEY_PRESENT:
+                raise Refused(ERR_SYNTAX)
         else:
             shown = word.partition(b"\0")[0][:_SHOWN_BYTES].replace(b"\r", b" ").replace(b"\n", b" ")
             raise Refused(b"-ERR unknown argument: %b\r\n" % shown)
@@ -194,6 +201,8 @@ def run_hgetex(call: Call) -> bytes:
 def run_hsetex(call: Call) -> bytes:
     flags, deadline, words = _ex_options(call, sets=True)
     c, fields = collection(call, 0, TYPE_HASH), words[::2]
+    if flags & (_KEY_MISSING if c.exists else _KEY_PRESENT):
+        return integer(0)
     _remove_hidden(call, c, fields)
     if flags & (FLAG_NX | FLAG_XX) and any((c.get(field) is None) != bool(flags & FLAG_NX) for field in fields):
         return integer(0)

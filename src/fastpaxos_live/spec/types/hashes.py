@@ -151,7 +151,8 @@ COMMANDS = [
         Core("words", OP_HSET), "O(A log M)", key_flags="RW update"),
     Command(
         "hsetex",
-        f"key [condition=FNX|FXX] [expiration={TIMES}|KEEPTTL] <fields=FIELDS numfields:integer <data=field value>...>",
+        f"key [key-condition=NX|XX] [condition=FNX|FXX] [expiration={TIMES}|KEEPTTL] "
+        "<fields=FIELDS numfields:integer <data=field value>...>",
         WRITE, "8.0.0", "Sets fields with a deadline: all of them, or none.", Core("words", OP_HSETEX), "O(A log M)",
         key_flags="RW update"),
     Command(

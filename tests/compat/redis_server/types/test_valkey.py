@@ -1,12 +1,13 @@
 """What only Valkey has is compared with a valkey-server."""
 
 from contextlib import closing
+from itertools import product
 from random import Random
 
 from tests.compat.redis_server.witness import Reader, Redis, redis_at_least
 from tests.core.store.probes import KINDS, T
 
-from fastpaxos_live.spec.levels import LEVEL_MAX
+from fastpaxos_live.spec.levels import LEVEL_MAX, LEVEL_VALKEY
 from fastpaxos_live.testing import request
 
 MISTAKES = [
@@ -42,3 +43,28 @@ def test_searches_in_polygons(tmp_path) -> None:
         for line in MISTAKES:
             same(f"GEOSEARCH g {line}")
     assert found > 200
+
+
+def test_the_conditions_of_hsetex(tmp_path) -> None:
+    probes = [make(1, 1 << 20, 2) for make in KINDS.values()]
+    states = "DEL h", "HSET h a 0", "HSET h a 0 b 0", "SET h text"
+    conditions = "NX", "xx", "NX NX", "NX XX", "NX FNX", "FXX NX", "XX FNX", "FXX XX", "PX 90000 XX", "NX KEEPTTL"
+    for probe in probes:
+        probe.set_level(LEVEL_MAX)
+    with redis_at_least((9, 1), tmp_path, product="Valkey") as port, closing(Redis(port)) as valkey:
+        for state, condition in product(states, conditions):
+            if state == "SET h text" and {"NX", "XX"} <= set(condition.split()):  # two mistakes: either error is right
+                continue
+            for line in "DEL h", state, f"HSETEX h {condition} FIELDS 2 a 1 b 2", "HMGET h a b", "TYPE h":
+                args = line.encode().split()
+                assert {probe.feed(request(*args), T) for probe in probes} == {valkey.ask(*args)}, (state, condition)
+
+
+def test_hsetex_takes_a_hash_whose_fields_have_expired_for_missing_and_needs_its_level() -> None:
+    for make in KINDS.values():
+        probe = make(1, 1 << 20, 2)
+        probe.set_level(LEVEL_VALKEY - 1)
+        assert probe.feed(b"HSETEX h NX FIELDS 1 a 1\r\n", T) == b"-ERR unknown argument: NX\r\n"
+        probe.set_level(LEVEL_VALKEY)
+        assert probe.feed(b"HSETEX h NX PX 5 FIELDS 1 a 1\r\n" * 2, T) == b":1\r\n:0\r\n"
+        assert probe.feed(b"HSETEX h XX FIELDS 1 b 1\r\nHSETEX h NX FIELDS 1 b 1\r\n", T + 9) == b":0\r\n:1\r\n"
