@@ -6,7 +6,7 @@ of an entry; but the next master may be a later program, so this layout is a par
 | key | value |
 |---|---|
 | a SHA-1 in hexadecimal digits | `L` after SCRIPT LOAD, else `E`; then the source |
-| `#` and a number | the SHA-1 of the script that EVAL stored with that number |
+| `#` and a number | the SHA-1 of a script that EVAL has stored, at that place of their queue |
 | `usage` | a `_Usage` |
 | `libraries` | for each one the lengths of its name and code, and both |
 | `digest` | the numbers of libraries and of functions, and the SHA-1 of that value |
@@ -29,6 +29,7 @@ ERR_LIBRARIES = b"-ERR libraries may take %d bytes in all: FUNCTION DELETE remov
 _USAGE, _LENGTHS = struct.Struct("<5Q"), struct.Struct("<2I")
 _LOADED, _EVALUATED = b"L", b"E"
 _SHA_DIGITS = 40
+_REQUEUED_MAX = 8  # scripts that go to the end of the queue for one that is dropped
 
 
 class _Usage(NamedTuple):
@@ -46,6 +47,7 @@ class Catalog:
         self._workspace = workspace
         self._digest: bytes | None = None  # of `_libraries`
         self._libraries: Mapping[bytes, bytes] = {}  # those that were decoded last
+        self.uses: dict[bytes, None] = {}  # the SHA-1 of the scripts from EVAL that have run lately, the latest last
 
     def _get(self, key: bytes) -> bytes | None:
         return self._workspace.stored(SCRIPTS_AT, key)
@@ -54,35 +56,70 @@ class Catalog:
         self._workspace.execute(op_encode(OP_CATALOG, how, 0, [(key, value)]), 2)
 
     # --- scripts
-    def script(self, sha: bytes) -> bytes | None:
+    def script(self, sha: bytes, is_use: bool = False) -> bytes | None:
         value = self._workspace.stored(SCRIPTS_AT, sha) if len(sha) == _SHA_DIGITS else None
+        if is_use and value and value.startswith(_EVALUATED):
+            self.note_use(sha)
         return value and value[1:]
+
+    def note_use(self, sha: bytes) -> None:
+        """Note that a stored script from EVAL runs. This writes nothing, so the next master does not know it."""
+        self.uses.pop(sha, None)
+        self.uses[sha] = None
 
     def store_script(self, sha: bytes, source: bytes, is_loaded: bool) -> bytes:
         old = self._get(sha)
         if old is not None and (not is_loaded or old.startswith(_LOADED)):
+            if old.startswith(_EVALUATED):
+                self.note_use(sha)
             return b""
         packed, size = self._get(b"usage"), len(source) + STORED_SCRIPT_BYTES
         loaded, evaluated, first, end, scripts = _Usage(*_USAGE.unpack(packed)) if packed else _Usage()
         if is_loaded and loaded + size > SCRIPTS_BYTES_MAX and self._workspace.is_memory_full:
             return self.store_script(sha, source, False)  # it may be the one that frees memory
+        self.uses.pop(sha, None)  # a run that was dropped may have noted it
         if is_loaded:
             loaded, evaluated = loaded + size, evaluated - (0 if old is None else size)
         else:
+            while len(self.uses) >= EVALUATED_MAX:
+                del self.uses[next(iter(self.uses))]
             while first < end and (end - first >= EVALUATED_MAX or evaluated + size > SCRIPTS_BYTES_MAX):
+                first, end = self._lead_with_least_used(first, end)
                 freed = self._evict(first)
                 evaluated, first, scripts = evaluated - freed, first + 1, scripts - (freed > 0)
             self._change(CATALOG_PUT, b"#%d" % end, sha)
             evaluated, end = evaluated + size, end + 1
+            self.note_use(sha)
         self._change(CATALOG_PUT, sha, (_LOADED if is_loaded else _EVALUATED) + source)
         self._change(CATALOG_PUT, b"usage", _USAGE.pack(loaded, max(evaluated, 0), first, end, scripts + (old is None)))
         return b""
+
+    def _lead_with_least_used(self, first: int, end: int) -> tuple[int, int]:
+        # Brings the script that was used least recently to the head of the queue, and returns the queue's new bounds.
+        # Those before it go to the end, where the next master, which knows no uses, will spare them too.
+        shas: list[bytes] = []
+        for number in range(first, end):
+            shas.append(least := self._get(b"#%d" % number) or b"")
+            if least not in self.uses:
+                break
+        else:
+            least = next(filter(set(shas).__contains__, self.uses))
+        place = shas.index(least)
+        moved = min(place, _REQUEUED_MAX)
+        for at, sha in enumerate(shas[:moved]):
+            self._change(CATALOG_DELETE, b"#%d" % (first + at))
+            self._change(CATALOG_PUT, b"#%d" % (end + at), sha)
+        if moved < place:
+            self._change(CATALOG_PUT, b"#%d" % (first + place), shas[moved])
+            self._change(CATALOG_PUT, b"#%d" % (first + moved), least)
+        return first + moved, end + moved
 
     def _evict(self, number: int) -> int:
         # Returns the bytes that were counted for the script. It may have been loaded since.
         sha = self._get(b"#%d" % number) or b""
         value = self._get(sha) or b""
         self._change(CATALOG_DELETE, b"#%d" % number)
+        self.uses.pop(sha, None)
         if not value.startswith(_EVALUATED):
             return 0
         self._change(CATALOG_DELETE, sha)

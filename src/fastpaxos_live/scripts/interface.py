@@ -46,13 +46,13 @@ class View(Protocol):
     def denial(self, args: list[bytes]) -> bytes:
         """Return the error that `call` would give if the command is unknown, malformed or denied, else nothing."""
 
-    def script(self, sha: bytes) -> bytes | None:
-        """Return the source of a stored script, by its SHA-1 in lower-case hexadecimal digits."""
+    def script(self, sha: bytes, is_use: bool = False) -> bytes | None:
+        """Return the source of a stored script, by its SHA-1 in lower-case hexadecimal digits. `is_use`: to run it."""
 
     def store_script(self, sha: bytes, source: bytes, is_loaded: bool) -> bytes:
         """Store a script, unless it is stored. Return an error reply, or nothing.
 
-        `is_loaded`: by SCRIPT LOAD, so it stays if the memory allows. Otherwise it may give way to later ones.
+        `is_loaded`: by SCRIPT LOAD, so it stays if the memory allows. Otherwise it may give way to those used later.
         """
 
     def flush_scripts(self) -> None:
@@ -91,6 +91,8 @@ class Engine(Protocol):
     cost_max: int  # of the next request in the interpreter; the runner sets it
     is_late: Callable[[], bool] | None  # says whether that request's time is up; the runner sets it
     is_long: bool  # that request runs in a long step; the runner sets it
+    has_server: bool  # the cell's level lets a new library use the name `server`; the runner sets it
+    called: set[bytes]  # gets the name of each function that runs, in lower case; the runner sets it
     _must_pause: Callable[[], bool]  # asked between the stored libraries that run again; see ERR_RELOADING
 
     def run(self, args: list[bytes], view: View) -> Outcome:
@@ -99,6 +101,12 @@ class Engine(Protocol):
         The requests are EVAL, EVALSHA, FCALL and their _RO forms; SCRIPT LOAD, EXISTS and FLUSH; and FUNCTION LOAD,
         DELETE, FLUSH, LIST, DUMP, RESTORE and STATS.
         """
+
+    def unload(self, functions: set[bytes]) -> None:
+        """Drop the variables of the libraries with these functions: their next call runs them again."""
+
+    def restart(self) -> None:
+        """Drop the interpreter, with the variables of all libraries."""
 
     def _prepared(self, libraries: Mapping[bytes, bytes]) -> Prepared | None:
         """Return what is compiled. It has functions only if they are those of these libraries."""
@@ -122,6 +130,10 @@ class Workspace(Protocol):
     may_be_long: bool  # it can get a long step
     may_undo: bool  # a limit has refused a command of the last script, or that has called FPL.FOLLOW
 
+    @property
+    def level(self) -> int:
+        """The level of the cell."""
+
     def begin(self, read_only: bool, may_exceed_memory: bool) -> None:
         """See `View`."""
 
@@ -144,7 +156,7 @@ class Workspace(Protocol):
         """Return whether the batch has writes of the request."""
 
     def rewind(self) -> None:
-        """Undo the writes of the request, and give it a new budget."""
+        """Undo the writes of the request, unload the libraries that it has called, and give it a new budget."""
 
     def execute(self, operation: bytes, resp: int) -> bytes | None:
         """Execute an operation without parts. A write enters the batch."""

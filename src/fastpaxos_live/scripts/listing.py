@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Iterator
 from itertools import islice
+from random import Random
 
 from ..codec.ops import op_database, op_decode, op_encode, op_place
 from ..codec.reply import TYPE_NAMES, array, bulk, integer, null
@@ -10,7 +11,8 @@ from ..spec.errors import ERR_KEYS, ERR_REPLY
 from ..spec.limits import SCAN_KEYS_MAX
 from .interface import Workspace
 
-RANDOM_TRIES = 8  # before RANDOMKEY lists all keys, since the batch has deleted those that it met
+RANDOM_TRIES = 8  # before RANDOMKEY scans for a key, since the batch has named those that it met
+_RANDOM_PAGE = 32  # keys that it then asks for at a time
 _CHARGED_KEYS = 1024  # at once, so that the meter sees the clock while they are merged
 
 
@@ -18,7 +20,7 @@ class _Failed(Exception):
     """The argument is an error reply, or None if the budget is exceeded."""
 
 
-def list_keys(workspace: Workspace, read: bytes, resp: int) -> bytes | None:
+def list_keys(workspace: Workspace, read: bytes, resp: int, random: Random | None = None) -> bytes | None:
     """Return the reply to one of these reads, or None if the budget is exceeded."""
     database = op_database(read, 0)
     try:
@@ -26,7 +28,7 @@ def list_keys(workspace: Workspace, read: bytes, resp: int) -> bytes | None:
             return _read(workspace.on_copies, read, resp)
         if not workspace.seen(database):
             return _read(workspace.on_store, op_place(read, workspace.origin(database)), resp)
-        return _Merge(workspace, database).reply(read, resp)
+        return _Merge(workspace, database, random or Random(0)).reply(read, resp)
     except _Failed as failed:
         error: bytes | None = failed.args[0]
         return error
@@ -40,14 +42,18 @@ def _read(run: Callable[[bytes, int], bytes | None], read: bytes, resp: int) -> 
     cursor = count = size = 0
     pages: list[bytes] = []
     while cursor or not pages:
-        arg = cursor << spec.SCAN_COUNT_BITS | SCAN_KEYS_MAX
-        scan = op_encode(spec.OP_SCAN, 0, arg - (arg >> 63 << 64), op_decode(read, 0).items, op_database(read, 0))
+        scan = _scan(op_database(read, 0), cursor, op_decode(read, 0).items[0][0], SCAN_KEYS_MAX)
         _, _, text, head, page = _checked(run(scan, 2)).split(b"\r\n", 4)
         cursor, count, size = int(text), count + int(head[1:]), size + len(page)
         if size > spec.REPLY_BYTES_MAX:
             return ERR_REPLY
         pages.append(page)
     return b"*%d\r\n" % count + b"".join(pages)
+
+
+def _scan(database: int, cursor: int, pattern: bytes, count: int) -> bytes:
+    arg = cursor << spec.SCAN_COUNT_BITS | count
+    return op_encode(spec.OP_SCAN, 0, arg - (arg >> 63 << 64), [(pattern, b"")], database)
 
 
 def _checked(reply: bytes | None) -> bytes:
@@ -71,8 +77,9 @@ def _strings(reply: bytes) -> Iterator[bytes]:
 class _Merge:
     """One database during one read."""
 
-    def __init__(self, workspace: Workspace, database: int) -> None:
+    def __init__(self, workspace: Workspace, database: int, random: Random) -> None:
         self._workspace, self._database, self._seen = workspace, database, workspace.seen(database)
+        self._chance = random
 
     def reply(self, read: bytes, resp: int) -> bytes:
         opcode, flags, arg, items = op_decode(read, 0)
@@ -121,8 +128,23 @@ class _Merge:
         yield from self._listed(self._copied(self._all(pattern)))
 
     def _random(self, read: bytes) -> list[bytes]:
+        # Draws among the real keys and the copies, and again if a real key has a copy. So each has the same chance.
+        size = op_encode(spec.OP_DBSIZE, 0, 0, [], self._database)
+        real, copies = int(self._real(size)[1:]), int(self._copied(size)[1:])
         for _ in range(RANDOM_TRIES):
-            found = [key for key in _strings(self._real(read)) if key not in self._seen]
-            if found := found or [*_strings(self._copied(read))]:
+            if self._chance.random() * (real + copies) < copies:
+                return [*_strings(self._copied(read))]
+            if found := [key for key in _strings(self._real(read)) if key not in self._seen]:
                 return found
-        return [*islice(self._keys(b"*"), 1)]
+        return self._unseen_key() or [*_strings(self._copied(read))]
+
+    def _unseen_key(self) -> list[bytes]:
+        # Returns a real key that the batch has not named, if there is one: from a random place on, or else anywhere.
+        for cursor in self._chance.getrandbits(64 - spec.SCAN_COUNT_BITS), 0:
+            while True:
+                next_cursor, *keys = self._listed(self._real(_scan(self._database, cursor, b"*", _RANDOM_PAGE)))
+                if found := [key for key in keys if key not in self._seen]:
+                    return [self._chance.choice(found)]
+                if not (cursor := int(next_cursor)):
+                    break
+        return []

@@ -4,6 +4,7 @@ Both cores use this. A request either stands with all its writes, or has done no
 """
 
 from collections.abc import Callable, Mapping
+from random import Random
 from typing import Any
 
 from ..codec.ops import op_code, op_counts, op_database, op_decode, op_encode, op_parts
@@ -11,6 +12,7 @@ from ..codec.reply import array, integer, null_array
 from ..spec import operations as spec
 from ..spec.errors import ERR_HUGE, ERR_NOT_KEPT, ERR_OVERSHOOT, ERR_SCRIPT_REPLY, ERR_SCRIPT_WRITES, REFUSALS_BY_LIMITS
 from ..spec.formats import SessionRecord, packing
+from ..spec.levels import LEVEL_VALKEY
 from ..spec.limits import SESSION_REPLY_BYTES_MAX, SESSIONS_AT
 from .catalog import Catalog
 from .interface import (
@@ -83,6 +85,23 @@ class Runner:
         self._workspace, self._view, self._options = workspace, ScriptView(workspace), dict(options)
         self._engine: Engine | None = None
         self._options.pop("wall", None)
+        self._random = Random(0)  # for RANDOMKEY
+        self.uses = self._view.catalog.uses
+        self.called: set[bytes] = set()  # the functions that the request has run; the workspace empties it
+
+    def restart(self) -> None:
+        """Begin a mastership. The variables of libraries may stem from runs that were lost with the last one."""
+        self.uses.clear()
+        if self._engine is not None:
+            self._engine.restart()
+
+    def unload_called(self) -> bool:
+        """Drop the variables that a run which does not count may have changed. Return whether it has run a function."""
+        has_called = bool(self.called)
+        if has_called and self._engine is not None:
+            self._engine.unload(self.called)
+        self.called.clear()
+        return has_called
 
     def run_words(self, words: list[bytes]) -> bytes:
         """Run a request that is no part of another one, and return its reply. Raises nothing.
@@ -97,7 +116,7 @@ class Runner:
 
     def list_keys(self, read: bytes, resp: int) -> bytes | None:
         """Execute a read of all keys of a database."""
-        return list_keys(self._workspace, read, resp)
+        return list_keys(self._workspace, read, resp, self._random)
 
     def prepared(self) -> tuple[Prepared | None, bytes | None]:
         """Return what the compiled core can run itself, and the digest of the libraries with those functions."""
@@ -143,12 +162,13 @@ class Runner:
     def _script(self, words: list[bytes]) -> bytes:
         if self._engine is None:
             self._engine = new_engine(**self._options)
-            self._engine._must_pause = self._must_pause
+            self._engine._must_pause, self._engine.called = self._must_pause, self.called
         workspace = self._workspace
         # At its last try a new library has the interpreter's own limit, in processor time, and not a long step's.
         has_own_limit = words[0].upper() == b"FUNCTION" and (workspace.is_long or not workspace.may_be_long)
         self._engine.is_late = workspace._is_late if self._options.get("clock") and not has_own_limit else None
         self._engine.cost_max, self._engine.is_long = workspace.cost_max, workspace.is_long
+        self._engine.has_server = workspace.level >= LEVEL_VALKEY
         return self._reply_of(self._engine.run(words, self._view), has_own_limit)
 
     def _must_pause(self) -> bool:

@@ -127,6 +127,11 @@ cdef object runner_begin(Workspace workspace, const char *op, DirectRun *run):
     name = (<tuple>routine)[ROUTINE_NAME]
     run.name, run.function, run.keys = <bytes>name, (<tuple>routine)[ROUTINE_FUNCTION], <size_t>keys
     run.resp, run.steps, run.call = workspace.resp, workspace.cost_max // workspace.step_ns, runner_call
+    if run.is_callback:
+        workspace.called.add(name.lower())
+    elif db_value(entry)[0] == c'E':   # as `Catalog.note_use`
+        workspace.uses.pop(name, None)
+        workspace.uses[name] = None
     workspace.charge_stored(entry.value_size)
     workspace.begin(is_read_only, may_exceed_memory)
     return routine

@@ -10,6 +10,9 @@ cdef enum Phase:  # only the first one lasts beyond a turn
     ENDED
     JOINING
 
+cdef enum:
+    FIRST_US_MAX = 900  # the first script of a millisecond gets a microsecond below this, so 100 are left for others
+
 cdef struct Scripts:
     Buf waiting      # clients with a script, or a request that needs the copies
     int phase        # a value of Phase
@@ -18,6 +21,9 @@ cdef struct Scripts:
     bint is_open     # the workspace is
     uint64_t early_cost  # of the scripts that have run at once in this turn
     bint is_deferred     # those have taken a turn from the waiting scripts, which get the next one
+    uint64_t epoch       # in which scripts have run last
+    uint64_t last_us     # the log time that a request may have seen as TIME, with its microseconds
+    uint64_t moved_at    # the master's clock when scripts_leave_spent_ms last moved the log time
     Readers readers
     void *workspace  # a reference to the Workspace
     void *driver     # the Python function that answers other commands, which the Replica keeps alive; NULL: none
@@ -109,6 +115,8 @@ cdef bint scripts_admit(ReplicaState *replica, Client *c) noexcept nogil:
     if scripts.phase == RUNNING and (scripts.ran or replica.open.count):
         if is_long or (replica.open.count and client_watches(c)) or not workspace_catch_up(replica):
             scripts.phase = ENDED
+    if scripts.phase == RUNNING and c.request.needs & NEEDS_SCRIPT and workspace_is_spent(replica):
+        scripts.phase, replica.open.force = ENDED, True   # applying that entry gives it its next turn
     if scripts.phase == RUNNING and is_long and replica.long_steps.phase != LONG_READY:
         scripts_announce(replica)
     if scripts.phase == RUNNING:
@@ -253,6 +261,37 @@ cdef size_t scripts_apply(
         client_note_exec_reply(hook.client, data + 4, size)
         count_reply(&replica.counts, output, buf_size(output) - size, hook.command)
     return end
+
+
+# The microseconds of TIME.
+cdef void scripts_begin_epoch(ReplicaState *replica) noexcept nogil:
+    # Earlier masters may have used all microseconds of the log time before this epoch's entry.
+    replica.scripts.epoch, replica.scripts.moved_at = replica.dbs.shared.epoch, 0
+    replica.scripts.last_us = 1000 * (replica.dbs.shared.least_ms - SHOWN_AHEAD_MS) + 999
+
+
+cdef inline bint scripts_is_spent(const ReplicaState *replica, uint64_t time_ms) noexcept nogil:
+    return replica.scripts.last_us >= 1000 * time_ms + 999 and not replica.dbs.shared.is_time_held
+
+
+cdef void scripts_leave_spent_ms(ReplicaState *replica) noexcept nogil:
+    # A master whose clock is behind the entries that it has inherited would let scripts wait until it has caught up.
+    # So the log time moves on, no faster than that clock.
+    cdef uint64_t steady_ms = replica.clock.steady_ms, stamp_ms = replica_stamp_ms(replica)
+    if replica.scripts.moved_at < steady_ms < stamp_ms and scripts_is_spent(replica, stamp_ms):
+        replica.scripts.moved_at, replica.sealed_ms = steady_ms, stamp_ms + 1
+
+
+cdef int scripts_next_us(ReplicaState *replica, uint64_t time_ms) noexcept nogil:
+    # Return the microseconds for the next request. The first ones vary, since programs use them as a seed.
+    cdef Scripts *scripts = &replica.scripts
+    if replica.dbs.shared.is_time_held:
+        return 0
+    if scripts.last_us < 1000 * time_ms:
+        scripts.last_us = 1000 * time_ms + (time_ms * 0x9E3779B97F4A7C15ULL >> 32) % FIRST_US_MAX
+    elif not scripts_is_spent(replica, time_ms):   # else this is a reader, whose run is dropped
+        scripts.last_us += 1
+    return <int>(scripts.last_us % 1000)
 
 
 # The turn.

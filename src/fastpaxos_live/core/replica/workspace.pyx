@@ -30,8 +30,17 @@ cdef Workspace workspace_open(ReplicaState *replica, size_t base):
         workspace.scratch = Scratch()
         workspace.scratch.attach(&replica.dbs)
     if not replica.scripts.is_open:
+        if replica.scripts.epoch != replica.dbs.shared.epoch:
+            scripts_begin_epoch(replica)
+            workspace.restart()
+        scripts_leave_spent_ms(replica)
         workspace.open(replica_master_ms(replica), base)
     return workspace
+
+
+cdef bint workspace_is_spent(ReplicaState *replica) noexcept with gil:
+    # Whether the batch's millisecond has no microsecond left for TIME.
+    return scripts_is_spent(replica, workspace_open(replica, VALUE_BYTES).time_ms)
 
 
 cdef void workspace_close(void *workspace) noexcept with gil:
@@ -66,6 +75,8 @@ cdef bint workspace_read_early(ReplicaState *replica, Client *c) noexcept with g
     workspace.close()
     if is_read:
         scripts_answer_read(replica, c)
+    elif workspace.unload_called():   # so a library loses its variables only once in this way
+        readers_note(&replica.scripts.readers, request_op(c), False, False)
     workspace.answer = None
     return is_read
 
@@ -120,6 +131,8 @@ cdef class Workspace:
     cdef object interpreter, is_overdue     # the runner's, or None
     cdef DirectRunner direct                # of the interpreter
     cdef dict by_name, by_source, functions
+    cdef dict uses                          # `Catalog.uses`
+    cdef set called                         # `Runner.called`
     cdef bytes digest                       # of the libraries with these functions
     cdef uint64_t run_ns, step_ns           # the cost of a script's run, and of each step
     cdef tuple refusals                     # REFUSALS_BY_LIMITS
@@ -145,6 +158,7 @@ cdef class Workspace:
     cdef double deadline                    # by the clock; 0 until it has looked at that
     cdef bint has_seen_time                 # it has run TIME, or asked how much is left to a key, or for an idle time
     cdef uint64_t reader_ms                 # the time that it sees while it may only read (commands/follow.pyx), or 0
+    cdef int us                             # the microseconds of its TIME; -1 until it has asked
     cdef bytes answer                       # its reply
     cdef uint64_t spent                     # its cost
     cdef size_t first                       # where its writes begin in the batch
@@ -179,7 +193,21 @@ cdef class Workspace:
             self.is_barred[1 + (resp_named(word) - resp_commands)] = "noscript" in command.flags.split()
         self.run_ns, self.step_ns, self.is_overdue = RUN_NS, STEP_NS, (<object>self)._is_late if self.clock else None
         self.runner = Runner(self, self.options)
+        self.uses, self.called = self.runner.uses, self.runner.called
         return 0
+
+    cdef void restart(self) noexcept:
+        # Begin a mastership; see `Runner.restart`.
+        if self.runner is not None:
+            self.interpreter = None
+            self.runner.restart()
+
+    cdef bint unload_called(self) noexcept:
+        # See `Runner.unload_called`.
+        if not self.called:
+            return False
+        self.interpreter = None   # `functions` is outdated until the next `delegate`
+        return self.runner.unload_called()
 
     cdef void open(self, uint64_t time_ms, size_t base) noexcept:
         # Begin at the applied state. The copies ignore the first `base` bytes of the batch.
@@ -211,7 +239,7 @@ cdef class Workspace:
             self.cost_max = u64_max(s.step_cost_max, 0 if self.may_be_long or has_script else COST_MAX)
             self.time_us_max = (self.cost_max + s.step_cost_max) // 1000
         self.memory_max, self.look_at = replica_memory_allowed(self.replica, memory), COST_LOOK
-        self.deadline, self.has_seen_time = 0, False
+        self.deadline, self.has_seen_time, self.us = 0, False, -1
 
     cdef bint run(self, Client *c) except -1:
         # Leave the reply in `answer`. Return False if the request has done nothing, and needs a long step.
@@ -232,6 +260,7 @@ cdef class Workspace:
         try:
             if self.runner is None:
                 self.load()
+            self.called.clear()
             if self.is_long:   # a short request rarely needs the clock
                 self._is_late()
             reply = runner_run(self, op)
@@ -314,6 +343,10 @@ cdef class Workspace:
         return True
 
     # For the runner.
+    @property
+    def level(self):
+        return self.replica.dbs.level
+
     cpdef bint _is_late(self) except -1:
         clock = self.wall if self.is_long or self.may_be_long else self.clock
         if clock is None:
@@ -341,6 +374,7 @@ cdef class Workspace:
         self.is_exceeded, self.excess = True, self.excess or excess
 
     def rewind(self):
+        self.unload_called()
         self.drop_writes()
         self.settle()
         self.scratch.begin(self.time_ms)
@@ -517,9 +551,7 @@ cdef class Workspace:
         if kind == RESP_WRITE and EMPTIES[db_op_code(self.op.data)]:
             tap_audit_parts(&self.replica.tap, self.client, self.op.data)
         if kind == RESP_CALL:
-            self.has_seen_time = True
-            reply_time(
-                &self.reply, 1000 * time_shifted(self.reader_ms or self.time_ms, self.replica.dbs.shared.offset_ms))
+            self.say_time()
         elif kind == RESP_SELECT:
             self.selected = <uint8_t>self.op.data[0]
             reply_text(&self.reply, REPLY_OK)
@@ -531,6 +563,13 @@ cdef class Workspace:
             self.may_undo |= self.take_reply().startswith(self.refusals)
         count_request(&self.replica.counts, self.command, is_within and self.reply.data[0] == c'-', False)
         return is_within
+
+    cdef void say_time(self) noexcept:
+        cdef uint64_t wall_ms = time_shifted(self.reader_ms or self.time_ms, self.replica.dbs.shared.offset_ms)
+        self.has_seen_time = True
+        if self.us < 0:   # as in Redis, all scripts of a transaction see the same
+            self.us = scripts_next_us(self.replica, self.time_ms)
+        reply_time(&self.reply, 1000 * wall_ms + <uint64_t>self.us)
 
     cdef void check_written(self, const char *op) noexcept:
         # Note an excess if the writes of the request may not grow by this one.

@@ -10,7 +10,7 @@ from collections.abc import Callable
 
 from ...codec.ops import op_code, op_counts, op_decode, op_has, op_places, op_size
 from ...spec.errors import ERR_HUGE, ERR_OVERSHOOT
-from ...spec.limits import BATCH_REPLIES_MAX, HOOKED_BYTES_MAX, READ_MARKED_BYTES_MAX
+from ...spec.limits import BATCH_REPLIES_MAX, HOOKED_BYTES_MAX, READ_MARKED_BYTES_MAX, SHOWN_AHEAD_MS
 from ...spec.operations import (
     CAUGHT_UP_MAX,
     COST_MAX,
@@ -51,6 +51,8 @@ from .watched_keys import renew
 from .workspace import Workspace, _Driver
 
 GATHERING, RUNNING, ENDED, JOINING = range(4)  # the phases. Only the first one lasts beyond a turn
+FIRST_US_MAX = 900  # the first script of a millisecond gets a microsecond below this, which leaves 100 to later ones
+_GOLDEN = 0x9E3779B97F4A7C15
 
 
 class Scripts:
@@ -73,6 +75,9 @@ class Scripts:
         self._readers = Readers()
         self.early_cost = 0  # of the scripts that have run at once in this turn
         self._is_deferred = False  # those have taken a turn from the waiting scripts, which get the next one
+        self._epoch = 0  # in which scripts have run last
+        self._last_us = 0  # the log time that a request may have seen as TIME, with its microseconds
+        self._moved_at = 0  # the master's clock when `_leave_spent_ms` last moved the log time
         admission.with_scripts = self.take
 
     # --- requests
@@ -136,12 +141,18 @@ class Scripts:
         workspace.close()
         if is_read:
             self._answer_read(client, reply)
+        elif workspace.unload_called():  # so a library loses its variables only once in this way
+            self._readers.note(client.data, False, False)
         return is_read
 
     def _open(self, base: int = 0) -> Workspace:
         if self.workspace is None:
             self.workspace = self.new_workspace()
+            self.workspace.next_us = self._next_us
         if not self.workspace.is_open:
+            if self._epoch != self.dbs.shared.epoch:
+                self._begin_epoch(self.workspace)
+            self._leave_spent_ms()
             self.workspace.open(self.batches.open, self.clock.master_ms(), base)
         return self.workspace
 
@@ -160,6 +171,8 @@ class Scripts:
         if self.phase == RUNNING and (self.ran or batch.count):
             if is_long or batch.count and _watches(client) or not self._catch_up():
                 self.phase = ENDED
+        if self.phase == RUNNING and client.needs & _NEEDS_SCRIPT and self._is_spent(self._open().time_ms):
+            self.phase, batch.force = ENDED, True  # applying that entry gives it its next turn
         if self.phase == RUNNING and is_long and self._long_steps.phase != READY:
             self._announce()
         if self.phase == RUNNING:
@@ -290,6 +303,34 @@ class Scripts:
         workspace._driver, workspace._bar_slots = self._driver, self.admission._clustering.bar
         workspace._memory_max = self.admission._memory_allowed(memory)
         workspace.lacks_room = self.admission.lacks_room
+
+    # --- the microseconds of TIME
+    def _begin_epoch(self, workspace: Workspace) -> None:
+        # Earlier masters may have used all microseconds of the log time before this epoch's entry.
+        shared = self.dbs.shared
+        self._epoch, self._last_us = shared.epoch, 1000 * (shared.least_ms - SHOWN_AHEAD_MS) + 999
+        self._moved_at = 0
+        workspace.restart()
+
+    def _is_spent(self, time_ms: int) -> bool:
+        return self._last_us >= 1000 * time_ms + 999 and not self.dbs.shared._is_time_held
+
+    def _leave_spent_ms(self) -> None:
+        # A master whose clock is behind the entries that it has inherited would let scripts wait until it has caught
+        # up. So the log time moves on, no faster than that clock.
+        steady_ms, stamp_ms = self.clock.steady_ms(), self.clock._stamp_ms()
+        if self._moved_at < steady_ms < stamp_ms and self._is_spent(stamp_ms):
+            self._moved_at, self.clock.sealed_ms = steady_ms, stamp_ms + 1
+
+    def _next_us(self, time_ms: int) -> int:
+        # Returns the microseconds for the next request. The first ones vary, since programs use them as a seed.
+        if self.dbs.shared._is_time_held:
+            return 0
+        if self._last_us < 1000 * time_ms:
+            self._last_us = 1000 * time_ms + (time_ms * _GOLDEN % (1 << 64) >> 32) % FIRST_US_MAX
+        elif not self._is_spent(time_ms):  # else this is a reader, whose run is dropped
+            self._last_us += 1
+        return self._last_us % 1000
 
     # --- the turn
     def fill(self, run: Callable[[Client], None], serve_waiters: Callable[[], None] = lambda: None) -> bool:

@@ -81,6 +81,8 @@ class Workspace:
         self._writes_cost = self._earlier_cost = 0  # of the writes on the copies; of those before the request
         self._has_met_due = self._has_tried_write = False  # of the request
         self._log_ms = 0  # the log time
+        self._us: int | None = None  # the microseconds of the request's TIME, once it has asked
+        self.next_us: Callable[[int], int] = lambda time_ms: 0  # see `Scripts._next_us`
         self._driver: _Driver | None = None
         self._bar_slots: Callable[[bytes], bytes] = lambda operation: b""  # see `Clustering.bar`
         self.lacks_room: Callable[[int, int], bool] = lambda size, copies: False  # see `Admission.lacks_room`
@@ -94,6 +96,14 @@ class Workspace:
         self.is_open = True
         self.is_long = False
         self._scratch.begin(time_ms)
+
+    def restart(self) -> None:
+        """Begin a mastership; see `Runner.restart`."""
+        self._runner.restart()
+
+    def unload_called(self) -> bool:
+        """See `Runner.unload_called`."""
+        return self._runner.unload_called()
 
     def close(self) -> None:
         """Free the copies."""
@@ -110,7 +120,8 @@ class Workspace:
         self.database, client.has_read = op_database(operation, 0), op_code(operation, 0) != spec.OP_SCRIPT
         shared = self._dbs.shared
         log_time, shared.time_ms = shared.time_ms, self.time_ms  # hides what will have expired
-        self._deadline, self._has_seen_time = 0.0, False
+        self._deadline, self._has_seen_time, self._us = 0.0, False, None
+        self._runner.called.clear()
         self._log_ms = log_time
         self._earlier_cost = self._writes_cost
         self._has_tried_write = False
@@ -184,6 +195,10 @@ class Workspace:
         shared.time_ms = log_time
 
     # --- for the runner
+    @property
+    def level(self) -> int:
+        return self._dbs.level
+
     def _is_late(self) -> bool:
         # The peers wait in real time. But where lateness is a refusal, a busy machine must not count against a request.
         clock = self._wall if self.is_long or self.may_be_long else self._clock
@@ -215,6 +230,7 @@ class Workspace:
         return self._batch.count > self._count
 
     def rewind(self) -> None:
+        self.unload_called()
         self.drop_writes()
         self._settle()
         self._scratch.begin(self.time_ms)
@@ -354,8 +370,7 @@ class Workspace:
             self._tap.audit_parts(self._client, data)
         reply: bytes | None = data
         if kind == CALL:
-            self._has_seen_time = True
-            reply = time_reply(1000 * shifted(self.reader_ms or self.time_ms, self._dbs.shared.offset_ms))
+            reply = self._time()
         elif kind == SELECT:
             self._selected, reply = data[0], OK
         elif kind != REPLY:
@@ -365,6 +380,12 @@ class Workspace:
         self.may_undo |= reply is not None and reply.startswith(errors.REFUSALS_BY_LIMITS)
         counts.request(name, reply is not None and reply.startswith(b"-"), False)
         return reply
+
+    def _time(self) -> bytes:
+        self._has_seen_time = True
+        if self._us is None:  # as in Redis, all scripts of a transaction see the same
+            self._us = self.next_us(self.time_ms)
+        return time_reply(1000 * shifted(self.reader_ms or self.time_ms, self._dbs.shared.offset_ms) + self._us)
 
     def _ask_driver(self, driver: _Driver, args: list[bytes], resp: int) -> bytes | None:
         # The meter knows little of the time that this takes, so the clock is asked each time.

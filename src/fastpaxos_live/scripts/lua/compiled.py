@@ -4,6 +4,7 @@ from collections.abc import Callable, Mapping
 from hashlib import sha1
 from typing import NamedTuple
 
+from ...spec.errors import ERR_LEVEL
 from ._lua import Exceeded, Interpreter, Limit, LuaError
 from .limits import COMPILED_BYTES_MAX, COMPILED_MAX, SECONDS_MAX
 from .shebang import BAD_NAME, FLAGS, Refused, flag_bits, is_name, parse_library, parse_script
@@ -53,7 +54,8 @@ class Compiled:
         self._functions: dict[bytes, Routine] = {}
         self._outlines = {} if _outlines is None else _outlines
         self._stored: Mapping[bytes, bytes] | None = None  # what those three agree with
-        self.is_long = False  # see `interface.Engine`
+        self.is_long, self.has_server = False, True  # see `interface.Engine`
+        self.called: set[bytes] = set()  # see `interface.Engine`
         self._must_pause: Callable[[], bool] = lambda: False  # see `interface.Engine`
 
     def add_script(self, source: bytes) -> Routine:
@@ -90,6 +92,12 @@ class Compiled:
                     self.release(self._libraries.pop(name))
             self._functions = {key: one for each in self._libraries.values() for key, one in each.functions.items()}
             self._stored = stored
+
+    def unload(self, functions: set[bytes]) -> None:
+        """Release the libraries with these functions, by their names in lower case. Their outlines stay."""
+        for name in [name for name, library in self._libraries.items() if not functions.isdisjoint(library.functions)]:
+            self.release(self._libraries.pop(name))
+        self._stored = None
 
     def _reload(self, name: bytes, code: bytes) -> None:
         # To stop a library ends the interpreter, and with it those before this one. So it has its own budget. It may be
@@ -132,8 +140,11 @@ class Compiled:
         known = [name for name, library in self._outlines.items() if function in library.functions]
         return known or sorted(stored.keys() - self._outlines.keys(), key=rank)
 
-    def load(self, code: bytes) -> Library:
-        """Run a library, which the caller must then keep or release. Raises Refused."""
+    def load(self, code: bytes, has_server: bool = True) -> Library:
+        """Run a library, which the caller must then keep or release. Raises Refused.
+
+        Without `has_server` its top-level code lacks that name, as it would at a master of an earlier release.
+        """
         name, body = parse_library(code)
         library = Library(name, code, {})
         try:
@@ -157,9 +168,11 @@ class Compiled:
 
         unused = [chunk]
         try:
-            self.interpreter.load(chunk, register)
+            self.interpreter.load(chunk, register, has_server)
         except LuaError as error:
             self.release(library)
+            if not has_server and b"nonexistent global variable 'server'" in error.args[0]:
+                raise Refused(ERR_LEVEL[1:].replace(b"this command", b"the name `server` in a library")) from None
             raise Refused(b"ERR Error registering functions: " + error.args[0]) from None
         finally:
             for function in unused:

@@ -21,6 +21,7 @@ BUDGETS = {
     Limit.CALLS: b"calls",
     Limit.BROKEN: b"stack space",
 }
+_SEED_STEP = 0x9E3779B9
 _FEW = {b"%d" % number: number for number in range(64)}
 
 
@@ -59,7 +60,7 @@ def _evalsha(compiled: Compiled, args: list[bytes], view: View) -> bytes:
     if len(args[1]) != SHA_BYTES:
         raise Refused(NO_SCRIPT)
     keys = _count_keys(args, NO_INTEGER)
-    source = view.script(args[1].lower())
+    source = view.script(args[1].lower(), True)
     if source is None:
         raise Refused(NO_SCRIPT)
     script = compiled.scripts.get(source) or compiled.add_script(source)
@@ -73,6 +74,7 @@ def _fcall(compiled: Compiled, args: list[bytes], view: View) -> bytes:
         raise Refused(b"ERR Function not found")
     keys = _count_keys(args, b"ERR Bad number of keys provided")
     _begin(function, view, len(args[0]) > len(b"fcall"))
+    compiled.called.add(function.name.lower())
     return compiled.interpreter.run(function.function, function.name, True, args, keys, view)
 
 
@@ -115,7 +117,9 @@ class LuaEngine:
         self._log = log
         self._compiled: Compiled | None = None
         self._outlines: Outlines = {}
-        self.is_long = False
+        self._interpreters = 0  # made so far
+        self.is_long, self.has_server = False, True
+        self.called: set[bytes] = set()
         self.cost_max = STEPS_MAX * STEP_NS
         self.is_late: Callable[[], bool] | None = None  # in place of `clock` and SECONDS_MAX
         self._must_pause: Callable[[], bool] = lambda: False
@@ -123,14 +127,15 @@ class LuaEngine:
     def run(self, args: list[bytes], view: View) -> Outcome:
         compiled = self._compiled
         if compiled is None:
-            # The seed keeps a new master from repeating the random numbers of the last one.
-            seed = view.time_ms
+            # The seed keeps it from repeating the random numbers of the last one, also of another master's.
+            seed, self._interpreters = view.time_ms + _SEED_STEP * self._interpreters, self._interpreters + 1
             interpreter = Interpreter(STEPS_MAX, self._memory_max, SECONDS_MAX, seed, self._clock, self._log)
             compiled = Compiled(interpreter, self._clock, self._outlines)
         self._compiled = None  # until it has survived the request
         interpreter = compiled.interpreter
         interpreter.steps, interpreter.steps_max, interpreter.is_overdue = 0, self.cost_max // STEP_NS, self.is_late
         interpreter.deadline, compiled._must_pause, compiled.is_long = 0, self._must_pause, self.is_long
+        compiled.has_server, compiled.called = self.has_server, self.called
         try:
             reply = _COMMANDS[args[0].lower()](compiled, args, view)
         except Refused as error:
@@ -144,6 +149,16 @@ class LuaEngine:
             what = b"FUNCTION LOAD timeout: the library" if args[0].lower() == b"function" else b"the script"
             return self._stopped(interpreter, what, error.args[0])
         return self._survived(compiled, reply)
+
+    def unload(self, functions: set[bytes]) -> None:
+        try:
+            if self._compiled is not None:
+                self._compiled.unload(functions)
+        except Exceeded:
+            self.restart()
+
+    def restart(self) -> None:
+        self._compiled = None
 
     def _prepared(self, libraries: Mapping[bytes, bytes]) -> Prepared | None:
         if (compiled := self._compiled) is None:

@@ -210,7 +210,7 @@ cdef void take_named_arguments(State *lua) noexcept nogil:
 
 cdef int redis_register_function(State *lua) noexcept nogil:
     cdef Sandbox *box = sandbox_of(lua)
-    if box.mode != LIBRARY:
+    if box.mode < LIBRARY:
         return fail(lua, "redis.register_function can only be called on FUNCTION LOAD command")
     if not 1 <= lua_gettop(lua) <= 2:
         return fail(lua, "wrong number of arguments to redis.register_function")
@@ -242,7 +242,7 @@ cdef void open_redis(State *lua, int mode) noexcept nogil:
     set_number(lua, "LOG_WARNING", LOG_WARNING)
     set_text(lua, "REDIS_VERSION", "7.4.0")
     set_number(lua, "REDIS_VERSION_NUM", 0x070400)
-    if mode == LIBRARY:
+    if mode >= LIBRARY:
         set_function(lua, "register_function", redis_register_function)
         make_strict(lua)
         return
