@@ -37,6 +37,11 @@ MUTANTS = (
     _in(
         "read a key in the store that a script has written", "reference/commands/scratch",
         "return not any(key in self.seen[database] for key, _ in items)", "return True"),
+    _in("give all scripts of a millisecond the same TIME", WHEN, "self._last_us += 1", "pass"),
+    _in("run scripts in a millisecond that is spent", WHEN, "self._is_spent(self._open().time_ms)", "False"),
+    Mutant(
+        "repeat the TIME of the last master", WHEN, "1000 * (shared.least_ms - SHOWN_AHEAD_MS) + 999", "0",
+        "uncopied_clocks"),
     *(Mutant(*bug, "script_reads") for bug in (
         ("send the reply of a script that only reads without a lease check", WHEN,
          "self.admission.replies.hold(client)", "self.admission.replies.clients.touch(client)"),

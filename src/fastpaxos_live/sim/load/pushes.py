@@ -1,4 +1,4 @@
-"""Clients that publish, subscribe, and cache the keys that the other clients write.
+"""Clients that publish, subscribe, cache the keys that the other clients write, and ask scripts for the time.
 
 They change no key, so they are not in the history, and the end of a run waits for none of them.
 Each stays with a replica until its connection ends or stalls.
@@ -10,11 +10,13 @@ from functools import partial
 from random import Random
 from typing import TYPE_CHECKING, Any
 
-from ...spec.levels import LEVEL_GAPS
+from ...reference.replica.clock import CLOCK_BOUND_MS
+from ...spec.levels import LEVEL_CLOCK_OFFSET, LEVEL_GAPS
 from ..cell.link import Error, Link, decode, encode
 from ..checks.invariants import Violation
 from ..checks.messages import Messages, Published
 from ..checks.requests import FOREVER, Request
+from ..checks.times import Reading, Readings
 
 if TYPE_CHECKING:
     from ..cell.world import World
@@ -23,6 +25,8 @@ CHANNEL, PATTERN = b"news", b"n*s"
 NO_KEY = b"never"  # to delete it makes a transaction a write
 SCRIPT = b"return redis.call('PUBLISH', ARGV[1], ARGV[2])"
 PATIENCE_LEASES = 8  # for a reply
+TIMES = b"return {redis.call('TIME'), redis.call('TIME')}"
+BURST, BURST_SHARE = 300, 0.02  # so many of them can use up the microseconds of a millisecond
 
 Reader = Callable[[Any], None]
 
@@ -232,7 +236,41 @@ class Cacher(Pushed):
                     f"{node.replica.get(key)!r:.40}, owes it no invalidation")
 
 
+class Timer(Pushed):
+    """Sends pipelines of scripts that ask for TIME. Programs use that as a name and as an order, so it must rise."""
+
+    def __init__(self, world: "World", id: int, messages: Messages, readings: Readings) -> None:
+        super().__init__(world, id, messages)
+        self._readings = readings
+        self._earlier: Reading | None = None  # what the next reply must exceed
+
+    def pause_us(self) -> int:
+        return self.world.plan.lease_us // 3
+
+    def step(self) -> None:
+        self._earlier = self._readings.latest
+        may_burst = self.world.plan.scripts and not self.world.plan.busy_us  # or each may need a long step
+        count = BURST if may_burst and self.random.random() < BURST_SHARE else self.random.randint(1, 3)
+        self.ask(*[((b"EVAL", TIMES, b"0"), partial(self._on_times, self.world.now))] * count)
+
+    def _on_times(self, asked: int, reply: Any) -> None:
+        if isinstance(reply, Error):
+            return
+        if reply[0] != reply[1]:
+            raise Violation(f"TIME has changed within a script: {reply}")
+        reading = Reading(1_000_000 * int(reply[0][0]) + int(reply[0][1]), asked)
+        self._readings.add(reading, self._earlier)
+        self._earlier = reading
+        self.world.count("time_read")
+
+
 def pushed_clients(world: "World", first_id: int, messages: Messages) -> list[Pushed]:
-    """Return the clients of a plan with pushes."""
-    kinds = (Publisher, Publisher, Subscriber, Subscriber, Cacher, Cacher) if world.plan.pushes_us else ()
+    """Return the clients of a plan with pushes, with scripts, or with masters whose clocks disagree."""
+    plan, kinds = world.plan, list[Callable[..., Pushed]]()
+    if plan.pushes_us:
+        kinds += Publisher, Publisher, Subscriber, Subscriber, Cacher, Cacher
+    clocks_disagree = plan.program_level < LEVEL_CLOCK_OFFSET and max(plan.wall_offset_ms, default=0) > CLOCK_BOUND_MS
+    has_timers = world.seed % 4 == 3 if plan.scripts else clocks_disagree and world.seed % 2  # their entries hide bugs
+    if has_timers and not plan.cells:
+        kinds += [partial(Timer, readings=Readings(world.written, world.check))] * 2
     return [kind(world, id, messages) for id, kind in enumerate(kinds, first_id)]
