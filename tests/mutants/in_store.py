@@ -14,6 +14,11 @@ MUTANTS = (
         "eviction",
     ),
     Mutant(
+        "let writes in flight take a cache above its ceiling", "reference/replica/admission",
+        "if self._meets_ceiling(client):", "if False:",
+        "tight_cache",
+    ),
+    Mutant(
         "grow the table at once", "reference/store/store",
         "shared.moved += self.move(MOVED_SLOTS)", "shared.moved += self.move(self.old_slots)",
         "swarm",

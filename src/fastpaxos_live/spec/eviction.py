@@ -28,6 +28,10 @@ EVICT_SLOTS_EACH = 64  # of a table that are searched for one sample
 EVICT_FORWARDED = 8  # a follower that answers reads leaves one in so many to the master, which must see what is in use
 VICTIM_BYTES = 9  # the value of an item of OP_EVICT: the key's version, and its database
 
+# A store's *ceiling* is the number of keys above which it would take a table that does not fit into the limit.
+CEILING_SHARE = 64  # eviction keeps this part of it free for the writes that come meanwhile
+CEILING_ENTRY_BYTES_MAX = 2048  # counted for a key. With larger ones, no table that fits the keys matters
+
 # The table of uses. A record has 8 bytes: 24 bits of the key's hash, a counter of 8, and a time of 32.
 USES_WAYS = 8  # records in a bucket
 USES_KEYS = 4  # keys for each bucket, as far as USES_SHARE allows

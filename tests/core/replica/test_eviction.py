@@ -12,6 +12,7 @@ from fastpaxos_live.codec.ops import op_encode
 from fastpaxos_live.spec import events
 from fastpaxos_live.spec.errors import ERR_FREQ, ERR_IDLETIME
 from fastpaxos_live.spec.eviction import POLICIES
+from fastpaxos_live.spec.formats import ACCEPT, ACK
 from fastpaxos_live.spec.limits import GROWN_SHARE
 from fastpaxos_live.spec.operations import OP_EVICT
 from fastpaxos_live.testing import request
@@ -210,3 +211,72 @@ def test_a_warm_cache_makes_room_for_a_large_write(core):
     assert cell.ask("SETRANGE larger 4000000 x").startswith(b"-OOM")
     cell.until(lambda: cell.store() <= 8 << 20)
     assert cell.count(["large"]) == 1
+
+
+TINY_LIMIT, CEILING = 85_000, 1280  # tiny keys take 78,000 bytes with a table of 2,048 slots, and the next one 32,768
+SCRIPT = "redis.call('MSET',unpack(ARGV))"  # its keys are not declared
+WRITES = {
+    "pipeline": lambda names: [f"SET k:00000000:{name} v" for name in names],
+    "mset": lambda names: [f"MSET {' '.join(f'k:00000000:{name} v' for name in names)}"],
+    "transaction": lambda names: ["MULTI", *WRITES["pipeline"](names), "EXEC"],
+    "scripts": lambda names: [
+        WRITES["mset"](names[at : at + 5])[0].replace("MSET", f"EVAL {SCRIPT} 0") for at in range(0, len(names), 5)
+    ],
+}
+
+
+def fill(cache, way, count, first=0):
+    """Add tiny keys by the hundred, and return how many the database has after each step."""
+    sizes = []
+    for at in range(first, first + count, 100):
+        assert b"-" not in cache.ask(*WRITES[way](named("", 100, at))).replace(b"$-1", b"")
+        sizes.append(int(cache.ask("DBSIZE")[1:]))
+    return sizes
+
+
+@pytest.mark.parametrize("core", ["cython", pytest.param("python", marks=pytest.mark.long)])
+@pytest.mark.parametrize("way", WRITES)
+def test_a_table_that_does_not_fit_costs_no_keys(core, way):
+    cache = Cache(core, "allkeys-lru", limit=TINY_LIMIT)
+    sizes = fill(cache, way, 2000)
+    assert all(0.95 * CEILING < size <= CEILING for size in sizes[13:])
+    assert cache.count(named("k:00000000:", 100, 1900)) == 100
+
+
+@CORES
+def test_the_table_grows_once_it_fits_and_overwrites_evict_nothing(core):
+    cache = Cache(core, "allkeys-lru", limit=TINY_LIMIT)
+    fill(cache, "pipeline", 1200)
+    cache.ask(*WRITES["pipeline"](named("", 1200)))
+    assert cache.replicas[1].counts()["evicted"] == 0
+    cache.replicas[1].limit_memory(2 * TINY_LIMIT)
+    assert fill(cache, "mset", 500, 1200)[-1] == 1700
+
+
+@CORES
+def test_a_write_that_waits_at_the_ceiling_causes_no_empty_entries(core):
+    cache = Cache(core, "allkeys-lru", 3, limit=TINY_LIMIT)
+    fill(cache, "mset", 1300)
+    master = cache.replicas[cache.master()]
+    cache.lose = {ACK}
+    before = len(cache.sent(ACCEPT))
+    master.feed_client(CLIENT, b"".join(request(b"SET", b"new%d" % at, b"v") for at in range(100)))
+    cache.run(10_000)
+    assert 0 < len({sent.frame.instance for sent in cache.sent(ACCEPT)[before:]}) <= 2
+
+
+@CORES
+def test_the_table_grows_without_candidates(core):
+    cache = Cache(core, "volatile-lru", limit=TINY_LIMIT)
+    fill(cache, "mset", 1200)
+    assert cache.ask(*WRITES["mset"](named("", 100, 1200)), "DBSIZE") == b"+OK\r\n:1300\r\n"
+
+
+@CORES
+def test_cold_keys_of_another_database_make_room_for_the_table(core):
+    cache = Cache(core, "allkeys-lru", limit=2 * TINY_LIMIT)
+    cache.ask("SELECT 3")
+    cache.put(named("cold", 80))
+    cache.ask("SELECT 0")
+    cache.run(100_000)
+    assert fill(cache, "pipeline", 1700)[-1] > CEILING + 300

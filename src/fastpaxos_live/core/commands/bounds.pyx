@@ -12,6 +12,7 @@ cdef struct Grown:
 # What a set of pending writes can do to the store.
 cdef struct Growth:
     uint64_t memory   # bytes that the store may need more, if no value is replaced
+    uint64_t keys     # that it may gain
     uint64_t largest  # bytes of the longest operation, so no key and no short value is longer
     bint swaps        # a database may get the keys of another one
     Sparse places     # GROWN_PLACES of Grown, by the hashes of the keys
@@ -58,6 +59,7 @@ cdef void db_growth_join(Growth *to, const Growth *more) noexcept nogil:
     # Add the growth of other writes.
     cdef size_t i
     to.memory += more.memory
+    to.keys += more.keys
     to.largest = u64_max(to.largest, more.largest)
     to.swaps |= more.swaps
     gains_join(&to.gains, &more.gains)
@@ -138,6 +140,7 @@ cdef inline void db_growth_note_size(const char *write, Growth *growth) noexcept
     growth.largest = u64_max(growth.largest, REAL_BYTES_MAX if MAKES_REAL[opcode] else size)
     if NEEDS_MEMORY[opcode]:
         growth.memory += size + <uint64_t>GROWN_ENTRY * db_op_count(write)
+        growth.keys += db_op_count(write)
 
 
 cdef inline bint db_growth_is_plain(const char *op) noexcept nogil:

@@ -151,6 +151,8 @@ cdef bint admit_write(ReplicaState *replica, Client *c) noexcept nogil:
         done = replica_refuse(replica, c, REPLY_ERR_HUGE)
         replica.refused_memory += done
         return done
+    if db_unlikely(replica.eviction.policy) and eviction_is_near(replica, size) and eviction_meets_ceiling(replica, c):
+        return replica_wait_for_room(replica, c)
     if db_unlikely(c.request.needs & (NEEDS_SCRIPT | NEEDS_COPIES)):
         done = clustering_test(replica, c)
         return (scripts_read_early(replica, c) or scripts_admit(replica, c)) if done == GOES_ON else done

@@ -1,13 +1,29 @@
 # Eviction: the master chooses keys, and logs their removal at the end of a batch (docs/internals/eviction.md).
 
+# The victims of a batch in flight that count against a ceiling.
+cdef struct Leaving:
+    uint32_t database  # of its Need
+    uint32_t keys      # from there
+
 cdef struct Eviction:
-    uint32_t policy                  # POLICY_NONE and so on
-    uint64_t revision                # of the table of users whose settings have that policy
-    uint64_t cursors[DATABASES_MAX]  # for SCAN
-    uint64_t credits[DATABASES_MAX]  # what is left of a database's share of the samples
-    uint64_t draws                   # of pseudo-random numbers
-    uint64_t retry_at                # until then no key is looked for, since the last search found none
-    uint64_t reads                   # that this replica could answer as a follower
+    uint32_t policy                   # POLICY_NONE and so on
+    uint64_t revision                 # of the table of users whose settings have that policy
+    uint64_t cursors[DATABASES_MAX]   # for SCAN
+    uint64_t credits[DATABASES_MAX]   # what is left of a database's share of the samples
+    uint64_t draws                    # of pseudo-random numbers
+    uint64_t retry_at                 # until then no key is looked for, since the last search found none
+    uint64_t reads                    # that this replica could answer as a follower
+    uint64_t ceilings[DATABASES_MAX]  # as db_ceiling last gave them
+    uint64_t near_at                  # no database is near its ceiling until the store has added so many keys
+    uint64_t wanted[DATABASES_MAX]    # keys for which a write waits
+    Leaving leaving[SLOTS]            # by instance
+
+# What must go.
+cdef struct Need:
+    uint64_t memory     # bytes, to get below the limit
+    uint32_t database   # one that is near its ceiling
+    int64_t keys        # that it must lose
+    uint64_t for_table  # unless so many bytes go, so that its next table fits
 
 cdef struct Sample:
     uint64_t worth      # the lowest goes first
@@ -24,7 +40,7 @@ cdef struct Victims:
     size_t at        # where it begins in the body
     uint32_t count   # of its items
     int64_t room     # bytes for more
-    uint64_t needed  # bytes of memory that must go
+    Need need        # its keys count down
 
 
 cdef void eviction_choose(ReplicaState *replica, uint32_t policy, uint64_t revision) noexcept nogil:
@@ -39,15 +55,17 @@ cdef void eviction_choose(ReplicaState *replica, uint32_t policy, uint64_t revis
         uses_begin(uses)
     uses.by_frequency = order == POLICY_LFU
     uses_set_time(uses, replica.now)
+    replica.eviction.near_at = <uint64_t>INSTANCE_MAX
 
 
 cdef void eviction_turn(ReplicaState *replica) noexcept nogil:
     # Let the table of uses grow with the keys, and have a log entry made if keys must go.
     cdef uint64_t most = replica.settings.memory_bytes_max // USES_SHARE // (USES_WAYS * sizeof(UseRecord))
+    cdef Need need
     debug_expect(replica.eviction.policy != POLICY_NONE, b"a cell without a policy pays nothing")
     replica.dbs.uses.wanted = u64_min(db_entries(&replica.dbs) // USES_KEYS, u64_min(most, 1 << USES_BITS_MAX))
     uses_set_time(&replica.dbs.uses, replica.now)
-    if eviction_needed(replica):
+    if eviction_need(replica, &need):
         replica.open.force = True
 
 
@@ -90,24 +108,98 @@ cdef bint eviction_may_help(const ReplicaState *replica) noexcept nogil:
     return replica.now >= replica.eviction.retry_at and eviction_all_candidates(replica) > 0
 
 
-cdef uint64_t eviction_needed(ReplicaState *replica) noexcept nogil:
-    # Return the bytes that must go now. Below the limit there is room for the writes that come meanwhile.
+cdef inline bint need_is_met(const Need *need, uint64_t memory) noexcept nogil:
+    return memory >= need.memory and (need.keys <= 0 or memory >= need.for_table)
+
+
+cdef bint eviction_need(ReplicaState *replica, Need *need) noexcept nogil:
+    # Return whether keys must go now. Below the limit and below each ceiling there is room for the writes that come
+    # meanwhile.
     cdef uint64_t most = replica.settings.memory_bytes_max, left = most - most // GROWN_SHARE, instance
     cdef const Shared *shared = &replica.dbs.shared
-    if shared.memory <= left or not replica_serving(replica):
-        return 0
+    cdef const Leaving *leaving
+    cdef const Batch *b
+    eviction_look_at_ceilings(replica, need)
+    if (shared.memory <= left and not need.keys) or not replica_serving(replica):
+        return False
     for instance in range(log_applied(&replica.log) + 1, log_proposed(&replica.log) + 1):
-        if replica.in_flight[instance % SLOTS] != NULL:
-            left += replica.in_flight[instance % SLOTS].evicted_bytes
-    if shared.memory <= left or not eviction_may_help(replica):
-        return 0
+        b, leaving = replica.in_flight[instance % SLOTS], &replica.eviction.leaving[instance % SLOTS]
+        if b != NULL and b.evicted_bytes:
+            left += b.evicted_bytes
+            if leaving.database == need.database:
+                need.keys -= leaving.keys
+    need.memory, need.for_table = u64_max(shared.memory, left) - left, u64_max(need.for_table, left) - left
+    if need_is_met(need, 0) or not eviction_may_help(replica):
+        return False
     if replica.eviction.revision != pushes_users_revision(replica):
-        return 0   # the driver has yet to read new settings
+        return False   # the driver has yet to read new settings
     if replica.clustering.holds_writes:
-        return 0   # a write now would void the move
+        return False   # a write now would void the move
     if db_frees_soon(&replica.dbs):
-        return 0   # expired keys will make room
-    return 0 if log_full(&replica.log, batch_size(replica.open) + EVICT_BYTES) else shared.memory - left
+        return False   # expired keys will make room
+    return not log_full(&replica.log, batch_size(replica.open) + EVICT_BYTES)
+
+
+cdef void eviction_look_at_ceilings(ReplicaState *replica, Need *need) noexcept nogil:
+    # Find the first database with too many keys, and put the memory of all with its next table into `for_table`.
+    cdef uint64_t most = replica.settings.memory_bytes_max, room = <uint64_t>INSTANCE_MAX, memory = 0, ceiling, keys
+    cdef Eviction *e = &replica.eviction
+    cdef const Store *s
+    cdef uint32_t number
+    memset(need, 0, sizeof(Need))
+    for number in range(DATABASES_MAX):
+        s, ceiling = replica.dbs.of[number], <uint64_t>INSTANCE_MAX
+        if eviction_candidates(replica, number) and most < <uint64_t>INSTANCE_MAX:
+            ceiling = db_ceiling(s, most, &memory)
+        e.ceilings[number] = ceiling
+        if s.size + e.wanted[number] <= ceiling:
+            e.wanted[number] = 0
+        keys = s.size + u64_max(ceiling // CEILING_SHARE, e.wanted[number])
+        room = u64_min(room, u64_max(ceiling, keys) - keys)
+        if keys > ceiling and not need.keys:
+            need.database, need.keys, need.for_table = number, <int64_t>(keys - ceiling), memory
+    e.near_at = replica.dbs.shared.work.added + room
+
+
+cdef inline bint eviction_is_near(const ReplicaState *replica, size_t size) noexcept nogil:
+    # A quick bound for the keys under way, with those of an operation of that size.
+    cdef uint64_t memory = replica.flight_memory + replica.open.growth.memory
+    return replica.dbs.shared.work.added + memory // GROWN_ENTRY + size > replica.eviction.near_at
+
+
+cdef bint eviction_meets_ceiling(ReplicaState *replica, const Client *c) noexcept nogil:
+    # Whether a write must wait, since with those under way it may take a database above its ceiling. Eviction comes
+    # last in a batch, which would be too late.
+    cdef bint has_script = c.request.needs & NEEDS_SCRIPT != 0, must_wait = False
+    cdef uint64_t own = db_op_keys(request_op(c)), pending = 0, named = 0, ceiling, keys
+    cdef Eviction *e = &replica.eviction
+    cdef const char *part
+    cdef Growths growths
+    cdef Parts parts
+    cdef Need need
+    cdef uint32_t number
+    replica_growths(replica, &growths)
+    for number in range(growths.count):
+        pending += growths.items[number].keys
+    db_parts(request_op(c), &parts)
+    part = db_next_part(&parts)
+    while part != NULL:
+        if NEEDS_MEMORY[db_op_code(part)]:
+            named |= <uint64_t>1 << db_op_database(part)
+        part = db_next_part(&parts)
+    for number in range(DATABASES_MAX):
+        if not (has_script or named >> number & 1):
+            continue
+        # Nobody knows a script's keys in advance. For a write of very many, the table is the smaller loss.
+        ceiling = e.ceilings[number]
+        keys = u64_max(own, u64_max(ceiling // CEILING_SHARE // 2, 1)) if has_script else own
+        if keys <= ceiling // EVICT_ROOM_SHARE and replica.dbs.of[number].size + pending + keys > ceiling:
+            if not eviction_may_help(replica) or log_full(&replica.log, batch_size(replica.open) + EVICT_BYTES):
+                return False
+            e.wanted[number], must_wait = u64_max(e.wanted[number], keys), True
+    if must_wait and (db_frees_soon(&replica.dbs) or eviction_need(replica, &need)):
+        replica_force_entry(replica)   # else the entries in flight decide
+    return must_wait
 
 
 cdef void eviction_add_victims(ReplicaState *replica, Batch *b) noexcept nogil:
@@ -116,9 +208,10 @@ cdef void eviction_add_victims(ReplicaState *replica, Batch *b) noexcept nogil:
     cdef uint64_t total = eviction_all_candidates(replica), wanted = u64_min(total, EVICT_SAMPLES), _
     cdef Samples samples
     cdef Victims v
-    v.needed, v.at, v.count = eviction_needed(replica), buf_size(&b.body), 0
-    if not v.needed:
+    cdef int64_t keys
+    if not eviction_need(replica, &v.need):
         return
+    v.at, v.count, keys = buf_size(&b.body), 0, v.need.keys
     expect(wanted > 0 and not b.evicted_bytes, b"a batch gets its victims once, and only if there are candidates")
     v.room = <int64_t>(replica.settings.batch_bytes + EVICT_BYTES + VALUE_BYTES) - <int64_t>v.at
     buf_reserve(&b.body, OP_BYTES)
@@ -127,6 +220,8 @@ cdef void eviction_add_victims(ReplicaState *replica, Batch *b) noexcept nogil:
         eviction_draw_all(replica, &samples, wanted, total)
         if not eviction_take(replica, b, &samples, &v):
             break
+    replica.eviction.leaving[(log_proposed(&replica.log) + 1) % SLOTS] = Leaving(
+        v.need.database, <uint32_t>(keys - v.need.keys))
     if v.count:
         db_op_header(
             b.body.data + b.body.start + v.at, <uint32_t>(buf_size(&b.body) - v.at), v.count,
@@ -159,7 +254,8 @@ cdef bint eviction_take(ReplicaState *replica, Batch *b, Samples *samples, Victi
         b.body.end += size
         v.count += 1
         b.evicted_bytes += entry_memory(entry) + (DUE_BYTES if db_deadline_of(entry) else 0)
-        if b.evicted_bytes >= v.needed:
+        v.need.keys -= least.database == v.need.database
+        if need_is_met(&v.need, b.evicted_bytes):
             return False
     return True
 

@@ -388,6 +388,19 @@ cdef Slot *db_add_slot(Store *s, Slot *slot, const char *key, size_t size, uint6
     return slot
 
 
+cdef uint64_t db_ceiling(const Store *s, uint64_t limit, uint64_t *memory) noexcept nogil:
+    # Return how many keys it takes without a table that exceeds the limit; `memory` is that of all with that table. New
+    # keys count as the average of the present ones. A table that is small beside the limit always fits.
+    cdef uint64_t slots = (s.mask + 1) * (2 if s.next != NULL else 1), each
+    debug_expect(s.size > 0, b"store: an average needs keys")
+    each = u64_min((s.memory - db_table_memory(s) + s.expiring * DUE_BYTES) // s.size, CEILING_ENTRY_BYTES_MAX)
+    while True:
+        memory[0] = s.shared.memory - s.memory + 5 * slots // 8 * each + 3 * sizeof(Slot) * slots
+        if memory[0] > limit and 2 * sizeof(Slot) * slots > limit // GROWN_SHARE:
+            return 5 * slots // 8
+        slots *= 2
+
+
 cdef void db_reserve(Store *s, uint64_t keys) noexcept nogil:
     # Make the table of an empty store as large as it would have grown with that many keys.
     cdef size_t count = SLOTS_OF_STORE_MIN

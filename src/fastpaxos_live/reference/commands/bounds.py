@@ -39,10 +39,11 @@ class Grown(NamedTuple):
 class Growth:
     """What a set of pending writes can do to the store."""
 
-    __slots__ = ("memory", "largest", "swaps", "places", "gains")
+    __slots__ = ("memory", "keys", "largest", "swaps", "places", "gains")
 
     def __init__(self) -> None:
         self.memory = 0  # bytes that the store may need more, if no value is replaced
+        self.keys = 0  # that it may gain
         self.largest = 0  # bytes of the longest operation, so no key and no short value is longer
         self.swaps = False  # a database may get the keys of another one
         self.places: dict[int, Grown] = {}  # by the bucket of the key
@@ -64,6 +65,7 @@ class Growth:
         needs_memory = opcode in spec.NEEDS_MEMORY
         if needs_memory:
             self.memory += len(part) + GROWN_ENTRY * op_count(part)
+            self.keys += op_count(part)
         if opcode in spec.GAINS:
             self.memory += note_gains(all, part, self.gains, growths)
         if opcode in spec.ON_MEMBERS or len(part) <= GROWN_BYTES and opcode not in spec.LENGTHENS:
@@ -88,6 +90,7 @@ class Growth:
     def join(self, more: "Growth") -> None:
         """Add the growth of other writes."""
         self.memory += more.memory
+        self.keys += more.keys
         self.largest = max(self.largest, more.largest)
         self.swaps = self.swaps or more.swaps
         self.gains.join(more.gains)

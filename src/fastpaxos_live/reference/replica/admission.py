@@ -4,9 +4,9 @@
 2. `admit_queued`, after MULTI: the memory is full. `transaction.py` has the rules of MULTI itself.
 3. `admit_level`, if it is above the level that the cell is known to have: refuse it, wait, or let the master decide.
    Then `route`, at a replica that is not the master: redirect it, forward it, or wait for a master.
-4. `admit_write`, at the master: the disk is full; the memory is full; it has a script, or scripts wait
-   (`scripts.py`); the batch or its replies are full, or others wait for room (`room.py`), so it waits, up to
-   write_timeout.
+4. `admit_write`, at the master: the disk is full; the memory is full; keys must go first (`eviction.py`); it has a
+   script, or scripts wait (`scripts.py`); the batch or its replies are full, or others wait for room (`room.py`), so it
+   waits, up to write_timeout.
 5. `admit_read`, `admit_deferred_read`: the replies of the batch are full.
 
 The bounds of a request refuse nothing, since they are often far too high. If they exceed a limit on time, bytes or
@@ -138,6 +138,7 @@ class Admission:
         self.admitted_at = 0  # when a request last got into the open batch
         self.with_scripts: Callable[[Client], bool | None]  # `Scripts` sets it
         self._may_evict: Callable[[], bool] = lambda: False  # `Eviction` sets it
+        self._meets_ceiling: Callable[[Client], bool] = lambda client: False  # likewise
         self._clustering = batches._clustering
         self._room = RoomQueue(scheduler, batches)
 
@@ -224,6 +225,8 @@ class Admission:
             return self._refuse_memory(client)
         if self._is_too_huge(client):
             return self._refuse_huge(client)
+        if self._meets_ceiling(client):
+            return self._wait_for_room(client)
         if client.needs & (_NEEDS_SCRIPT | _NEEDS_COPIES):  # the log will not have it as it is
             if error := self._clustering.refusal(operation):
                 return self.refuse(client, error)

@@ -1,28 +1,31 @@
 """Eviction: the master chooses keys, and logs their removal at the end of a batch (docs/internals/eviction.md)."""
 
 from collections.abc import Iterator
+from dataclasses import dataclass
 from math import inf
 from typing import NamedTuple
 
-from ...codec.ops import op_encode
+from ...codec.ops import op_code, op_database, op_encode, op_keys, op_parts, op_size
 from ...spec import eviction as spec
 from ...spec.formats import ITEM_BYTES
 from ...spec.levels import LEVEL_EVICTION
 from ...spec.limits import (
     DATABASES_MAX,
     DUE_BYTES,
+    GROWN_ENTRY,
     GROWN_SHARE,
     INSTANCE_MAX,
+    SLOTS,
     SNAPSHOT_EVICTING_BYTES,
     SNAPSHOT_EVICTING_PART,
 )
-from ...spec.operations import OP_EVICT
+from ...spec.operations import NEEDS_MEMORY, OP_EVICT
 from ..store.entry import Entry, entry_memory
 from ..store.store import Store, scan
 from ..store.uses import Uses, scrambled
 from .access import Access
 from .admission import Admission
-from .client import Batch
+from .client import _NEEDS_SCRIPT, Batch, Client
 
 
 class _Sample(NamedTuple):
@@ -32,6 +35,20 @@ class _Sample(NamedTuple):
     database: int
     key: bytes
     memory: int
+
+
+@dataclass
+class _Need:
+    """What must go."""
+
+    memory: int = 0  # bytes, to get below the limit
+    # A database near its ceiling must lose so many keys, unless so many bytes go that its next table fits.
+    database: int = 0
+    keys: int = 0
+    for_table: int = 0
+
+    def is_met(self, memory: int) -> bool:
+        return memory >= self.memory and (self.keys <= 0 or memory >= self.for_table)
 
 
 class Eviction:
@@ -47,7 +64,12 @@ class Eviction:
         self._draws = 0
         self._retry_at = 0  # until then no key is looked for, since the last search found none
         self._reads = 0  # that this replica could answer as a follower
+        self._ceilings = [INSTANCE_MAX] * DATABASES_MAX  # as `Tables.ceiling` last gave them
+        self._near_at = INSTANCE_MAX  # no database is near its ceiling until `Shared.added` is this
+        self._wanted = [0] * DATABASES_MAX  # keys for which a write waits
+        self._leaving = [(0, 0)] * SLOTS  # by instance: the database of its `_Need`, and the victims from there
         admission._may_evict, self._batches._evict = self.may_help, self.add_victims
+        admission._meets_ceiling = self._meets_ceiling
 
     def choose(self, policy: int, revision: int) -> None:
         """See `_api.ReplicaDriver.choose_eviction`."""
@@ -57,6 +79,7 @@ class Eviction:
         if self._dbs._uses:
             self._dbs._uses.by_frequency = order == spec.POLICY_LFU
             self._dbs._uses.set_time(self._clock.now)
+        self._near_at = INSTANCE_MAX
 
     def turn(self) -> None:
         """Let the table of uses grow with the keys, and have a log entry made if keys must go."""
@@ -66,7 +89,7 @@ class Eviction:
             most = min(self._admission.memory_max // spec.USES_SHARE // (8 * spec.USES_WAYS), 1 << spec.USES_BITS_MAX)
             uses.wanted = min(self._dbs.all_keys // spec.USES_KEYS, most)
             uses.set_time(self._clock.now)
-        if self._needed():
+        if not self._need().is_met(0):
             self._batches.open.force = True
 
     def snapshot_bytes(self) -> int:
@@ -92,22 +115,71 @@ class Eviction:
         stores = map(self._dbs.of, range(DATABASES_MAX))
         return [len(store._expiry) if self._policy & spec.POLICY_VOLATILE else store.all_keys for store in stores]
 
-    def _needed(self) -> int:
-        # Returns the bytes that must go now. Below the limit there is room for the writes that come meanwhile.
+    def _need(self) -> _Need:
+        # Below the limit and below each ceiling there is room for the writes that come meanwhile.
         dbs, most = self._dbs, self._admission.memory_max
+        need = self._look_at_ceilings()
         left = most - most // GROWN_SHARE + sum(batch._evicted_bytes for batch in self._batches.in_flight.values())
+        need.memory, need.for_table = max(dbs.shared.memory - left, 0), max(need.for_table - left, 0)
+        for instance, batch in self._batches.in_flight.items():
+            database, keys = self._leaving[instance % SLOTS]
+            need.keys -= keys if batch._evicted_bytes and database == need.database else 0
+        if need.is_met(0) or not self._admission.log.serving() or not self.may_help():
+            return _Need()
         if self._admission._clustering.holds_writes:  # a write now would void the move
-            return 0
-        if dbs.shared.memory <= left or not self._admission.log.serving() or not self.may_help():
-            return 0
+            return _Need()
         if self._revision != self._access.users.revision or dbs._frees_soon():
-            return 0  # the driver has yet to read new settings, or expired keys will make room
-        return 0 if self._batches.is_disk_full(spec.EVICT_BYTES) else dbs.shared.memory - left
+            return _Need()  # the driver has yet to read new settings, or expired keys will make room
+        return _Need() if self._batches.is_disk_full(spec.EVICT_BYTES) else need
+
+    def _look_at_ceilings(self) -> _Need:
+        # Returns the first database with too many keys, and in `for_table` the memory of all with its next table.
+        need, most, room = _Need(), self._admission.memory_max, INSTANCE_MAX
+        for number, candidates in enumerate(self._candidates()):
+            store, ceiling, memory = self._dbs.of(number), INSTANCE_MAX, 0
+            if candidates and most < INSTANCE_MAX:
+                ceiling, memory = store.ceiling(store.all_keys, most)
+            self._ceilings[number] = ceiling
+            if store.all_keys + self._wanted[number] <= ceiling:
+                self._wanted[number] = 0
+            keys = store.all_keys + max(ceiling // spec.CEILING_SHARE, self._wanted[number])
+            room = min(room, max(ceiling - keys, 0))
+            if keys > ceiling and not need.keys:
+                need = _Need(0, number, keys - ceiling, memory)
+        self._near_at = self._dbs.shared.added + room
+        return need
+
+    def _meets_ceiling(self, client: Client) -> bool:
+        # Whether a write must wait, since with those under way it may take a database above its ceiling. Eviction
+        # comes last in a batch, which would be too late.
+        if not self._policy or not self._is_near(op_size(client.data, 0)):
+            return False
+        if not self.may_help() or self._batches.is_disk_full(spec.EVICT_BYTES):
+            return False
+        has_script, pending = client.needs & _NEEDS_SCRIPT, sum(growth.keys for growth in self._batches.growths())
+        named = {op_database(part, 0) for part in op_parts(client.data) if op_code(part, 0) in NEEDS_MEMORY}
+        own, must_wait = op_keys(client.data), False
+        for number, ceiling in enumerate(self._ceilings):
+            # Nobody knows a script's keys in advance. For a write of very many, the table is the smaller loss.
+            keys = max(own, ceiling // spec.CEILING_SHARE // 2, 1) if has_script else own
+            if not (has_script or number in named) or keys > ceiling // spec.EVICT_ROOM_SHARE:
+                continue
+            if self._dbs.of(number).all_keys + pending + keys > ceiling:
+                self._wanted[number], must_wait = max(self._wanted[number], keys), True
+        if must_wait and (self._dbs._frees_soon() or not self._need().is_met(0)):  # else the entries in flight decide
+            self._admission._force_entry()
+        return must_wait
+
+    def _is_near(self, size: int) -> bool:
+        # A quick bound for the keys under way, with those of an operation of that size.
+        memory = self._batches.flight_memory + self._batches.open.growth.memory
+        return self._dbs.shared.added + memory // GROWN_ENTRY + size > self._near_at
 
     def add_victims(self, batch: Batch) -> None:
         """End a batch that is being sealed with the removal of keys, if some must go."""
-        if not self._policy or not (needed := self._needed()):
+        if not self._policy or (need := self._need()).is_met(0):
             return
+        keys = need.keys
         room = self._admission.config["batch_bytes"] + spec.EVICT_BYTES - len(batch.body)
         items: list[tuple[bytes, bytes]] = []
         for sample in self._victims(spec.EVICT_ROUNDS + batch.count):
@@ -116,8 +188,10 @@ class Eviction:
                 break
             items.append((sample.key, sample.version.to_bytes(8, "little") + bytes([sample.database])))
             batch._evicted_bytes += sample.memory
-            if batch._evicted_bytes >= needed:
+            need.keys -= sample.database == need.database
+            if need.is_met(batch._evicted_bytes):
                 break
+        self._leaving[(self._admission.log.proposed() + 1) % SLOTS] = need.database, keys - need.keys
         if items:
             batch.body += op_encode(OP_EVICT, 0, self._revision, items)
             batch.count += 1

@@ -5,10 +5,12 @@ Only the sizes of the tables are here, since a dictionary has the entries. store
 
 from typing import NamedTuple
 
+from ...spec.eviction import CEILING_ENTRY_BYTES_MAX
 from ...spec.formats import FAULT_VALUE
 from ...spec.limits import (
     CHECKED_BYTES,
     FLUSHED_SLOTS,
+    GROWN_SHARE,
     MOVED_SLOTS,
     SHRUNK_PART,
     SLOT_BYTES,
@@ -117,6 +119,19 @@ class Tables:
 
     def _slot_memory(self) -> int:
         return SLOT_BYTES * (self.slots + self._before + (2 * self.slots if self._prepares else 0))
+
+    def ceiling(self, keys: int, limit: int) -> tuple[int, int]:
+        """Return how many keys it takes without a table that exceeds the limit, and the memory of all with that table.
+
+        It has `keys` now, and new ones count as their average. A table that is small beside the limit always fits.
+        """
+        each = min((self.memory - self._slot_memory()) // keys, CEILING_ENTRY_BYTES_MAX)
+        slots = self.slots * (1 + self._prepares)
+        while True:
+            memory = self._shared.memory - self.memory + 5 * slots // 8 * each + 3 * SLOT_BYTES * slots
+            if memory > limit and 2 * SLOT_BYTES * slots > limit // GROWN_SHARE:
+                return 5 * slots // 8, memory
+            slots *= 2
 
     @property
     def shrinks(self) -> bool:

@@ -17,6 +17,7 @@ VALUE_BYTES_MIN = 8  # a shorter value, such as a counter, may be written again 
 TRIES = 20  # to find a suitable value
 SWEEPS = 4  # SWAPDB may hide a key from one
 WEIGHED_EACH = 32  # turns between two counts of the memory that all entries take
+TABLE_SHARE = 8  # of the limit, by which a cache of tiny values may exceed it
 
 
 class Flipped(NamedTuple):
@@ -94,6 +95,8 @@ class Memory:
         if found is None:
             if self.values:
                 self._check_sweeps()
+            if self.world.plan.eviction and self.world.plan.steady_us:
+                self._check_table()
             self.turns += 1
             if not self.turns % WEIGHED_EACH:
                 self._weigh()
@@ -128,6 +131,12 @@ class Memory:
         limit = 0 if plan.scripts and plan.eviction & POLICY_VOLATILE else plan.memory_bytes_max
         if limit and counted > 2 * limit and counted > limit + limit // GROWN_SHARE + self._largest_write():
             raise Violation(f"the store of replica {self.node.id} takes {counted} bytes of memory, twice the limit")
+
+    def _check_table(self) -> None:
+        # The steady client's writes are tiny, so only a larger table can take its cache far beyond the limit.
+        taken, limit = self.node.replica.memory()["store"], self.world.plan.memory_bytes_max
+        if taken > limit + limit // TABLE_SHARE:
+            raise Violation(f"replica {self.node.id} has grown its table to {taken} bytes in all, of {limit} allowed")
 
     def _largest_write(self) -> int:
         # As in Redis, a write that comes below the limit is taken whole, and an MSET of all keys may exceed it alone.

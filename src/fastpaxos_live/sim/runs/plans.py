@@ -816,6 +816,17 @@ def steady_plan(random: Random) -> Plan:
     )  # fmt: skip
 
 
+def tight_cache_plan(random: Random) -> Plan:
+    """Draw a plan in which tiny keys fill a cache whose limit has no room for the next larger table."""
+    policies = [policy for name, policy in POLICIES.items() if name.startswith("allkeys")]
+    return replace(
+        _under_load(random), steady_us=random.choice((20_000, 50_000)), steady_burst=random.choice((24, 48)),
+        steady_keys=2000, steady_value_bytes=8, value_bytes=50, memory_bytes_max=random.choice((42_000, 46_000)),
+        eviction=random.choice(policies), snapshot_us=1_000_000,
+        faults={"crash": 3_000_000, "sigterm": 3_000_000},
+    )  # fmt: skip
+
+
 def small_disk_plan(random: Random) -> Plan:
     """Draw a plan in which a steady load fills each disk in a few seconds: only the lack of space causes snapshots."""
     return replace(
@@ -1028,5 +1039,5 @@ PLANS.update((draw.__name__.removesuffix("_plan"), draw) for draw in (
     pushes_plan, feed_plan, collections_plan, queues_plan, slips_plan, late_nack_plan,
     long_steps_plan, troubled_long_steps_plan, script_reads_plan, eviction_plan, cluster_plan, moves_plan,
     stepping_plan, troubled_moves_plan, uncopied_clocks_plan, repairs_plan, settings_plan, blackout_plan,
-    remedies_plan, service_plan, trials_plan, syncs_plan,
+    remedies_plan, service_plan, trials_plan, syncs_plan, tight_cache_plan,
 ))  # fmt: skip
