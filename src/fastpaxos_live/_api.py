@@ -989,10 +989,11 @@ class ReplicaDriver(LogInterface, ReplicaTools, _ReplicaCluster, Protocol):
         (READONLY).
         """
 
-    def set_login(self, conn: int, login: int, packs: bool = False) -> None:
+    def set_login(self, conn: int, login: int, packs: bool = False, other: int = 0) -> None:
         """Give a connection a login (spec/rights.py); a new one has LOGIN_ANONYMOUS. No request may be under way.
 
-        `packs`: it is the driver's own, and may send packed transactions as peers do.
+        `packs`: it is the driver's own, and may send packed transactions as peers do. `other`: its second login, if it
+        has given a password.
         """
 
     def watch_changes(self, conn: int, query: ChangesQuery) -> None:

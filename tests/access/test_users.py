@@ -71,6 +71,46 @@ def test_the_first_password_ends_the_anonymous_connections_except_that_which_set
     admin.must("SET k w")
 
 
+@pytest.mark.parametrize("user", ["default", "u"])
+@pytest.mark.parametrize(("first", "then"), [("nopass", ">pw"), (">pw", "nopass")])
+def test_a_connection_stays_while_its_password_fits(core: str, user: str, first: str, then: str) -> None:
+    cell = Guarded(core)
+    admin = cell.connect(cell.serving, f"ACL SETUSER {user} on +@all ~* &* {first}")
+    clients = [cell.connect(id, f"AUTH {user} pw", "SET k v") for id in cell.ids]
+    subscriber, lagging = cell.connect(cell.serving, f"AUTH {user} pw"), cell.place("follower")
+    subscriber.ask("SUBSCRIBE c")
+    cell.stuck.add((cell.serving, lagging, 0))
+    admin.must(f"ACL SETUSER {user} {then}")
+    clients.append(cell.connect(lagging, f"AUTH {user} pw"))
+    assert [client.ask("GET k") for client in clients] == [b"$1\r\nv\r\n"] * 4
+    assert cell[lagging].users() != cell[cell.serving].users()
+    cell.stuck.clear()
+    cell.settle()
+    for client in clients:
+        client.must("SET k w", "CLIENT SETNAME still")
+    cell.services[cell.serving].pubsub.close_revoked()
+    assert clients[0].ask("PUBLISH c m") == b":1\r\n" and not subscriber.is_closed()
+    admin.must(f"ACL SETUSER {user} resetpass >other")
+    cell.until(lambda: all(client.is_closed() for client in (*clients, subscriber)))
+
+
+def test_a_password_that_nopass_took_ends_if_it_is_not_the_new_one(core: str, where: str) -> None:
+    cell = Guarded(core)
+    wrong, reset = (cell.connect(cell.place(where), f"AUTH default {password}") for password in ("guess", "pw"))
+    reset.ask("RESET")
+    cell.connect(cell.serving, "ACL SETUSER default >pw")
+    assert wrong.ask("GET k") in (NO_AUTH, b"")
+    cell.until(lambda: wrong.is_closed() and reset.is_closed())
+
+
+def test_at_level_5_a_connection_stays_and_its_frames_name_one_login(core: str) -> None:
+    cell = Guarded(core, level=5, level_max=5)  # such a replica takes no frame with two
+    client = cell.connect(cell.place("follower"), "AUTH default pw", "SET k v")
+    cell.connect(cell.serving, "ACL SETUSER default >pw")
+    cell.settle()
+    client.must("SET k w")
+
+
 def test_a_name_that_is_used_again_is_another_user(core: str) -> None:
     cell = Guarded(core)
     admin = cell.connect(cell.serving, "ACL SETUSER u on nopass +@all ~*")

@@ -59,4 +59,11 @@ MUTANTS = (
         "return True",
         "service",
     ),
+    Mutant(
+        "forward only the login that is valid at the follower",
+        "reference/replica/forward",
+        "if count and self._names_pair(client):",
+        "if False:",
+        "service",
+    ),
 )

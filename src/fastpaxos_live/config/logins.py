@@ -15,7 +15,7 @@ def login_of(user: int, hash: bytes) -> int:
     if user == spec.DEFAULT_USER and not hash:
         return spec.LOGIN_ANONYMOUS
     number = int.from_bytes(sha256(b"%d %b" % (user, hash)).digest()[:8], "little")
-    return max(number % (1 << spec.LOGIN_BITS), spec.LOGIN_MASTER + 1)
+    return max(number % (1 << spec.LOGIN_BITS), spec.LOGIN_PAIR + 1)
 
 
 def configured_login(password: bytes | None) -> int:

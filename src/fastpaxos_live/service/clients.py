@@ -44,6 +44,7 @@ class Client:
     cluster_key: str = ""  # with which another cell has logged in
     is_open: bool = True  # False from the moment in which the connection is killed or closed
     task: Task | None = None  # of the request that waits
+    other_login: int = 0  # if it has given a password: takes the place of `login` if only this one is valid
 
     def line(self, now: float, seen: tuple[str, int, int, int]) -> str:
         """Return the line of CLIENT LIST. It has all of Redis's fields, since client libraries expect them."""

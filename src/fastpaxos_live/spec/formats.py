@@ -77,7 +77,8 @@ STREAM_DATA = 15
 instance = their count. From level 2 on they may come in parts: sent = bytes of the parts before, and instance = 0 in
 all but the last; commit = the login of the connection; and flags also has 4 * the try of a blocking request. From level
 3 on flags is 2 less if the writes are to be marked; a StreamRecord then follows the last request. From level 4 on the
-database is that of the first request, and `FPL.ECHO` has one word: a byte for the database after it, and its reply"""
+database is that of the first request, and `FPL.ECHO` has one word: a byte for the database after it, and its reply.
+From level 6 on commit may be 4; the payload then ends with a LoginPair"""
 STREAM_REPLIES = 16
 """number = requests answered before, sent = bytes before, instance = requests whose replies end here, flags = 0, or
 1 + the reason why the stream ends, plus 128 if it is marked and no later request has begun, payload = replies
@@ -275,6 +276,7 @@ ITEM_BYTES = 8
 FIELD_BYTES = 24  # so that no result in a reply is longer than its step
 MEMBER_BYTES = 16
 STREAM_RECORD_BYTES = 16
+LOGIN_PAIR_BYTES = 16
 MARK_BYTES = 32
 FOUNDING_BYTES = 8
 HASH_RECORD_BYTES = 16
@@ -419,6 +421,15 @@ class StreamRecord:
     """of the receiver's last ACCEPT or HEARTBEAT: only an epoch that began at this number or below may admit them"""
     origin: u64
     """names the sender's process"""
+
+
+class LoginPair:
+    """What ends a STREAM_DATA of a connection that has given a password."""
+
+    login: u64
+    """the one that counts at the sender"""
+    other: u64
+    """the one that may count under other users"""
 
 
 class MarkRecord:

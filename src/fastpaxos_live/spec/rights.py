@@ -5,7 +5,8 @@ its text behind it, and then names, password hashes and rules as `ACL` shows the
 also has the settings that the log holds.
 
 A *login* is a number for one way to authenticate: a user with one of its passwords. A connection has a login, and each
-of its requests gets the rights that the table has for that login at that moment, or none.
+of its requests gets the rights that the table has for that login at that moment, or none. One that has given a
+password has two: that of the password, and that of its user's `nopass`, which any password fits. The valid one counts.
 """
 
 u32, u64 = "I", "Q"
@@ -46,6 +47,7 @@ LOGIN_UNNAMED = 0  # of a connection at a replica that does not know of level 2 
 LOGIN_ANONYMOUS = 1  # of a connection without AUTH, and of the default user while it has `nopass`
 LOGIN_CELL = 2  # of another cell of the cluster. It has no user, and no right that a rule could give
 LOGIN_MASTER = 3  # of the master itself, when it ends a trial. It has all rights, and no password leads to it
+LOGIN_PAIR = 4  # only in a STREAM_DATA, which then ends with the two logins of its connection
 CELL_USER = b"fastpaxos cell"  # in its AUTH. The name of no user has a space
 LOGIN_BITS = 62  # as many as a frame has for it
 DEFAULT_USER = 1  # its id. Those of other users are never used again

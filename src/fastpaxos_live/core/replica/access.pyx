@@ -68,9 +68,13 @@ cdef void access_load(ReplicaState *replica) noexcept nogil:
 
 
 cdef void access_log_in(ReplicaState *replica, Client *c, uint64_t login, uint64_t patience_us) noexcept nogil:
-    # Give a connection a login. If that makes it a stranger, it has `patience_us` for another one.
+    # Give a connection a login, or its other one. If it is a stranger then, it has `patience_us` to log in.
     debug_expect(c.peer or login != LOGIN_UNNAMED, b"only a forwarded connection may lack a login")
     c.login, c.grant = login, users_grant(&replica.access.users, login)
+    if c.grant == NULL and c.other_login:
+        c.grant = users_grant(&replica.access.users, c.other_login)
+        if c.grant != NULL:
+            c.login, c.other_login = c.other_login, login
     c.is_guarded = c.grant == NULL or not c.grant.is_free
     c.is_unchecked = True
     c.parser.value_bytes_max = replica.settings.value_bytes_max

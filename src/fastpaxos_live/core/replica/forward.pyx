@@ -7,10 +7,16 @@ cdef const char *FORWARDED_EXEC = b"FPL.EXEC"   # the name of a forwarded transa
 
 cdef bint replica_on_frame(void *self, uint32_t peer, const Head *h, const char *payload, size_t size) noexcept nogil:
     cdef ReplicaState *replica = <ReplicaState *>self
+    cdef LoginPair logins = LoginPair(h.commit, 0)
     cdef Client *c
     expect(0 < peer <= REPLICAS_MAX, b"the sender of a frame must be a replica")
     c = clients_get(&replica.forwarded[peer], <uint32_t>h.extra)
     if h.type == STREAM_DATA:
+        if h.commit == LOGIN_PAIR:
+            if log_level_supported(&replica.log) < LEVEL_LOGINS or size < LOGIN_PAIR_BYTES:
+                return False
+            size -= LOGIN_PAIR_BYTES
+            memcpy(&logins, payload + size, LOGIN_PAIR_BYTES)
         # A request has more than one byte.
         if h.instance > size and h.instance - size > h.sent:
             return False
@@ -19,7 +25,7 @@ cdef bint replica_on_frame(void *self, uint32_t peer, const Head *h, const char 
         if h.flags >> 2 & 3 > TRY_LAST or <uint32_t>h.extra >= <uint32_t>STREAMS_MAX:
             return False
         if h.instance:
-            forward_on_requests(replica, peer, h, payload, size)
+            forward_on_requests(replica, peer, h, payload, size, logins)
         elif log_level_supported(&replica.log) < LEVEL_PARTS:
             return False
         else:
@@ -225,6 +231,7 @@ cdef bint forward_offer_data(ReplicaState *replica, Client *c, uint32_t count, s
     # Send the first bytes of the outbox. If the channel is full, return False, and try again in the next turn.
     cdef Head h = log_head(&replica.log, STREAM_DATA, c.stream.sent)
     cdef StreamRecord record = StreamRecord(c.stream.number, replica.resuming.origin)
+    cdef LoginPair logins = LoginPair(c.login, c.other_login)
     cdef size_t more = STREAM_RECORD_BYTES if c.stream.number and count else 0
     cdef bint is_sent
     debug_expect(size <= buf_size(&c.stream.outbox), b"a stream's data frame must be within its outbox")
@@ -236,6 +243,10 @@ cdef bint forward_offer_data(ReplicaState *replica, Client *c, uint32_t count, s
     h.commit = c.login if log_level(&replica.log) >= LEVEL_USERS else LOGIN_UNNAMED
     h.extra = c.stream.id
     buf_add(&c.stream.outbox, &record, more)   # the last frame has all of the outbox
+    if c.other_login and count and log_level(&replica.log) >= LEVEL_LOGINS:
+        h.commit = LOGIN_PAIR   # the master may have newer users, under which only the other login is valid
+        buf_add(&c.stream.outbox, &logins, LOGIN_PAIR_BYTES)
+        more += LOGIN_PAIR_BYTES
     is_sent = forward_offer(replica, c.stream.master, &h, c.stream.outbox.data + c.stream.outbox.start, size + more)
     c.stream.outbox.end -= more
     if not is_sent:
@@ -429,7 +440,7 @@ cdef void forward_hang_up(ReplicaState *replica, Client *c) noexcept nogil:
 
 # At the master.
 cdef void forward_on_requests(
-    ReplicaState *replica, uint32_t peer, const Head *h, const char *payload, size_t size
+    ReplicaState *replica, uint32_t peer, const Head *h, const char *payload, size_t size, LoginPair logins
 ) noexcept nogil:
     # A stream begins with request 0 and has no gaps. Duplicates are ignored.
     cdef uint32_t id = <uint32_t>h.extra
@@ -454,8 +465,10 @@ cdef void forward_on_requests(
     c.stream.number, c.stream.origin = record.number, record.origin
     c.resp = h.flags & 1 | 2
     c.attempt = h.flags >> 2 & 3
-    if h.commit != c.login:
-        access_log_in(replica, c, h.commit, 0)
+    if logins.login != c.login or logins.other != c.other_login:
+        if logins.other != c.login or logins.login != c.other_login:
+            c.other_login = logins.other
+            access_log_in(replica, c, logins.login, 0)
     buf_add(&c.input, payload, size)
     client_account(replica, c)
     if not connection_waits(c):

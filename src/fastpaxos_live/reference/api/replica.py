@@ -140,9 +140,9 @@ class Replica(LogInterface, ReplicaTools, ReplicaCluster):
         client = self.clients.local[conn]
         client.resp, client.redirect, client.readonly = resp, redirect, readonly
 
-    def set_login(self, conn: int, login: int, packs: bool = False) -> None:
+    def set_login(self, conn: int, login: int, packs: bool = False, other: int = 0) -> None:
         client = self.clients.local[conn]
-        client.packs = packs
+        client.packs, client.other_login = packs, other
         self.access.log_in(client, login)
 
     def watch_changes(self, conn: int, query: _api.ChangesQuery) -> None:

@@ -74,7 +74,9 @@ class Access:
         self.log.await_policy(self.users.revision > revision)
 
     def log_in(self, client: Client, login: int, patience_us: int = spec.STRANGER_US) -> None:
-        """Give a connection a login. If that makes it a stranger, it has `patience_us` for another one."""
+        """Give a connection a login, or its other one. If it is a stranger then, it has `patience_us` to log in."""
+        if client.other_login and not self.users.grant_of(login) and self.users.grant_of(client.other_login):
+            login, client.other_login = client.other_login, login
         client.login, client.grant = login, self.users.grant_of(login)
         client.is_guarded = client.grant is None or not client.grant.is_free
         client.is_unchecked = True

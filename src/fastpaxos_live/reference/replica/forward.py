@@ -11,6 +11,7 @@ from ...codec.frames import Frame, frame_decode
 from ...codec.ops import op_size
 from ...spec.formats import (
     HEADER_BYTES,
+    LOGIN_PAIR_BYTES,
     STREAM_DATA,
     STREAM_RECORD_BYTES,
     STREAM_REFUSED,
@@ -18,10 +19,11 @@ from ...spec.formats import (
     STREAM_RESET,
     STREAM_UNMARKED,
     STREAM_WINDOW,
+    LoginPair,
     StreamRecord,
     packing,
 )
-from ...spec.levels import LEVEL_MARKS, LEVEL_NUMBERS, LEVEL_PARTS, LEVEL_USERS
+from ...spec.levels import LEVEL_LOGINS, LEVEL_MARKS, LEVEL_NUMBERS, LEVEL_PARTS, LEVEL_USERS
 from ...spec.limits import (
     FORWARD_BYTES_MAX,
     NUMBER_BYTES,
@@ -32,7 +34,7 @@ from ...spec.limits import (
     UNCOUNTED,
     VALUE_BYTES_MAX,
 )
-from ...spec.rights import LOGIN_UNNAMED
+from ...spec.rights import LOGIN_PAIR, LOGIN_UNNAMED
 from ...spec.types.blocking import ANNOUNCE_US, TRY_LAST
 from ..commands.request import NOTHING, WATCH
 from ..log.paxos import PaxosLog
@@ -43,6 +45,7 @@ from .parts import Assembly
 from .replies import CUT_OFF, ERR_NOT_DONE, MASTER_CHANGED, TIMED_OUT, Replies
 
 _RECORD = packing(StreamRecord)
+_PAIR = packing(LoginPair)
 FORWARDED_EXEC = b"FPL.EXEC"  # the name of a forwarded transaction; only other replicas may send it
 ID_MASK = 0xFFFFFFFF  # the client's id in that of its stream
 
@@ -97,6 +100,12 @@ class Forwarding:
     def on_frame(self, peer: int, frame: Frame) -> bool:
         """Take a frame of a stream; return False if no replica sends such a frame."""
         if frame.type == STREAM_DATA:
+            logins = frame.commit, 0
+            if frame.commit == LOGIN_PAIR:
+                if self.log.level_supported() < LEVEL_LOGINS or len(frame.payload) < LOGIN_PAIR_BYTES:
+                    return False
+                logins = _PAIR.unpack(frame.payload[-LOGIN_PAIR_BYTES:])
+                frame = frame._replace(payload=frame.payload[:-LOGIN_PAIR_BYTES])
             if frame.instance > frame.sent + len(frame.payload):  # a request has more than one byte
                 return False
             if not frame.flags & STREAM_UNMARKED and frame.instance and not self._has_record(frame):
@@ -104,7 +113,7 @@ class Forwarding:
             if frame.flags >> 2 & 3 > TRY_LAST or frame.extra & ID_MASK >= STREAMS_MAX:
                 return False
             if frame.instance:
-                self._on_requests(peer, frame)
+                self._on_requests(peer, frame, *logins)
             elif self.log.level_supported() < LEVEL_PARTS:
                 return False
             else:
@@ -251,11 +260,17 @@ class Forwarding:
         stream = client.stream
         resp = client.resp & ~STREAM_UNMARKED if stream._number else client.resp
         record = _RECORD.pack(stream._number, self.clients._origin) if stream._number and count else b""
+        login = client.login if self.log.level() >= LEVEL_USERS else LOGIN_UNNAMED
+        if count and self._names_pair(client):
+            login, record = LOGIN_PAIR, record + _PAIR.pack(login, client.other_login)
         return self.log.frame(
             STREAM_DATA, number=stream.sent, instance=count, sent=self.parted_bytes if stream.id == self.parted else 0,
             flags=resp | stream.database << 4 | client.attempt << 2, extra=stream.id,
-            payload=bytes(stream.outbox[:size]) + record,
-            commit=client.login if self.log.level() >= LEVEL_USERS else LOGIN_UNNAMED)
+            payload=bytes(stream.outbox[:size]) + record, commit=login)
+
+    def _names_pair(self, client: Client) -> bool:
+        # The master may have newer users, under which only the other login is valid.
+        return bool(client.other_login) and self.log.level() >= LEVEL_LOGINS
 
     def _send_part(self, client: Client) -> bool:
         stream = client.stream
@@ -276,6 +291,7 @@ class Forwarding:
     def _send_outbox(self, client: Client) -> None:
         stream = client.stream
         size = HEADER_BYTES + len(stream.outbox) + STREAM_RECORD_BYTES * bool(stream._number)
+        size += LOGIN_PAIR_BYTES * self._names_pair(client)
         if stream.master != self._me and not self.log.may_send(stream.master, 1, size):
             self._block(client)
             return
@@ -386,7 +402,7 @@ class Forwarding:
             self.log.send(master, 1, self.log.frame(STREAM_RESET, extra=client.stream.id))
 
     # --- at the master
-    def _on_requests(self, peer: int, frame: Frame) -> None:
+    def _on_requests(self, peer: int, frame: Frame, login: int, other: int) -> None:
         client = self.clients.forwarded[peer].get(frame.extra & ID_MASK)
         if client is None or client.stream.id < frame.extra:
             if client is not None:
@@ -408,8 +424,9 @@ class Forwarding:
         if not frame.flags & STREAM_UNMARKED:
             stream._number, stream._origin = _RECORD.unpack(requests[-STREAM_RECORD_BYTES:])
             requests = requests[:-STREAM_RECORD_BYTES]
-        if frame.commit != client.login:
-            self.clients.log_in(client, frame.commit)
+        if (client.login, client.other_login) not in ((login, other), (other, login)):
+            client.other_login = other
+            self.clients.log_in(client, login)
         client.input += before + requests
         self.clients.account(client)
         if not machine.connection_waits(client):

@@ -88,7 +88,7 @@ class ConnectionCommands:
         # Tells the Python client what it can't find out by trying: a user without CLUSTER and INFO would take one cell
         # for the whole cluster, and each try would be a denial in ACL LOG. Every user may send HELLO.
         config = self._cell.config
-        grant = self._access.gate.users().grant_of(client.login)
+        grant = self._access.grant_of(client)
         if grant is None:
             raise CommandError(NO_AUTH)
         state = self._agent.applied.state()

@@ -193,12 +193,11 @@ class PubsubCommands:
     # --- subscriptions that must end
     def close_revoked(self) -> None:
         """Close each subscriber whose user is gone, or has lost the right to one of its channels."""
-        users = self._access.gate.users()
         outlets = self._hub.outlets
         for conn, listener in outlets.listeners.items():
             if not listener.is_subscriber() or (client := self._clients.by_conn.get(conn)) is None:
                 continue
-            grant = users.grant_of(client.login)
+            grant = self._access.grant_of(client)
             if grant is None or not grant.is_free and denial_of(_only_channels(grant), _demands(listener, grant)):
                 outlets.cut(listener)
 

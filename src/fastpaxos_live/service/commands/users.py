@@ -3,6 +3,7 @@
 from collections.abc import Callable
 
 from ...codec.users import demands_in
+from ...config.logins import login_of
 from ...host.runtime import Runtime
 from ...spec import rights as spec
 from ...spec.commands import COMMANDS
@@ -91,8 +92,8 @@ class UserCommands:
         user = book.user(name, self._gate.configured)
         if user is None or not (logins := user.logins()):
             client.ends = True
-        elif client.login not in logins:
-            self._access.log_in(client, logins[-1], name)
+        elif client.login not in logins and client.other_login not in logins:
+            self._access.log_in(client, logins[-1], name, login_of(user.id, b""))
 
     async def acl_getuser(self, request: Request) -> object:
         await self._cell.catch_up(request)

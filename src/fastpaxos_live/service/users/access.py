@@ -4,7 +4,8 @@ from contextlib import suppress
 from hmac import compare_digest
 
 from ..._api import ReplicaDriver
-from ...codec.users import demand_of
+from ...codec.users import Grant, demand_of
+from ...config.logins import hash_of, login_of
 from ...host.cluster.agent import Agent
 from ...host.runtime import Runtime
 from ...spec import rights as spec
@@ -56,13 +57,21 @@ class Access:
         self._settings = settings
         self._agent = agent
 
+    def grant_of(self, client: Client) -> Grant | None:
+        """Return the rights of a connection. As in the core, its logins change places if only the other is valid."""
+        users = self.gate.users()
+        grant = users.grant_of(client.login)
+        if grant is None and client.other_login and (grant := users.grant_of(client.other_login)):
+            client.login, client.other_login = client.other_login, client.login
+        return grant
+
     def is_authenticated(self, client: Client) -> bool:
         """Return whether a connection has a user."""
-        return self.gate.users().grant_of(client.login) is not None
+        return self.grant_of(client) is not None
 
     def refusal(self, client: Client, command: Command, args: Args) -> str | None:
         """Return the error if the client's user may not make this request."""
-        grant = self.gate.users().grant_of(client.login)
+        grant = self.grant_of(client)
         if grant is not None and grant.is_free or self._needs_no_rights(client, command):
             return None
         if grant is None:
@@ -103,14 +112,15 @@ class Access:
             raise CommandError(WRONG_PASSWORD)
         if login != client.login:
             request.refuse_in_transaction()
-        self.log_in(client, login, name)
+        user = self.gate.user(name)
+        self.log_in(client, login, name, login_of(user.id, hash_of(password) if user.nopass else b"") if user else 0)
 
-    def log_in(self, client: Client, login: int = spec.LOGIN_ANONYMOUS, name: bytes = DEFAULT) -> None:
-        """Give a connection a login without any check."""
-        client.login = login
+    def log_in(self, client: Client, login: int = spec.LOGIN_ANONYMOUS, name: bytes = DEFAULT, other: int = 0) -> None:
+        """Give a connection a login, and perhaps a second one, without any check."""
+        client.login, client.other_login = login, other
         client.user = text(name).replace(" ", "-")
         with suppress(KeyError):  # the edge has closed the connection, and not yet reported that
-            self._replica.set_login(client.conn, login)
+            self._replica.set_login(client.conn, login, other=other)
 
     # --- refusals
     def collect_denials(self) -> None:

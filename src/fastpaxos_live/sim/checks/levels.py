@@ -36,6 +36,7 @@ from ...spec.formats import (
     STREAM_UNMARKED,
     VALUE_BYTES,
 )
+from ...spec.rights import LOGIN_PAIR
 from .invariants import Violation
 from .trace import frames_of
 
@@ -55,6 +56,7 @@ RELEASE_LEVEL = 2
 _BUSY_LEVEL = 3
 _LAG_LEVEL = 6
 _FAILOVER_LEVEL = 3  # of marks, GONE and CLIENT_CONTROL
+_LOGINS_LEVEL = 6
 FACTS_LEVEL = 2
 PUSHES_LEVEL = 2
 PARTS_LEVEL = 2  # of requests that are forwarded in several frames
@@ -106,11 +108,13 @@ def level_of_operation(operation: bytes) -> int:
 def level_of_frames(data: bytes, skipped: Collection[int] = ()) -> int:
     """Return the level that a program needs for these frames, without those of the skipped types."""
     level = 1
-    for start, end, (kind, _, flags, _, _, _, requests, _, bytes_before, _) in frames_of(data):
+    for start, end, (kind, _, flags, _, _, _, requests, login, bytes_before, _) in frames_of(data):
         if kind in skipped:
             continue
         if kind in (ACCEPT, ENTRY, LEARN):
             level = max(level, level_of_value(data[start + HEADER_BYTES : end]))
+        elif kind == STREAM_DATA and login == LOGIN_PAIR:
+            level = max(level, _LOGINS_LEVEL)
         elif kind in (GONE, CLIENT_CONTROL) or kind == STREAM_DATA and not flags & STREAM_UNMARKED:
             level = max(level, _FAILOVER_LEVEL)
         elif kind == STREAM_DATA and (bytes_before or not requests):

@@ -4,17 +4,18 @@ from collections.abc import Callable
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from ...spec.levels import LEVEL_SYNCED
+from ...spec.levels import LEVEL_LOGINS, LEVEL_SYNCED
 from ..cell.link import Error
 from ..checks.invariants import Violation
 from ..checks.messages import Messages
-from .pushes import Pushed
+from .pushes import NO_KEY, Pushed
 
 if TYPE_CHECKING:
     from ..cell.world import World
 
 WAIT_LEASES = 0.02, 0.2, 3  # the timeouts of WAIT
 STAY = 0.98  # how likely a client stays with its replica after a reply
+SHARED_USER, PASSWORD = b"shared", b"future"
 
 
 class _Operator(Pushed):
@@ -134,6 +135,36 @@ class UserAdmin(_Operator):
             raise Violation(f"{self._user!r} has lost the confirmed rules {sorted(self._confirmed - rules)}")
 
 
+class PasswordAdmin(_Operator):
+    """Gives a user a password and `nopass` in turn."""
+
+    _has_password = False
+
+    def send(self) -> None:
+        rule = b"nopass" if self._has_password else b">" + PASSWORD
+        self._has_password = not self._has_password
+        self.ask(((b"ACL", b"SETUSER", SHARED_USER, b"on", b"+get", b"~*", rule), self.must))
+
+    def pause_us(self) -> int:
+        return 8 * super().pause_us()
+
+
+class PasswordUser(_Operator):
+    """Logs in as that user. Its password fits each table, so no replica may take it for a stranger afterwards."""
+
+    def begin(self) -> None:
+        self.ask(((b"AUTH", SHARED_USER, PASSWORD), self.must))
+
+    def send(self) -> None:
+        replica = self.link.node.replica
+        self.ask(((b"GET", NO_KEY), partial(self._on_value, replica.levels().current if replica else 0)))
+
+    def _on_value(self, level: int, reply: object) -> None:
+        if isinstance(reply, Error) and reply.startswith(b"NOAUTH") and level >= LEVEL_LOGINS:
+            raise Violation(f"client {self.id} has given the right password, and gets {reply!r:.80}")
+        self.world.count("served_by_password")
+
+
 class Inspector(_Operator):
     """Looks at the replicas, also within transactions, and kills its own twin wherever that is connected."""
 
@@ -187,6 +218,7 @@ class Inspector(_Operator):
 def operator_clients(world: "World", first_id: int, messages: Messages) -> list[Pushed]:
     """Return the clients of a plan that uses the commands of Python."""
     kinds = [*[CopyWaiter] * 8, *[SentinelClient] * 3, UserAdmin, UserAdmin, Inspector, Inspector]
+    kinds += [PasswordAdmin, PasswordUser, PasswordUser]
     if "retune" in world.plan.faults:  # replicas rebuild then, and the others count on each disk
         kinds = [SyncWaiter] * 6
     clients: list[Pushed] = [kind(world, id, messages) for id, kind in enumerate(kinds, first_id)]
