@@ -10,7 +10,7 @@ from tests.cell.test_moving_in import source
 
 from fastpaxos_live.cli.application import run
 from fastpaxos_live.ops.migrate.follow import cutover
-from fastpaxos_live.testing import HOST, free_ports, wait_until
+from fastpaxos_live.testing import HOST, Cell, free_ports, wait_until
 
 running, here, imported = test_moving_in.running, test_moving_in.here, test_moving_in.imported  # fixtures
 
@@ -99,3 +99,26 @@ def test_each_master_of_a_cluster_counts(imported, tmp_path):
         use_missing_command(second)
         assert NAMED in imported(url)[2]
         assert imported(url, "--one-node", REQUIRE)[0] == 0
+
+
+@pytest.mark.parametrize(
+    "release", ["Redis 7", *(pytest.param(name, marks=pytest.mark.long) for name in ("Redis 8", "Valkey 9"))]
+)
+def test_commands_that_the_source_has_turned_off_are_named(imported, tmp_path, release):
+    renamed = "--rename-command", "FLUSHALL", "", "--rename-command", "KEYS", "hidden"
+    with source(tmp_path, release, *renamed) as (url, _):
+        code, out, err = imported(url, "--json", "--strict", *[REQUIRE] * (release != "Redis 8"))
+    assert code == 0 and json.loads(out)["disabled_commands"] == ["flushall", "keys"]
+    assert "turned off or renamed FLUSHALL, KEYS" in err and "`ACL SETUSER NAME -flushall -keys`" in err
+
+
+def test_other_protections_of_the_source_are_named(tmp_path, capsys, monkeypatch):
+    monkeypatch.setenv("FASTPAXOS_PASSWORD", "any")  # which a cell without a password takes
+    with source(tmp_path, "Redis 7") as (url, ask), Cell(tmp_path / "cell", 1, fsync="never") as cell:
+        cell.wait_ready()
+        ask("CONFIG", "SET", "appendonly", "yes", "appendfsync", "always", "min-replicas-to-write", 1)
+        ask("CONFIG", "SET", "requirepass", "pw")
+        assert run(["import", url.replace("//", "//:pw@"), f"{HOST}:{cell.ports[1]}", "--json", REQUIRE]) == 0
+    out, err = capsys.readouterr()
+    assert json.loads(out)["missing_protections"] == ["appendfsync", "min-replicas-to-write", "password"]
+    assert "warning: the source demands a password, and the cell none" in err

@@ -1,4 +1,4 @@
-"""What the applications of a running Redis would miss in a cell: commands that they have run, and its version.
+"""What the applications of a running Redis would miss in a cell: commands that they have run, its version, and guards.
 
 Equal keys say nothing about that: FT.SEARCH works on plain hashes. The evidence is INFO commandstats, which counts from
 a server's start or its last CONFIG RESETSTAT, and includes the calls of scripts.
@@ -18,7 +18,9 @@ from ...spec.commands import COMMANDS
 from ...text import Url, escape
 from .. import feedback
 from ..errors import CommandFailed
+from . import protections
 from .follow.family import impatient, replicas_in, url_at
+from .protections import release_of
 from .read.server import connect, is_replica_of_cell, masters_of, reachable, reason_of
 from .write.target import Target
 
@@ -57,6 +59,8 @@ class Gaps:
     versions: tuple[str, str] | None = None  # of the source and of the cell, if the source's is higher
     unknown: list[str] = field(default_factory=list)  # servers that show no statistics
     unreached: list[str] = field(default_factory=list)  # replicas; behind NAT nobody can ask them, so they only warn
+    disabled: set[str] = field(default_factory=set)  # commands that are turned off there. These two only warn, too
+    unprotected: set[str] = field(default_factory=set)  # keys of `protections.TEXTS`
 
     @property
     def is_compatible(self) -> bool:
@@ -68,6 +72,8 @@ class Gaps:
             "missing_commands": dict(self.commands),
             "higher_version": self.versions and {"source": self.versions[0], "cell": self.versions[1]},
             "commands_unknown_at": self.unknown + self.unreached,
+            "disabled_commands": sorted(self.disabled),
+            "missing_protections": sorted(self.unprotected),
         }
         return {name: value for name, value in fields.items() if value}
 
@@ -82,6 +88,9 @@ class Gaps:
             )
         if servers := self.unknown + self.unreached:
             yield f"no INFO commandstats from {', '.join(servers)}: the cell may lack commands that have run there"
+        if self.disabled:
+            yield protections.disabled_text(sorted(self.disabled))
+        yield from (protections.TEXTS[name] for name in sorted(self.unprotected))
 
     def announce(self, *, must_fit: bool = False) -> None:
         """Warn of each gap. With `must_fit`, raise CommandFailed if there is one."""
@@ -101,7 +110,7 @@ def gaps_of(url: Url, cells: Sequence[Target], one_node: bool = False) -> Gaps:
             offers.append(_offer([], cell.info))
         except redis.RedisError as error:
             raise CommandFailed(f"the cell: {error}") from None
-    return _gaps(url, offers or [OF_THIS_RELEASE], one_node)
+    return _gaps(url, offers or [OF_THIS_RELEASE], one_node, cells)
 
 
 def gaps_between(one: Url, other: Url, one_node: bool) -> Gaps | None:
@@ -128,13 +137,13 @@ def _offer(names: list[bytes], info: dict[str, Any]) -> Offer:
     return Offer(commands, str(info.get("redis_version", OF_THIS_RELEASE.version)))
 
 
-def _gaps(url: Url, offers: list[Offer], one_node: bool) -> Gaps:
+def _gaps(url: Url, offers: list[Offer], one_node: bool, cells: Sequence[Target] = ()) -> Gaps:
     gaps, place = Gaps(), url
     try:
         url = reachable(url)
         for master in (None if one_node else masters_of(url)) or (None,):
             place = url_at(url, master.address) if master and master.address else url
-            info = _add_server(gaps, place, offers)
+            info = _add_server(gaps, place, offers, cells)
             if one_node or is_replica_of_cell(info):
                 continue
             for address in replicas_in(info):  # applications may send their reads only there
@@ -147,8 +156,8 @@ def _gaps(url: Url, offers: list[Offer], one_node: bool) -> Gaps:
     return gaps
 
 
-def _add_server(gaps: Gaps, url: Url, offers: list[Offer]) -> Any:
-    """Add the gaps of one server, and return its INFO. Raises RedisError."""
+def _add_server(gaps: Gaps, url: Url, offers: list[Offer], cells: Sequence[Target] | None = None) -> Any:
+    """Add the gaps of one server, and return its INFO. Only with `cells` its guards count. Raises RedisError."""
     with closing(connect(url)) as server:
         info: Any = server.info()
         if is_replica_of_cell(info):
@@ -158,17 +167,16 @@ def _add_server(gaps: Gaps, url: Url, offers: list[Offer]) -> Any:
             text = server.execute_command("INFO", "commandstats").decode(errors="replace")
         except redis.ResponseError:
             text = ""
+        if cells is not None:
+            gaps.disabled.update(protections.disabled_at(server, str(info.get("redis_version", ""))))
+            gaps.unprotected.update(name for cell in cells for name in protections.lacking(server, url, cell))
     rows = re.findall(r"^cmdstat_([^:\s]+):+calls=([0-9]+)", text.lower(), re.MULTILINE)
     if not rows:  # true statistics have at least the INFO above
         gaps.unknown.append(str(url))
     for name, calls in rows:
         if int(calls) and not _OF_TOPOLOGY.fullmatch(name) and not all(offer.has(name) for offer in offers):
             gaps.commands[name] += int(calls)
-    version, offered = str(info.get("redis_version", "")), min((offer.version for offer in offers), key=_release)
-    if _release(version) > _release(gaps.versions[0] if gaps.versions else offered):
+    version, offered = str(info.get("redis_version", "")), min((offer.version for offer in offers), key=release_of)
+    if release_of(version) > release_of(gaps.versions[0] if gaps.versions else offered):
         gaps.versions = version, offered
     return info
-
-
-def _release(version: str) -> list[int]:
-    return [*map(int, re.findall("[0-9]+", version)[:2])]  # a patch release brings no commands
