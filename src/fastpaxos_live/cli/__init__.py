@@ -5,6 +5,7 @@ import sys
 from importlib import import_module
 
 from ..ops import feedback
+from ..server.shortage import MEMORY
 from .output.listener import Printer
 
 BUILT = ("generated", "_core", "_edge")  # modules that a checkout lacks until it is built
@@ -23,8 +24,12 @@ def main() -> None:
         application = import_module(f"{__name__}.application")  # slow: Ctrl-C may come first
     except KeyboardInterrupt:
         sys.exit("fastpaxos-live: interrupted")
+    except MemoryError:
+        sys.exit(f"fastpaxos-live: {MEMORY}")
     try:
         code = application.main()
+    except MemoryError:
+        sys.exit(f"fastpaxos-live: {MEMORY}")
     except ModuleNotFoundError as error:
         package, *parts = (error.name or "").split(".")
         if package != __name__.partition(".")[0] or set(parts).isdisjoint(BUILT):

@@ -25,6 +25,7 @@ from .._api import COMPLAINTS, ReplicaDriver
 from ..service.rate_limit import LogLimit
 from .events import keep_event
 from .json_lines import JsonLines, json_line, stderr_as_json, timestamp
+from .shortage import shortage_of
 
 log = structlog.get_logger()
 
@@ -176,6 +177,7 @@ def configure_logging(level: str = "info", log_format: str = "text", names: Sequ
             structlog.contextvars.merge_contextvars,
             structlog.stdlib.add_log_level,
             structlog.processors.TimeStamper(fmt="iso"),
+            _name_shortage,
             structlog.processors.format_exc_info,
             with_names,
             keep_event,
@@ -188,6 +190,15 @@ def configure_logging(level: str = "info", log_format: str = "text", names: Sequ
 
 class _Rendered(str):
     """A log line that is JSON already."""
+
+
+def _name_shortage(logger: object, method: str, event: MutableMapping[str, Any]) -> MutableMapping[str, Any]:
+    # A traceback would only hide that a limit of the system is the cause.
+    error = event.get("exc_info")
+    if reason := shortage_of(sys.exception() if error is True else error):
+        del event["exc_info"]
+        event["reason"] = reason
+    return event
 
 
 def _render_json(logger: object, method: str, event: dict[str, Any]) -> str:

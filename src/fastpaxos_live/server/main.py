@@ -66,6 +66,7 @@ from .processors import ThreadUse
 from .restart import STOPS, Restart
 from .runtime import AsyncioRuntime
 from .scripts import interpreter_options
+from .shortage import shortage_of, try_files
 from .signals import Stopped, StopRequest, on_hangup, survive_signals
 from .silence import Prober
 from .site import site_of
@@ -109,13 +110,14 @@ def run(
     survive_signals()
     if log_format == "json":
         stderr_as_json()
-    queue_stderr(name)
-    configure_logging(log_level, log_format, NAMES)
-    give_back()
-    structlog.contextvars.bind_contextvars(replica=name)
-    for text in misspelled_variables():
-        log.warning(text)
     try:
+        try_files()
+        queue_stderr(name)
+        configure_logging(log_level, log_format, NAMES)
+        give_back()
+        structlog.contextvars.bind_contextvars(replica=name)
+        for text in misspelled_variables():
+            log.warning(text)
         uvloop.run(serve(config, name, stop, new=new, core=core, restart=restart, known=known))
     except Stopped:
         log.info("stopped before it served")
@@ -125,6 +127,11 @@ def run(
         advice = _LOST_ADVICE if isinstance(error, LostState) else ""
         print(f"fastpaxos-live: {escape(str(error))}{advice}", file=sys.stderr)
         return AGAIN if isinstance(error, NoSpaceToStart) else STAY_DOWN if isinstance(error, LevelTooHigh) else 1
+    except (OSError, MemoryError, RuntimeError) as error:
+        if not (shortage := shortage_of(error)):
+            raise
+        print(f"fastpaxos-live: {shortage}", file=sys.stderr)
+        return 1
     finally:
         if restart is None:
             signal.pthread_sigmask(signal.SIG_SETMASK, blocked)
