@@ -1,14 +1,17 @@
 """Whether a replica is ready: the one rule behind /readyz, and the field `ready` of INFO and /status."""
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 
 from .._api import ReplicaDriver, Status
 from ..config.cell import CellConfig
+from ..host.facts import Facts
 from ..host.tolerance import Assessment
+from ..spec.levels import LEVEL_FACTS
 
 WAITS = "a new cell waits for"
 OTHER_PASSWORD = "its password is not the master's: add it there with `ACL SETUSER default >PASSWORD`"
+UNCHECKED = "it has not compared its password with the master's yet"
 
 
 @dataclass(slots=True)
@@ -22,22 +25,42 @@ class Readiness:
     is_learner: bool = False
     assess: Callable[[], Assessment] | None = None  # as `host.health.Health.assessment`
     is_refused_by: Callable[[int], bool] = lambda login: False  # as `users.gate.Gate.is_refused_by`
-    master_login: int = 0  # of the password in the master's file; 0: unknown, or this is the master
+    master_login: int = 0  # of the password in the master's file; 0: its release does not say
+    peer_facts: Callable[[], Mapping[int, Facts]] | None = None  # as `host.health.Health.peer_facts`
+    compared_with: int = 0  # the master that has stated `master_login`
 
     def note_master_login(self, login: int) -> None:
-        self.master_login = login
+        """Take the login in the master's latest facts. Without fresh ones it is 0, and the last one stands."""
+        self.master_login = login or self.master_login
 
     def why_not(self, status: Status) -> str:
         """Return why the replica is not ready at this status, or "" if it is ready."""
         awaited = [self.cell.name_of(id) for id in self.awaited()]
+        is_follower = status["master"] != 0 and status["role"] != "master"
+        is_compared = is_follower and self._learn_login(status["master"])
         return why_not_ready(
             status,
             needs_snapshot=bool(self.replica.lacks()),
             is_stopping=self.is_stopping,
             awaited=awaited,
             is_learner=self.is_learner,
-            has_other_password=self.master_login > 0 and self.is_refused_by(self.master_login),
+            has_other_password=is_compared and self.master_login > 0 and self.is_refused_by(self.master_login),
+            awaits_password=is_follower and not is_compared and self._expects_facts(status),
         )
+
+    def _learn_login(self, master: int) -> bool:
+        # Returns whether `master_login` is that of this master.
+        if self.peer_facts is None:
+            return True
+        if master != self.compared_with and (facts := self.peer_facts().get(master)):
+            self.compared_with, self.master_login = master, facts.login
+        return master == self.compared_with
+
+    def _expects_facts(self, status: Status) -> bool:
+        # The second entry of a new cell has its level.
+        levels = self.replica.levels()
+        coming = min(filter(None, levels.peers), default=1) if status["instance_applied"] <= 1 else levels.needed
+        return max(levels.current, coming) >= LEVEL_FACTS
 
 
 def why_not_ready(
@@ -48,6 +71,7 @@ def why_not_ready(
     awaited: Sequence[str] = (),
     is_learner: bool = False,
     has_other_password: bool = False,
+    awaits_password: bool = False,
 ) -> str:
     """Return why the cell can't count on this replica in a majority right now, in one line; "" if it can.
 
@@ -69,5 +93,6 @@ def why_not_ready(
         (status["serving"] and not has_majority, "the master hears no majority"),
         (not status["caught_up"], f"catching up{behind}"),
         (not status["voting"], "does not vote yet"),
+        (awaits_password, UNCHECKED),
     )
     return next((reason for applies, reason in reasons if applies), "")

@@ -220,6 +220,7 @@ class Service:
         gate = self.access.gate
         host.health.login = gate.users().configured
         self.cell.readiness.is_refused_by = gate.is_refused_by
+        self.cell.readiness.peer_facts = host.health.peer_facts
         host.health.on_master_login = self.cell.readiness.note_master_login
         host.context.replica.answer_scripts(self.dispatcher.answer_script)
         host.context.replica.begin_audit()
