@@ -38,3 +38,22 @@ def test_a_browser_is_asked_for_a_user_if_the_default_user_lacks_the_right() -> 
     gate = cell.services[cell.serving].access.gate
     for path in ("/page", "/snapshot"):
         assert [(refusal(gate, path, header) or (200,))[0] for header in (None, *OF_A_PROXY)] == [401, 403, 401]
+
+
+@pytest.mark.parametrize(
+    ("rules", "path", "cure"),
+    [
+        ("~* &* +@all -sync -psync", "/snapshot", "+acl|list"),
+        ("~* +@all -sync -psync", "/undo", "&* +acl|list"),
+        ("~app:* +dump", "/snapshot", "%R~* +acl|list"),
+        ("+get", "/status", "+info"),
+    ],
+)
+def test_a_refusal_names_the_user_and_the_rules_that_cure_it(rules: str, path: str, cure: str) -> None:
+    cell = Guarded("python")
+    admin = cell.connect(cell.serving, f"ACL SETUSER alice on >proxy {rules}")
+    gate = cell.services[cell.serving].access.gate
+    status, text = refusal(gate, path, OF_A_PROXY[0])
+    assert status == 403 and text.endswith(f"`ACL SETUSER alice {cure}`\n") and len(text) < 200
+    admin.must(text.split("`")[1])
+    assert refusal(gate, path, OF_A_PROXY[0]) is None

@@ -9,7 +9,7 @@ from ...service.readiness import WAITS
 from ...spec.levels import LEVEL_FACTS
 from ..cluster.survey import databases_of
 from ..remote.query import FIRST_VERSION, LEVELS, Info, Member, causes_of, find_master
-from . import certificates, memory, settings
+from . import certificates, memory, notes, settings
 from . import verdict as health
 from .findings import NO_SERVICE, REPLICA, SILENCE, WEAKENED, Finding, finding_of
 
@@ -81,6 +81,7 @@ def report(cell: str, members: Sequence[Member], infos: Sequence[Info | None]) -
         "causes": causes,
         "hints": [one["text"] for one in hinted],
         "findings": found + hinted,
+        "notes": notes.notes([info for info in answers if info], master),
         "replicas": rows,
     }
 

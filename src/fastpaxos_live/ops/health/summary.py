@@ -9,6 +9,7 @@ from ..cluster.overview import SERVING
 from ..words import counted
 from . import verdict as health
 from .findings import SILENCE, VERDICTS, records_in
+from .notes import DURABILITY
 from .report import DATA_LOST, LONG_SCRIPT
 
 AWAY = ("missing", "silent", "never_heard", "misspelled", "refused")  # kinds of causes, as in page.js
@@ -67,11 +68,11 @@ def _says_more(problem: str, cause: str) -> bool:
 
 
 def findings_of(report: dict[str, Any]) -> list[dict[str, Any]]:
-    """Return the report's problems, causes and hints in the form of causes, the gravest first, and each fact once."""
+    """Return the report's findings for `status` in the form of causes, the gravest first, and each fact once."""
     causes = [dict(cause) for cause in report.get("causes", ()) if cause["kind"] != "version"]  # a hint says that
     told = {cause["text"] for cause in causes}
     away = {name: cause for cause in causes if cause["kind"] in AWAY for name in cause["replicas"]}
-    found = [*causes]
+    found = [*causes, *(one for one in report.get("notes", ()) if one["kind"] == DURABILITY)]
     for one in records_in(report):
         name, said = one["replicas"][0] if one["kind"] == SILENCE else None, one["text"]
         if name in away and away[name]["text"].startswith(f"{name} "):

@@ -2,15 +2,21 @@
 
 from base64 import b64decode
 from collections.abc import Callable
+from contextlib import suppress
+from copy import deepcopy
 
 from ...codec.users import Demand, Grant
-from ...service.users.book import DEFAULT
-from ...service.users.gate import Gate, denial_of, may_copy
+from ...service.users.book import DEFAULT, BadRule, User
+from ...service.users.gate import BACKUP, Gate, denial_of, may_copy
 from ...spec import rights as spec
 from ...spec.commands import COMMANDS
 
 PUBLIC = ("/livez", "/readyz", "/healthz", "/")  # the health checks; any other path needs a user
 CHALLENGE = 'WWW-Authenticate: Basic realm="fastpaxos-live", charset="UTF-8"'
+_RIGHTS = {  # by path; the others need +info
+    "/snapshot": ["%R~*", "+dump", "+acl|list"],
+    "/undo": ["%R~*", "&*", "+dump", "+acl|list", "+psubscribe"],
+}
 
 
 def refusal(
@@ -28,11 +34,11 @@ def refusal(
     grant = gate.users().grant_of(login or spec.LOGIN_ANONYMOUS)
     if pair and login is None and (grant is None or gate.user(pair[0])):
         on_guess(pair[0])
-    if grant is not None and (lacking := _lacking(grant, path)) is None:
+    if grant is not None and _may_have(grant, path):
         return None
-    if grant is None or login is None:  # only 401 makes a browser ask
-        return 401, "this needs a user and its password\n"
-    return 403, f"this needs {lacking}\n"
+    if grant is None or login is None or pair is None or (user := gate.user(pair[0])) is None:
+        return 401, "this needs a user and its password\n"  # only 401 makes a browser ask
+    return 403, _denial(pair[0], user, path)
 
 
 def user_of(gate: Gate, authorization: bytes | None) -> str:
@@ -41,17 +47,32 @@ def user_of(gate: Gate, authorization: bytes | None) -> str:
     return (pair[0] if pair and gate.login(*pair) else DEFAULT).decode(errors="backslashreplace")
 
 
-_BY_NAME = "; a category such as +@all grants acl|list for this only together with sync"
-
-
-def _lacking(grant: Grant, path: str) -> str | None:
+def _may_have(grant: Grant, path: str) -> bool:
     if path == "/snapshot":
-        is_allowed = may_copy(grant, [[b"DUMP", b"any"], [b"ACL", b"LIST"]])  # it has the hashes of all passwords
-        return None if is_allowed else f"the rights %R~* +dump +acl|list{_BY_NAME}"
+        return may_copy(grant, BACKUP)
     if path == "/undo":
-        is_allowed = may_copy(grant, [[b"DUMP", b"any"], [b"ACL", b"LIST"], [b"PSUBSCRIBE", b"*"]])  # and some messages
-        return None if is_allowed else f"the rights %R~* &* +dump +acl|list +psubscribe{_BY_NAME}"
-    return None if denial_of(grant, [Demand(COMMANDS["info"])]) is None else "the right +info"
+        return may_copy(grant, [*BACKUP, [b"PSUBSCRIBE", b"*"]])  # it also has some messages
+    return denial_of(grant, [Demand(COMMANDS["info"])]) is None
+
+
+def _denial(name: bytes, user: User, path: str) -> str:
+    # Names the fewest rules that let the user have the path. Tools show only 200 bytes of it.
+    def suffice(rules: list[str]) -> bool:
+        changed = deepcopy(user)
+        for rule in rules:
+            with suppress(BadRule):  # it has all keys or channels already
+                changed.apply(rule.encode())
+        return _may_have(changed.grant(), path)
+
+    needed = lacking = _RIGHTS.get(path, ["+info"])
+    for rule in needed:
+        if suffice(others := [other for other in lacking if other != rule]):
+            lacking = others
+    shown = name.decode(errors="backslashreplace")
+    return (
+        f"this needs the right{'s' * (len(needed) > 1)} {' '.join(needed)}: "
+        f"to let the user {shown} have it, run `ACL SETUSER {shown} {' '.join(lacking)}`\n"
+    )
 
 
 def _credentials(authorization: bytes) -> tuple[bytes, bytes] | None:

@@ -6,6 +6,7 @@ others begin with `fastpaxos_`.
 
 from collections import Counter
 from collections.abc import Callable, Mapping
+from urllib.parse import quote_from_bytes
 
 from ... import __version__
 from ...codec.times import shifted
@@ -915,6 +916,12 @@ cell_section = Section(
         "settings_of_trial",
         lambda v: ",".join(f"{row.name}={row.value}" for row in v.trial_settings),
         "The settings that hold for the time of a [trial](../operate/configure.md#trials).",
+    ),
+    Field(
+        "users_without_backup",
+        lambda v: ",".join(f"{quote_from_bytes(name)}=sync" for name in v.without_backup()) or None,
+        "Up to eight users that may read all data, but lack [a right for a backup](rights.md#own-commands), as "
+        "`name=right`. Names are encoded as in a URL. Without such a user, the field is absent.",
     ),
     Field(
         "failures_configured",

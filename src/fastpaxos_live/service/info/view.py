@@ -102,6 +102,7 @@ class View:
     trial_settings: tuple[Row, ...] = ()  # as `Settings.trial_rows`
     offset_ms: int = 0  # turns log times into wall times
     shared: Callable[[], dict[str, int]] = dict  # returns checksums of what the cells of a cluster must have in common
+    without_backup: Callable[[], list[bytes]] = list  # as `Gate.without_backup`
 
     @cached_property
     def slots(self) -> defaultdict[int, Slots]:
@@ -223,6 +224,7 @@ class Viewer:
             trial_settings=self._settings.trial_rows,
             offset_ms=replica.cell_clock().offset_ms,
             shared=self._shared,
+            without_backup=self._gate.without_backup,
         )
 
     def _shared(self) -> dict[str, int]:

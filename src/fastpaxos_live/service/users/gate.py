@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Iterable
 from hmac import compare_digest
+from itertools import islice
 from zlib import crc32
 
 from ..._api import ReplicaDriver
@@ -9,6 +10,9 @@ from ...codec.users import Check, Demand, Grant, Rule, Users, command_of, demand
 from ...config.logins import configured_login, hash_of, login_of
 from ...spec import rights as spec
 from .book import DEFAULT, Book, User
+
+BACKUP = [[b"DUMP", b"any"], [b"ACL", b"LIST"]]  # what a snapshot shows: it has the hashes of all passwords
+_NAMED_MAX = 8  # users in `Gate.without_backup`
 
 
 class Gate:
@@ -26,6 +30,7 @@ class Gate:
         self._names = {spec.DEFAULT_USER: DEFAULT}  # by id
         self._has_warned = False
         self._checksum = (-1, 0)  # a revision of the table, and its checksum
+        self._without_backup: tuple[int, list[bytes]] = (-1, [])  # likewise
 
     def users(self) -> Users:
         """Return the table in force."""
@@ -70,6 +75,19 @@ class Gate:
             self._checksum = revision, crc32(repr(rights).encode())
         return self._checksum[1]
 
+    def without_backup(self) -> list[bytes]:
+        """Return the first users that lack only `sync` for a backup, which they could take in version 0.4.0."""
+        if self._without_backup[0] != (revision := self.users().revision):
+            demands = [demand_of(command, args) for args in BACKUP if (command := command_of(args))]
+            grants = ((name, user.grant()) for name, user in sorted(self._book.users.items()) if user.is_on)
+            names = (
+                name
+                for name, grant in grants
+                if denial_of(_on_all_keys(grant), demands) is None and not may_copy(grant, BACKUP)
+            )
+            self._without_backup = revision, [*islice(names, _NAMED_MAX)]
+        return self._without_backup[1]
+
     def name_of(self, id: int) -> bytes:
         """Return the name of the user with that id, or b"" if the user was deleted."""
         self.users()
@@ -102,11 +120,15 @@ def denial_of(grant: Grant, demands: Iterable[Demand]) -> tuple[int, str, bytes]
 
 def may_copy(grant: Grant, requests: list[list[bytes]]) -> bool:
     """Return whether a user may download all data, which takes the right to each of `requests` on every key."""
-    rules = tuple(rule for rule in grant.rules if rule.kind != spec.RULE_KEYS or _matches_all(rule))
     demands = [demand_of(command, args) for args in requests if (command := command_of(args))]
     # Redis hands out a copy only by SYNC. A user without that right gets one if a rule names ACL LIST.
     demands = [demand._replace(twins="sync") if demand.command.name == "acl|list" else demand for demand in demands]
-    return denial_of(grant._replace(rules=rules), demands) is None
+    return denial_of(_on_all_keys(grant), demands) is None
+
+
+def _on_all_keys(grant: Grant) -> Grant:
+    rules = (rule for rule in grant.rules if rule.kind != spec.RULE_KEYS or _matches_all(rule))
+    return grant._replace(rules=tuple(rules))
 
 
 def _matches_all(rule: Rule) -> bool:
