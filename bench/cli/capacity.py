@@ -7,6 +7,7 @@ from typing import Annotated, Any
 import typer
 
 from fastpaxos_live.cli.access import reach
+from fastpaxos_live.cli.choices import seconds_option
 from fastpaxos_live.spec.cluster import CELLS_MAX
 from fastpaxos_live.testing import HOST
 from fastpaxos_live.text import Address
@@ -73,6 +74,8 @@ def load(
     context: typer.Context = None,  # type: ignore[assignment]
     strict: Annotated[bool, typer.Option("--strict", help="Fail if a request fails or gets no reply.")] = False,
     load: OneLoad = "",
+    seed: Annotated[int | None, typer.Option(min=0, help="Draw other keys than each run does without it.")] = None,
+    warm_up: Annotated[float | None, seconds_option("First run for so long without measuring.", 0.05)] = None,
 ) -> None:
     """Load a server or a cluster, in a closed loop or at a fixed rate, and record a histogram of latencies.
 
@@ -103,11 +106,12 @@ def load(
     # The server may be somebody's, so plain GETs write to it only on request.
     asked = replace(filled(asked) if is_typed("fill") else asked, shape=shape)
     asked = asked.below(prefix) if prefix else asked
-    asked = asked if fill else replace(asked, setup=(), fill=())
+    asked = asked if fill else asked.without_data()
     with targets.refusing():
         addresses, login = reach(address, config, password_file, tls_dir)
         places = [Address(host, port)] if port else login.addresses(addresses)
-    result = run(partial(load_run.run_workload, places, login, asked, length, wait), load_run.show, as_json, out, ())
+    measure = partial(load_run.run_workload, places, login, asked, length, wait, seed=seed, warm_up_s=warm_up or 0.0)
+    result = run(measure, load_run.show, as_json, out, ())
     if reads and result["misses"] and not asked.fill:
         warn(f"{result['misses']:,} GETs found no value; --fill first writes up to 1 GiB of keys")
     _judge_load(result, strict)

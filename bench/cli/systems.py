@@ -28,7 +28,7 @@ from ..runs import tls as tls_run
 from ..systems import programs
 from ..systems.faults import Fault
 from .options import AsJson, Clients, Delay, Depth, OneLoad, Out, Rounds, Seconds, Sync, shape_of
-from .running import REDIS, fail, run
+from .running import REDIS, fail, run, warn
 from .settings import quick
 from .targets import refusing
 
@@ -227,6 +227,6 @@ def beside(
         presets[load.lower()](as_json, out, rounds, seconds)
         return
     with refusing():
-        workload = workload_file.read(load)
+        workload = workload_file.read(load, warn)
     workload = replace(workload, shape=shape_of(shape, clients, depth, workload.shape))
     run(partial(beside_run.run, workload, rounds or 5, seconds or 1.0, redis), beside_run.show, as_json, out, ())

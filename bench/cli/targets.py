@@ -71,7 +71,7 @@ def workload_of(name: str, commands: list[str] | None, reads: float | None, **op
         return None
     with refusing():
         if name:
-            found = workload_file.read(name)
+            found = workload_file.read(name, warn)
         elif commands:
             found = Workload(tuple(map(_request_of, commands)), name="commands")
         else:
@@ -82,7 +82,7 @@ def workload_of(name: str, commands: list[str] | None, reads: float | None, **op
     if len(found.requests) > workload_file.KINDS_MAX:
         fail(f"a workload has at most {workload_file.KINDS_MAX} requests", 2)
     if (found.keys != KEYS or found.zipf) and not found.draws_keys:
-        warn(f"`keys` and `zipf` have no effect, since no request has {KEY}")
+        warn(f"`keys` and `zipf` have no effect, since no request has {KEY} or the like, outside of a [keyspace]")
     return found
 
 

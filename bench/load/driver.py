@@ -22,10 +22,10 @@ from fastpaxos_live.testing import request
 from fastpaxos_live.text import Address, escape
 
 from . import generator
-from .generator import BUFFERS_MAX, CONNECT_S, FIELD_KEY, Kind, Measured
+from .generator import BUFFERS_MAX, CONNECT_S, Kind, Measured
 from .reconnection import Reconnection
 from .redis_benchmark import LoadError, _SetupError
-from .workload import DIGITS, FIELDS, KEY, Words, Workload, encode, first_key
+from .workload import DIGITS, FIELDS, KEY, RANGED, Request, Words, Workload, encode, first_key, rendered
 
 FILL_S = 60.0  # for the replies to one pipeline
 FILL_KEYS = 500  # in a pipeline, ...
@@ -45,8 +45,10 @@ class Server(NamedTuple):
 class Driver:
     """Keeps the connections of a load from one measurement to the next. Its methods raise LoadError."""
 
-    def __init__(self, servers: Sequence[Server], login: Login | None = None) -> None:
-        """`servers` is a single one, or the master of each cell of a cluster."""
+    def __init__(self, servers: Sequence[Server], login: Login | None = None, seed: int | None = None) -> None:
+        """`servers` is a single one, or the master of each cell of a cluster. `seed` chooses other random keys."""
+        self._seeds = None if seed is None else Random(seed)
+        self._counters: dict[tuple[str, str], bytearray] = {}  # by the first key of a workload, and the keyspace
         self._servers = servers
         self._login = login or Login()
         self._sockets: dict[Server, list[socket.socket]] = {server: [] for server in servers}
@@ -57,22 +59,35 @@ class Driver:
             while sockets:
                 sockets.pop().close()
 
+    def move_to(self, servers: Sequence[Server]) -> None:
+        """Go on with the same data at other servers."""
+        self.close()
+        self._servers, self._sockets = servers, {server: [] for server in servers}
+
     def prepare(self, workload: Workload, before: Callable[[int, int], None] = lambda keys, size: None) -> None:
         """Load the scripts and write the data. `before` gets the keys so far, and the bytes that are sent next."""
         done = 0
+        for name in workload.all_keyspaces():
+            self._counters_of(workload, name)[:] = bytes(generator.COUNTERS_BYTES)
         for server in self._servers:
             with self._control(server) as connection:
                 _load_scripts(connection, workload)
                 for commands in _routed(server, workload.setup):
                     if len(self._keys_of(server, commands, 1, server == self._servers[0])):
-                        text = encode(commands, workload.value_bytes)[0]
+                        text = rendered(*encode(commands, workload.value_bytes), 0, 1, Random(0))
                         before(done, len(text))
                         _execute(connection, "setup", text, len(commands))
-                for commands in _routed(server, workload.fill):
-                    for text, count in self._filling(server, replace(workload, fill=commands)):
-                        before(done, len(text))
-                        _execute(connection, "fill", text, count * len(commands))
-                        done += count
+                for space in workload.all_keyspaces().values():
+                    for commands in _routed(server, space.fill):
+                        for text, count in self._filling(server, replace(workload, keys=space.keys, fill=commands)):
+                            before(done, len(text))
+                            _execute(connection, "fill", text, count * len(commands))
+                            done += count
+
+    def _counters_of(self, workload: Workload, keyspace: str) -> bytearray:
+        # New keys stay new from one measurement to the next.
+        data = first_key(workload.requests[0].commands), keyspace
+        return self._counters.setdefault(data, bytearray(generator.COUNTERS_BYTES))
 
     def measure(
         self,
@@ -90,6 +105,7 @@ class Driver:
         check(workload)
         shape, stop = workload.shape, bytearray(1)
         options: dict[str, Any] = {"depth": shape.depth, "keys": workload.keys, "seconds": seconds, "stop": stop}
+        options["under_way"] = shape.clients * shape.depth
         if wait_replicas:
             options["tail"] = request(b"WAIT", b"%d" % wait_replicas, b"%d" % generator.WAIT_MS)
             options["tail_min"] = wait_replicas
@@ -99,9 +115,11 @@ class Driver:
             for server, sockets, kinds, share in self._threads(workload):
                 own = {"rate": workload.rate * share, **_tls_options(sockets)}
                 own["bursts_max"] = max(len(sockets), int(bursts * share)) if bytes_max else 0
+                if self._seeds:
+                    own["seed"] = self._seeds.getrandbits(62)
                 if reconnects:
-                    connect = partial(self._connect_again, server, workload)
-                    own["reconnect"] = stack.enter_context(closing(Reconnection(connect, sockets))).take
+                    again = partial(self._connect_again, server, workload)
+                    own["reconnect"] = stack.enter_context(closing(Reconnection(again, sockets))).take
                 jobs.append(partial(generator.run_loop, sockets, kinds, **options, **own))
             found = generator.merged(_together(jobs, stop))
         if found.late or found.lost:  # replies may still come, which the next measurement would take for its own
@@ -120,7 +138,7 @@ class Driver:
         for (server, kinds, share), count in zip(parts, counts, strict=True):
             sockets = self._sockets[server]
             while len(sockets) < count:
-                sockets.append(self._connect(server.address))
+                sockets.append(connect(server.address, self._login))
             threads = min(count, max(1, workload.threads // len(parts)))
             for first in range(threads):
                 mine = sockets[first:count:threads]
@@ -128,15 +146,17 @@ class Driver:
 
     def _kinds(self, server: Server, workload: Workload) -> tuple[list[Kind], float]:
         # Returns the requests for a server, and the sum of their weights there.
-        kinds = []
+        kinds, spaces = [], workload.all_keyspaces()
         for one in workload.requests:
-            text, fields = encode(one.commands, workload.size_of(one))
-            table = generator.skewed(workload.keys, workload.zipf) if workload.zipf else b""
-            weight = one.weight
+            space = spaces[one.keyspace]
+            text, fields = encode(one.commands, workload.size_of(one), space.keys)
+            table = generator.skewed(space.keys, space.zipf) if space.zipf else b""
+            weight, counters = one.weight, self._counters_of(workload, one.keyspace)
             if server.slots:
-                table, share = _own_table(server, first_key(one.commands), workload.keys, workload.zipf)
+                table, share = _own_table(server, first_key(one.commands), space.keys, space.zipf)
                 weight *= share if first_key(one.commands) else 1 / len(self._servers)
-            kinds.append(Kind(text, generator.fields_of(fields), len(one.commands), weight, table))
+            packed = generator.fields_of(fields)
+            kinds.append(Kind(text, packed, len(one.commands), weight, table, space.keys, counters))
         total = sum(kind.share for kind in kinds)
         return [kind._replace(share=kind.share / (total or 1)) for kind in kinds], total
 
@@ -149,17 +169,13 @@ class Driver:
 
     def _filling(self, server: Server, workload: Workload) -> Iterator[tuple[bytes, int]]:
         # Yields pipelines, each with the number of keys that it writes.
-        template, fields = encode(workload.fill, workload.value_bytes)
+        template, fields = encode(workload.fill, workload.value_bytes, workload.keys)
         numbers = self._keys_of(server, workload.fill, workload.keys, server == self._servers[0])
-        random, step = Random(0), max(1, min(FILL_KEYS, FILL_BYTES // len(template)))
+        longest = replace(workload, requests=(Request(workload.fill),)).longest_bytes()
+        random, step = Random(0), max(1, min(FILL_KEYS, FILL_BYTES // longest))
         for first in range(0, len(numbers), step):
             part = numbers[first : first + step]
-            text = bytearray(template * len(part))
-            for start, number in zip(range(0, len(text), len(template)), part, strict=True):
-                for at, meaning in fields:
-                    value = number if meaning == FIELD_KEY else random.randrange(workload.keys)
-                    text[start + at : start + at + DIGITS] = b"%012d" % value
-            yield bytes(text), len(part)
+            yield b"".join(rendered(template, fields, number, workload.keys, random) for number in part), len(part)
 
     @contextmanager
     def _control(self, server: Server) -> Iterator[Any]:
@@ -179,27 +195,28 @@ class Driver:
                 with self._control(Server(address)) as connection:
                     _load_scripts(connection, workload)
                 for _ in range(count):
-                    yield self._connect(address)
+                    yield connect(address, self._login)
                 return
 
-    def _connect(self, address: Address) -> socket.socket:
-        sock = generator._connect(address.host, address.port)
-        login = self._login
-        try:
-            if login.trust is not None:
-                sock = login.trust.context.wrap_socket(sock, server_hostname=address.host)
-            if login.password is not None:
-                sock.sendall(request(b"AUTH", os.fsencode(login.user), login.password))
-                with sock.makefile("rb") as replies:
-                    if (reply := replies.readline(1000)) != b"+OK\r\n":
-                        raise _SetupError(f"{address}: {escape(reply.strip(b'-').strip()) or 'it has hung up'}")
-        except BaseException as error:
-            sock.close()
-            if isinstance(error, OSError):
-                raise failure(address, error) from None
-            raise
-        sock.setblocking(False)
-        return sock
+
+def connect(address: Address, login: Login) -> socket.socket:
+    """Return a socket that has logged in, and does not block. Raises LoadError."""
+    sock = generator._connect(address.host, address.port)
+    try:
+        if login.trust is not None:
+            sock = login.trust.context.wrap_socket(sock, server_hostname=address.host)
+        if login.password is not None:
+            sock.sendall(request(b"AUTH", os.fsencode(login.user), login.password))
+            with sock.makefile("rb") as replies:
+                if (reply := replies.readline(1000)) != b"+OK\r\n":
+                    raise _SetupError(f"{address}: {escape(reply.strip(b'-').strip()) or 'it has hung up'}")
+    except BaseException as error:
+        sock.close()
+        if isinstance(error, OSError):
+            raise failure(address, error) from None
+        raise
+    sock.setblocking(False)
+    return sock
 
 
 def failure(address: Address, error: Exception) -> LoadError:
@@ -274,10 +291,14 @@ def _own_table(server: Server, key: str, keys: int, zipf: float) -> tuple[bytes,
     return own.astype(np.uint32).tobytes(), len(own) / len(drawn)
 
 
+def _fixed(placeholder: str) -> str:
+    return encode([(placeholder,)], 0)[0].split(b"\r\n")[2].decode()
+
+
 def _owned(server: Server, key: str, numbers: np.ndarray[Any, Any]) -> np.ndarray[Any, Any]:
     # Returns those numbers with which a key is in the server's slots. CRC is linear, so each digit adds its own part.
     def slot(number: int, other: int = 0) -> int:
-        text = key
+        text = RANGED.sub(lambda found: str(other) if found[3] else _fixed(found[0]), key)
         for name in FIELDS:
             text = text.replace(name, f"{number if name == KEY else other:0{DIGITS}}")
         return key_slot(os.fsencode(text))

@@ -1,5 +1,8 @@
 """The workloads that come with the package, each as the text of its file."""
 
+from .ycsb import workload_text
+
+_RECORDS = {"recordcount": "20000", "threadcount": "50", "updateproportion": "0", "insertproportion": "0.05"}
 _FIELDS = " ".join(f"field{number} __data__" for number in range(10))
 _READ = "HGETALL bench:user:__key__"
 _UPDATE = "HSET bench:user:__key__ field0 __data__"
@@ -25,6 +28,16 @@ PRESETS = {
     "ycsb-a": _ycsb("YCSB's workload A: records of ten fields, half read and half updated.", 50, f'"{_UPDATE}"'),
     "ycsb-b": _ycsb("YCSB's workload B: the same records, mostly read.", 95, f'"{_UPDATE}"'),
     "ycsb-c": _ycsb("YCSB's workload C: the same records, only read.", 100, ""),
+    "ycsb-d": workload_text(
+        "YCSB's workload D: records are added, and the latest ones are read.",
+        _RECORDS | {"requestdistribution": "latest"},
+    ),
+    "ycsb-e": workload_text(
+        "YCSB's workload E: records are added, and ranges of up to 100 are read.",
+        _RECORDS
+        | {"requestdistribution": "zipfian", "readproportion": "0", "scanproportion": "0.95"}
+        | {"maxscanlength": "100"},
+    ),
     "ycsb-f": _ycsb("YCSB's workload F: half of the reads come with an update.", 50, f'["{_READ}", "{_UPDATE}"]'),
     "sessions": """\
 # Web sessions: most requests read one and extend its life, and some store it.

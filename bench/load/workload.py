@@ -1,24 +1,36 @@
 """A workload: which requests clients send, on which keys, and how many at a time (docs/measure/workloads.md)."""
 
 import os
-from collections.abc import Callable, Iterator, Sequence
+import re
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from hashlib import sha1
+from random import Random
 
 from fastpaxos_live._keys import full_name
 from fastpaxos_live.service.commands.introspection import has_key_patterns, keys_and_uses
 from fastpaxos_live.service.reply import CommandError
 from fastpaxos_live.spec.commands import COMMANDS
-from fastpaxos_live.testing import request as encoded
 
-from .generator import FIELD_KEY, FIELD_NUMBER, FIELD_OTHER_KEY
+from . import generator
+from .arguments import command_of, meanings
 from .redis_benchmark import KEYS, VALUE_BYTES, Shape
+from .sizes import parse_size
 
 Words = tuple[str, ...]
 
 KEY = "__key__"
 DATA = "__data__"
-FIELDS = {KEY: FIELD_KEY, "__other_key__": FIELD_OTHER_KEY, "__rand_int__": FIELD_NUMBER}
+NUMBER = "__rand_int__"
+FIELDS = {
+    KEY: generator.FIELD_KEY,
+    "__other_key__": generator.FIELD_OTHER_KEY,
+    NUMBER: generator.FIELD_NUMBER,
+    "__new_key__": generator.FIELD_NEW_KEY,
+    "__next_key__": generator.FIELD_NEXT_KEY,
+    "__latest_key__": generator.FIELD_LATEST_KEY,
+}
+RANGED = re.compile(r"__(int|data):(\d{1,18}[A-Za-z]{0,3})(?:-(\d{1,18}[A-Za-z]{0,3}))?__")  # such as __int:1-60__
 DIGITS = 12  # that take the place of each of FIELDS
 FILLED_BYTES_MAX = 1 << 30
 KEY_BYTES = 64  # that a store needs for a key besides its value
@@ -30,6 +42,18 @@ _HARMLESS = frozenset("ping echo time multi exec discard unwatch wait waitaof db
 _INFLATING = frozenset("setrange setbit bitfield bitop copy pfmerge".split())
 _MAY_STORE = frozenset(("sort", "georadius", "georadiusbymember"))
 _MARK = "mark:"
+_HEAD_OF_INTEGER = generator.FIELD_HEAD_OF_INTEGER
+_PLACEHOLDER = re.compile("|".join([RANGED.pattern, DATA, *FIELDS]))
+
+
+@dataclass(frozen=True)
+class Keyspace:
+    """The keys that some requests share."""
+
+    name: str  # "": those of the workload itself
+    keys: int = KEYS
+    zipf: float = 0.0
+    fill: tuple[Words, ...] = ()
 
 
 @dataclass(frozen=True)
@@ -41,6 +65,7 @@ class Request:
     value_bytes: int | None = None  # None: that of the workload
     name: str = ""
     script: str = ""  # the source that its EVALSHA needs
+    keyspace: str = ""
 
     @classmethod
     def of_script(cls, source: str, keys: Sequence[str], arguments: Sequence[str]) -> "Request":
@@ -71,6 +96,7 @@ class Workload:
     value_bytes: int = VALUE_BYTES
     setup: tuple[Words, ...] = ()  # commands that run once
     fill: tuple[Words, ...] = ()  # commands that run once for each key, after those
+    keyspaces: tuple[Keyspace, ...] = ()  # besides its own
 
     @property
     def may_write(self) -> bool:
@@ -80,7 +106,16 @@ class Workload:
     @property
     def draws_keys(self) -> bool:
         """Whether `keys` and `zipf` make a difference to any request."""
-        return any(name in word for one in self.requests for words in one.commands for word in words for name in FIELDS)
+        words = (word for one in self.requests if not one.keyspace for words in one.commands for word in words)
+        return any(name in word for word in words for name in FIELDS)
+
+    def all_keyspaces(self) -> dict[str, Keyspace]:
+        """Return its own keys and the other keyspaces, by name."""
+        return {one.name: one for one in (Keyspace("", self.keys, self.zipf, self.fill), *self.keyspaces)}
+
+    def without_data(self) -> "Workload":
+        """Return the same requests, without the commands that run before them."""
+        return replace(self, setup=(), fill=(), keyspaces=tuple(replace(one, fill=()) for one in self.keyspaces))
 
     def size_of(self, request: Request) -> int:
         """Return the size of each DATA in a request."""
@@ -99,7 +134,8 @@ class Workload:
         return self._names(_is_inflating)
 
     def _names(self, is_meant: Callable[[Words], bool]) -> list[str]:
-        commands = [*self.setup, *self.fill, *(words for request in self.requests for words in request.commands)]
+        fills = (words for one in self.all_keyspaces().values() for words in one.fill)
+        commands = [*self.setup, *fills, *(words for request in self.requests for words in request.commands)]
         return list(dict.fromkeys(full_name(words).upper() for words in commands if is_meant(words)))
 
     def below(self, prefix: str) -> "Workload":
@@ -109,7 +145,8 @@ class Workload:
             return tuple(_with_prefix(words, prefix) for words in commands)
 
         requests = tuple(replace(request, commands=moved(request.commands)) for request in self.requests)
-        return replace(self, requests=requests, setup=moved(self.setup), fill=moved(self.fill))
+        keyspaces = tuple(replace(one, fill=moved(one.fill)) for one in self.keyspaces)
+        return replace(self, requests=requests, setup=moved(self.setup), fill=moved(self.fill), keyspaces=keyspaces)
 
 
 def plain(read_share: float = 0.0) -> Workload:
@@ -127,15 +164,50 @@ def filled(workload: Workload) -> Workload:
     return replace(workload, fill=plain().requests[0].commands) if reads_plainly and fits else workload
 
 
-def encode(commands: Sequence[Words], value_bytes: int) -> tuple[bytes, list[tuple[int, int]]]:
-    """Return commands in RESP with zeros for their FIELDS, and the offset and the meaning of each field."""
-    # Marks that have the length of the digits, and that no text of a file has.
-    marks = {name: b"\xff\0field %d\0\xff\0" % meaning for name, meaning in FIELDS.items()}
-    text = b"".join(encoded(*(_filled(word, marks, value_bytes) for word in words)) for words in commands)
-    fields = [(at, FIELDS[name]) for name, mark in marks.items() for at in _places(text, mark)]
-    for mark in marks.values():
-        text = text.replace(mark, b"0" * DIGITS)
-    return text, sorted(fields)
+def encode(commands: Sequence[Words], value_bytes: int, keys: int = 0) -> tuple[bytes, list[tuple[int, ...]]]:
+    """Return commands in RESP with zeros for their FIELDS, and the fields as `generator.fields_of` takes them.
+
+    An argument with a range lacks its head, since its length varies. With `keys`, a NUMBER that a command would refuse
+    for its zeros becomes such a range.
+    """
+    text, fields = bytearray(), []
+    for words in commands:
+        text += b"*%d\r\n" % len(words)
+        for word in _with_integers(words, keys) if keys else words:
+            body, own = _argument(word, value_bytes)
+            if varying := next((field for field in own if len(field) > 2), None):
+                head = generator.FIELD_HEAD_OF_DATA if varying[1] == generator.FIELD_DATA else _HEAD_OF_INTEGER
+                fields.append((len(text), head, *varying[2:], len(body)))
+            else:
+                text += b"$%d\r\n" % len(body)
+            fields += [(len(text) + at, *rest) for at, *rest in own]
+            text += body + b"\r\n"
+    return bytes(text), fields
+
+
+def rendered(text: bytes, fields: Sequence[tuple[int, ...]], key: int, keys: int, random: Random) -> bytes:
+    """Return the result of `encode` with that key, and with random values in the fields that vary."""
+    parts, copied, drawn = [], 0, b""
+    for at, meaning, *more in fields:
+        parts.append(text[copied:at])
+        copied = at
+        if meaning in (generator.FIELD_INTEGER, generator.FIELD_DATA):
+            parts.append(drawn)
+        elif more:
+            number = random.randint(more[0], more[1])
+            drawn = b"%d" % number if meaning == _HEAD_OF_INTEGER else b"x" * number
+            parts.append(b"$%d\r\n" % (more[2] + len(drawn)))
+        else:
+            is_drawn = meaning in (generator.FIELD_OTHER_KEY, generator.FIELD_NUMBER)
+            parts.append(b"%012d" % (random.randrange(keys) if is_drawn else key))
+            copied += DIGITS
+    return b"".join([*parts, text[copied:]])
+
+
+def range_of(placeholder: re.Match[str]) -> tuple[int, int]:
+    """Return the ends of a match of RANGED. Raises ValueError."""
+    parse = int if placeholder[1] == "int" else parse_size
+    return parse(placeholder[2]), parse(placeholder[3] or placeholder[2])
 
 
 def first_key(commands: Sequence[Words]) -> str:
@@ -143,22 +215,35 @@ def first_key(commands: Sequence[Words]) -> str:
     return next((words[at] for words in commands for at in _key_positions(words)), "")
 
 
-def _filled(word: str, marks: dict[str, bytes], value_bytes: int) -> bytes:
-    data = os.fsencode(word)
-    for name, mark in marks.items():
-        data = data.replace(name.encode(), mark)
-    return data.replace(DATA.encode(), b"x" * value_bytes) if DATA in word else data
+def _argument(word: str, value_bytes: int) -> tuple[bytes, list[tuple[int, ...]]]:
+    body, fields, copied = b"", [], 0
+    for found in _PLACEHOLDER.finditer(word):
+        body, copied = body + os.fsencode(word[copied : found.start()]), found.end()
+        low, high = range_of(found) if found[1] else (value_bytes, value_bytes)
+        if found[0] in FIELDS:
+            fields.append((len(body), FIELDS[found[0]]))
+            body += b"0" * DIGITS
+        elif low == high:
+            body += b"%d" % low if found[1] == "int" else b"x" * low
+        else:
+            meaning = generator.FIELD_INTEGER if found[1] == "int" else generator.FIELD_DATA
+            fields.append((len(body), meaning, low, high))
+    return body + os.fsencode(word[copied:]), fields
 
 
-def _places(text: bytes, mark: bytes) -> Iterator[int]:
-    at = text.find(mark)
-    while at >= 0:
-        yield at
-        at = text.find(mark, at + len(mark))
+def _with_integers(words: Words, keys: int) -> Words:
+    if NUMBER not in words or (found := meanings(words)) is None:
+        return words
+    integer = f"__int:1-{max(1, keys - 1)}__"  # 0 is no time to live
+    return tuple(
+        integer if word == NUMBER and one.type == "integer" else word for word, one in zip(words, found, strict=True)
+    )
 
 
 def _length(commands: Sequence[Words], value_bytes: int) -> int:
-    return sum(len(word) + 16 + word.count(DATA) * value_bytes for words in commands for word in words)
+    every = [word for words in commands for word in words]
+    ranged = sum(range_of(found)[1] for word in every for found in RANGED.finditer(word) if found[1] == "data")
+    return ranged + sum(len(word) + 16 + word.count(DATA) * value_bytes for word in every)
 
 
 def _is_write(words: Words) -> bool:
@@ -172,8 +257,10 @@ def _is_writing_script(name: str) -> bool:
 
 def _key_positions(words: Words) -> list[int]:
     # An argument is a key if COMMAND GETKEYS would show a change of it.
-    marks = dict.fromkeys(FIELDS, b"1" * DIGITS)
-    sample = [_filled(word, marks, 1) for word in words]
+    command = command_of(words)
+    if command and command.keys[0] and not command.has_movable_keys() and command.key_flags != "not_key":
+        return [*command.key_positions(len(words))] if command.fits(len(words)) else []
+    sample = [os.fsencode(_PLACEHOLDER.sub("1", word)) for word in words]
     found = []
     for at in range(1, len(words)):
         marked = _MARK.encode() + sample[at]

@@ -3,7 +3,7 @@
 import os
 import re
 import tomllib
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import replace
 from pathlib import Path
 from typing import Annotated, Any, TypeVar
@@ -16,11 +16,12 @@ from fastpaxos_live.spec.commands import COMMANDS
 from fastpaxos_live.text import InputError, did_you_mean, escape, quoted, read_text
 from fastpaxos_live.text.toml import convert, explain, read_toml
 
+from . import ycsb
 from .generator import KINDS_MAX
 from .presets import PRESETS
 from .redis_benchmark import KEYS, VALUE_BYTES, Shape
 from .sizes import parse_size
-from .workload import DATA, FIELDS, Request, Words, Workload
+from .workload import DATA, FIELDS, RANGED, Keyspace, Request, Words, Workload, range_of
 
 FILE_BYTES_MAX = 1 << 20
 VALUE_BYTES_MAX = 32 << 20
@@ -63,6 +64,12 @@ class _Top(Struct):
 _ONLY_ON_TOP = {*_Top.__struct_fields__, "depth", "load"} - {"value_bytes"}
 
 
+class _Keyspace(Struct):
+    keys: Annotated[int, Meta(ge=1, le=KEYS_MAX)] = KEYS
+    zipf: Annotated[float, _number(0, 10)] = 0.0
+    fill: _Texts = []
+
+
 class _Request(Struct):
     command: _Texts = []
     script: str = ""
@@ -71,10 +78,14 @@ class _Request(Struct):
     weight: Annotated[float, _number(0, 1e9)] = 1.0
     value_bytes: _Size | None = None
     name: str = ""
+    keyspace: str = ""
 
 
-def read(name: str) -> Workload:
-    """Return the workload in a file, or else the preset of that name. Raises InputError."""
+def read(name: str, say: Callable[[str], None] = lambda text: None) -> Workload:
+    """Return the workload in a file, or else the preset of that name. Raises InputError.
+
+    The file may also be one of YCSB. `say` then gets a line if that has properties without an effect.
+    """
     path = Path(os.path.expanduser(name))
     preset = name.strip().lower().replace("_", "-")
     if preset in PRESETS and not os.path.isfile(path):
@@ -82,7 +93,14 @@ def read(name: str) -> Workload:
     if not os.path.lexists(path) and re.fullmatch(r"[\w -]{2,}", name):
         known = did_you_mean(preset, list(PRESETS)) or f"; the presets are {', '.join(PRESETS)}"
         raise InputError(f"{quoted(name)} is neither a file nor a preset{known}")
-    return _File(read_text(path, FILE_BYTES_MAX), escape(name), path.parent).workload(escape(path.stem))
+    text = read_text(path, FILE_BYTES_MAX)
+    text = ycsb.translated(text, escape(name), say) if ycsb.is_ycsb(text) else text
+    return _File(text, escape(name), path.parent).workload(escape(path.stem))
+
+
+def parse(text: str, name: str) -> Workload:
+    """Return the workload in the text of a file. Raises InputError."""
+    return _File(text, name, Path()).workload(name)
 
 
 def parse_command(text: str) -> Words:
@@ -120,8 +138,22 @@ def check_transactions(commands: tuple[Words, ...]) -> None:
 def _check_placeholders(words: Words) -> None:
     known = [*FIELDS, DATA]
     for word in words:
-        for name in re.findall("__[A-Za-z]+(?:_[A-Za-z]+)*__", re.sub("|".join(known), " ", word)):
-            raise InputError(f"unknown placeholder {quoted(name)}: there are {', '.join(known)}")
+        rest = re.sub("|".join([RANGED.pattern, *known]), " ", word)
+        for name in re.findall(r"__[A-Za-z]+(?:_[A-Za-z]+)*__|__(?:int|data):.*?(?:__|$)", rest):
+            examples = ", ".join([*known, "__int:1-60__", "__data:100-4K__"])
+            raise InputError(f"unknown placeholder {quoted(name)}: there are {examples}")
+        if sum(_is_varying(found) for found in RANGED.finditer(word)) > 1:
+            raise InputError(f"{quoted(word)} has two ranges, and an argument takes one")
+
+
+def _is_varying(placeholder: re.Match[str]) -> bool:
+    try:
+        low, high = range_of(placeholder)
+    except ValueError:
+        raise InputError(f"{placeholder[0]}: an integer has no unit, and a size has K or M") from None
+    if low > high or placeholder[1] == "data" and high > VALUE_BYTES_MAX:
+        raise InputError(f"{placeholder[0]}: a range begins with its lower end, and a size is at most 32M")
+    return low < high
 
 
 def _utf8(text: str) -> bytes:
@@ -150,9 +182,15 @@ class _File:
         sections = tables.pop("request", [])
         if not isinstance(sections, list) or not all(isinstance(section, dict) for section in sections):
             raise InputError(f"{self._where(0, 'request')}: each request is a table under [[request]]")
+        keyspaces = self._keyspaces(tables.pop("keyspace", {}))
         self._respell(tables)
         top = self._converted(tables, _Top, 0, dict.fromkeys(_Request.__struct_fields__, "[[request]]"))
         requests = tuple(self._request(section, number) for number, section in enumerate(sections, 1))
+        names = [one.name for one in keyspaces]
+        for number, request in enumerate(requests, 1):
+            if request.keyspace not in ("", *names):
+                known = did_you_mean(request.keyspace, names) if names else ""
+                raise InputError(f"{self._where(number, 'keyspace')}: no [keyspace.{request.keyspace}]{known}")
         if not any(request.weight for request in requests):
             raise InputError(f"{self._label}: expected a [[request]] with a `command`, and a weight above 0")
         if len(requests) > KINDS_MAX:
@@ -170,7 +208,19 @@ class _File:
             value_bytes=top.value_bytes,
             setup=self._commands(top.setup, 0, "setup"),
             fill=self._commands(top.fill, 0, "fill"),
+            keyspaces=keyspaces,
         )
+
+    def _keyspaces(self, sections: Any) -> tuple[Keyspace, ...]:
+        if not isinstance(sections, dict) or not all(name and isinstance(sections[name], dict) for name in sections):
+            raise InputError(f"{self._where(0, 'keyspace')}: each keyspace is a table under [keyspace.NAME]")
+        keyspaces = []
+        for name, section in sections.items():
+            found = self._converted(section, _Keyspace, name, {})
+            if found.zipf and found.keys > ZIPF_KEYS_MAX:
+                raise InputError(f"{self._where(name, 'keys')}: with `zipf`, there are at most {ZIPF_KEYS_MAX:,} keys")
+            keyspaces.append(Keyspace(name, found.keys, found.zipf, self._commands(found.fill, name, "fill")))
+        return tuple(keyspaces)
 
     def _respell(self, top: dict[str, Any]) -> None:
         # The spellings of the command line work here, too.
@@ -200,7 +250,7 @@ class _File:
         else:
             request = self._script(found, number)
         name = escape(found.name) or request.name
-        return replace(request, weight=found.weight, value_bytes=found.value_bytes, name=name)
+        return replace(request, weight=found.weight, value_bytes=found.value_bytes, name=name, keyspace=found.keyspace)
 
     def _script(self, found: _Request, number: int) -> Request:
         for key in "script_keys", "script_args":
@@ -216,7 +266,7 @@ class _File:
             raise InputError(f"{self._where(number, 'script')}: {error}") from None
         return request
 
-    def _commands(self, texts: str | list[str], number: int, key: str) -> tuple[Words, ...]:
+    def _commands(self, texts: str | list[str], number: int | str, key: str) -> tuple[Words, ...]:
         # In a text of several lines, each line is a command.
         lines = texts.strip().splitlines() if isinstance(texts, str) else texts
         try:
@@ -228,7 +278,7 @@ class _File:
             raise InputError(f"{self._where(number, key)}: a command is empty")
         return commands
 
-    def _converted(self, table: dict[str, Any], kind: type[S], number: int, homes: Mapping[str, str]) -> S:
+    def _converted(self, table: dict[str, Any], kind: type[S], number: int | str, homes: Mapping[str, str]) -> S:
         # Converts key by key, since each has its own line.
         values = {}
         for key, value in table.items():
@@ -246,12 +296,16 @@ class _File:
                 raise InputError(f"{where}: {str(error).lstrip(': ')}") from None
         return kind(**values)
 
-    def _where(self, number: int, key: str = "") -> str:
-        # Returns the file and the line of a key in the request with that number, or with 0 above the first one.
+    def _where(self, number: int | str, key: str = "") -> str:
+        # Returns the file and the line of a key in the request with that number, in the keyspace with that name, or
+        # with 0 above the first of them.
         lines = self._text.split("\n")
-        heads = [at for at, line in enumerate(lines) if re.match(r"\s*\[\[\s*[\"']?request[\"']?\s*\]\]", line)]
-        if number > len(heads):  # they are written in one array
-            return self._where(0, "request")
+        head = r"\s*\[\[\s*[\"']?request[\"']?\s*\]\]"
+        if isinstance(number, str):
+            head, number = rf"\s*\[\s*keyspace\s*\.\s*[\"']?{re.escape(number)}[\"']?\s*\]", 1
+        heads = [at for at, line in enumerate(lines) if re.match(head, line)]
+        if number > len(heads):  # they are written in one array or table
+            return self._where(0, "keyspace" if "keyspace" in head else "request")
         first = heads[number - 1] if number else 0
         begins = re.compile(rf"\s*\[*\s*[\"']?{re.escape(key)}[\"']?\s*[=.\]]")
         found = next((at for at in range(first, len(lines)) if key and begins.match(lines[at])), first)

@@ -1,7 +1,9 @@
 """Result files, which every command of bench writes and `report` reads."""
 
+import fcntl
 import json
 import shutil
+import sys
 import tempfile
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
@@ -14,6 +16,7 @@ from .. import places
 from . import machine
 
 BUILD, OUT = places.BUILD, places.OUT
+_LOCK = "running"  # in the directory of a run, which holds a lock on it
 
 Row = dict[str, Any]
 
@@ -36,12 +39,24 @@ def facts(directory: Path) -> Facts:
 def workspace() -> Iterator[tuple[Path, Facts]]:
     """Yield a temporary directory for the data of a run, and the facts of its machine and disk."""
     BUILD.mkdir(exist_ok=True)
+    for left in filter(_is_abandoned, sorted(BUILD.glob("bench-" + "?" * 8))):
+        print(f"bench: {left} has the data of a run that was killed, which you can delete", file=sys.stderr)
     temporary = tempfile.TemporaryDirectory(prefix="bench-", dir=BUILD)
     try:
-        with temporary as name:
+        with temporary as name, open(Path(name, _LOCK), "w") as lock:
+            fcntl.flock(lock, fcntl.LOCK_EX)
             yield Path(name), facts(Path(name))
     finally:
         shutil.rmtree(temporary.name, ignore_errors=True)  # Ctrl-C may have hit the removal
+
+
+def _is_abandoned(directory: Path) -> bool:
+    try:
+        with open(directory / _LOCK) as lock:
+            fcntl.flock(lock, fcntl.LOCK_SH | fcntl.LOCK_NB)
+    except OSError:
+        return False
+    return True
 
 
 @contextmanager

@@ -90,7 +90,8 @@ def run(workload: Workload, rounds: int, seconds: float, redis: str, console: Co
         raise LoadError("redis-server is not installed (Debian: apt install redis)")
 
     def measure(name: str, port: int) -> Figures:
-        with closing(Driver([Server(Address(HOST, port))])) as driver:
+        with closing(drivers.setdefault(name, Driver([]))) as driver:
+            driver.move_to([Server(Address(HOST, port))])
             if name not in prepared:
                 driver.prepare(workload, lambda keys, _: step.rename(f"{name}: writing {keys:,} keys"))
                 driver.measure(workload, seconds / 4)
@@ -98,6 +99,7 @@ def run(workload: Workload, rounds: int, seconds: float, redis: str, console: Co
             return driver.measure(workload, seconds).flawless(name).figures()
 
     prepared: set[str] = set()
+    drivers: dict[str, Driver] = {}
     label = f"{workload.name} {workload.shape}".strip() + f" at {workload.rate:,.0f}/s" * bool(workload.rate)
     with results.workspace() as (directory, facts), Steps(2 * rounds, console) as step:
         with cell_and_redis(directory, program.path) as ports:
@@ -131,7 +133,9 @@ def tables(result: dict[str, Any]) -> Parts:
     yield contest(result, "requests/s", {} if is_offered else {"cell / redis": lambda row: row["ratios"][REDIS]})
     yield from ["Both were offered the same rate, so compare the latencies"] * bool(is_offered)
     yield from latency_notes([*row["results"].values()], ["p99_ms"])
-    yield from (f"{name}: {of['misses']:,} misses" for name, of in row["results"].items() if of.get("misses"))
+    for name, of in row["results"].items():
+        if of.get("misses"):
+            yield f"{kinds._system(result, name)}: {of['misses']:,} misses in {of['samples']:,} requests"
     yield SHARED
 
 

@@ -41,28 +41,32 @@ def run(host: str, port: int, asked: Load, seconds: float, console: Console) -> 
 
 
 def run_workload(
-    addresses: Sequence[Address], login: Login, workload: Workload, seconds: float, wait_replicas: int, console: Console
+    addresses: Sequence[Address], login: Login, workload: Workload, seconds: float, wait_replicas: int,
+    console: Console, *, seed: int | None = None, warm_up_s: float = 0.0,
 ) -> dict[str, Any]:
     """Load the first server that answers, or all cells of its cluster. Raises LoadError.
 
     The first row has all requests. If there are several kinds, a row for each follows.
     """
     check(workload)
-    servers = _servers(addresses, login)
+    servers = servers_of(addresses, login)
 
     def measure(say: Callable[[str], None]) -> Measured:
-        with closing(Driver(servers, login)) as driver:
+        with closing(Driver(servers, login, seed)) as driver:
             driver.prepare(workload, lambda keys, _: say(f"writing the data: {keys:,} keys"))
+            if warm_up_s:
+                say("warming up")
+                driver.measure(workload, warm_up_s, wait_replicas=wait_replicas, reconnects=True)
             say(f"{workload.shape} for {seconds:g} s")
             return driver.measure(workload, seconds, wait_replicas=wait_replicas, reconnects=True)
 
     found = _run(servers[0].address, workload, seconds, wait_replicas, measure, console)
-    found["settings"]["cells"] = len(servers)
+    found["settings"] |= {"cells": len(servers), "seed": seed, "warm_up_s": warm_up_s}
     return found
 
 
-def _servers(addresses: Sequence[Address], login: Login) -> list[Server]:
-    # Of a list of addresses the master is taken, and otherwise the one that was given: it may be meant as a follower.
+def servers_of(addresses: Sequence[Address], login: Login) -> list[Server]:
+    """Return the master among several addresses, or else the first that answers; in a cluster, all masters."""
     answers: dict[Address, list[Shard]] = {}
     failures = []
     for address in addresses:

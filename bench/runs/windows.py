@@ -31,6 +31,8 @@ WARM_UP_S = 0.05
 START_S = 30.0  # for a program to send its first write
 STARTS_MAX = 5  # of a program, for one window
 
+_Data = tuple[Workload | None, int]  # a workload, and the size of its values
+
 
 def new_cell(stack: ExitStack, directory: Path, setting: Setting, delay_ms: float = 0.0, **options: Any) -> Cell:
     """Return a cell as the sweep measures it, not started yet. It ends with the stack."""
@@ -63,7 +65,8 @@ class Windows:
         self._last: Point | None = None
         self._program: Program | None = None
         self._workloads: dict[Load, Workload] = {}
-        self._prepared: tuple[Workload | None, int] | None = None  # the data in the cell
+        self._numbers: dict[_Data, int] = {}  # for their prefixes
+        self._prepared: set[_Data] = set()  # what is in the cell
 
     def take(self, point: Point, seconds: float) -> tuple[dict[str, float], Measured]:
         """Return the figures of one window, and its latencies."""
@@ -82,16 +85,18 @@ class Windows:
                 self._program = Program(load.program)
                 self._stack.callback(self._program.close)
             return
-        if load not in self._workloads:
-            self._workloads[load] = load.as_workload().below(self._prefix)
-        if self._prepared != (load.workload, load.value_bytes):
+        data = load.workload, load.value_bytes
+        if load not in self._workloads:  # a `setup` must not meet the data of another size
+            number = self._numbers.setdefault(data, len(self._numbers) + 1)
+            self._workloads[load] = load.as_workload().below(self._prefix and f"{self._prefix}{number}:")
+        if data not in self._prepared:
             self._forget_data()
             self.cell.at_master("ending the trial", lambda: self.cell.try_settings({}))
             self.cell.prepare(self._workloads[load], self.say)
-            self._prepared = load.workload, load.value_bytes
+            self._prepared.add(data)
 
     def _forget_data(self) -> None:
-        """Remove the data of the last load, if that is cheap."""
+        """Remove the data of the earlier loads, if that is cheap."""
 
     def _syncs(self) -> int | None:
         return None
@@ -176,6 +181,7 @@ class TunedCell(Windows):
 
     def _forget_data(self) -> None:
         self.cell.at_master("FLUSHALL", lambda: self.cell.master.flushall())  # or snapshots would have it
+        self._prepared.clear()
 
     def _syncs(self) -> int:
         return int.from_bytes(os.pread(self._sync_counters[self.cell.address.port], 8, 0), sys.byteorder)

@@ -5,6 +5,7 @@ import time
 from collections.abc import Callable, Iterable
 from contextlib import ExitStack, suppress
 from dataclasses import dataclass
+from functools import partial
 from itertools import count
 from typing import Any
 
@@ -19,13 +20,15 @@ from fastpaxos_live.ops.health.settings import record_in
 from fastpaxos_live.ops.remote.query import fetch, members_of
 from fastpaxos_live.ops.settings import rows_of
 from fastpaxos_live.spec.levels import LEVEL_TRIALS
-from fastpaxos_live.text import parse_address
+from fastpaxos_live.text import escape, parse_address
 
 from ..load.redis_benchmark import LoadError, _SetupError
 from .swept import SweptCell
 
 PREFIX = "fastpaxos-bench:"
 SCAN_COUNT = 1000
+LEFTOVER_PAGES = 20  # of a scan; they are a fair sample of a larger cell
+LEFTOVERS_MAX = 5
 WATCH_S = 0.5  # for writes to a cell without keys
 
 
@@ -67,9 +70,14 @@ class RunningCell(SweptCell):
 
     def _leftovers(self) -> str:
         master: Any = self.master
-        if not self.at_master("looking at the keys", lambda: master.scan(0, f"{PREFIX}*", SCAN_COUNT)[1]):
-            return ""
-        return f". Keys that begin with {PREFIX} are another sweep's; if that was killed, you can delete them"
+        cursor, prefixes = 0, set()
+        for _ in range(LEFTOVER_PAGES):
+            cursor, keys = self.at_master("looking at the keys", partial(master.scan, cursor, f"{PREFIX}*", SCAN_COUNT))
+            prefixes |= {PREFIX + escape(key.split(b":")[1][:40]) + ":" for key in keys}
+            if not cursor:
+                break
+        named = " or ".join(sorted(prefixes)[:LEFTOVERS_MAX])
+        return named and f"keys that begin with {named} are another sweep's; if that was killed, you can delete them"
 
     def _settings(self) -> dict[str, str]:
         master: Any = self.master
@@ -131,8 +139,10 @@ class RunningCell(SweptCell):
             needs.append(f"--allow-unconfined, since no prefix keeps {', '.join(commands)} from other keys")
         elif (commands := list(inflating)) and not visit.allows_unconfined:
             needs.append(f"--allow-unconfined, since {', '.join(commands)} can fill the memory between two checks")
+        if leftovers := self._leftovers():
+            self._say(leftovers)
         if needs and self.use:
-            raise _SetupError(f"the cell {self.use}, so this needs {'; '.join(needs)}{self._leftovers()}")
+            raise _SetupError(f"the cell {self.use}, so this needs {'; '.join(needs)}")
         if not has_prefix:
             self._say("the keys that the program writes stay in the cell")
             return

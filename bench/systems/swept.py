@@ -46,8 +46,8 @@ class SweptCell:
         self._addresses = addresses
         self._asker = Asker(TIMEOUT_S, login)
         stack.callback(self._asker.close)
-        self._driver = Driver([])
-        stack.callback(lambda: self._driver.close())
+        self._driver = Driver([], login)
+        stack.callback(self._driver.close)
         self._tried: dict[str, str] = {}
         self._tried_at = 0.0
         self.address = Address("", 0)  # of the master's client port
@@ -73,8 +73,8 @@ class SweptCell:
             for address in dict.fromkeys([*self.login.addresses(self._addresses), *listed]):
                 info = self._asker.ask(address)
                 if info and info["serving"] and info["cell_id"] == first["cell_id"]:
-                    self._driver.close()
-                    self.address, self._driver = address, Driver([Server(address)], self.login)
+                    self.address = address
+                    self._driver.move_to([Server(address)])
                     self.admin = next(one.admin for one in members_of(info) if one.name == str(info["replica"]))
                     return info
             master = next((one for one in members_of(first) if one.name == first["master"]), None)

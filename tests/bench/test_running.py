@@ -3,6 +3,7 @@
 import json
 import os
 import select
+import shutil
 import subprocess
 import sys
 import time
@@ -12,6 +13,7 @@ import pytest
 from bench.__main__ import app
 from bench.load.redis_benchmark import LoadError
 from bench.load.workload import plain
+from bench.report import results
 from bench.report.kinds import advice_sentences
 from bench.runs import rates
 from bench.systems import swept
@@ -209,6 +211,22 @@ def test_a_sweep_fills_what_it_reads_and_answers_its_aim(client, sweep):
     assert advice_sentences(result)[0].startswith("Yes: " if aim["is_kept"] else "No: ") and is_untouched(client)
 
 
+def test_each_size_of_values_has_its_own_data(client, sweep, tmp_path):
+    (file := tmp_path / "w.toml").write_text('setup = "XGROUP CREATE s g $ MKSTREAM"\n[[request]]\ncommand = "XLEN s"')
+    result = sweep(*SHORT, "--rates", "0", "--workload", str(file), "--value-bytes", "1,2")
+    assert [row["value_bytes"] for row in result["rows"]] == [1, 2] and is_untouched(client)
+
+
+def test_a_run_names_the_directory_of_one_that_was_killed(tmp_path, monkeypatch, capsys):
+    monkeypatch.setattr(results, "BUILD", tmp_path)
+    monkeypatch.setattr(results, "facts", lambda directory: None)
+    with results.workspace() as (directory, _):
+        shutil.copytree(directory, tmp_path / "bench-01234567")
+        with results.workspace():
+            [line] = capsys.readouterr().err.splitlines()
+    assert "bench-01234567 has the data of a run that was killed" in line
+
+
 def test_a_drained_queue_is_in_use_and_leftovers_are_named(running, client, sweep):
     client.flushall()
     with Connection(running.ports[1]) as worker:
@@ -216,7 +234,7 @@ def test_a_drained_queue_is_in_use_and_leftovers_are_named(running, client, swee
         wait_until(lambda: client.info()["blocked_clients"], "the worker")
         assert "has clients that wait for keys, so this needs --allow-settings" in sweep(*SHORT)
     client.set("fastpaxos-bench:1:k", "v")
-    assert "are another sweep's" in sweep(*SHORT)
+    assert "fastpaxos-bench:1: are another sweep's" in sweep(*SHORT)
 
 
 @pytest.mark.long

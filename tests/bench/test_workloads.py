@@ -1,7 +1,10 @@
 """Workloads: their files, the keys that they name, and what a real server gets from the generator."""
 
 import json
+import re
 import shutil
+from collections import Counter
+from contextlib import closing
 from dataclasses import replace
 
 import numpy as np
@@ -15,6 +18,7 @@ from bench.load.workload import Request, Workload, encode
 from bench.load.workload_file import parse_command
 from bench.systems import clusters
 from redis.crc import key_slot
+from tests.bench.scripted import Scripted
 
 from fastpaxos_live.client.login import Login, Trust
 from fastpaxos_live.testing import HOST, LONG_LEASE, Cell
@@ -55,6 +59,15 @@ def test_a_preset_saved_on_windows_is_the_same_workload(tmp_path, name, encoding
         (f'{REQUEST}[[request]]\ncommand = "GTE k"\n', 4, "unknown command 'GTE'"),
         ('[[request]]\ncommand = "SET k"\n', 2, "wrong number of arguments"),
         ('[[request]]\ncommand = "SET k __value__"\n', 2, "unknown placeholder '__value__'"),
+        ('[[request]]\ncommand = "SET k __int:9-1__"\n', 2, "its lower end"),
+        ('[[request]]\ncommand = "SET k __int:1..9__"\n', 2, "unknown placeholder '__int:1..9__'"),
+        ('[[request]]\ncommand = "SET k __int:1-2K__"\n', 2, "has no unit"),
+        ('[[request]]\ncommand = "SET k __int:1-2____data:1-2__"\n', 2, "two ranges"),
+        (f'[keyspace.users]\nkeys = 5\n{REQUEST}keyspace = "user"\n', 5, "did you mean 'users'"),
+        (f"keys = 1\n[keyspace.users]\nkeys = 0\n{REQUEST}", 3, "from 1 to"),
+        ("recordcount=5\nrequestdistribution=hotspot\n", 2, "can be modelled: uniform"),
+        ("recordcount=5\nreadproportion=0,5\n", 2, "'0,5'"),
+        ("recordcount=5\n\nworkload=site.ycsb.workloads.TimeSeriesWorkload\n", 3, "can be modelled"),
         ('[[request]]\ncommand = "SET k \'v"\n', 2, "not closed"),
         ("[[request]]\ncommand = 'SET k {\"a\":1}'\n", 2, "JSON in single quotes"),
         ('[[request]]\ncommand = "SET k a\\u0000b"\n', 2, "has a NUL"),
@@ -157,7 +170,7 @@ def test_each_preset_runs_without_errors(sender, name):
     preset = replace(workload_file.read(name), keys=20, shape=Shape(2, 2))
     sender.prepare(preset)
     found = sender.measure(preset, 0.05).flawless(name)
-    assert found.answered and (name in ("queue", "rate-limiter") or not found.misses)
+    assert found.answered and (name in ("queue", "rate-limiter", "ycsb-d") or not found.misses)
 
 
 def test_a_wrong_password_is_named(guarded):
@@ -234,3 +247,87 @@ def test_most_of_many_skewed_keys_occur():
 @pytest.mark.parametrize("text", ['load = "7 x 3"', "clients = 7\ndepth = 3", "clients = 7\npipeline = 3"])
 def test_a_file_takes_each_spelling_of_a_load(tmp_path, text):
     assert read(tmp_path, f"{text}\n{REQUEST}").shape == Shape(7, 3)
+
+
+def sent(asked, seed=None, windows=1):
+    """Return the commands that a server gets in so many windows of 200 requests, after those of the fill."""
+    asked = replace(asked, rate=4000)
+    with Scripted() as server, closing(Driver([Server(server.address)], seed=seed)) as sender:
+        sender.prepare(asked)
+        for _ in range(windows):
+            sender.measure(asked, 0.05).flawless("load")
+    return [event.words for event in server.record]
+
+
+def test_numbers_and_sizes_have_their_ranges():
+    command = "SET k__key__:f__int:8-11__:__key__ <__data:0-3__> EX __rand_int__"
+    words = sent(workload(command, keys=5, shape=Shape(2, 2), fill=(parse_command(command),)))
+    assert len(words) == 205 and all(re.fullmatch(rb"k(\d{12}):f(8|9|10|11):\1", one[1]) for one in words)
+    assert {one[2] for one in words} == {b"<>", b"<x>", b"<xx>", b"<xxx>"}
+    assert {one[4] for one in words} == {b"1", b"2", b"3", b"4"}
+
+
+def test_new_and_sequential_keys_go_on_across_threads_and_windows():
+    asked = workload("MSET __new_key__ __new_key__ __next_key__ v", keys=50, shape=Shape(4, 1), threads=2)
+    words = sent(asked, windows=2)
+    assert sorted(int(one[1]) for one in words) == [*range(50, 450)] and all(one[1] == one[2] for one in words)
+    assert Counter(int(one[3]) for one in words) == dict.fromkeys(range(50), 8)
+
+
+def test_the_latest_keys_are_those_that_were_just_written():
+    newest, ages = 999, []
+    for name, key, *_ in sent(
+        workload("SET __new_key__ v", "GET __latest_key__", keys=1000, zipf=2, shape=Shape(1, 1))
+    ):
+        newest = int(key) if name == b"SET" else newest
+        ages += [newest - int(key)] * (name == b"GET")
+    assert min(ages) >= 0 and np.median(ages) <= 2
+
+
+def test_a_seed_chooses_the_keys():
+    first, again, other = (sent(workload("GET __key__", keys=10**9, shape=Shape(1, 1)), seed) for seed in (1, 1, 2))
+    assert first == again and not any(one in first for one in other)
+
+
+def test_a_keyspace_has_its_own_keys_and_fill(tmp_path):
+    text = (
+        '[keyspace.few]\nkeys = 3\nfill = "SET a:__key__ 1"\n[[request]]\ncommand = "GET a:__key__"\nkeyspace = "few"'
+    )
+    words = sent(read(tmp_path, f"clients = 1\n{text}").below("p:"))
+    assert [one[0] for one in words[:4]] == [b"SET"] * 3 + [b"GET"]
+    assert {one[1] for one in words} == {b"p:a:%012d" % number for number in range(3)}
+
+
+PROPERTIES = """\
+# a comment \\
+recordcount = 7
+operationcount=1000
+! another
+workload=site.ycsb.workloads.CoreWorkload
+readproportion : .5\t
+updateproportion 0.25
+scanproportion=0.\\
+    25
+readallfields=False
+fieldcount=3
+maxscanlength=4
+"""
+
+
+@pytest.mark.parametrize(
+    ("encoding", "end"), [("utf-8", "\n"), ("utf-8-sig", "\r\n"), ("utf-16", "\r\n"), ("utf-8", "\r")]
+)
+def test_a_file_of_ycsb_is_read_as_it_is(tmp_path, sender, encoding, end):
+    (tmp_path / "mine").write_text(PROPERTIES.replace("\n", end), encoding, newline="")
+    found = workload_file.read(str(tmp_path / "mine"), (said := []).append)
+    assert [(str(one), one.weight) for one in found.requests] == [("read", 0.5), ("update", 0.25), ("scan", 0.25)]
+    assert (found.keys, found.zipf, found.shape) == (7, 0, Shape(1, 1)) and "'operationcount'" in said[0]
+    sender.prepare(found := found.below("p:"))
+    assert sender.measure(found, 0.02).flawless("YCSB").misses == 0
+
+
+def test_the_scan_of_ycsb_returns_its_records(guarded, sender):
+    scan = (preset := replace(workload_file.read("ycsb-e"), keys=9).below("p:")).requests[-1]
+    sender.prepare(preset)
+    records = guarded.client(1).eval(scan.script, 2, "p:bench:index", f"p:bench:user:{3:012}", f"{3:012}", 4)
+    assert [len(record) for record in records] == [20] * 4
