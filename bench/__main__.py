@@ -7,7 +7,7 @@ from typing import Annotated, Any
 
 import typer
 
-from .cli import capacity, pages, profiling, regressions, settings, systems, targets
+from .cli import capacity, capturing, pages, profiling, regressions, settings, systems, targets
 from .cli.help import ALL, WithGroups, with_brief_help
 from .places import PROGRAM
 
@@ -21,6 +21,7 @@ FIRST: dict[str, dict[Command, str]] = {
         profiling.profile: "Where does the time of master and follower go?",
     },
     "Workloads and results": {
+        capturing.capture: "Make a workload from a server's real traffic.",
         targets.workloads: "List the presets of --workload, or print one.",
         capacity.load: "Put a load on a running server or cluster.",
         pages.report: "Put all saved runs on one page, with plots.",
@@ -63,7 +64,7 @@ PRESETS_OF_BESIDE: tuple[Command, ...] = settings.quick, systems.scripts, system
 EXAMPLES = (
     "sweep --quick", "sweep --quick --sync 1ms --delay 1ms --load 50x16 --value-bytes 4KiB", "table1 --quick",
     "sweep --quick --workload sessions --config cell.toml", "profile --quick always,4KiB,50x16",
-    "load db1:7001 --workload ycsb-b --rate 20000", "beside queue",
+    "load db1:7001 --workload ycsb-b --rate 20000", "capture redis1:6379 --out shop.toml", "beside queue",
 )  # fmt: skip
 
 

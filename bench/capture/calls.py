@@ -1,0 +1,130 @@
+"""The requests of a sample as calls with the meaning of each word, and why the other commands can't be replayed."""
+
+from collections import Counter
+from collections.abc import Iterator
+from dataclasses import dataclass
+from hashlib import sha1
+
+from fastpaxos_live.spec.commands import COMMANDS
+from fastpaxos_live.spec.syntax import Argument
+
+from ..load.arguments import TOKEN, command_of, meanings
+from .traffic import EVALS, OTHER, REQUEST_WORDS_MAX, TOO_LONG, TOO_MANY, Line, Sort, Traffic, Word, words_of
+
+SERVER = "about the connection or the server"
+BEYOND = "reach beyond their keys"
+UNFIT = "can't be modelled"
+SCRIPTS = "scripts without their source, whose calls are replayed"
+NOT_ON_DATA = (SERVER, BEYOND, SCRIPTS)
+
+BRACKETS = frozenset(("multi", "exec", "discard", "unwatch"))
+_BEYOND = frozenset("keys scan randomkey flushall flushdb swapdb move migrate".split())
+# These fail unless the data is in a state that MONITOR does not show.
+_UNFIT = frozenset("rename renamenx copy lset restore sort sort_ro xsetid xgroup xinfo pfdebug function".split())
+_TYPES = {
+    "string": "string",
+    "bitmap": "string",
+    "hash": "hash",
+    "list": "list",
+    "set": "set",
+    "sorted-set": "zset",
+    "stream": "stream",
+    "geo": "geo",
+    "hyperloglog": "hll",
+}
+_COUNTING = frozenset("incr incrby incrbyfloat increx decr decrby".split())
+
+
+@dataclass(frozen=True)
+class Call:
+    """A command that can be replayed."""
+
+    name: str
+    words: list[Word]
+    meanings: list[Argument]
+
+    def keys(self) -> list[str]:
+        """Return its keys."""
+        return [word.text for word, one in zip(self.words, self.meanings, strict=True) if one.type == "key"]
+
+    def tokens(self) -> set[str]:
+        """Return its name and its options, in capitals."""
+        return {word.text.upper() for word, one in zip(self.words, self.meanings, strict=True) if one is TOKEN}
+
+    @property
+    def type(self) -> str:
+        """What its keys must hold; "": anything."""
+        return "counter" if self.name in _COUNTING else _TYPES.get(COMMANDS[self.name].group, "")
+
+
+@dataclass(frozen=True)
+class Seen:
+    """A request of the sample, which stands for `weight` of the server's."""
+
+    calls: list[Call]
+    weight: float
+    script: str = ""  # "source" or "calls": the first if the script's source was seen, and it may be one again
+
+
+def seen_in(traffic: Traffic, left_out: Counter[tuple[str, str]]) -> Iterator[Seen]:
+    """Yield the requests that can be replayed, and count the other commands by name and reason."""
+    sources = _digests(traffic)
+    for sort, stratum in traffic.strata.items():
+        if not stratum.sample:
+            left_out.update({(name.strip(), TOO_MANY): stratum.count * sort.count(name) for name in sort})
+        weight = stratum.count / max(1, len(stratum.sample))
+        for lines in stratum.sample:
+            calls, script, reasons = _request(sort, lines, sources)
+            for name, why in reasons:
+                left_out[name, why] += weight  # type: ignore[assignment]
+            if calls:
+                yield Seen(calls, weight, script)
+
+
+def _digests(traffic: Traffic) -> set[str]:
+    # Returns the SHA-1 of each script that was loaded, or sent with its source.
+    found = set()
+    for sort, at in (("script",), 2), *((sort, 1) for sort in traffic.strata if sort[0] in ("eval", "eval_ro")):
+        for lines in traffic.strata[sort].sample if sort in traffic.strata else ():
+            if (words := words_of(lines[0])) and len(words) > at:
+                found.add(words[at].digest or sha1(words[at].text.encode("latin-1")).hexdigest())
+    return found
+
+
+def _request(sort: Sort, lines: list[Line], sources: set[str]) -> tuple[list[Call], str, list[tuple[str, str]]]:
+    names, every = [name.strip() for name in sort], [*map(words_of, lines)]
+    if None in every or sum(len(words or ()) for words in every) > REQUEST_WORDS_MAX:
+        return [], "", [(name, _by_name(name) or TOO_LONG) for name in names]
+    calls, script, reasons = [], "", []
+    for name, words in zip(names, filter(None, every), strict=True):
+        if name in EVALS:
+            is_known = name in ("eval", "eval_ro") or len(words) > 1 and words[1].text.lower() in sources
+            script = "source" if is_known and sort[0] == name else "calls"
+            reasons += [(name, SCRIPTS)] * (script == "calls")
+        elif isinstance(found := _by_name(name) or _call(name, words), Call):
+            calls.append(found)
+        else:
+            reasons.append((name, found))
+    if sort[0] == "multi" and {call.name for call in calls} <= BRACKETS or not calls:
+        unused = [call.name for call in calls] + [names[0]] * (script == "source")
+        return [], "", reasons + [(name, SERVER if name in BRACKETS else UNFIT) for name in unused]
+    return calls, script, reasons
+
+
+def _by_name(name: str) -> str:
+    # Returns why a command is left out whatever its arguments, or "".
+    if name == OTHER or name not in COMMANDS or name in _UNFIT or name.startswith("fpl."):
+        return UNFIT
+    group = COMMANDS[name].group
+    if name in _BEYOND or group == "pubsub":
+        return BEYOND
+    is_on_data = group in _TYPES or group in ("generic", "transactions") or name in EVALS
+    return "" if is_on_data and not name.startswith("wait") else SERVER
+
+
+def _call(name: str, words: list[Word]) -> Call | str:
+    texts = [word.text for word in words]
+    command, found = command_of(texts), meanings(texts)
+    if command is None or found is None or not (name in BRACKETS or any(one.type == "key" for one in found)):
+        return UNFIT
+    return Call(name, words, found)

@@ -1,0 +1,149 @@
+"""Where the lines of MONITOR come from: a server, or a file. No message quotes them."""
+
+import os
+import select
+import signal
+import socket
+import ssl
+import time
+from collections.abc import Callable, Iterator
+from contextlib import closing, contextmanager
+from math import inf
+
+from fastpaxos_live.client.login import Login
+from fastpaxos_live.testing import request
+from fastpaxos_live.text import Address, InputError, escape
+from fastpaxos_live.text.files import open_bytes
+
+from ..load import driver
+from ..load.errors import LoadError
+from .traffic import Lines, Traffic
+
+BEHIND_MAX_S = 1.0  # what a monitor has not read takes the server's memory
+REPLY_S = 10.0
+POLL_S = 0.1
+PIECE_BYTES = 1 << 16
+STRANGE_SHARE_MAX = 0.02  # of the lines of a file
+
+Say = Callable[[str], None]
+
+
+def read(name: str, say: Say, progress: Say) -> tuple[Traffic, float]:
+    """Return the traffic in a saved output of MONITOR, and its seconds. Raises InputError."""
+    lines = Lines(traffic := Traffic())
+    with open_bytes(name) as stream:
+        for number, piece in enumerate(stream.pieces()):
+            lines.feed(piece.replace("\r\n", "\n").replace("\r", "\n").encode())
+            if number % 100_000 == 0:
+                progress(f"{traffic.commands:,} commands")
+    strange = lines.strange
+    lines.feed(b"\n")  # Ctrl-C may have cut the last line, so that one may be strange
+    traffic.end()
+    if not traffic.commands or strange > max(2, STRANGE_SHARE_MAX * lines.count):
+        where = f", line {lines.first_strange}" if lines.strange else ""
+        raise InputError(
+            f"{stream.label}{where}: expected the lines of `redis-cli monitor`, unwrapped, such as 1700000000.123456 "
+            '[0 10.0.0.1:5000] "GET" "key"'
+        )
+    if strange:
+        say(f"{strange:,} lines are not those of MONITOR, and are left out; the first is line {lines.first_strange}")
+    return traffic, traffic.span_s
+
+
+def listen(address: Address, login: Login, seconds: float, say: Say, progress: Say) -> tuple[Traffic, float]:
+    """Return the traffic of a server for so long, or until it has to stop, and its seconds. Raises LoadError."""
+    traffic = Traffic()
+    with closing(driver.connect(address, login)) as sock:
+        try:
+            _begin(sock, address)
+        except OSError as error:
+            raise driver.failure(address, error) from None
+        with _Listener(sock, traffic, say).interruptible() as listener:
+            listened_s = listener.run(seconds, progress)
+    traffic.end()
+    return traffic, listened_s
+
+
+def _begin(sock: socket.socket, address: Address) -> None:
+    sock.settimeout(REPLY_S)
+    sock.sendall(request(b"MONITOR"))
+    reply = b""
+    while not reply.endswith(b"\n") and len(reply) < 300 and (byte := sock.recv(1)):
+        reply += byte
+    if reply != b"+OK\r\n":
+        why = escape(reply.lstrip(b"-").strip()) or "it has hung up"
+        raise LoadError(f"{address} refuses MONITOR: {why}; a capture also reads the saved output of a user who may")
+    sock.setblocking(False)
+
+
+class _Listener:
+    """Reads from a monitoring connection, and ends it as soon as it could become a burden."""
+
+    def __init__(self, sock: socket.socket, traffic: Traffic, say: Say) -> None:
+        self._sock = sock
+        self._traffic = traffic
+        self._say = say
+        self._ended_s = inf
+        self._least_delay_s = inf  # of any line; the clocks of two machines differ by about that
+
+    @contextmanager
+    def interruptible(self) -> Iterator["_Listener"]:
+        """Let Ctrl-C end the listening, and disconnect before Ctrl-Z stops the process."""
+
+        def suspend(*_: object) -> None:
+            self._end("disconnected before the stop, since a monitor that does not read fills the server's memory")
+            signal.signal(signal.SIGTSTP, signal.SIG_DFL)
+            os.kill(os.getpid(), signal.SIGTSTP)
+
+        own = {signal.SIGTSTP: suspend, signal.SIGINT: lambda *_: self._end("interrupted")}
+        handlers = {number: signal.signal(number, handler) for number, handler in own.items()}
+        try:
+            yield self
+        finally:
+            for number, handler in handlers.items():
+                signal.signal(number, handler)
+
+    def _end(self, why: str) -> None:
+        if self._ended_s == inf:
+            self._ended_s = time.monotonic()
+            # A handler may run within a call on the socket, so its descriptor must stay. Unread bytes reset the peer.
+            with open(os.devnull) as nothing:
+                os.dup2(nothing.fileno(), self._sock.fileno())
+            if why:
+                self._say(why)
+
+    def run(self, seconds: float, progress: Say) -> float:
+        """Return the seconds whose traffic has been read."""
+        lines, began_s = Lines(self._traffic), time.monotonic()
+        heard_s = shown_s = began_s  # all lines up to `heard_s` have been read
+        while self._ended_s == inf:
+            data, before = self._receive(), self._traffic.commands
+            now_s = time.monotonic()
+            if now_s - heard_s > BEHIND_MAX_S + POLL_S:
+                self._end(f"disconnected, since the capture was over {BEHIND_MAX_S:g} s behind the server")
+            lines.feed(data)
+            if self._traffic.commands > before:
+                self._least_delay_s = min(self._least_delay_s, now_s - self._traffic.last_s)
+                heard_s = max(heard_s, self._traffic.last_s + self._least_delay_s)
+            elif not data:
+                heard_s = min(now_s, self._ended_s)
+            if now_s >= began_s + seconds:
+                self._end("")
+            elif now_s > shown_s + POLL_S:
+                shown_s = now_s
+                progress(f"{now_s - began_s:.0f} of {seconds:g} s, {self._traffic.commands:,} commands")
+        return heard_s - began_s
+
+    def _receive(self) -> bytes:
+        # Returns b"" if nothing has come for a moment.
+        try:
+            if not (isinstance(self._sock, ssl.SSLSocket) and self._sock.pending()):
+                select.select([self._sock], [], [], POLL_S)
+            if data := self._sock.recv(PIECE_BYTES):
+                return data
+        except (BlockingIOError, ssl.SSLWantReadError):
+            return b""
+        except OSError:
+            pass
+        self._end("the server has ended the connection")
+        return b""

@@ -1,0 +1,245 @@
+"""The requests in the lines of MONITOR: an exact count of each sort, and a sample whose memory has a bound."""
+
+import codecs
+import re
+from collections import Counter
+from dataclasses import dataclass, field
+from hashlib import sha1
+from random import Random
+from typing import NamedTuple
+
+from fastpaxos_live.spec.commands import COMMANDS
+
+LINE_BYTES_MAX = 8 << 20  # of a line that is read at all
+SHORT_LINE_BYTES = 400  # such a line is split into words only if it stays in the sample
+WORD_BYTES_MAX = 200  # of a longer word only the beginning and a digest are kept
+REQUEST_WORDS_MAX = 2000
+REQUEST_LINES_MAX = 200
+SAMPLE_BYTES_MAX = 12 << 20
+WORD_COST = 130  # bytes of memory besides its text, about; a line and a request cost as much
+SORTS_MAX = 2000
+OPEN_MAX = 1000  # transactions that have not ended
+OPEN_BYTES_MAX = 16 << 20
+CLIENTS_MAX = 10_000
+PAUSE_MAX_S = 60.0  # a longer one, or a step back, is taken for the joint between two recordings
+
+OTHER = "other"  # any name that is not known: it may be the secret one of a renamed command
+EVALS = frozenset(("eval", "eval_ro", "evalsha", "evalsha_ro", "fcall", "fcall_ro"))
+TOO_LONG, TOO_MANY, INCOMPLETE = "too long", "too rare", "seen without their beginning or end"
+
+_HEAD = re.compile(rb'(\d{1,12}\.\d{1,9}) \[\d+ (.{1,200}?)\] (?="([^"]{0,40}))')
+_HEAD_BYTES = 400
+_WORD = re.compile(rb'"((?:[^"\\]++|\\x[0-9a-fA-F]{2}|\\[\\"nrtab])*+)"(?: |\Z)')
+_CUT = re.compile(rb"\.\.\. \((\d{1,10}) more bytes\)\Z")  # as a cell ends a long argument
+_MODULE = re.compile(rb"(?:json|ft|bf|cf|ts|cms|topk|tdigest|graph)\.[a-z]{2,16}")
+_NAMES = {spelled.encode(): name for name in COMMANDS for spelled in (name, name.upper())}
+
+
+class Word(NamedTuple):
+    """An argument."""
+
+    text: str  # in Latin-1, which has a character for each byte
+    size: int
+    digest: str = ""  # SHA-1, by which scripts are called, if the text is only the beginning
+
+
+Line = bytes | list[Word] | None  # as it came, or split; None: it is too long or damaged
+Sort = tuple[str, ...]  # the names of a request's commands; those that a script has called begin with a space
+
+
+def words_of(line: Line) -> list[Word] | None:
+    """Return the words of a line, which begins with its first quote; None if it has no whole ones, or too many."""
+    if not isinstance(line, bytes):
+        return line
+    words, at = [], 0
+    while at < len(line) and len(words) <= REQUEST_WORDS_MAX:
+        if not (found := _WORD.match(line, at)):
+            return None
+        data, at = codecs.escape_decode(found[1])[0] if b"\\" in found[1] else found[1], found.end()
+        size = len(data)
+        if data.endswith(b" more bytes)") and (cut := _CUT.search(data, max(0, size - 40))):
+            size = cut.start() + int(cut[1])
+        digest = sha1(data).hexdigest() if len(data) > WORD_BYTES_MAX else ""
+        words.append(Word(data[:WORD_BYTES_MAX].decode("latin-1") + digest[:16], size, digest))
+    return words if len(words) <= REQUEST_WORDS_MAX else None
+
+
+@dataclass
+class Stratum:
+    """The requests of one sort. Each has the same chance to be in the sample."""
+
+    count: int = 0
+    chance: float = 1.0
+    sample: list[list[Line]] = field(default_factory=list)
+    size: int = 0
+
+
+@dataclass
+class _Open:
+    """A request of several lines: a transaction, or a script with its calls."""
+
+    names: list[str] = field(default_factory=list)
+    lines: list[Line] = field(default_factory=list)
+    size: int = 0
+
+
+class Traffic:
+    """Takes lines one at a time, fast enough for a busy server."""
+
+    def __init__(self) -> None:
+        self.strata: dict[Sort, Stratum] = {}
+        self.skipped: Counter[tuple[str, str]] = Counter()  # commands that are in no stratum, by name and reason
+        self.clients: set[bytes] = set()
+        self.commands = 0
+        self.last_s = 0.0  # the server's time in the last line
+        self.span_s = 0.0
+        self._random = Random(0)
+        self._size = self._open_size = 0
+        self._transactions: dict[bytes, _Open] = {}
+        self._script: _Open | None = None  # gets the calls that follow
+        self._is_alone = False  # that script is in no transaction
+
+    def take(self, line: bytes, is_whole: bool = True) -> bool:
+        """Take a line without its end, or only the beginning of one. Return whether it is one of MONITOR."""
+        if not (head := _HEAD.search(line, 0, _HEAD_BYTES)) or is_whole and not line.endswith(b'"'):
+            return False
+        stamp, client, spelled = head.groups()
+        now_s = float(stamp)
+        if 0 < now_s - self.last_s < PAUSE_MAX_S and self.commands:
+            self.span_s += now_s - self.last_s
+        self.last_s = now_s
+        self.commands += 1
+        name = _NAMES.get(spelled) or _name_of(spelled)
+        body = line[head.end() :] if is_whole else None
+        if client == b"lua":
+            self._add_call(name, body)
+            return True
+        if self._script:
+            self._end_script()
+        if len(self.clients) < CLIENTS_MAX:
+            self.clients.add(client)
+        if name == "multi" or self._transactions and client in self._transactions:
+            self._add_to_transaction(client, name, body)
+        elif name in EVALS:
+            self._script, self._is_alone = _Open(), True
+            self._extend(self._script, name, body)
+        elif name in ("exec", "discard"):
+            self.skipped[name, INCOMPLETE] += 1
+        else:
+            self._add((name,), [body])
+        return True
+
+    def end(self) -> None:
+        """Take note that no more lines come."""
+        self._end_script()
+        for client in list(self._transactions):
+            self._drop(self._close(self._transactions.pop(client)), INCOMPLETE)
+
+    def _add_call(self, name: str, body: bytes | None) -> None:
+        if self._script is None:
+            self.skipped[name, INCOMPLETE] += 1
+        else:
+            self._extend(self._script, f" {name}", body)
+
+    def _end_script(self) -> None:
+        script, self._script = self._script, None
+        if script and self._is_alone:
+            self._add(tuple(self._close(script).names), script.lines)
+
+    def _add_to_transaction(self, client: bytes, name: str, body: bytes | None) -> None:
+        if name == "multi":
+            if client in self._transactions or len(self._transactions) >= OPEN_MAX:
+                stale = client if client in self._transactions else next(iter(self._transactions))
+                self._drop(self._close(self._transactions.pop(stale)), INCOMPLETE)
+            self._transactions[client] = _Open()
+        self._extend(transaction := self._transactions[client], name, body)
+        if name in EVALS:
+            self._script, self._is_alone = transaction, False
+        elif name in ("exec", "discard"):
+            self._add(tuple(self._close(self._transactions.pop(client)).names), transaction.lines)
+
+    def _extend(self, request: _Open, name: str, body: bytes | None) -> None:
+        if len(request.names) >= REQUEST_LINES_MAX:
+            self.skipped[name.strip(), TOO_LONG] += 1
+            request.lines[-1] = None
+            return
+        line = _compact(body) if self._open_size < OPEN_BYTES_MAX else None
+        request.names.append(name)
+        request.lines.append(line)
+        request.size += (size := _cost([line]))
+        self._open_size += size
+
+    def _close(self, request: _Open) -> _Open:
+        self._open_size -= request.size
+        return request
+
+    def _drop(self, request: _Open, why: str) -> None:
+        self.skipped.update((name.strip(), why) for name in request.names)
+
+    def _add(self, sort: Sort, lines: list[Line]) -> None:
+        if (stratum := self.strata.get(sort)) is None:
+            if len(self.strata) >= SORTS_MAX and len(sort) > 1:
+                self._drop(_Open([*sort]), TOO_MANY)
+                return
+            stratum = self.strata[sort] = Stratum()
+        stratum.count += 1
+        if stratum.chance == 1 or self._random.random() < stratum.chance:
+            stratum.sample.append(lines := [*map(_compact, lines)])
+            stratum.size += (size := _cost(lines))
+            self._size += size
+            while self._size > SAMPLE_BYTES_MAX:
+                self._halve(max(self.strata.values(), key=lambda one: one.size))
+
+    def _halve(self, stratum: Stratum) -> None:
+        self._size -= stratum.size
+        stratum.chance /= 2
+        stratum.sample = [lines for lines in stratum.sample if self._random.random() < 0.5]
+        stratum.size = sum(map(_cost, stratum.sample))
+        self._size += stratum.size
+
+
+def _name_of(spelled: bytes) -> str:
+    lower = spelled.lower()
+    return _NAMES.get(lower) or (lower.decode() if _MODULE.fullmatch(lower) else OTHER)
+
+
+def _compact(line: Line) -> Line:
+    return words_of(line) if isinstance(line, bytes) and len(line) > SHORT_LINE_BYTES else line
+
+
+def _cost(lines: list[Line]) -> int:
+    size = WORD_COST
+    for line in lines:
+        size += sum(len(word.text) + WORD_COST for word in line) if isinstance(line, list) else len(line or b"")
+        size += WORD_COST
+    return size
+
+
+class Lines:
+    """Feeds a Traffic from pieces of any size, and counts the lines that are not MONITOR's."""
+
+    def __init__(self, traffic: Traffic) -> None:
+        self.count = self.strange = self.first_strange = 0
+        self._traffic = traffic
+        self._begun: list[bytes] = []
+        self._begun_bytes = 0
+
+    def feed(self, data: bytes) -> None:
+        """Take the next bytes."""
+        *ended, rest = data.split(b"\n")
+        if ended and self._begun:
+            is_whole = self._begun_bytes <= LINE_BYTES_MAX
+            self._take(b"".join([*self._begun, ended.pop(0)]), is_whole)
+            self._begun, self._begun_bytes = [], 0
+        for line in ended:
+            self._take(line, True)
+        if rest:
+            self._begun_bytes += len(rest)
+            self._begun = [*self._begun, rest] if self._begun_bytes <= LINE_BYTES_MAX else (self._begun or [rest])[:1]
+
+    def _take(self, line: bytes, is_whole: bool) -> None:
+        self.count += 1
+        line = line.rstrip()
+        if not self._traffic.take(line, is_whole) and line not in (b"", b"OK", b"+OK"):
+            self.strange += 1
+            self.first_strange = self.first_strange or self.count

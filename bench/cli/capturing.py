@@ -1,0 +1,127 @@
+"""The command that makes a workload from real traffic."""
+
+import json
+import os
+import re
+import shlex
+import sys
+from dataclasses import replace
+from pathlib import Path
+from typing import Annotated
+
+import typer
+from rich.console import Console
+
+from fastpaxos_live.cli.access import reach
+from fastpaxos_live.cli.choices import seconds_option
+from fastpaxos_live.client.login import DEFAULT_USER, Login
+from fastpaxos_live.text import STANDARD, Address, InputError, escape
+from fastpaxos_live.text.addresses import is_url, parse_url
+
+from ..capture import sources, text
+from ..capture.model import Model
+from ..capture.traffic import Traffic
+from ..load import workload_file
+from ..load.errors import LoadError
+from ..load.measuring import Steps
+from ..places import PROGRAM
+from ..runs.load import servers_of
+from . import targets
+from .running import _check_writable, fail, warn
+
+FILE = Path("capture.toml")
+COST = (
+    "listening to {address} for {seconds:g} s with MONITOR, which changes no setting. Meanwhile each request costs the "
+    "server more, so a busy Redis may lose half of its throughput, and a cell more. All requests come to this machine "
+    "with their values. Ctrl-C ends it early."
+)
+
+
+def capture(
+    source: Annotated[
+        str, typer.Argument(metavar="SERVER|FILE", help="HOST:PORT or a URL; or a saved output of MONITOR, or -.")
+    ] = "",
+    seconds: Annotated[float, seconds_option("How long to listen.", 0.05, 3600)] = 10.0,
+    out: Annotated[Path, typer.Option(metavar="FILE", help="The workload's file, which must be new.")] = FILE,
+    keep: Annotated[str, typer.Option(help="Words of keys that are no secret, separated by commas.")] = "",
+    as_json: Annotated[bool, typer.Option("--json", help="Print the summary as JSON.")] = False,
+    config: targets.Config = None,
+    password_file: targets.PasswordFile = None,
+    tls_dir: targets.TlsDir = None,
+) -> None:
+    """Write a workload that resembles the traffic of a Redis, a Valkey or a cell, without its values and ids.
+
+    It listens with MONITOR, which slows a busy server down, and changes no setting.
+    """
+    if not source and config is None:
+        fail("give a server, such as 127.0.0.1:6379, or a file with the output of `redis-cli monitor`", 2)
+    words = re.findall(r"[^\s,:./|_{}@#-]+", keep)
+    if not all(word.isascii() and word.isalnum() for word in words):
+        fail("--keep takes words of letters and digits", 2)
+    out = out / FILE if out.is_dir() else out
+    if os.path.lexists(out):
+        fail(f"{escape(str(out))} exists, and may have been edited: remove it, or choose another --out", 2)
+    _check_writable(out)
+    try:
+        with targets.refusing():
+            traffic, listened_s = _traffic(source, seconds, config, password_file, tls_dir)
+            model = Model(traffic, words)
+            found = _write(model, traffic, listened_s, out)
+    except (LoadError, OSError) as error:
+        fail(str(error), 1)
+    if as_json:
+        print(json.dumps(found | {"file": str(out)}))
+        return
+    print(*text.report(found), "", sep="\n")
+    print(f"Read and edit {escape(str(out))}, and then: {PROGRAM} sweep --quick --workload {shlex.quote(str(out))}")
+
+
+def _traffic(
+    source: str, seconds: float, config: Path | None, password_file: Path | None, tls_dir: Path | None
+) -> tuple[Traffic, float]:
+    path = Path(os.path.expanduser(source))
+    looks_like_file = not is_url(source) and re.search(r"/|\.(?:txt|log|out|gz|xz|bz2)\Z", source)
+    is_file = source == STANDARD or source and not path.is_socket() and (looks_like_file or os.path.isfile(path))
+    server = None if is_file else _server(source, config, password_file, tls_dir)
+    if server:
+        print(COST.format(address=server[0], seconds=seconds), file=sys.stderr)
+    with Steps(1, Console(stderr=True)) as step:
+        if server:
+            return sources.listen(*server, seconds, warn, step.rename)
+        return sources.read(str(path), warn, step.rename)
+
+
+def _server(
+    source: str, config: Path | None, password_file: Path | None, tls_dir: Path | None
+) -> tuple[Address, Login]:
+    url = parse_url(source) if is_url(source) else None
+    if url and url.addresses:
+        login = reach("", config, password_file, tls_dir)[1]
+        login.check(source)
+        if url.password is not None:
+            login = replace(login, user=url.user or DEFAULT_USER, password=os.fsencode(url.password))
+        addresses = [*url.addresses]
+    else:
+        named, login = reach(source, config, password_file, tls_dir)
+        addresses = login.addresses(named)
+    if len(addresses) > 1:  # a master also sees what its followers get
+        return servers_of(addresses, login)[0].address, login
+    return addresses[0], login
+
+
+def _write(model: Model, traffic: Traffic, seconds: float, out: Path) -> dict[str, object]:
+    if not traffic.commands:
+        raise LoadError(f"the server got no command in {seconds:.2g} s: listen for longer, or to the master")
+    found = text.summary(model, traffic, seconds)
+    if not model.kinds:
+        names = ", ".join(name for of in found["left_out"].values() for name in of)
+        raise LoadError(f"none of the {traffic.commands:,} commands can be replayed, so no file was written: {names}")
+    written = text.file_text(model, found)
+    try:
+        workload_file.parse(written, str(out))
+    except InputError as error:
+        warn(f"the file needs an edit before it can be used: {error}")
+    out.parent.mkdir(parents=True, exist_ok=True)
+    with out.open("x", encoding="ascii") as file:
+        file.write(written)
+    return found
