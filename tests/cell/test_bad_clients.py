@@ -184,6 +184,7 @@ def test_two_thousand_idle_connections(cell: Cell, port: int) -> None:
 
 
 TAKEN_MAX = 512 * MEGABYTE  # by default half of it is kept for one client, then its connection ends
+UNREAD = "it does not read its replies"
 
 
 def pipeline_without_reading(connection: Connection, requests: bytes) -> int:
@@ -204,10 +205,11 @@ def test_a_client_that_never_reads_its_replies(cell: Cell, port: int, where: str
     with Connection(port) as connection:
         assert connection.ask(b"SET", b"chunk", b"x" * 65536) == b"+OK"
     before = {i: cell.memory(i) for i in cell.ids}
+    ended = cell.log(target).read_text().count(UNREAD)
     with Connection(cell.ports[target], receive_buffer=4096) as glutton:
         get = request(b"GET", b"chunk")
         taken = pipeline_without_reading(glutton, get * 1000)
-        assert taken < TAKEN_MAX, "nothing pushed back, and nothing ended it"
+        wait_until(lambda: cell.log(target).read_text().count(UNREAD) > ended, "the end of the connection")
         assert taken // len(get) * 65536 > 4 * GROWTH_MAX, "asked for too little to prove anything"
         with cell.client(cell.master()) as client:
             for n in range(100):
