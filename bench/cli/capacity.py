@@ -88,10 +88,7 @@ def load(
     if compare:
         run(lambda console: load_run.compare(rounds, length, console), load_run.show_compared, as_json, out)
         return
-
-    def is_typed(name: str) -> bool:
-        source = context.get_parameter_source(name) if context else None
-        return source is not None and source.name != "DEFAULT"
+    is_typed = partial(_is_typed, context)
 
     def typed(name: str, value: Any) -> Any:
         return None if context and workload and not is_typed(name) else value
@@ -111,13 +108,17 @@ def load(
         addresses, login = reach(address, config, password_file, tls_dir)
         places = [Address(host, port)] if port else login.addresses(addresses)
     measure = partial(load_run.run_workload, places, login, asked, length, wait, seed=seed, warm_up_s=warm_up or 0.0)
-    result = run(measure, load_run.show, as_json, out, ())
-    if reads and result["misses"] and not asked.fill:
+    _judge_load(run(measure, load_run.show, as_json, out, ()), bool(reads) and not asked.fill, strict)
+
+
+def _is_typed(context: typer.Context | None, name: str) -> bool:
+    source = context.get_parameter_source(name) if context else None
+    return source is not None and source.name != "DEFAULT"
+
+
+def _judge_load(result: dict[str, Any], lacks_fill: bool, strict: bool) -> None:
+    if lacks_fill and result["misses"]:
         warn(f"{result['misses']:,} GETs found no value; --fill first writes up to 1 GiB of keys")
-    _judge_load(result, strict)
-
-
-def _judge_load(result: dict[str, Any], strict: bool) -> None:
     failures = load_run.failures(result)
     if failures and result["is_server_gone"]:
         fail(f"the server stopped answering and did not come back: {failures}", 1)

@@ -107,12 +107,7 @@ def profile(
         setting = replace(setting, core=core.value) if core else setting
         setting = setting if window is None else replace(setting, window=window)
         setting.check()
-        load = load_of(load, clients, depth, asked.shape)
-        if load and "x" not in load.lower():
-            fail(f"{load!r}: expected a load such as 50x16 (clients x pipeline)", 2)
-        if load:
-            given = parse_row(load)[1]
-            asked = given if re.search(r"\d(:| of )", load) else replace(asked, shape=given.shape)
+        asked = _with_load(asked, load_of(load, clients, depth, asked.shape))
         asked = asked if value_bytes is None else replace(asked, value_bytes=value_bytes)
     except ConfigError as error:
         fail(str(error), 2)
@@ -124,6 +119,15 @@ def profile(
         fail("a running cell keeps its settings, and is not sampled: give only a load, or try `config set --trial`", 2)
     else:
         run(partial(profile_run.visit_cell, visit, asked, plan), show, as_json, out, ())
+
+
+def _with_load(asked: Load, load: str) -> Load:
+    if load and "x" not in load.lower():
+        fail(f"{load!r}: expected a load such as 50x16 (clients x pipeline)", 2)
+    if load:
+        given = parse_row(load)[1]
+        asked = given if re.search(r"\d(:| of )", load) else replace(asked, shape=given.shape)
+    return asked
 
 
 def stages(as_json: AsJson = False, out: Out = OUT, seconds: Seconds = None) -> None:

@@ -120,14 +120,12 @@ def sweep_(
 
     It starts its own cell. With an address or --config it measures a running one, whose settings return by themselves.
     """
-    if load and re.search(r"x\d+:", load):
-        fail(f"{load!r}: give the size of values apart, as in --load 50x16 --value-bytes 4KiB", 2)
     allowed = allow_settings, allow_relaxed_fsync, allow_unconfined
     visit = targets.visit_of(address, config, password_file, tls_dir, *allowed)
     if visit and (core or delay or sync):
         fail("--core, --delay and --sync are for the sweep's own cell, not for a running one", 2)
     asked = targets.workload_of(workload, command, reads, keys=keys, zipf=zipf, rate=rate, threads=threads)
-    load = load_of(load, clients, depth, asked.shape if asked else Shape(50, 1))
+    load = _loads(load, clients, depth, asked)
     if program:
         _check_program(program, bool(asked or load or value_bytes or rates and _offers(rates, p99)), core)
     usual = _usual(sweep.QUICK if quick or visit else sweep.FULL, asked, bool(workload or command))
@@ -146,12 +144,17 @@ def sweep_(
         program=program,
     )
     seconds = seconds or (_quick_seconds(replace(grid, fsync=grid.fsync or usual.fsync)) if quick else 0.5)
-    count = rounds or (QUICK_ROUNDS_MAX if quick else 6)
-    limit_s = sweep.QUICK_S if quick and not rounds else inf
+    count, limit_s = rounds or (QUICK_ROUNDS_MAX if quick else 6), sweep.QUICK_S if quick and not rounds else inf
     offers = None if program else sweep.Offers((), p99) if asked and asked.rate else _offers(rates, p99)
     options = _words(command, workload=workload or None, reads=reads, keys=keys, zipf=zipf, rate=rate, threads=threads)
     measure = partial(_sweep, visit, grid, count, seconds, delay, limit_s, offers, workload, options)
     _draw(run(measure, sweep.show, as_json, out, (), sync_ms=sync), out)
+
+
+def _loads(load: str | None, clients: int | None, depth: int | None, asked: Workload | None) -> str:
+    if load and re.search(r"x\d+:", load):
+        fail(f"{load!r}: give the size of values apart, as in --load 50x16 --value-bytes 4KiB", 2)
+    return load_of(load, clients, depth, asked.shape if asked else Shape(50, 1))
 
 
 def _words(commands: Sequence[str] | None, **options: str | float | None) -> list[str]:

@@ -98,6 +98,7 @@ class _Sweep:
         long_s = has_aim * sum(2 * rates.long_s(one) for one in policies.values())
         step.expect(self.rounds * points)
         turns.take_turns(cell.take, tables, self.rounds, self.seconds, deadline - offers_s - long_s, step)
+        seconds = max(self.seconds, *(table.least_s for table in tables))
         if has_offers:
             self.offered.append(self._offers(tables))
             step.expect(RATE_ROUNDS * len(self.offered[0].points))

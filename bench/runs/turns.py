@@ -164,6 +164,8 @@ def take_turns(
                 figures, histogram = measure(point, window_s(point.setting, max(seconds, table.least_s)))
                 point.histograms.append(histogram)
                 point.runs.append(figures)
+                if table.least_s:  # the latency of a cold cell, or of a stall, would make all windows long
+                    table.least_s = min(table.least_s, LATENCIES_MIN * figures["p50_ms"] / 1000)
                 took_s[id(point)] = time.monotonic() - began
             if table.control:
                 table.retire(comparisons_of(tables))

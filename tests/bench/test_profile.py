@@ -19,7 +19,7 @@ def bench(*arguments):
 @pytest.mark.parametrize(
     ("words", "why"),
     [
-        ("sometimes", "no part of a row"), ("--batch-bytes 4K,1M", "one value"), ("--load 4096", "clients x depth"),
+        ("sometimes", "no part of a row"), ("--batch-bytes 4K,1M", "one value"), ("--load 4096", "clients x pipeline"),
         ("--fsync 4K", "fsync"), ("127.0.0.1:7001 never", "keeps its settings"),
     ],
 )  # fmt: skip

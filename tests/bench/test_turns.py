@@ -72,6 +72,11 @@ def test_a_percentile_is_that_of_all_rounds():
 def test_a_window_spans_many_latencies():
     table, lengths = turns.Table([turns.Point(BASE, LOAD)], ()), []
     table.least_s = 1.5
+
+    def measure(point, seconds):
+        lengths.append(seconds)
+        return {"p50_ms": 60}, None
+
     with Steps(1, Console(file=io.StringIO())) as step:
-        turns.take_turns(lambda _, seconds: (lengths.append(seconds), None), [table], 1, 0.25, inf, step)
-    assert lengths == [1.5]
+        turns.take_turns(measure, [table], 2, 0.25, inf, step)
+    assert lengths == [1.5, 0.6]
