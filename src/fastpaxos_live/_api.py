@@ -852,7 +852,8 @@ class ReplicaTools(Protocol):
     def unblock_client(self, conn: int, how: int) -> bool:
         """End a blocking request with UNBLOCK_TIMEOUT or UNBLOCK_ERROR; return whether there is one.
 
-        If a try is under way and takes something, the client gets that instead. A turn must follow.
+        If a try is under way and takes something, the client gets that instead. A turn must follow. UNBLOCK_HUNG_UP
+        reports the client's FIN: the connection ends as soon as this request, or a later one, has to wait.
         """
 
 

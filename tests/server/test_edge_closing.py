@@ -1,6 +1,8 @@
 """The last replies reach a client that goes on sending, and requests before a FIN run: each edge and kind of socket."""
 
+import os
 import resource
+import signal
 import socket
 import ssl
 import time
@@ -200,6 +202,33 @@ def test_a_pop_that_need_not_wait_runs_before_a_fin(served):
         hang_up(sock)
         served.cell.resume(1)
         assert read_all(sock) == [b"*2", b"$4", b"jobs", b"$3", b"one", b":1"]
+
+
+def test_the_refusal_of_a_client_too_many(served):
+    served.admin.config_set("maxclients", 1)
+    try:
+        with served.connect() as sock:
+            wait_until(lambda: served.admin.info("stats")["rejected_connections"], "the refusal")
+            assert served.send_and_read(sock) == [b"-ERR"]
+    finally:
+        served.admin.config_set("maxclients", 10_000)
+
+
+@pytest.mark.long
+@pytest.mark.timed
+def test_the_errors_at_a_stop(start):
+    """The client is silent for longer than an idle one gets, and then sends before it reads."""
+    served = start()
+    with served.client() as (sock, _):
+        served.disks.strike(HANGS)
+        sock.sendall(INCR * OPEN)
+        served.wait_for_calls(OPEN)
+        os.kill(served.cell.pid(1), signal.SIGTERM)
+        first = sock.recv(1)
+        for _ in range(2):
+            time.sleep(0.2)
+            sock.sendall(INCR)
+        assert first == b"-" and read_all(sock) == [b"UNKNOWN", *[b"-UNKNOWN"] * (OPEN - 1)]
 
 
 @pytest.mark.long

@@ -357,7 +357,7 @@ class Process:
 
     def _handshakes_with(self, certificates: Certificates) -> ClientHandshakes:
         def vacancies() -> int:
-            return self.service.settings.number("maxclients") - self.edge.clients
+            return self.service.settings.number("maxclients") - self.edge.clients - len(self.edge.linger)
 
         def on_drop() -> None:
             self.service.counters.dropped_handshakes += 1
@@ -514,7 +514,7 @@ class Process:
         await self.links.close()
         await self.runtime.complete(self._drain.run)
         if self.host.verdict is None or self.host.verdict.expected:
-            await close_gently(await self.edge.release())
+            await asyncio.gather(close_gently(await self.edge.release()), self.edge.linger.finish())
 
     async def _stop(self) -> None:
         log.info("stopping")
@@ -541,10 +541,10 @@ class Process:
             return
         self.service.counters.rejected += 1
         try:
-            sock.send(CLIENTS_FULL if session is None else session.encrypt(CLIENTS_FULL))
+            sock.send(CLIENTS_FULL if session is None else session.encrypt(CLIENTS_FULL) + session.goodbye())
         except OSError:
             pass  # the client is gone already
-        sock.close()
+        self.edge.linger.add(sock.detach())
 
     def _on_own(self, sock: Any, login: int) -> None:
         if self.readiness.is_stopping:
