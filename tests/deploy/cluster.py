@@ -107,6 +107,8 @@ class Cluster:
         for said in self.api("GET", PODS)["items"]:
             name = said["metadata"]["name"]
             if said["status"]["phase"] in ("Succeeded", "Failed"):
+                if "deletionTimestamp" in said["metadata"]:  # it has ended just as it was deleted
+                    self.request("DELETE", f"{PODS}/{name}?gracePeriodSeconds=0")
                 continue
             if "deletionTimestamp" in said["metadata"]:
                 self._stop(name, said["spec"])
