@@ -5,10 +5,10 @@ import sys
 from importlib import import_module
 
 from ..ops import feedback
-from ..server.shortage import MEMORY
 from .output.listener import Printer
 
 BUILT = ("generated", "_core", "_edge")  # modules that a checkout lacks until it is built
+NO_MEMORY = "fastpaxos-live: the system refuses more memory: raise the limit (`ulimit -v`), or free some"
 
 feedback.listen(Printer())  # here, since programs also call the functions of commands
 
@@ -25,11 +25,11 @@ def main() -> None:
     except KeyboardInterrupt:
         sys.exit("fastpaxos-live: interrupted")
     except MemoryError:
-        sys.exit(f"fastpaxos-live: {MEMORY}")
+        sys.exit(NO_MEMORY)
     try:
         code = application.main()
     except MemoryError:
-        sys.exit(f"fastpaxos-live: {MEMORY}")
+        sys.exit(NO_MEMORY)
     except ModuleNotFoundError as error:
         package, *parts = (error.name or "").split(".")
         if package != __name__.partition(".")[0] or set(parts).isdisjoint(BUILT):
