@@ -1,5 +1,6 @@
 """Checks that a store still has the newest base and its log. It reads only headers; `verify` reads everything."""
 
+from bisect import bisect_right
 from collections.abc import Callable
 
 from .generation import MANY_AHEAD, Generation, Note, fetched
@@ -26,8 +27,10 @@ class Audit:
         def names(until: int) -> int:
             return hash((base, *(first for first in firsts if first <= until)))
 
-        reached = self._reached if names(self._reached) == self._names else base
-        unread = [first for first in firsts if first <= tip and (first > reached or reached == base)]
+        is_known = self._reached > base and names(self._reached) == self._names
+        reached = self._reached if is_known else base
+        # The last known object is read again: after a loss it may have been stored anew, with more entries.
+        unread = firsts[max(0, bisect_right(firsts, reached) - 1) * is_known : bisect_right(firsts, tip)]
         try:
             for first, result in zip(unread, fetched(self._generation.head, unread, MANY_AHEAD), strict=True):
                 go_on()
