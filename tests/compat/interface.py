@@ -28,6 +28,8 @@ import fastpaxos_live
 from fastpaxos_live.testing import LONG_LEASE, Cell, wait_until
 
 BY_DATA = {"databases", "excuses", "faults", "followers", "parts", "rows"}  # objects whose keys are data
+# A profile has these keys only if a timed round has done such work.
+SAMPLED = re.compile(r"\.(short|long)_ns\.(commands|opcodes|stages\.\w+)\.|\.requests\.|\.(parts|kinds)\[\]\.")
 ROUTES = ("/", "/healthz", "/livez", "/metrics", "/page", "/page.json", "/profile", "/readyz", "/snapshot", "/status")
 
 
@@ -243,7 +245,7 @@ def _routes(admin):
             continue
         yield f"route {route}"
         if route in ("/status", "/profile"):
-            yield from (f"json {route} {key}" for key in keys(json.loads(body)))
+            yield from (f"json {route} {key}" for key in keys(json.loads(body)) if not SAMPLED.search(key))
         elif route == "/metrics":
             yield from (f"metric {name}" for name in re.findall(r"^# TYPE (\S+)", body.decode(), re.MULTILINE))
 
@@ -270,7 +272,7 @@ def answers(directory):
         yield from _printed("member", "member", "list", address)
         yield from _printed("member-add", "member", "add", address, "r4=127.0.0.1:3101", "--learner", "--dry-run")
         profile = _printed("profile", "profile", address, "--seconds", "0.1")
-        yield from (line for line in profile if ".parts[]." not in line)  # an idle cell may have run no part
+        yield from (line for line in profile if not SAMPLED.search(line))
         yield from _printed("snapshot", "snapshot", address)
         yield from _printed("backup", "backup", address, directory / "backup")
         yield from _routes(admin)
