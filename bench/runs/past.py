@@ -1,4 +1,4 @@
-"""`python -m bench recovery --past`: what the archiver, `deletions` and `undo` cost, each as a process of its own."""
+"""`python -m bench recovery --past`: what the archiver, `restore`, `deletions` and `undo` cost, each as a process."""
 
 import json
 import os
@@ -23,6 +23,7 @@ from ..report import machine, results
 from ..report.tables import new_table, print_notes
 from ..systems import distance, programs
 from ..systems.contestants import SHIPPED, master_port, redis_server
+from . import restoring
 
 KEYS = 1_000_000
 VALUE_BYTES = 100
@@ -30,6 +31,7 @@ TIMES = 10  # as much data, for the second run of the archiver
 LOAD = Shape(50, 16)
 REQUESTS_PER_KEY = 4  # of that load, for each of the keys
 ENTRIES_PER_KEY = 0.1  # for `deletions`
+OBJECTS_PER_KEY = 0.0864  # for `restore`: by default a day of one write a second
 PATIENCE_S = 600.0
 
 Row = dict[str, Any]
@@ -132,7 +134,7 @@ def _undoing(directory: Path, keys: int, redis: str) -> list[Row]:
 def run(keys: int, redis: str, console: Console) -> dict[str, Any]:
     """Measure each once, with progress on `console`. Raises LoadError."""
     rows = []
-    with results.workspace() as (directory, facts), Steps(4, console) as step:
+    with results.workspace() as (directory, facts), Steps(5, console) as step:
         for count in keys // TIMES, keys:
             step(f"archiving {count:,} keys under load")
             rows += _archiving(directory / str(count), count, REQUESTS_PER_KEY * keys)
@@ -140,17 +142,22 @@ def run(keys: int, redis: str, console: Console) -> dict[str, Any]:
         rows += _searching(directory / "search", max(1000, round(keys * ENTRIES_PER_KEY)))
         step("undo")
         rows += _undoing(directory / "undo", keys, redis)
+        step("restore from a distant bucket")
+        rows += [
+            _row(*row) for row in restoring.measure(directory / "restore", max(100, round(keys * OBJECTS_PER_KEY)))
+        ]
     return results.result("past", facts, {"keys": keys}, rows)
 
 
 def show(result: dict[str, Any], console: Console) -> None:
     """Print the figures."""
-    table = new_table("the archiver, deletions and undo", "what", "value", "unit")
+    table = new_table("the archiver, restore, deletions and undo", "what", "value", "unit")
     for row in result["rows"]:
         table.add_row(row["what"], f"{row['value']:,.{0 if row['value'] >= 100 else 1}f}", row["unit"])
     console.print(table)
     print_notes(
         console,
         f"single runs with a cell of one, values of {VALUE_BYTES} bytes, and an archive in a directory",
+        f"the bucket is in memory on loopback, and answers each request after {restoring.DELAY_S * 1000:g} ms",
         *machine.lines(result),
     )
