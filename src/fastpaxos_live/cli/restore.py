@@ -73,16 +73,7 @@ def restore(
     replaced. For a cell on several machines, stop all replicas, and run it with --config and --name on each machine.
     """
     moment = moment_in(str(file), until, archive_in(file) is not None)
-    if data is None or config is not None or name is not None:
-        config, name = named_replica(config, name)
-        config = _cell_file(config)
-        if data is not None or name is None:
-            raise typer.BadParameter("give either --data, or --config and --name")
-        settings = load_settings(config, name)
-        check_options(settings, replicas, port)
-        target = Destination(settings.replica(name).data, settings, settings.replica(name))
-    else:
-        target = Destination.in_directory(data, replicas, port)
+    target, config = _destination(data, config, name, replicas, port)
     data, cell, one = target
     with unwinding(), _backup(file, moment, target, discard_newer) as (source, url, archived):
         job = Restore(source, time.time(), discard_newer=discard_newer, generation=generation)
@@ -112,18 +103,36 @@ def restore(
         print(json.dumps(said, indent=2))
         return
     state = f"{keys} keys, as at {said['time']}"
-    if dry_run:
-        print(escape(f"{data} would get {state}; nothing was written"))
-    elif cell is None or one is None:
-        print(escape(f"{data}: {state}; `fastpaxos-live {_start_of(data)}"))
-    else:
-        options = f" --config {config}" * (config is not None) + f" --name {name}"
-        options += " --new" * (cell.bootstrap == "all")
-        print(escape(f"{data}: {state}; `fastpaxos-live serve{options}` starts it"))
-        if len(cell.replicas) > 1:
-            _print_for_others(url, job)
+    result = f" would get {state}; nothing was written" if dry_run else f": {state}; {_advice(target, config)}"
+    print(escape(f"{data}{result}"))
+    if cell is not None and one is not None and len(cell.replicas) > 1 and not dry_run:
+        _print_for_others(url, job)
     _print_settings("These settings come from the backup, and win over the configuration", inherited)
     _print_settings("These settings of the backup are not restored (`config set` sets them again)", ignored)
+
+
+def _destination(
+    data: Path | None, config: Path | None, name: str | None, replicas: int | None, port: int | None
+) -> tuple[Destination, Path | None]:
+    """Return what the options name, and the cell's file for a single replica."""
+    if data is not None and config is None and name is None:
+        return Destination.in_directory(data, replicas, port), None
+    config, name = named_replica(config, name)
+    config = _cell_file(config)
+    if data is not None or name is None:
+        raise typer.BadParameter("give either --data, or --config and --name")
+    cell = load_settings(config, name)
+    check_options(cell, replicas, port)
+    return Destination(cell.replica(name).data, cell, cell.replica(name)), config
+
+
+def _advice(target: Destination, config: Path | None) -> str:
+    data, cell, one = target
+    if cell is None or one is None:
+        return f"`fastpaxos-live {_start_of(data)}"
+    options = f" --config {config}" * (config is not None) + f" --name {one.name}"
+    options += " --new" * (cell.bootstrap == "all")
+    return f"`fastpaxos-live serve{options}` starts it"
 
 
 def _start_of(data: Path) -> str:
