@@ -565,4 +565,4 @@ def test_the_time_of_the_executing_thread(tmp_path):
 def test_the_archiver_and_undo(tmp_path):
     require_tool("redis-server")
     result = result_of(tmp_path, "recovery", "--past", "--keys", "5000", kind="past")
-    assert all(20 < row["value"] < 200 for row in result["rows"] if row["unit"] == "MiB") and len(result["rows"]) == 14
+    assert all(20 < row["value"] < 200 for row in result["rows"] if row["unit"] == "MiB") and len(result["rows"]) == 17
