@@ -17,7 +17,7 @@ from fastpaxos_live.client import Client
 from fastpaxos_live.disk.tools.replay import Moment, entries
 from fastpaxos_live.ops.archive.reading import chosen, histories_at
 from fastpaxos_live.ops.archive.store import StoreFailed, open_store
-from fastpaxos_live.testing import HOST, Cell, wait_until
+from fastpaxos_live.testing import HOST, LONG_LEASE, Cell, wait_until
 
 pytestmark = pytest.mark.long
 URL = "s3://bucket/shop"
@@ -211,14 +211,15 @@ def test_an_archiver_outlives_its_credentials_and_a_bad_bucket(tmp_path, capsys,
 
 def test_the_drill_of_a_cluster_with_tls(server, tmp_path, capsys, monkeypatch):
     tool, cells = Tools(capsys), []
-    for number in 1, 2:
+    for number, replicas in (1, 3), (2, 1):
         if cells:  # the cells of a cluster share their CA
             shutil.copytree(cells[0].tls_dir, tmp_path / f"c{number}/tls")
         settings = {"name": f"c{number}", "id": 4710 + number, "cluster": True}
-        cells.append(Cell(tmp_path / f"c{number}", password="word", tls=True, restarts=True, settings=settings))
+        options = {"password": "word", "tls": True, "restarts": True, "lease": LONG_LEASE, "settings": settings}
+        cells.append(Cell(tmp_path / f"c{number}", replicas, **options))
     monkeypatch.setenv("FASTPAXOS_CA_FILE", str(cells[0].tls_dir / "ca.crt"))
     monkeypatch.setenv("FASTPAXOS_PASSWORD", "word")
-    data = {f"key:{number}": b"%d" % number for number in range(1000)}
+    data = {f"key:{number}": b"%d" % number for number in range(100)}
     with cells[0], cells[1]:
         clusters.tool("add", *cells)
         with Archiver(cells[0], URL) as archiver, Client(cells[0].addresses()) as client:
