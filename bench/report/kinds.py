@@ -26,6 +26,7 @@ TITLES = {
     "redis WAIT 1": "Redis, WAIT 1", "redis WAIT 2": "Redis, WAIT 2", "zookeeper": "ZooKeeper",
     "compiled alone": "cell of 1", "valkey WAITAOF": "Valkey, WAITAOF",
 }  # fmt: skip
+_FOR_PROGRAMS = ("target", "targets", "met")  # keys of a row that no page shows
 _CUT = 3  # the intervals of two noisy rounds would dwarf the curves
 
 
@@ -118,7 +119,7 @@ def names_in(rows: Sequence[Row], key: str) -> list[str]:
 def rest(rows: Sequence[Row], shown: Sequence[str]) -> list[str]:
     """Return the keys of plain values that are not shown yet."""
     keys = dict.fromkeys(key for row in rows for key, value in row.items() if not isinstance(value, dict | list))
-    return [key for key in keys if key not in (*shown, "target", "met")]  # those two are only for programs
+    return [key for key in keys if key not in (*shown, *_FOR_PROGRAMS)]
 
 
 # --- cells side by side: quick, peers
@@ -606,7 +607,7 @@ def plain_tables(result: Result, title: str = "Rows", folded: bool = False) -> l
         for key in "results", "ratios":
             if isinstance(of := row.get(key), dict):
                 row[key] = {_system(result, name): figures for name, figures in of.items()}
-    keys = list(dict.fromkeys(key for row in rows for key in row))
+    keys = list(dict.fromkeys(key for row in rows for key in row if key not in _FOR_PROGRAMS))
     cells = [[any_text(row.get(key)) for key in keys] for row in rows]
     return [Table(title, [key.replace("_", " ") for key in keys], cells, folded)]
 
