@@ -67,19 +67,24 @@ def _measure_cell(
     step(f"by {source}: peak")
     load = replace(LOAD, rate=statistics.median(steady(source, port, peak) for _ in range(PEAKS)) / PART)
     away = partial(_send_away, cell, source, load, count, seconds, lambda what: step(f"by {source}: {what}"))
-    found = [steady(source, port, away) for _ in range(rounds)]
-    ratio = statistics.median(one["p99_ms"] / one["p99_ms_before"] for one in found)
+    found, *loads = zip(*(steady(source, port, away) for _ in range(rounds)), strict=True)
+    before, during = (generator.joined(runs).percentile_ms(99) for runs in loads)
+    ratio = during / before
     by_snapshot = sum(one["by_snapshot"] for one in found)
     return {
         "source": source, "rate": load.rate, **medians(found), "by_snapshot": by_snapshot,
+        "p99_ms_before": before, "p99_ms": during,
         "seconds_of_rounds": [one["seconds"] for one in found], "ratio": ratio, "met": ratio <= RATIO_TARGET,
     }  # fmt: skip
 
 
 def _send_away(
     cell: Cell, source: str, load: Load, count: int, seconds: float, step: Callable[[str], None], port: int
-) -> dict[str, float]:
-    """Kill a follower, write, and start it again under load. Raises LoadError, also if the master changes."""
+) -> tuple[dict[str, float], generator.Measured, generator.Measured]:
+    """Kill a follower, write, and start it again under load; return the figures, and the load before and meanwhile.
+
+    Raises LoadError, also if the master changes.
+    """
     for i in set(cell.ids) - set(cell.running()):  # the last attempt failed
         _come_back(cell, i, port)
     away = next(i for i in cell.ids if cell.ports[i] != port)
@@ -97,12 +102,8 @@ def _send_away(
     step("catch-up")
     with stream(port, load) as during:
         took = _come_back(cell, away, port)
-    return {
-        "seconds": took,
-        "by_snapshot": b"got a snapshot" in cell.log(away).read_bytes()[printed:],
-        "p99_ms_before": generator.joined(before).percentile_ms(99),
-        "p99_ms": generator.joined(during).percentile_ms(99),
-    }
+    figures = {"seconds": took, "by_snapshot": b"got a snapshot" in cell.log(away).read_bytes()[printed:]}
+    return figures, generator.joined(before), generator.joined(during)
 
 
 def _come_back(cell: Cell, i: int, port: int) -> float:

@@ -40,8 +40,9 @@ BESIDE = f"GET beside {WRITERS.shape.clients} writers"
 def run(rounds: int, seconds: float, console: Console, delay_ms: float = 0.0) -> dict[str, Any]:
     """Measure, with progress on `console`. Raises LoadError.
 
-    A row has a name, a value (the median of the rounds), the values of the rounds, and a target: an upper bound, or
-    None. A ratio is the median of the ratios of the rounds. On emulated hardware, it measures only what that changes.
+    A row has a name, a value, the values of the rounds, and a target: an upper bound, or None. A percentile of
+    requests is that of all rounds together, and any other value the median of the rounds. On emulated hardware, it
+    measures only what that changes.
     """
     if delay_ms or hardware.sync_ms():
         return _run_emulated(rounds, seconds, console, delay_ms)
@@ -100,8 +101,7 @@ def _run_emulated(rounds: int, seconds: float, console: Console, delay_ms: float
         target = judged["target"] if shape == distance.SHAPE else None
         rows += [
             _row(f"{name}, requests/s", [one.rps for one in mine]),
-            _row(f"{name}, p50 us", [one * 1000 for one in p50[shape]]),
-            _row(f"{name}, p99 us", [one.percentile_ms(99) * 1000 for one in mine]),
+            *_percentile_rows(name, mine),
             _row(f"{name}, p50 / (round trip + sync)", [one / floor_ms for one in p50[shape]], target),
         ]
     settings = {"replicas": contestants.REPLICAS, "fsync": "always", "value_bytes": redis_benchmark.VALUE_BYTES}
@@ -126,7 +126,7 @@ def _beside_writers(systems: Sequence[Contestant], rounds: int, seconds: float, 
             runs.setdefault(name, []).append(steady(system.name, system.port, measure))
     rows = []
     for name, mine in runs.items():
-        rows += [_row(f"{name}, p{at} us", [read.percentile_ms(at) * 1000 for read, _ in mine]) for at in (50, 99)]
+        rows += _percentile_rows(name, [read for read, _ in mine])
         rows.append(_row(f"{name}, their SETs/s", [written.rps for _, written in mine]))
     return rows
 
@@ -154,6 +154,7 @@ def _lone(
 ) -> list[dict[str, Any]]:
     """Measure one worker's writes and reads, and the disk and loopback times to compare with, in turns."""
     found: dict[str, list[float]] = {}
+    requests: dict[str, list[Measured]] = {"SET 1 x 1": [], "GET 1 x 1": []}
 
     def note(name: str, value: float) -> float:
         found.setdefault(name, []).append(value)
@@ -172,6 +173,8 @@ def _lone(
         written = _measure(system, LONE, seconds)
         step("GET 1 x 1")
         read = _measure(system, Load(LONE.shape, 1.0, VALUE_BYTES), seconds)
+        for runs, measured in zip(requests.values(), (written, read), strict=True):
+            runs.append(measured)
         for percent in (50, 99):
             sync = note(f"sync with two others, p{percent} us", float(np.percentile(syncs, percent)))
             trip = note(f"loopback round trip, p{percent} us", float(np.percentile(trips, percent)))
@@ -179,7 +182,8 @@ def _lone(
             note(f"SET 1 x 1, p{percent} / ({FLOOR})", took / (sync + 2 * trip))
             note(f"GET 1 x 1, p{percent} us", read.percentile_ms(percent) * 1000)
     targets = {f"SET 1 x 1, p50 / ({FLOOR})": LONE_TARGET}
-    return [_row(name, values, targets.get(name)) for name, values in found.items()]
+    merged = {row["name"]: row["value"] for name, runs in requests.items() for row in _percentile_rows(name, runs)}
+    return [_row(name, values, targets.get(name), merged.get(name)) for name, values in found.items()]
 
 
 def _tail(
@@ -198,19 +202,28 @@ def _tail(
     for _ in range(rounds):
         step(f"{name}, half of the peak")
         runs.append(_measure(system, fixed, seconds))
-    where = f"{name} at half of the peak"
+    p50, p99 = _percentile_rows(where := f"{name} at half of the peak", runs)
+    spreads = [found.percentile_ms(99) / found.percentile_ms(50) for found in runs]
     return [
         _row(f"{name}, peak, requests/s", peaks),
         _row(f"{where}, requests/s", [found.rps for found in runs]),
-        _row(f"{where}, p50 us", [found.percentile_ms(50) * 1000 for found in runs]),
-        _row(f"{where}, p99 us", [found.percentile_ms(99) * 1000 for found in runs]),
+        p50,
+        p99,
         _row(f"{where}, generator's part of a processor, %", [found.cpu_share * 100 for found in runs]),
-        _row(f"{where}, p99 / p50", [found.percentile_ms(99) / found.percentile_ms(50) for found in runs], target),
+        _row(f"{where}, p99 / p50", spreads, target, p99["value"] / p50["value"]),
     ]
 
 
-def _row(name: str, values: list[float], target: float | None = None) -> dict[str, Any]:
-    value = statistics.median(values)
+def _percentile_rows(name: str, runs: Sequence[Measured]) -> list[dict[str, Any]]:
+    whole = generator.joined(runs)
+    return [
+        _row(f"{name}, p{at} us", [one.percentile_ms(at) * 1000 for one in runs], None, whole.percentile_ms(at) * 1000)
+        for at in (50, 99)
+    ]
+
+
+def _row(name: str, values: list[float], target: float | None = None, value: float | None = None) -> dict[str, Any]:
+    value = statistics.median(values) if value is None else value
     row = {"name": name, "value": value, "of_rounds": values, "target": target}
     return row if target is None else row | {"met": value <= target}
 
