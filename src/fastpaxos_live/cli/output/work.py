@@ -66,7 +66,7 @@ def _table(label: str, now: Rows, earlier: Rows | Mapping[str, Any] | None, unit
     table = bare_table()
     table.add_column(label, no_wrap=True)
     for role in now:
-        for heading in (role, f"ns/{unit}", *(["before", "ratio"] if earlier else [])):
+        for heading in (role, f"ns/{unit}", *(["before", "speed-up"] if earlier else [])):
             table.add_column(heading, justify="right", no_wrap=True)
     is_explained = unit == "op" and not earlier
     if is_explained:
@@ -85,7 +85,7 @@ def _cells(
     if not earlier:
         return cells
     before = earlier.get(role, {}).get(name, (0, None))[1]
-    return [*cells, _nanoseconds(before), f"{ns / before:.2f}" if ns and before else "-"]
+    return [*cells, _nanoseconds(before), f"{before / ns:.2f}" if ns and before else "-"]
 
 
 def _nanoseconds(ns: float | None) -> str:
