@@ -864,8 +864,11 @@ class _ReplicaCluster(Protocol):
 
     def cell_clock(self) -> CellClock: ...
 
-    def copy_clock(self, base_ms: int, base_us: int) -> bool:
-        """Take a reading of the master's clock, for the next election. Return False if this replica leads."""
+    def copy_clock(self, base_ms: int, base_us: int, number: int = 0) -> bool:
+        """Take a reading of the master's clock, for the next election. Return False if this replica leads.
+
+        `number` is the sequence number of that master; 0: the reading is of no master.
+        """
 
     def advance_clock(self, ms: int) -> bool:
         """As master, set the master's clock forward, so that keys expire that much sooner. Raises ValueError.

@@ -569,10 +569,11 @@ cdef class Replica(LogInterface):
     def cell_clock(self):
         return _api.CellClock(self.state.clock.base_ms, self.state.clock.base_us, self.state.dbs.shared.offset_ms)
 
-    def copy_clock(self, uint64_t base_ms, uint64_t base_us) -> bool:
+    def copy_clock(self, uint64_t base_ms, uint64_t base_us, uint64_t number=0) -> bool:
         if log_leads(&self.state.log):
             return False
         self.state.clock.base_ms, self.state.clock.base_us, self.state.clock.is_used = base_ms, base_us, base_ms > 0
+        self.state.clock.number = number
         replica_clock(&self.state, base_us, self.state.clock.wall_ms)
         return True
 

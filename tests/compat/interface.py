@@ -180,6 +180,8 @@ def _first(*candidates):
 def settings():
     config = _first("config.cell", "server.config")
     tables = {"cell": config._Cell, "replica": config._Replica, "limits": config.Limits, "lease": config.Lease}
+    if hasattr(config, "RedisTable"):
+        tables["redis"] = config.RedisTable
     for table, kind in tables.items():
         yield from (f"setting {table}.{key}" for key in kind.__struct_fields__)
         for key, value in zip(kind.__struct_fields__[::-1], kind.__struct_defaults__[::-1], strict=False):

@@ -36,7 +36,7 @@ class Master(Bed):
         self.lag_ms -= 0 if self.is_busy else ms
         return not self.is_busy
 
-    def _copy(self, time_ms, now):
+    def _copy(self, time_ms, now, number=0):
         self.borrowed.append(time_ms - WALL_MS - now // 1000)
 
     def _propose(self, offset_ms):

@@ -54,7 +54,7 @@ MUTANTS = (
     ),
     Mutant(
         "count the lag of the last master as downtime", "reference/replica/clock",
-        "self.wall - lag_ms", "self.wall", "blackout",
+        "else self.wall - lag_ms", "else self.wall", "blackout",
     ),
     Mutant(
         "make up a lag by which clients of an earlier master have written", "reference/replica/clock",

@@ -216,7 +216,7 @@ def test_a_standalone_follower_looks_like_a_single_server(served: Served) -> Non
     assert {b"redis_mode:standalone", b"role:master", b"cluster_enabled:0"} <= set(info.splitlines())
     assert b"standalone" in far.ask("HELLO 2") and far.ask("ROLE").startswith(b"*3\r\n$6\r\nmaster")
     assert far.ask("CLUSTER NODES ; READONLY") == b"-ERR This instance has cluster support disabled\r\n" * 2
-    assert far.ask("SELECT 1 ; MSET a 1 b 2 ; WAITAOF 1 1 0") == OK * 2 + b"*2\r\n:1\r\n:1\r\n"
+    assert far.ask("SELECT 1 ; MSET a 1 b 2 ; WAIT 1 0") == OK * 2 + b":1\r\n"
 
 
 def test_requests_that_are_refused_for_their_form_show_no_password(served: Served) -> None:

@@ -69,7 +69,8 @@ class Timekeeper:
             return
         # A frame that was held up must not spoil a better copy.
         is_outdone = is_same and 0 < self.clock_ms(now) - facts.clock_ms <= reading.error_ms
-        if is_outdone or self._replica.copy_clock(self._arrived_ms(facts.clock_ms, reading.error_ms), now):
+        arrived_ms = self._arrived_ms(facts.clock_ms, reading.error_ms)
+        if is_outdone or self._replica.copy_clock(arrived_ms, now, facts.clock_number):
             self.number = facts.clock_number
 
     def _arrived_ms(self, sent_ms: int, way_ms_max: int) -> int:

@@ -105,6 +105,7 @@ OP_CLUSTER = row(62, WRITES, KEYLESS, level=3, check="cluster")
 
 # clock: `arg` is the new clock offset, in ms
 OP_CLOCK = row(209, WRITES, NO_ITEMS, level=4, check="clock")
+CLOCK_LAG = 1  # flag, from LEVEL_LAG on: `arg` is the bound of a lag, for an epoch that began below that level
 
 # scripts: the keys of OP_SCRIPT are the words of its request. OP_REPLY gives a session the reply that it must keep
 OP_SCRIPT = row(54, WRITES, KEYLESS, SEVERAL_ITEMS, SCRIPTS, level=2)

@@ -135,6 +135,7 @@ def restart_with_lag(core, level=6):
         cell.request("a", 1, line)
     cell.do_stop("r1", "r2", "r3")
     cell.ahead_ms[1] = cell.ahead_ms[3] = DAY_MS
+    cell.more |= {"level_max": 6, "level_stored": 0}
     return cell, elect(cell, 1, 2)
 
 
@@ -155,6 +156,33 @@ def test_a_later_master_counts_only_the_downtime_beyond_the_lag(core, down_ms, i
     assert cell.replicas[master].status()["clock_relied_on"]
     cell.request("c", master, "EXISTS lock")
     assert cell.lines[-1] == f"c: {is_held:d}"
+
+
+def test_a_master_with_a_copy_of_the_last_clock_loses_no_time(core):
+    cell, master = restart_with_lag(core)
+    cell.request("b", master, "SET lock 1 PX 3000")
+    lag_ms, other = cell.replicas[master].status()["clock_lag_ms"], 3 - master
+    clock = cell.replicas[master].cell_clock()
+    cell.run(2_000_000)
+    time_ms = clock.base_ms + (cell.now_us - clock.base_us) // 1000
+    assert cell.replicas[other].copy_clock(time_ms, cell.now_us, cell.replicas[master].status()["sequence_number"])
+    cell.do_hand_over(f"r{master}", f"r{other}")
+    cell.do_wait(f"r{other}")
+    cell.request("c", other, "PTTL lock")
+    assert 0 < int(cell.lines[-1].removeprefix("c: ")) <= 1000
+    assert cell.replicas[other].status()["clock_lag_ms"] == lag_ms
+
+
+def test_an_epoch_that_began_below_the_level_logs_its_lag_before_the_next_write(core):
+    cell, master = restart_with_lag(core, level=5)
+    assert cell.replicas[master].status()["clock_lag_ms"] == 0
+    cell.do_start("r3")
+    cell.until(lambda: not cell.replicas[master].raise_level())
+    cell.until(lambda: cell.replicas[master].levels().current == 6)
+    cell.request("b", master, "SET lock 1 EX 600")
+    cell.do_stop("r1", "r2", "r3")
+    cell.request("c", elect(cell, 1, 3), "EXISTS lock")
+    assert cell.lines[-1] == "c: 1"
 
 
 def test_the_next_offset_ends_the_lag(core):
@@ -186,11 +214,6 @@ def test_the_time_goes_on_from_an_entry_that_a_lagging_master_takes_over(core):
     cell.run(700_000)
     cell.request("b", master, "EXISTS short")
     assert [line for line in cell.lines if line.startswith("b: ")] == ["b: 1", "b: 0"]
-
-
-def test_no_lag_is_logged_below_its_level(core):
-    cell, master = restart_with_lag(core, level=5)
-    assert cell.replicas[master].status()["clock_lag_ms"] == 0
 
 
 @pytest.mark.parametrize(("line", "relies"), [

@@ -222,6 +222,7 @@ WRITES = {
     "scripts": lambda names: [
         WRITES["mset"](names[at : at + 5])[0].replace("MSET", f"EVAL {SCRIPT} 0") for at in range(0, len(names), 5)
     ],
+    "large script": lambda names: [WRITES["mset"](names)[0].replace("MSET", f"EVAL {SCRIPT} 0")],
 }
 
 
@@ -263,6 +264,24 @@ def test_a_write_that_waits_at_the_ceiling_causes_no_empty_entries(core):
     master.feed_client(CLIENT, b"".join(request(b"SET", b"new%d" % at, b"v") for at in range(100)))
     cache.run(10_000)
     assert 0 < len({sent.frame.instance for sent in cache.sent(ACCEPT)[before:]}) <= 2
+
+
+@CORES
+@pytest.mark.parametrize("way", ["mset", "transaction", "large script"])
+def test_a_large_write_of_present_keys_evicts_nothing(core, way):
+    cache = Cache(core, "allkeys-lru", limit=TINY_LIMIT)
+    fill(cache, "pipeline", 1200)
+    cache.ask(*WRITES[way](named("", 200)))
+    assert cache.replicas[1].counts()["evicted"] == 0
+
+
+@CORES
+def test_a_lock_stays_among_keys_that_are_no_candidates(core):
+    cache = Cache(core, "volatile-lru", limit=TINY_LIMIT)
+    fill(cache, "mset", 1200)
+    cache.ask(*WRITES["mset"](named("", CEILING - 1210, 1200)), "SET lock a NX PX 600000")
+    cache.run(100_000)
+    assert cache.ask("GET lock") == b"$1\r\na\r\n"
 
 
 @CORES

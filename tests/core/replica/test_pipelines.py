@@ -53,7 +53,7 @@ def as_script(lines):
 
 @pytest.mark.parametrize("number", range(3))
 def test_a_generated_pipeline(cell, me, fresh_seed, number):
-    lines = pipelines.generated(fresh_seed + number, 120, (*pipelines.ALL, "WAIT 1 0", "MULTI; WAITAOF 1 1 0; EXEC"))
+    lines = pipelines.generated(fresh_seed + number, 120, (*pipelines.ALL, "WAIT 1 0", "MULTI; WAIT 1 0; EXEC"))
     replies, entries = together(cell, me, lines)
     assert replies == one_by_one(lines)
     assert entries <= ENTRIES_MAX

@@ -130,6 +130,8 @@ cdef bint replica_seal(ReplicaState *replica) noexcept nogil:
     replica.seal_at = 0
     if not log_may_propose(&replica.log) or not (b.count or b.force or steps or log_wants_value(&replica.log)):
         return False
+    if db_unlikely(log_applied(&replica.log) < replica.clock.lag_at):
+        return False   # a master that takes over a later write must have applied the bound
     flying = log_in_flight(&replica.log, &size)
     if flying and size + buf_size(&b.body) + steps > FLIGHT_BYTES_MAX:
         return False
@@ -171,6 +173,29 @@ cdef bint replica_seal(ReplicaState *replica) noexcept nogil:
     return True
 
 
+cdef void replica_log_lag(ReplicaState *replica) noexcept nogil:
+    # Propose the bound that the epoch's entry lacks, once the cell has its level, as a new one soon has.
+    cdef Log *log = &replica.log
+    cdef ValueHead v
+    cdef Buf value
+    if log_level(log) < LEVEL_LAG or not log_may_propose(log) or log_is_paused(log):
+        return
+    if log_applied(log) < log_proposed(log) or log_full_for(log, batch_size(replica.open), 0):
+        return
+    replica.clock.owes_lag, replica.clock.lag_at = False, log_proposed(log) + 1
+    replica.sealed_ms = replica_stamp_ms(replica)
+    memset(&value, 0, sizeof(value))
+    batch_reserve_header(&value)
+    buf_reserve(&value, OP_BYTES)
+    db_op_header(value.data + value.end, OP_BYTES, 0, <int64_t>replica.clock.lag_ms, OP_CLOCK, CLOCK_LAG)
+    value.end += OP_BYTES
+    memset(&v, 0, sizeof(v))
+    v.time_ms, v.epoch, v.count, v.kind, v.hash = replica.sealed_ms, replica.dbs.shared.epoch, 1, OPERATIONS, HASH_XXH3
+    value_seal(&value, replica.settings.log.cell_id, &v)
+    log_propose(log, &value)
+    buf_free(&value)
+
+
 cdef void replica_force_expiry(ReplicaState *replica) noexcept nogil:
     # Let an idle master advance the log time, so that expired keys disappear on every replica.
     cdef uint64_t due = db_next_deadline(&replica.dbs)
@@ -205,7 +230,8 @@ cdef void replica_epoch_value(void *self, uint64_t number, Buf *value) noexcept 
     batch_reserve_header(value)
     buf_add(value, &number, sizeof(number))
     buf_add(value, &features, sizeof(features))
-    if replica.clock.lag_ms and log_level(&replica.log) >= LEVEL_LAG:
+    replica.clock.owes_lag, replica.clock.lag_at = replica.clock.lag_ms > 0 and log_level(&replica.log) < LEVEL_LAG, 0
+    if replica.clock.lag_ms and not replica.clock.owes_lag:
         buf_add(value, &replica.clock.lag_ms, sizeof(replica.clock.lag_ms))
     value_seal(value, replica.settings.log.cell_id, &v)
 

@@ -10,6 +10,9 @@ cdef struct MasterClock:
     uint64_t steady_ms   # its reading now
     uint64_t wall_ms     # as the driver has read it
     uint64_t refused_ms  # how far ahead the wall clock of a replica was that the new master did not trust
+    uint64_t number      # of the master whose clock this is; 0: of none
+    uint64_t lag_at      # the instance of the entry with `lag_ms`, if that of the epoch lacks it
+    bint owes_lag        # the epoch began below LEVEL_LAG, and that entry is not proposed yet
     uint64_t lag_ms      # by how much the clock may have begun too early, as its epoch's entry says
     bint is_relied_on    # a client may count on the clock's pace, so it must not catch up
     bint is_used         # whether the master's clock was copied or has served; if not, elections ignore it
@@ -17,11 +20,13 @@ cdef struct MasterClock:
 
 cdef void mclock_begin(
     MasterClock *c, uint64_t time_ms, uint64_t wall, const uint64_t *walls, uint32_t count, uint32_t quorum,
-    uint64_t lag_ms, uint64_t now
+    uint64_t lag_ms, uint64_t opened, uint64_t now
 ) noexcept nogil:
-    # The clock of the last master may have lagged by `lag_ms`, so only the time beyond that has surely passed.
+    # The last master began at the number `opened`, and its clock may have lagged by `lag_ms`. Without a copy of that
+    # clock, only the time beyond the lag has surely passed.
+    cdef bint has_copy = c.number > 0 and c.number >= opened
     cdef uint64_t sorted[REPLICAS_MAX]   # the highest first
-    cdef uint64_t agreed, ahead_ms
+    cdef uint64_t agreed, ahead_ms, own_ms, lost_ms
     cdef uint32_t i, j
     expect(quorum <= count <= REPLICAS_MAX, b"a new master needs the clocks of a quorum")
     for i in range(count):
@@ -31,12 +36,16 @@ cdef void mclock_begin(
             j -= 1
         sorted[j] = walls[i]
     agreed = sorted[quorum - 1]
-    wall -= u64_min(wall, lag_ms)
+    if not has_copy:
+        wall -= u64_min(wall, lag_ms)
     c.base_ms = u64_max(time_ms, wall if wall <= agreed else u64_min(wall, agreed + CLOCK_BOUND_MS))
     c.base_us, c.steady_ms = now, c.base_ms
     ahead_ms = sorted[0] - u64_min(sorted[0], c.base_ms)   # or a little more, since a promise is old when it arrives
     c.refused_ms = ahead_ms - u64_min(ahead_ms, CLOCK_BOUND_MS)
-    c.lag_ms = u64_min(lag_ms + (ahead_ms + CLOCK_BOUND_MS if ahead_ms > CLOCK_NEAR_MS else 0), FAR_MS - 1)
+    own_ms = ahead_ms + CLOCK_BOUND_MS if ahead_ms > CLOCK_NEAR_MS else 0
+    lost_ms = wall - u64_min(wall, c.base_ms) if lag_ms else 0   # against the copy
+    c.lag_ms = u64_min(u64_max(lag_ms + lost_ms, own_ms) if has_copy else lag_ms + own_ms, FAR_MS - 1)
+    c.number = 0   # until it has served
     c.is_relied_on |= lag_ms > 0   # no log shows what clients have read under an earlier master
 
 

@@ -154,7 +154,8 @@ cdef void eviction_look_at_ceilings(ReplicaState *replica, Need *need) noexcept 
         e.ceilings[number] = ceiling
         if s.size + e.wanted[number] <= ceiling:
             e.wanted[number] = 0
-        keys = s.size + u64_max(ceiling // CEILING_SHARE, e.wanted[number])
+        keys = u64_min(ceiling, eviction_candidates(replica, number)) // CEILING_SHARE
+        keys = s.size + u64_max(keys, e.wanted[number])
         room = u64_min(room, u64_max(ceiling, keys) - keys)
         if keys > ceiling and not need.keys:
             need.database, need.keys, need.for_table = number, <int64_t>(keys - ceiling), memory
@@ -170,30 +171,69 @@ cdef inline bint eviction_is_near(const ReplicaState *replica, size_t size) noex
 cdef bint eviction_meets_ceiling(ReplicaState *replica, const Client *c) noexcept nogil:
     # Whether a write must wait, since with those under way it may take a database above its ceiling. Eviction comes
     # last in a batch, which would be too late.
-    cdef bint has_script = c.request.needs & NEEDS_SCRIPT != 0, must_wait = False
-    cdef uint64_t own = db_op_keys(request_op(c)), pending = 0, named = 0, ceiling, keys
     cdef Eviction *e = &replica.eviction
+    cdef uint64_t added[DATABASES_MAX]
+    cdef uint64_t least
+    cdef uint32_t number
+    eviction_count_new(replica, request_op(c), request_op(c) + db_op_size(request_op(c)), added)
+    if c.request.needs & NEEDS_SCRIPT:   # its keys are known only after its run, which may have been undone
+        for number in range(DATABASES_MAX):
+            least = u64_max(e.ceilings[number] // CEILING_SHARE // 2, 1)
+            added[number] = u64_max(u64_max(added[number], e.wanted[number]), least)
+    return eviction_must_wait(replica, added)
+
+
+cdef bint eviction_passes(ReplicaState *replica, size_t at) noexcept nogil:
+    # The same for the writes that a script has added to the open batch, from that place on.
+    cdef const Buf *body = &replica.open.body
+    cdef uint64_t added[DATABASES_MAX]
+    if not eviction_is_near(replica, body.end - at):
+        return False
+    eviction_count_new(replica, body.data + at, body.data + body.end, added)
+    return eviction_must_wait(replica, added)
+
+
+cdef void eviction_count_new(ReplicaState *replica, const char *op, const char *end, uint64_t *added) noexcept nogil:
+    # Count for each database how many keys these operations may add to its table.
     cdef const char *part
-    cdef Growths growths
+    cdef const char *at
     cdef Parts parts
+    cdef Item item
+    cdef Store *s
+    cdef uint32_t _
+    memset(added, 0, DATABASES_MAX * sizeof(uint64_t))
+    while op < end:
+        db_parts(op, &parts)
+        part = db_next_part(&parts)
+        while part != NULL:
+            if NEEDS_MEMORY[db_op_code(part)] and db_op_database(part) < DATABASES_MAX:
+                s, at = replica.dbs.of[db_op_database(part)], part + OP_BYTES
+                for _ in range(db_part_keys(part)):
+                    at = db_item(at, &item)
+                    added[db_op_database(part)] += not eviction_has_slot(s, &item)
+            part = db_next_part(&parts)
+        op += db_op_size(op)
+
+
+cdef inline bint eviction_has_slot(Store *s, const Item *item) noexcept nogil:
+    # A hidden key has one, too.
+    return s.size and slot_entry(db_slot_of(s, item.key, item.key_size, db_hash(s, item.key, item.key_size))[0]) != NULL
+
+
+cdef bint eviction_must_wait(ReplicaState *replica, const uint64_t *added) noexcept nogil:
+    cdef uint64_t pending = 0, ceiling, keys
+    cdef Eviction *e = &replica.eviction
+    cdef bint must_wait = False
+    cdef Growths growths
     cdef Need need
     cdef uint32_t number
     replica_growths(replica, &growths)
     for number in range(growths.count):
         pending += growths.items[number].keys
-    db_parts(request_op(c), &parts)
-    part = db_next_part(&parts)
-    while part != NULL:
-        if NEEDS_MEMORY[db_op_code(part)]:
-            named |= <uint64_t>1 << db_op_database(part)
-        part = db_next_part(&parts)
     for number in range(DATABASES_MAX):
-        if not (has_script or named >> number & 1):
-            continue
-        # Nobody knows a script's keys in advance. For a write of very many, the table is the smaller loss.
-        ceiling = e.ceilings[number]
-        keys = u64_max(own, u64_max(ceiling // CEILING_SHARE // 2, 1)) if has_script else own
-        if keys <= ceiling // EVICT_ROOM_SHARE and replica.dbs.of[number].size + pending + keys > ceiling:
+        # For a write of very many keys, the table is the smaller loss.
+        ceiling, keys = e.ceilings[number], added[number]
+        if 0 < keys <= ceiling // EVICT_ROOM_SHARE and replica.dbs.of[number].size + pending + keys > ceiling:
             if not eviction_may_help(replica) or log_full(&replica.log, batch_size(replica.open) + EVICT_BYTES):
                 return False
             e.wanted[number], must_wait = u64_max(e.wanted[number], keys), True

@@ -175,7 +175,7 @@ cdef bint scripts_leave_no_room(const ReplicaState *replica) noexcept nogil:
 
 
 cdef bint scripts_run(ReplicaState *replica, Client *c) noexcept nogil:
-    # Return False if it has done nothing, and needs a long step.
+    # Return False if it has done nothing, and must run again.
     cdef Batch *b = replica.open
     cdef size_t at = buf_size(&b.body), before = buf_size(&b.extra)
     cdef uint32_t written

@@ -191,6 +191,8 @@ cdef void replica_turn(ReplicaState *replica, uint64_t boot_us, uint64_t wall_ms
     replica_follow(replica)
     if db_unlikely(replica.resuming.has_undecided):
         resuming_turn(replica)
+    if db_unlikely(replica.clock.owes_lag):
+        replica_log_lag(replica)
     replica_force_expiry(replica)
     if db_unlikely(replica.eviction.policy):
         eviction_turn(replica)
@@ -356,7 +358,7 @@ cdef void replica_on_role(void *self) noexcept nogil:
         debug_expect(replica.dbs.shared.epoch > 0, b"a serving master must have an epoch")
         replica.elections += 1
         replica.local.searched = 0
-        replica.clock.is_used = True
+        replica.clock.is_used, replica.clock.number = True, replica.opened
         mclock_pass_log_time(&replica.clock, replica.time_ms)
         replica_note_master_clock(replica)
         replica.pushes.has_new_epoch = True
@@ -375,6 +377,7 @@ cdef void replica_on_opening(void *self, const uint64_t *walls, uint32_t count, 
     cdef ReplicaState *replica = <ReplicaState *>self
     replica_clock(replica, replica.now, replica.clock.wall_ms)   # it may have fetched a new offset a moment ago
     mclock_begin(
-        &replica.clock, replica.time_ms, replica.wall, walls, count, quorum, replica.dbs.shared.lag_ms, replica.now)
+        &replica.clock, replica.time_ms, replica.wall, walls, count, quorum, replica.dbs.shared.lag_ms, replica.opened,
+        replica.now)
     replica.sealed_ms = 0
     replica_note_master_clock(replica)

@@ -48,7 +48,7 @@ cdef void workspace_close(void *workspace) noexcept with gil:
 
 
 cdef bint workspace_run(ReplicaState *replica, Client *c) noexcept with gil:
-    # Run the client's request. Return False if it has done nothing, and needs a long step.
+    # Run the client's request. Return False if it has done nothing, and must run again.
     return workspace_run_timed(workspace_open(replica, VALUE_BYTES), c)
 
 
@@ -242,7 +242,7 @@ cdef class Workspace:
         self.deadline, self.has_seen_time, self.us = 0, False, -1
 
     cdef bint run(self, Client *c) except -1:
-        # Leave the reply in `answer`. Return False if the request has done nothing, and needs a long step.
+        # Leave the reply in `answer`. Return False if the request has done nothing: it needs a long step, or room.
         cdef Shared *shared = &self.replica.dbs.shared
         cdef uint64_t log_time = shared.time_ms, before = self.scratch.memory()
         cdef const char *op = request_op(c)
@@ -267,12 +267,17 @@ cdef class Workspace:
         except BaseException:   # such as a failed import, while no file can be opened
             self.rewind()
             reply = b"-ERR nothing was done: the interpreter could not be started\r\n"
+        if not reply:
+            c.request.needs |= NEEDS_LONG_STEP
         if replica_overshoots(self.replica, before, self.scratch.memory()):
             self.rewind()
             reply = <bytes>REPLY_ERR_OVERSHOOT
         elif replica_lacks_disk_from(self.replica, self.first):
             self.rewind()
             reply = <bytes>ERR_DISK_FULL
+        elif self.replica.eviction.policy and reply and not self.is_long and eviction_passes(self.replica, self.first):
+            self.rewind()
+            reply = b""
         if (<const char *>reply)[0] == c'-':
             self.replica.refused_memory += reply == <bytes>REPLY_ERR_OVERSHOOT or reply == <bytes>REPLY_ERR_HUGE
         if self.scratch.copies.shared.fault != NULL:
@@ -283,8 +288,6 @@ cdef class Workspace:
         self.settle()
         if (<const char *>reply)[0] != c'-' or not self.has_run_reader():   # after -NOSCRIPT, nothing is known
             readers_note(&self.replica.scripts.readers, op, self.has_run_reader(), self.has_written())
-        if not reply:
-            c.request.needs |= NEEDS_LONG_STEP
         self.answer = reply
         return len(reply) > 0
 

@@ -27,10 +27,11 @@ class ReplicaCluster(ReplicaState):
     def cell_clock(self) -> CellClock:
         return CellClock(self.times.base_ms, self.times.base_us, self.dbs.shared.offset_ms)
 
-    def copy_clock(self, base_ms: int, base_us: int) -> bool:
+    def copy_clock(self, base_ms: int, base_us: int, number: int = 0) -> bool:
         if self.log.leads():
             return False
         self.times.base_ms, self.times.base_us, self.times._is_used = base_ms, base_us, base_ms > 0
+        self.times.number = number
         self.clock(base_us, self._wall_ms)
         return True
 

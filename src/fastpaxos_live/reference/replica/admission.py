@@ -139,6 +139,7 @@ class Admission:
         self.with_scripts: Callable[[Client], bool | None]  # `Scripts` sets it
         self._may_evict: Callable[[], bool] = lambda: False  # `Eviction` sets it
         self._meets_ceiling: Callable[[Client], bool] = lambda client: False  # likewise
+        self._passes_ceiling: Callable[[bytes], bool] = lambda writes: False  # likewise
         self._clustering = batches._clustering
         self._room = RoomQueue(scheduler, batches)
 

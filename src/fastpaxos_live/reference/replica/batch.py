@@ -3,10 +3,11 @@
 from collections.abc import Callable
 
 from ...codec.frames import value_encode, value_header
-from ...codec.ops import op_size
+from ...codec.ops import op_encode, op_size
 from ...spec.formats import EPOCH, FEATURE_VERSIONS, FEATURES, MEMBERS, NOOP, OPERATIONS, VALUE_BYTES
 from ...spec.levels import LEVEL_LAG, LEVEL_PRIMARY_ORDER, LEVEL_WATCHES
 from ...spec.limits import FLIGHT_BYTES_MAX, LEFT_BY_WRITES, SHOWN_AHEAD_MS
+from ...spec.operations import CLOCK_LAG, OP_CLOCK
 from ...spec.pushes import MARK_TRACKED
 from ..commands.apply import EPOCH_BYTES, epoch_fields, reads_expired, run
 from ..commands.bounds import Growth
@@ -39,6 +40,8 @@ class Batches:
         self.seal_at = 0  # the open batch waits for the window until then; 0: it does not
         self.expire_at = 0  # until then no batch is sealed only to expire keys
         self.opened = 0  # the sequence number at which the current epoch began
+        self._owes_lag = False  # the epoch began below LEVEL_LAG, so its entry lacks the bound of the clock's lag
+        self._lag_at = 0  # the instance of the entry that has it instead
         self.operations = 0  # applied
         self._evict: Callable[[Batch], None] = lambda batch: None  # `Eviction` sets it
         self._clustering = Clustering(config, log, dbs)
@@ -63,6 +66,8 @@ class Batches:
         self.seal_at = 0
         steps = self._clustering.due_bytes(batch)
         if not (batch.count or batch.force or steps or log.wants_value()) or not log.may_propose():
+            return False
+        if log.applied() < self._lag_at:  # a master that takes over a later write must have applied the bound
             return False
         flying, size = log.in_flight()
         if flying and size + VALUE_BYTES + len(batch.body) + steps > FLIGHT_BYTES_MAX:
@@ -91,6 +96,17 @@ class Batches:
         log.propose(value)
         return True
 
+    def log_lag(self) -> None:
+        """Propose the bound that the epoch's entry lacks, once the cell has its level, as a new one soon has."""
+        log, clock = self.log, self.clock
+        if not self._owes_lag or log.level() < LEVEL_LAG or not log.may_propose() or log.is_paused():
+            return
+        if log.applied() == log.proposed() and not self.is_disk_full(left=0):
+            self._owes_lag, self._lag_at, clock.sealed_ms = False, log.proposed() + 1, clock._stamp_ms()
+            operation, epoch = op_encode(OP_CLOCK, CLOCK_LAG, clock.lag_ms, []), self.dbs.shared.epoch
+            log.propose(
+                value_encode(self.config["cell_id"], clock.sealed_ms, epoch, 1, OPERATIONS, operation, log.level()))
+
     def force_expiry(self) -> None:
         """Let an idle master advance the log time, so that expired keys disappear on every replica."""
         if self.clock.now < self.expire_at or not self.log.serving() or self.log.full():
@@ -110,7 +126,8 @@ class Batches:
     def epoch_value(self, number: int) -> bytes:
         """Return the log entry that begins the epoch of a new master."""
         payload = number.to_bytes(EPOCH_BYTES, "little") + FEATURES.to_bytes(8, "little")
-        if self.clock.lag_ms and self.log.level() >= LEVEL_LAG:
+        self._owes_lag, self._lag_at = self.clock.lag_ms > 0 and self.log.level() < LEVEL_LAG, 0
+        if self.clock.lag_ms and not self._owes_lag:
             payload += self.clock.lag_ms.to_bytes(8, "little")
         return value_encode(self.config["cell_id"], self.clock._stamp_ms(), 0, 0, EPOCH, payload)
 

@@ -18,23 +18,29 @@ class Clock:
         self.base_ms = 0  # the clock's reading at `base_us`; 0: it has not begun
         self.base_us = 0  # a time since boot, at whose rate the clock advances
         self.refused_ms = 0  # how far ahead the wall clock of a replica was that the new master did not trust
+        self.number = 0  # of the master whose clock this is; 0: of none
         self.lag_ms = 0  # by how much the clock may have begun too early, as its epoch's entry says
         self.is_relied_on = False  # a client may count on the clock's pace, so it must not catch up
         self._is_used = False  # whether the master's clock was copied or has served; if not, elections ignore it
         self._is_held: Callable[[], bool] = lambda: False  # whether FPL.FOLLOW holds the log time
 
-    def begin(self, walls: list[int], quorum: int, lag_ms: int = 0) -> None:
+    def begin(self, walls: list[int], quorum: int, lag_ms: int = 0, opened: int = 0) -> None:
         """Start the master's clock; `walls` has the wall clock of each replica that promised, this one included.
 
-        The clock of the last master may have lagged by `lag_ms`, so only the time beyond that has surely passed.
+        The last master began at the number `opened`, and its clock may have lagged by `lag_ms`. Without a copy of that
+        clock, only the time beyond the lag has surely passed.
         """
         agreed = sorted(walls, reverse=True)[quorum - 1]  # the clocks of a majority have reached this
-        wall = self.wall - lag_ms
+        has_copy = self.number > 0 and self.number >= opened
+        wall = self.wall if has_copy else self.wall - lag_ms
         self.base_ms = max(self.time_ms, wall if wall <= agreed else min(wall, agreed + CLOCK_BOUND_MS))
         self.base_us = self.now
         ahead_ms = max(walls) - self.base_ms  # or a little more, since a promise is old when it arrives
         self.refused_ms = max(0, ahead_ms - CLOCK_BOUND_MS)
-        self.lag_ms = min(lag_ms + (ahead_ms + CLOCK_BOUND_MS if ahead_ms > CLOCK_NEAR_MS else 0), FAR_MS - 1)
+        own_ms = ahead_ms + CLOCK_BOUND_MS if ahead_ms > CLOCK_NEAR_MS else 0
+        lost_ms = max(wall - self.base_ms, 0) if lag_ms else 0  # against the copy
+        self.lag_ms = min(max(lag_ms + lost_ms, own_ms) if has_copy else lag_ms + own_ms, FAR_MS - 1)
+        self.number = 0  # until it has served
         self.is_relied_on |= lag_ms > 0  # no log shows what clients have read under an earlier master
         self.sealed_ms = 0
 

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from math import inf
 from typing import NamedTuple
 
-from ...codec.ops import op_code, op_database, op_encode, op_keys, op_parts, op_size
+from ...codec.ops import op_code, op_database, op_decode, op_encode, op_parts, op_places, op_size, part_keys
 from ...spec import eviction as spec
 from ...spec.formats import ITEM_BYTES
 from ...spec.levels import LEVEL_EVICTION
@@ -69,7 +69,7 @@ class Eviction:
         self._wanted = [0] * DATABASES_MAX  # keys for which a write waits
         self._leaving = [(0, 0)] * SLOTS  # by instance: the database of its `_Need`, and the victims from there
         admission._may_evict, self._batches._evict = self.may_help, self.add_victims
-        admission._meets_ceiling = self._meets_ceiling
+        admission._meets_ceiling, admission._passes_ceiling = self._meets_ceiling, self._passes_ceiling
 
     def choose(self, policy: int, revision: int) -> None:
         """See `_api.ReplicaDriver.choose_eviction`."""
@@ -142,7 +142,7 @@ class Eviction:
             self._ceilings[number] = ceiling
             if store.all_keys + self._wanted[number] <= ceiling:
                 self._wanted[number] = 0
-            keys = store.all_keys + max(ceiling // spec.CEILING_SHARE, self._wanted[number])
+            keys = store.all_keys + max(min(ceiling, candidates) // spec.CEILING_SHARE, self._wanted[number])
             room = min(room, max(ceiling - keys, 0))
             if keys > ceiling and not need.keys:
                 need = _Need(0, number, keys - ceiling, memory)
@@ -152,19 +152,35 @@ class Eviction:
     def _meets_ceiling(self, client: Client) -> bool:
         # Whether a write must wait, since with those under way it may take a database above its ceiling. Eviction
         # comes last in a batch, which would be too late.
-        if not self._policy or not self._is_near(op_size(client.data, 0)):
+        if not self._policy or not self._is_near(size := op_size(client.data, 0)):
             return False
+        new = self._new_keys(client.data[:size])
+        if client.needs & _NEEDS_SCRIPT:  # its keys are known only after its run, which may have been undone
+            for number, ceiling in enumerate(self._ceilings):
+                new[number] = max(new[number], self._wanted[number], ceiling // spec.CEILING_SHARE // 2, 1)
+        return self._must_wait(new)
+
+    def _passes_ceiling(self, writes: bytes) -> bool:
+        # The same for the writes that a script has made.
+        return bool(self._policy) and self._is_near(len(writes)) and self._must_wait(self._new_keys(writes))
+
+    def _new_keys(self, writes: bytes) -> list[int]:
+        # Returns for each database how many keys these operations may add to its table.
+        new = [0] * DATABASES_MAX
+        for part in (part for at in op_places(writes, 0) for part in op_parts(writes, at)):
+            if op_code(part, 0) in NEEDS_MEMORY and (number := op_database(part, 0)) < DATABASES_MAX:
+                entries = self._dbs.of(number)._entries
+                new[number] += sum(key not in entries for key, _ in op_decode(part, 0).items[: part_keys(part)])
+        return new
+
+    def _must_wait(self, new: list[int]) -> bool:
         if not self.may_help() or self._batches.is_disk_full(spec.EVICT_BYTES):
             return False
-        has_script, pending = client.needs & _NEEDS_SCRIPT, sum(growth.keys for growth in self._batches.growths())
-        named = {op_database(part, 0) for part in op_parts(client.data) if op_code(part, 0) in NEEDS_MEMORY}
-        own, must_wait = op_keys(client.data), False
-        for number, ceiling in enumerate(self._ceilings):
-            # Nobody knows a script's keys in advance. For a write of very many, the table is the smaller loss.
-            keys = max(own, ceiling // spec.CEILING_SHARE // 2, 1) if has_script else own
-            if not (has_script or number in named) or keys > ceiling // spec.EVICT_ROOM_SHARE:
-                continue
-            if self._dbs.of(number).all_keys + pending + keys > ceiling:
+        pending, must_wait = sum(growth.keys for growth in self._batches.growths()), False
+        for number, (keys, ceiling) in enumerate(zip(new, self._ceilings, strict=True)):
+            # For a write of very many keys, the table is the smaller loss.
+            is_modest = 0 < keys <= ceiling // spec.EVICT_ROOM_SHARE
+            if is_modest and self._dbs.of(number).all_keys + pending + keys > ceiling:
                 self._wanted[number], must_wait = max(self._wanted[number], keys), True
         if must_wait and (self._dbs._frees_soon() or not self._need().is_met(0)):  # else the entries in flight decide
             self._admission._force_entry()

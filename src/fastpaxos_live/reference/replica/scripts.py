@@ -223,15 +223,13 @@ class Scripts:
         return batch.is_full(self.config) or self.admission.may_exceed_memory()
 
     def _execute(self, client: Client, workspace: Workspace) -> bytes:
-        # Returns the reply, or nothing if the request has done nothing, and needs a long step.
+        # Returns the reply, or nothing if the request has done nothing, and needs a long step or room for its keys.
         batch, first, before = self.batches.open, len(self.batches.open.body), workspace.memory()
         self._allow(client, workspace, before)
         workspace.reader_ms = self.clock._stamp_ms() if is_replica(self.dbs) else 0
         cost = workspace.cost
         reply = workspace.run(client, client.data[: op_size(client.data, 0)], self.admission.is_over_memory())
         client.takes_long |= bool(reply) and workspace.cost >= cost + COST_TIMED
-        if reply[:1] != b"-" or not workspace.has_run_reader():  # after -NOSCRIPT, nothing is known
-            self._readers.note(client.data, workspace.has_run_reader(), workspace.has_written())
         if not reply:
             client.needs |= _NEEDS_LONG_STEP
         elif self.admission.overshoots(before, workspace.memory()):
@@ -240,6 +238,11 @@ class Scripts:
         elif self.admission.lacks_disk_for(bytes(batch.body[first:])):
             reply = ERR_DISK_FULL
             workspace.undo()
+        elif not workspace.is_long and self.admission._passes_ceiling(bytes(batch.body[first:])):
+            reply = b""
+            workspace.undo()
+        if reply[:1] != b"-" or not workspace.has_run_reader():  # after -NOSCRIPT, nothing is known
+            self._readers.note(client.data, workspace.has_run_reader(), workspace.has_written())
         self.admission.refused_memory += reply in (ERR_OVERSHOOT, ERR_HUGE)
         return reply
 
@@ -249,7 +252,7 @@ class Scripts:
         self.admission.replies.hold(client)
 
     def _run(self, client: Client) -> bool:
-        # Returns False if it has done nothing, and needs a long step.
+        # Returns False if it has done nothing, and must run again.
         batch, first, workspace = self.batches.open, len(self.batches.open.body), self._open()
         if is_exec(client):
             client.data = renew(self.dbs, self.log, self.batches, client.data, True)

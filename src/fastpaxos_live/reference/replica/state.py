@@ -121,6 +121,7 @@ class ReplicaState:
         self.log.tick()
         self.forwarding.follow()
         self._resuming.turn()
+        self.batches.log_lag()
         self.batches.force_expiry()
         self._eviction.turn()
         self.dbs.tidy()
@@ -255,7 +256,7 @@ class ReplicaState:
 
     def on_opening(self, walls: list[int], quorum: int) -> None:
         self.clock(self.times.now, self._wall_ms)  # it may have fetched a new offset a moment ago
-        self.times.begin(walls, quorum, self.dbs.shared.lag_ms)
+        self.times.begin(walls, quorum, self.dbs.shared.lag_ms, self.batches.opened)
         self.log.note_master_clock(self.times.ahead_ms())
 
     def on_role(self) -> None:
@@ -264,7 +265,7 @@ class ReplicaState:
         if self.log.serving():
             self.elections += 1
             self.replies.local._searched = 0
-            self.times._is_used = True
+            self.times._is_used, self.times.number = True, self.batches.opened
             self.times.pass_log_time()
             self.log.note_master_clock(self.times.ahead_ms())
             self.pushes._has_new_epoch = True

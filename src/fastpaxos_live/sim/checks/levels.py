@@ -102,6 +102,8 @@ def level_of_operation(operation: bytes) -> int:
         return max(map(level_of_operation, ops.op_parts(operation)), default=1)
     if opcode == operations.OP_SESSION:
         return level_of_operation(ops.op_decode(operation, 0)[3][0][1])
+    if opcode == operations.OP_CLOCK and operation[17]:
+        return _LAG_LEVEL
     return OPCODE_LEVELS.get(opcode, 1)
 
 

@@ -118,7 +118,7 @@ class Model:
         if opcode == operations.OP_USERS:  # faults/settings.py judges these
             return OK, []
         if opcode == operations.OP_CLOCK:
-            self.offsets.append(arg)
+            self.offsets += [] if flags & operations.CLOCK_LAG else [arg]
             return OK, []
         self.database = ops.op_database(operation, 0)
         if is_typed(opcode):

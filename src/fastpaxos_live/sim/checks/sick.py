@@ -86,10 +86,11 @@ class TimeCheck:
         self._may_keep_lag |= status["clock_relied_on"]
         if self._lag_ms(master) < lagging.lag_ms - CLOCK_APART_MS or not status["serving"]:
             del self._lagging[master.id]
-        elif status["operations"] > lagging.operations:
+        elif master.program.level < LEVEL_LAG:
+            self._lagging[master.id] = lagging._replace(operations=status["operations"])
+        elif status["operations"] > lagging.operations + 1:  # one may be the master's own, which logs the lag
             del self._lagging[master.id]
-            if status["clock_lag_ms"] or master.program.level >= LEVEL_LAG and status["epoch"] > 1:
-                self._kept_ms = max(self._kept_ms, lagging.lag_ms)
+            self._kept_ms = max(self._kept_ms, lagging.lag_ms)
 
     def _lag_ms(self, master: "Node") -> int:
         return int(WALL_MS + self._world.now // 1000 - _clock_ms(master))
