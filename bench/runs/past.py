@@ -19,8 +19,8 @@ from ..load import redis_benchmark, writes
 from ..load.measuring import Steps
 from ..load.process_counts import processor_ns
 from ..load.redis_benchmark import LoadError, Shape
-from ..report import machine, results
-from ..report.tables import new_table, print_notes
+from ..report import results
+from ..report.tables import Parts, Printer, Table
 from ..systems import distance, programs
 from ..systems.contestants import SHIPPED, master_port, redis_server
 from . import restoring
@@ -149,15 +149,14 @@ def run(keys: int, redis: str, console: Console) -> dict[str, Any]:
     return results.result("past", facts, {"keys": keys}, rows)
 
 
-def show(result: dict[str, Any], console: Console) -> None:
-    """Print the figures."""
-    table = new_table("the archiver, restore, deletions and undo", "what", "value", "unit")
+def tables(result: dict[str, Any]) -> Parts:
+    """Yield the figures."""
+    table = Table.headed("the archiver, restore, deletions and undo", "what", "value", "unit")
     for row in result["rows"]:
         table.add_row(row["what"], f"{row['value']:,.{0 if row['value'] >= 100 else 1}f}", row["unit"])
-    console.print(table)
-    print_notes(
-        console,
-        f"single runs with a cell of one, values of {VALUE_BYTES} bytes, and an archive in a directory",
-        f"the bucket is in memory on loopback, and answers each request after {restoring.DELAY_S * 1000:g} ms",
-        *machine.lines(result),
-    )
+    yield table
+    yield f"single runs with a cell of one, values of {VALUE_BYTES} bytes, and an archive in a directory"
+    yield f"the bucket is in memory on loopback, and answers each request after {restoring.DELAY_S * 1000:g} ms"
+
+
+show = Printer(tables)
