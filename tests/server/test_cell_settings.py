@@ -148,6 +148,20 @@ def test_only_what_may_wait_waits_for_an_interval_and_never_ends_that(place):
     assert cell.heard(place) == UNSYNCED
 
 
+def test_a_wait_that_has_begun_needs_no_master():
+    cell = opened()
+    assert cell.ask("master", "FPL.CONFIG SET fsync interval:100") == OK
+    assert settled(cell, "follower", "SET a 1; WAITAOF 1 1 0") == OK
+    cell.hanging |= set(cell.ids)  # so that no election ends
+    cell.down.add(cell.serving)
+    cell.idle(300)
+    assert not cell[cell.follower].status()["master"] and cell.heard("follower") == b""
+    for service in cell.services.values():
+        service.syncs._own._synced_position = lambda: 1 << 60
+    cell.idle(30)
+    assert cell.heard("follower") == SYNCED
+
+
 def test_below_level_6_only_always_is_confirmed():
     cell = opened(level=5, level_max=5)
     assert [cell.ask(place, "SET a 1; WAITAOF 1 1 0") for place in PLACES] == [OK + SYNCED] * 3

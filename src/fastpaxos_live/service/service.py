@@ -115,7 +115,9 @@ class Service:
         self.control = ClientControl(replica, self.cell, self.clients, self.peers)
         self.copies = CopyCounter(replica, runtime, self.peers, self.cell.readiness)
         own = SyncedLog(replica, lambda: host.tuning.synced_position() if host.tuning else 0)
-        self.syncs = SyncCounter(replica, runtime, self.peers, self.cell.readiness, own, system.wall_ns)
+        self.syncs = SyncCounter(
+            replica, runtime, self.peers, self.cell.readiness, own, system.wall_ns, self._other_voters
+        )
         self.syncs.follow(self.settings[FSYNC_POLICY])
         self.sentinel = Sentinel(replica, runtime, self.cell, self.hub, self._on_sentinel_client)
         self.access = Access(replica, runtime, self.cell, self.clients, self.settings, self.agent)
@@ -197,6 +199,9 @@ class Service:
         limits.subscribe_hub(settings, self.hub)
         settings.subscribe(lambda: self.tools.configure(settings.values), *TOOL_SETTINGS)
         settings.restrict("maxclients", self._check_clients_max)
+
+    def _other_voters(self) -> list[int]:
+        return [voter.id for voter in self.cell.config.voters if voter.id != self.cell.me.id]
 
     def _default_clients_bytes(self) -> int:
         return self._config.computed(BY_NAME["maxmemory-clients"], self.cell.me.name, self._system.memory_bytes())

@@ -5,7 +5,7 @@ strict replicas acknowledge, or it has said how far its log is synced when the m
 """
 
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from contextlib import suppress
 from functools import partial
 from math import inf
@@ -60,10 +60,12 @@ class SyncCounter(CopyCounter):
         readiness: Readiness,
         own: SyncedLog,
         wall_ns: Callable[[], int],
+        other_voters: Callable[[], Collection[int]],
     ) -> None:
         super().__init__(replica, runtime, peers, readiness)
         self._own = own
         self._wall_ns = wall_ns
+        self._other_voters = other_voters  # returns their ids
         self._policy = ALWAYS
         self._revision = -1  # of the table of users that has this policy
         self._strict_after: float = -1  # only strict replicas acknowledge the entries after this instance
@@ -117,6 +119,19 @@ class SyncCounter(CopyCounter):
 
     def _least_count(self) -> int:
         return NONE
+
+    def _take_round(self) -> None:
+        super()._take_round()
+        status = self._replica.status()
+        if status["master"]:
+            return
+        # A slow disk delays both a sync and an election. Clients whose instance is known need no master.
+        peers = [id for id in self._other_voters() if id in status["linked"]]
+        self._ask_followers(peers)
+        ends = [self._own.instance() if status["voting"] else 0, *(self._reported.get(id, 0) for id in peers)]
+        for waiter in self._waiters:
+            if waiter.instance:
+                self._count_for(waiter, ends)
 
     def _ends(self, status: Status) -> list[int] | None:
         if (written := super()._ends(status)) is None or not self._is_current():

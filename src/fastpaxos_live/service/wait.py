@@ -123,6 +123,9 @@ class CopyCounter:
             if waiter.first_round > round:  # that round may have missed the client's last write
                 continue
             waiter.instance = waiter.instance or applied
-            waiter.count = max(waiter.count, sum(end >= waiter.instance for end in ends) - 1)
-            if waiter.count >= waiter.wanted or not ends:
-                waiter.ended.set()
+            self._count_for(waiter, ends)
+
+    def _count_for(self, waiter: _Waiter, ends: Sequence[int]) -> None:
+        waiter.count = max(waiter.count, sum(end >= waiter.instance for end in ends) - 1)
+        if waiter.count >= waiter.wanted or not ends:
+            waiter.ended.set()
