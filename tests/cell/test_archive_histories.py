@@ -5,6 +5,7 @@ import shutil
 import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
+from pathlib import Path
 from threading import Event
 
 import pytest
@@ -299,3 +300,38 @@ def test_each_restore_of_one_moment_is_a_history_of_its_own(tmp_path, tool):
             archive_all(cell, url)
     with restored(tool, url, tmp_path / "last") as cell:
         assert cell.client(1).get("k") == b"real"
+
+
+@pytest.mark.long
+def test_a_time_takes_no_history_that_merely_reaches_it(tmp_path, tool):
+    url, rehearsal = tmp_path / "archive", ("--data", tmp_path / "none", "--dry-run")
+    with Cell(tmp_path / "old", 1) as old:
+        old.client(1).set("orders", 1)
+        early = now()
+        old.client(1).set("orders", 2)
+        archive_all(old, url)
+        old.kill()
+        outage = now()
+        with restored(tool, url, tmp_path / "new", "--until", early) as new:
+            unwritten = now()
+            new.client(1).set("orders", 1000)
+            archive_all(new, url)
+        [[first, second]] = histories_at(str(url)).values()
+        assert tool("restore", url, "--until", unwritten, *rehearsal)["history"] == second.url
+        late = now()
+        old.start(1)
+        serving(old)
+        archive_all(old, url)
+        tool("restore", url, "--until", late, *rehearsal, code=1)  # only the old site, which is idle, reaches so far
+        assert f"{second.url} was in use by then" in tool.err and first.url in tool.err
+
+        old.client(1).set("orders", 3)
+        later = now()
+        old.client(1).set("orders", 4)
+        archive_all(old, url)
+        assert tool("restore", url, "--until", later, *rehearsal)["history"] == first.url
+    for path in Path(first.url).glob("*/*"):  # as if the old site had never returned
+        if path.parent.name == "end" or path.parent.name == "log" and int(path.name) > first.committed:
+            path.unlink()
+    tool("restore", url, "--until", outage, *rehearsal, code=1)  # the new site has only `early` of that time
+    assert f"{first.url} was in use by then" in tool.err

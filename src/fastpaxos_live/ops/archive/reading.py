@@ -278,10 +278,11 @@ def chosen(histories: Sequence[StoredHistory], moment: Moment | None = None) -> 
         return _latest(histories)
     having = [one for one in histories if one.has(moment)]
     if len(having) == 1:
-        return having[0]
+        return _unrivalled(having[0], histories, moment)
     if len(histories) == 1:
         histories[0].check_reach(moment)
     if having and moment.time_ms < TIME_MAX and (found := _running_at(having, moment)):
+        _unrivalled(found, histories, moment)
         feedback.warn(f"of {len(having)} histories with that moment, this takes the one that ran then: {found.url}")
         return found
     text = (
@@ -290,6 +291,22 @@ def chosen(histories: Sequence[StoredHistory], moment: Moment | None = None) -> 
         else "lacks that moment. It has these histories"
     )
     raise _listing(f"the archive of cell {histories[0].name} {text}", having or histories)
+
+
+def _unrivalled(found: StoredHistory, histories: Sequence[StoredHistory], moment: Moment) -> StoredHistory:
+    """Return a history that has a time, unless one that lacks it was begun or written to later. Raises CommandFailed.
+
+    An idle site that has returned has all times since its loss, and a restored cell all since its backup.
+    """
+    others = [one for one in histories if one.began_ms <= moment.time_ms < TIME_MAX and not one.has(moment)]
+    used_ms = found.began_ms if others and found.began_ms <= moment.time_ms else 0
+    if others := [one for one in others if max(one.began_ms, one.entry_ms) > used_ms]:
+        used_ms = max(used_ms, found.written(used_ms, moment).most_ms)
+    for one in others:
+        if one.began_ms > used_ms or one.written(used_ms, moment).most_ms > used_ms:
+            text = f"{one.url} was in use by then, but lacks that moment: name one of these, or another time"
+            raise _listing(text, by_beginning(histories))
+    return found
 
 
 def _latest(histories: Sequence[StoredHistory]) -> StoredHistory:
