@@ -93,6 +93,19 @@ def test_the_archive_of_a_cluster_is_exported_whole(tmp_path, tool):
     assert sorted(json.loads(line)["key"] for line in tool.text("export", url).splitlines()) == sorted(data)
 
 
+@pytest.mark.long
+def test_an_export_leaves_out_a_cell_that_was_founded_later(tmp_path, tool):
+    url = tmp_path / "archive"
+    with clusters.cells(tmp_path, 2) as (one, two), Archiver(one, url) as archiver:
+        one.client(1).set("k", 1)
+        clusters.tool("add", one, two, "--yes")
+        moment = now()
+        with Cell(tmp_path / "later", 1, settings={"id": 77}) as later, Archiver(later, url) as other:
+            other.wait_for(later)
+        archiver.stop()
+    assert json.loads(tool.text("export", url, "--until", moment))["key"] == "k"
+
+
 @pytest.mark.parametrize(
     ("text", "said"),
     [

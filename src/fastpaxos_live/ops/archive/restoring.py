@@ -3,7 +3,7 @@
 import shutil
 import tempfile
 from collections.abc import Iterator, Sequence
-from contextlib import closing, contextmanager
+from contextlib import closing, contextmanager, suppress
 from pathlib import Path
 
 from ...codec.times import shifted
@@ -27,6 +27,10 @@ from .generation import numbers_in
 from .reading import StoredHistory, by_beginning, chosen, histories_at
 
 AHEAD_MS = 365 * 86_400_000  # by which the generation of a recovery may be ahead of the clock
+
+
+class _NotFounded(CommandFailed):
+    """The moment is before a cell's first entry."""
 
 
 def history_at(url: str, cell_id: int | None, moment: Moment) -> StoredHistory:
@@ -98,7 +102,9 @@ def backups_at(url: str, moment: Moment) -> Iterator[Path]:
     with _folder() as folder:
         paths = []
         for cell_id, histories in found.items():  # some may have joined later, or left earlier
-            if any(one.has(moment) for one in histories):
+            if not any(one.has(moment) for one in histories):
+                continue
+            with suppress(_NotFounded):
                 instance, map, _ = _save(_usable(histories, moment), moment, folder)
                 path = (folder / snapshot_name(instance)).rename(folder / f"{cell_id:016x}{SUFFIX}")
                 if map is not None and slots_in(map):
@@ -127,7 +133,7 @@ def _save(history: StoredHistory, moment: Moment, folder: Path) -> tuple[int, Ma
     _check_room(history, moment, folder)
     state = history.state_at(moment)
     if not state.instance:
-        raise CommandFailed(f"cell {history.name} did not exist yet: its archive reaches {history.reach_text}")
+        raise _NotFounded(f"cell {history.name} did not exist yet: its archive reaches {history.reach_text}")
     try:
         with closing(OsDirectory(folder)) as directory:
             directory.enter(make=False)
