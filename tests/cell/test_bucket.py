@@ -71,6 +71,17 @@ def test_a_reader_outlasts_many_failures_and_says_so(bucket, warnings, monkeypat
         open_store(URL).read("a")
 
 
+def test_a_token_that_expires_during_the_work_is_fetched_again(bucket):
+    bucket.objects["shop/a"], expired = b"data", refusal(400, "ExpiredToken")
+    assert (store := open_store(URL)).read("a") == b"data"
+    client, bucket.fault = store._client(buckets.SILENCE_S), in_turn(expired)
+    assert store.read("a") == b"data" and store._client(buckets.SILENCE_S) is not client
+    bucket.fault = lambda request: expired
+    with pytest.raises(StoreFailed, match="AWS_SESSION_TOKEN"):
+        store.read("a")
+    assert len(bucket.requests) == 3 + 1 + buckets.RETRIES
+
+
 def test_the_archiver_and_a_wrong_endpoint_get_a_few_attempts(bucket, warnings, monkeypatch):
     monkeypatch.setattr(buckets, "RETRY_S", 0)
     bucket.fault = lambda request: SLOW_DOWN
@@ -81,6 +92,14 @@ def test_the_archiver_and_a_wrong_endpoint_get_a_few_attempts(bucket, warnings, 
     with pytest.raises(StoreFailed, match="Connection refused"):
         open_store(URL).folders()
     assert not warnings
+
+
+def test_a_reader_says_that_its_first_request_has_no_answer(bucket, warnings, monkeypatch):
+    monkeypatch.setattr(buckets, "SILENCE_S", 0.05)
+    bucket.fault = lambda request: LOST
+    with pytest.raises(StoreFailed, match="timed out"):
+        open_store(URL).folders()
+    assert "trying again" in warnings[0] and "timed out" in warnings[0]
 
 
 def test_a_listing_goes_on_where_it_has_failed(bucket):

@@ -20,7 +20,7 @@ from obstore.exceptions import AlreadyExistsError, BaseError, NotFoundError, Pre
 from obstore.store import from_url
 
 from .. import feedback
-from .bucket_errors import is_timeout, is_transient, lacks_checksum, reason_of, status_of
+from .bucket_errors import is_expired, is_timeout, is_transient, lacks_checksum, reason_of, status_of
 from .bucket_settings import check_variables, client_options
 from .errors import StoreFailed
 
@@ -55,6 +55,7 @@ class Bucket:
         self._config: dict[str, Any] = {}  # beside that of the variables
         self._upload_s = _slowest_s(1)  # allowed for each byte
         self._has_answered = False  # until then a failure is likelier a mistake in the endpoint
+        self._has_served = False  # so the credentials were good once
         self._warned_at = self._renewed_at = -math.inf
         check_variables(self._scheme)
         with self._failing(""):
@@ -91,18 +92,20 @@ class Bucket:
                     continue
                 is_patient = self._is_patient and self._has_answered
                 is_late = time.monotonic() - began >= (PATIENCE_S if is_patient else RETRY_S * self._has_answered)
-                if not is_transient(error) or failures >= RETRIES and is_late:
+                is_renewable = self._has_served and is_expired(error) and failures < RETRIES
+                if not (is_transient(error) or is_renewable) or failures >= RETRIES and is_late:
                     if timeouts:  # the link may have become slower
                         self._upload_s = _slowest_s(1)
                     raise
                 timeouts += is_timeout(error)
-                if is_patient and time.monotonic() >= self._warned_at + WARN_S:
+                if (is_patient or self._is_patient and timeouts) and time.monotonic() >= self._warned_at + WARN_S:
                     self._warned_at = time.monotonic()
-                    feedback.warn(f"trying again for up to five minutes: {self.url}/{name}: {reason_of(error)}")
+                    how_long = " for up to five minutes" * is_patient
+                    feedback.warn(f"trying again{how_long}: {self.url}/{name}: {reason_of(error)}")
                 if _exiting.wait(min(PAUSE_S * 2 ** min(failures, 16), PAUSE_MAX_S) * random.uniform(0.5, 1)):
                     raise
             else:
-                self._has_answered = True
+                self._has_answered = self._has_served = True
                 break
         return result
 

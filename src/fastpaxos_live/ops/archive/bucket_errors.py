@@ -13,10 +13,11 @@ _LIKE_A_SECRET = re.compile(
     r"|(?=[\w+/=.-]*[a-z])(?=[\w+/=.-]*[A-Z])[\w+/=.-]{40,}"
 )
 _KEYS = "check AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_SESSION_TOKEN, and restart after a change"
+_EXPIRED = r"ExpiredToken|TokenRefreshRequired"
 # The first pattern that the text of an error has gives its cure.
 _CURES = {
     r"InvalidAccessKeyId|SignatureDoesNotMatch|InvalidToken": _KEYS,
-    r"ExpiredToken|TokenRefreshRequired": "restart with a new AWS_SESSION_TOKEN, or use a role, which renews itself",
+    _EXPIRED: "restart with a new AWS_SESSION_TOKEN, or use a role, which renews itself",
     r"RequestTimeTooSkewed": "set this machine's clock",
     r"NoSuchBucket|ContainerNotFound": "create the bucket, or correct its name",
     r"PermanentRedirect|AuthorizationHeaderMalformed|BareRedirect|IllegalLocation": "set AWS_REGION to its region",
@@ -46,6 +47,11 @@ def is_transient(error: BaseException) -> bool:
     if not status:
         return "HTTP error" in text and "InvalidCertificate" not in text
     return status in (408, 429) or status >= 500 and status != 501 or "<Code>RequestTimeout</Code>" in text
+
+
+def is_expired(error: BaseException) -> bool:
+    """Return whether the request's token has expired. A role gives a new client another one."""
+    return re.search(_EXPIRED, str(error)) is not None
 
 
 def lacks_checksum(error: BaseException) -> bool:
