@@ -1,13 +1,23 @@
 """An archiver keeps a young base, notices what the store has lost, and stops with all writes."""
 
 import socket
+import time
 import urllib.request
+from concurrent.futures import ThreadPoolExecutor
+from threading import Event
+from types import SimpleNamespace
 
 import pytest
 from tests.cell.test_archive import objects_in, value_at
 from tests.kit.archives import Archiver, Tools
 
+from fastpaxos_live.ops.archive import archiver as archiving
+from fastpaxos_live.ops.archive import upkeep
+from fastpaxos_live.ops.archive.generation import Generation
+from fastpaxos_live.ops.archive.store import open_store
+from fastpaxos_live.ops.migrate.write.target import Target
 from fastpaxos_live.testing import Cell, free_ports, wait_until
+from fastpaxos_live.text import parse_address
 
 RIGHTS = "%R~* &* +info +dump +acl|list +psubscribe"
 
@@ -96,3 +106,46 @@ def has_ipv6():
     except OSError:
         return False
     return True
+
+
+def with_two_bases(cell, url):
+    """Archive a cell so that its first base has a log of several objects."""
+    with Archiver(cell, url) as archiver:
+        for _ in range(2):
+            cell.client(1).incr("n")
+            last = archiver.wait_for(cell)
+        cell.client(1).save()
+        wait_until(lambda: newest_base(url) >= last, "a base")
+
+
+@pytest.mark.long
+def test_verify_takes_what_retention_is_removing_for_no_damage(tmp_path, capsys, monkeypatch):
+    url = tmp_path / "archive"
+    with Cell(tmp_path / "cell", 1) as cell:
+        with_two_bases(cell, url)
+    objects_in(url, "note")[0].unlink()  # retention begins with the notes
+
+    def fetch_spans(generation, firsts, real=Generation.fetch_spans):
+        (url / generation.folder / f"log/{1:020}").unlink(missing_ok=True)
+        return real(generation, firsts)
+
+    monkeypatch.setattr(Generation, "fetch_spans", fetch_spans)
+    assert "no damage found" in Tools(capsys).text("verify", url)
+
+
+@pytest.mark.long
+def test_an_archiver_whose_clock_is_ahead_removes_nothing_early(tmp_path, monkeypatch):
+    url, stop, looks = tmp_path / "archive", Event(), []
+    with Cell(tmp_path / "cell", 1) as cell, ThreadPoolExecutor(1) as thread:
+        with_two_bases(cell, url)
+        before = objects_in(url, "note")
+        monkeypatch.setattr(upkeep, "time", SimpleNamespace(monotonic=time.monotonic, time=lambda: time.time() + 1e8))
+        monkeypatch.setattr(upkeep, "expire", lambda *given, real=upkeep.expire: looks.append(real(*given)))
+        target, options = Target(parse_address(cell.addresses())), archiving.Options(keep_s=86_400)
+        running = thread.submit(archiving.Archiver(target, open_store(str(url)), options, stop).run)
+        try:
+            wait_until(lambda: looks, "retention")
+        finally:
+            stop.set()
+        running.result()
+    assert looks == [0] and objects_in(url, "note")[:2] == before

@@ -86,6 +86,7 @@ class Archiver:
         self._tip_head: Head | None = None  # of the object that ends with the tip
         self._samples = deque[tuple[int, float]](maxlen=2)  # the master's commit index, and when it was asked
         self._marked_at = -math.inf
+        self._master_ahead_s = 0.0  # its wall time, less the monotonic time here
         self._reading, self._keeping = ThreadPoolExecutor(1), ThreadPoolExecutor(1)
         self._shared = Shared(cell, options, self.counts, self._log, self._keeping, self._end_upkeep)
         self._trouble = ""
@@ -199,10 +200,12 @@ class Archiver:
 
     def _committed(self) -> int:
         try:
-            return int(self.follower.ask_master()["instance_committed"])
+            master = self.follower.ask_master()
         except NotYet:
             self._check_stranger()
             raise
+        self._master_ahead_s = master["server_time_usec"] / 1e6 - time.monotonic()
+        return int(master["instance_committed"])
 
     def _ahead(self, spans: Iterator[Span]) -> Iterator[Span]:
         # Reads the next entries while the last ones are uploaded.
@@ -419,5 +422,6 @@ class Archiver:
         if self._hash is None and may_copy:
             self.follower.leave()
         if self._generation is not None and self._upkeep is not None and not self._stop.is_set():
-            self._upkeep.step(self._tip, self.follower.offer if may_copy else None)
+            master_s = time.monotonic() + self._master_ahead_s  # no round ends while the store is full
+            self._upkeep.step(self._tip, self.follower.offer if may_copy else None, master_s)
             self.counts.base_ms = self._upkeep.base_ms

@@ -122,22 +122,23 @@ class Upkeep:
         self._counts.uploaded_bytes += note.about.size
         return note
 
-    def step(self, tip: int, offer: Offer | None) -> None:
-        """Begin what is due. Without the offer of a replica, no base is added."""
+    def step(self, tip: int, offer: Offer | None, master_s: float) -> None:
+        """Begin what is due. Without the offer of a replica, no base is added. `master_s` is the master's wall time."""
         if self._task.done() and self.note is not None:
             self._task.result()
-            if (work := self._due(self.note, tip, offer)) is not None:
+            if (work := self._due(self.note, tip, offer, min(master_s, time.time()))) is not None:
                 self._task = self._thread.submit(self._try, work)
 
-    def _due(self, note: Note, tip: int, offer: Offer | None) -> Callable[[], None] | None:
+    def _due(self, note: Note, tip: int, offer: Offer | None, wall_s: float) -> Callable[[], None] | None:
+        # With the earlier of two clocks, one that is ahead removes nothing early.
         now, options = time.monotonic(), self._options
         if options.keep_s and now >= self._expired_at + min(EXPIRE_S, options.keep_s):
             self._expired_at = now
-            return self._expire
+            return partial(self._expire, wall_s - options.keep_s)
         least = note.head.last + 1 if self._needed is None else self._needed
         if offer is not None and least <= tip and now >= self._copies_from:
             newer = [base for _, base in self.bases([offer]) if least <= base.instance <= tip]
-            is_old = time.time() - self.base_ms / 1000 >= options.base_s
+            is_old = wall_s - self.base_ms / 1000 >= options.base_s
             is_long = self.log_bytes >= max(options.base_log_bytes, BASE_TIMES * note.about.size)
             if newer and (is_old or is_long or not note.head.last):
                 return partial(self._renew, offer, newer[-1])
@@ -205,6 +206,6 @@ class Upkeep:
                 reason = f"{self.generation.url}: {error}"
                 self._log.error("the archive has lost objects, so a new base follows", reason=reason)
 
-    def _expire(self) -> None:
-        if count := expire(self.generation, round(1000 * (time.time() - self._options.keep_s)), self._go_on):
+    def _expire(self, before_s: float) -> None:
+        if count := expire(self.generation, round(1000 * before_s), self._go_on):
             self._log.info("removed old objects", count=count)

@@ -63,6 +63,7 @@ class _Check:
     def __init__(self, generation: Generation, found: Findings) -> None:
         self._generation, self._found = generation, found
         self._said: set[str] = set()
+        self._oldest = 0  # the instance of the first base: retention may be removing the log before it
 
     def _damage(self, text: object) -> None:
         if str(text) not in self._said:
@@ -81,6 +82,7 @@ class _Check:
             self._damage(damage)
         for name in sorted({*names[BASES]} - {*names["note"]}):
             self._remark(f"{BASES}/{name} has no note, so it is not used; an archiver may be writing it")
+        self._oldest = notes[0].head.last if notes else 0
         self._check_log(names["log"])
         self._check_ends(names["end"])
         if history is None:
@@ -110,11 +112,12 @@ class _Check:
         # A replay ends at the first damage, and this names all.
         with feedback.progress() as bar:
             task = bar.add_task("the log", total=len(names))
-            for result in self._generation.fetch_spans(map(int, names)):
+            for name, result in zip(names, self._generation.fetch_spans(map(int, names)), strict=True):
                 try:
                     self._found.size += HEAD_BYTES + len(result.result()[1].data)
                 except Damaged as error:
-                    self._damage(error)
+                    if not isinstance(error, Missing) or int(name) > self._oldest:
+                        self._damage(error)
                 bar.advance(task, 1)
 
     def _check_ends(self, names: list[str]) -> None:
