@@ -4,6 +4,8 @@ Environment variables:
 
 * FPL_EXTENSIONS=NAME,... builds only these of EXTENSIONS, or `none`: then nothing is generated, either.
 * FPL_QUICK=1 compiles without optimisation, for editing (`make quick`). Benchmarks refuse such a build.
+* FPL_UNITS=0 compiles the core of a checkout as one unit, as for a wheel. Otherwise tools/units.py divides it.
+* FPL_CACHE=DIRECTORY keeps what has been compiled there, in place of build/cache. Checkouts may share one.
 * FPL_SYMBOLS=1 adds debug information to the usual build, so that profilers show lines and inlined functions.
 * FPL_NATIVE=1 compiles for the processor of this machine.
 * FPL_DEBUG=1 compiles for a debugger, with the expensive assertions (macro FPL_DEBUG).
@@ -13,23 +15,33 @@ Environment variables:
   With FPL_SANITIZE=thread it is the thread sanitizer (`make tsan`).
 """
 
-import filecmp
+import fcntl
+import hashlib
 import os
+import re
+import runpy
 import shutil
 import subprocess
 import sys
+import tempfile
 import threading
 import time
-from collections.abc import Iterator
-from contextlib import contextmanager
+from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager, suppress
+from dataclasses import dataclass, field
+from functools import cached_property, partial
 from pathlib import Path
+from typing import Any
 
+import Cython
 from setuptools import Extension, setup
 from setuptools.command.build_ext import build_ext
 from setuptools.command.build_py import build_py
 from setuptools.errors import CompileError
 
-# The slowest first: they are compiled in parallel, in this order. A replica needs all but `check` and `mutants`.
+# The slowest first: they are compiled in parallel, in this order. A replica needs all but `check` and `mutants`, which
+# a checkout compiles when they are imported (check/building.py).
 EXTENSIONS = {
     "core": "fastpaxos_live._core",
     "check": "fastpaxos_live.check._explore",
@@ -54,7 +66,11 @@ BENCH_TESTS = {"conftest.py", "test_hotpath.py"}
 
 PROCESSORS = len(os.sched_getaffinity(0))
 PROGRESS_S = 15  # between two lines about a step that still runs
-QUICK_SYMBOL = "fastpaxos_quick_build"  # bench/systems/builds.py looks for it
+QUICK_SYMBOL, UNITS_SYMBOL = "fastpaxos_quick_build", "fastpaxos_built_in_units"  # for bench/systems/builds.py
+
+# C files, objects and libraries, each named by a hash of all that it is made from. The times of files play no part.
+CACHE = Path(os.environ["FPL_CACHE"]).resolve() if os.environ.get("FPL_CACHE") else Path("build/cache")
+CACHE_BYTES_MAX = 400 << 20  # a whole build has about 60 MiB
 
 # Cython's tree lives until its process ends. Searching it for garbage, and freeing it, would take half of the time.
 CYTHON = """
@@ -71,8 +87,24 @@ def is_set(name: str) -> bool:
     return os.environ.get(name, "0") not in ("", "0")
 
 
+CYTHON_OPTIONS = ["-3", "-Isrc"]
+CYTHON_OPTIONS += ["-Xlinetrace=True"] * is_set("FPL_TRACE") + ["--annotate"] * is_set("FPL_ANNOTATE")
+
+
 def is_workshop(command: build_ext | build_py) -> bool:
     return is_set("FPL_TRACE") or is_set("FPL_SANITIZE") or command.editable_mode or getattr(command, "inplace", False)
+
+
+@dataclass
+class Part:
+    """What becomes one object file: an extension, or a unit of the core."""
+
+    name: str
+    source: Path
+    module: str  # as Cython is to call it
+    text: list[str]  # all that Cython reads of the project
+    flags: list[str] = field(default_factory=list)  # besides those of its extension
+    unit: Any = None  # a Unit of tools/units.py
 
 
 class BuildModules(build_py):
@@ -88,6 +120,8 @@ class BuildModules(build_py):
 
     def find_package_modules(self, package: str, package_dir: str) -> list[tuple[str, str, str]]:
         modules = super().find_package_modules(package, package_dir)
+        # A Python file with the name of an extension compiles that on demand, which only a checkout can do.
+        modules = [one for one in modules if f"{package}.{one[1]}" not in EXTENSIONS.values()]
         return [one for one in modules if self._ships(package, one[1])]
 
     def find_data_files(self, package: str, src_dir: str) -> list[str]:
@@ -103,76 +137,181 @@ class BuildExtensions(build_ext):
     def finalize_options(self) -> None:
         super().finalize_options()
         self.parallel = self.parallel or PROCESSORS
-        if self.inplace and is_set("FPL_QUICK"):  # beside the optimised build, so that going back is only a copy
-            self.build_lib, self.build_temp = "build/quick/lib", "build/quick/temp"
 
     def run(self) -> None:
         if is_workshop(self):
             self.extensions = [one for one in self.extensions if not Path(one.sources[0]).is_relative_to(BENCH)]
         else:
             self.extensions = [one for one in self.extensions if not WORKSHOP & {one.name, one.name.rpartition(".")[0]}]
-        super().run()
+        # One unit is less work in all, and only there do tracebacks, Cython's pages and line tracing name the sources.
+        is_editing = (self.inplace or self.editable_mode) and not any(map(is_set, ("FPL_TRACE", "FPL_ANNOTATE")))
+        self.in_units = is_editing and os.environ.get("FPL_UNITS") != "0"
+        self.has_failed = False
+        CACHE.mkdir(parents=True, exist_ok=True)
+        with alone(), ThreadPoolExecutor(self.parallel) as self.pool:
+            try:
+                super().run()
+            finally:
+                self.has_failed = True  # after Ctrl-C, too, no further step begins
+        trim_cache()
 
     def build_extension(self, ext: Extension) -> None:
-        name = ext.name.removeprefix("fastpaxos_live.")
+        name, source = ext.name.removeprefix("fastpaxos_live."), Path(ext.sources[0])
         if ext.name == EXTENSIONS["mutants"]:
             generate(mutants=True)  # takes seconds, for which the core need not wait
-        translated = self._translate(Path(ext.sources[0]), name)
-        if "-O3" in ext.extra_compile_args and self._has_gcc():
-            shorten_optimisation(ext)
-        # Other flags make another library, which setuptools does not notice. They are written last, since a linker that
-        # is interrupted leaves a part of its file.
-        flags, text = Path(self.build_temp, f"{name}.flags"), " ".join(ext.extra_compile_args)
-        ext.sources = [str(translated)]
-        library = Path(self.get_ext_fullpath(ext.name))
-        if self.force or not flags.exists() or flags.read_text() != text or is_older(library, [translated]):
-            flags.unlink(missing_ok=True)
-            library.unlink(missing_ok=True)
-            with progress(f"compiling {name}"):
-                super().build_extension(ext)
-            flags.write_text(text)
+        is_divided = self.in_units and ext.name == EXTENSIONS["core"]
+        parts = parts_of_core(ext) if is_divided else [Part(name, source, ext.name, included(source))]
+        ext.extra_link_args += [f"-Wl,--defsym={UNITS_SYMBOL}=0"] * is_divided
+        if "-O3" in ext.extra_compile_args and "Free Software Foundation" in self._compiler_version:
+            # The code that sets a module up runs once, and its few functions are by far the longest.
+            parts[0].flags.append('-DCYTHON_SMALL_CODE=__attribute__((cold, optimize("O0")))')
+            if is_divided:
+                parts[0].flags.append("-O2")  # it calls into Python all the time, and takes by far the longest
+                # In small units GCC inlines more, and then warns of results that a callee sets only on success.
+                ext.extra_compile_args.append("-Wno-maybe-uninitialized")
+            elif ext.name == EXTENSIONS["core"]:
+                # At link time GCC first decides what to inline in the whole unit, and then compiles it in parallel.
+                parts[0].flags.append("-flto")
+                ext.extra_link_args += [*ext.extra_compile_args, *parts[0].flags, f"-flto={PROCESSORS}"]
+        objects = [job.result() for job in [self.pool.submit(self._compile, ext, part) for part in parts]]
+        if None in objects:  # another one has failed, and says why
+            return
+
+        def link(library: Path) -> None:
+            with progress(f"linking {name}"):
+                self.compiler.link_shared_object(
+                    objects, str(library), libraries=self.get_libraries(ext), library_dirs=ext.library_dirs,
+                    extra_postargs=ext.extra_link_args)
+
+        inputs = [[Path(one).name for one in objects], self.compiler.linker_so, ext.libraries, ext.extra_link_args]
+        place(self._cached(f"{name}.so", inputs, link), Path(self.get_ext_fullpath(ext.name)))
 
     def copy_extensions_to_source(self) -> None:
-        """Put this build's libraries in place, also over newer ones. Running processes keep their files."""
+        """Put this build's libraries in place, also over newer ones."""
         for ext in self.extensions:
             file = self.get_ext_filename(ext.name)
-            built, placed = Path(self.build_lib, file), Path("src", file)
-            if not placed.exists() or not filecmp.cmp(built, placed):
-                os.replace(shutil.copy2(built, placed.with_name("incomplete.so")), placed)
+            place(Path(self.build_lib, file), Path("src", file))
 
-    def _has_gcc(self) -> bool:
+    @cached_property
+    def _compiler_version(self) -> str:
         try:
-            return b"Free Software Foundation" in subprocess.check_output([*self.compiler.compiler_so, "--version"])
+            return subprocess.check_output([*self.compiler.compiler_so, "--version"], text=True)
         except (OSError, subprocess.CalledProcessError):  # compiling will say what is wrong
-            return False
+            return ""
 
-    def _translate(self, source: Path, name: str) -> Path:
-        """Return the C file of a source; Cython runs if a file that it read the last time has changed."""
-        if source.suffix == ".c":
-            return source
-        target = Path("build/trace/cython" if is_set("FPL_TRACE") else "build/cython") / source.with_suffix(".c")
-        if self.force or is_stale(target):
-            target.parent.mkdir(parents=True, exist_ok=True)
-            # Cython holds the GIL, so the threads of a parallel build each need a process.
-            command = [sys.executable, "-c", CYTHON, "-3", "--depfile", "-Isrc", "-o", str(target), str(source)]
-            command += ["-Xlinetrace=True"] * is_set("FPL_TRACE") + ["--annotate"] * is_set("FPL_ANNOTATE")
-            depfile(target).unlink(missing_ok=True)  # written last: an interrupted run leaves none
-            begun = time.time()
-            with progress(f"translating {name} to C"):
-                if subprocess.run(command).returncode:
-                    raise CompileError(f"{source} does not compile")
-            os.utime(target, (begun, begun))  # a file that was saved meanwhile counts as changed
-        return target
+    def _cached(self, name: str, inputs: list[object], make: Callable[[Path], object]) -> Path:
+        """Return the file that `make` writes for these inputs. It gets its name in the CACHE when it is complete."""
+        stem, _, suffix = name.rpartition(".")
+        path = CACHE / f"{stem}-{hashlib.sha256(repr(inputs).encode()).hexdigest()[:32]}.{suffix}"
+        if self.force or not path.exists():
+            with tempfile.TemporaryDirectory(dir=CACHE) as directory:
+                make(Path(directory, name))
+                os.replace(Path(directory, name), path)
+        os.utime(path)
+        return path
+
+    def _compile(self, ext: Extension, part: Part) -> str | None:
+        """Return the object file of a part, or None if the build has failed elsewhere."""
+        flags = [*ext.extra_compile_args, *part.flags]
+
+        def compile_c(target: Path) -> None:
+            with progress(f"compiling {part.name}"):
+                made = self.compiler.compile([str(c_file)], str(target.parent), ext.define_macros, extra_postargs=flags)
+            os.replace(made[0], target)
+
+        if self.has_failed:
+            return None
+        try:
+            inputs = [part.text, part.module, str(part.source), CYTHON_OPTIONS, Cython.__version__]
+            c_file = self._cached(f"{part.name}.c", inputs, partial(translate, part))
+            tools = [self.compiler.compiler_so, self._compiler_version, sys.version, sys.base_prefix, sys.abiflags]
+            return str(self._cached(f"{part.name}.o", [c_file.name, flags, ext.define_macros, tools], compile_c))
+        except BaseException:
+            self.has_failed = True
+            raise
 
 
-def shorten_optimisation(ext: Extension) -> None:
-    """Add the flags with which GCC optimises an extension in less time."""
-    # The code that sets a module up runs once, and its few functions are by far the longest.
-    ext.extra_compile_args.append('-DCYTHON_SMALL_CODE=__attribute__((cold, optimize("O0")))')
-    if ext.name == EXTENSIONS["core"]:
-        # At link time GCC first decides what to inline in the whole unit, and then compiles its parts in parallel.
-        ext.extra_compile_args.append("-flto")
-        ext.extra_link_args += [*ext.extra_compile_args, f"-flto={PROCESSORS}"]
+def included(source: Path) -> list[str]:
+    """Return the text of a source, and that of all files that it includes or may cimport."""
+    text = source.read_text(encoding="utf-8")
+    files = [source.parent / name for name in re.findall(r"""^ *include +["'](.+?)["']""", text, re.M)]
+    if re.search(r"^ *from +(\.|fastpaxos_live)\S* +cimport", text, re.M) or source.with_suffix(".pxd").exists():
+        text += "".join(path.read_text(encoding="utf-8") for path in sorted(Path("src").rglob("*.pxd")))
+    return [text, *(one for file in files if file.exists() for one in included(file))]
+
+
+def parts_of_core(ext: Extension) -> list[Part]:
+    """Write the units of the core to build/units, and return them; the first one is the module."""
+    units = runpy.run_path("tools/units.py")
+    source, parts = Path(ext.sources[0]), []
+    try:
+        divided = units["divide"](source)
+    except units["UnitError"] as error:
+        raise CompileError(str(error)) from None
+    for unit in divided:
+        path = Path("build/units", f"{unit.name}.pyx")
+        path.parent.mkdir(exist_ok=True)
+        path.write_text(unit.text, encoding="utf-8")
+        if unit.name == units["MODULE"]:
+            texts = [unit.text, *(one.read_text(encoding="utf-8") for one in source.parent.glob(f"{source.stem}.pxd"))]
+            parts.append(Part(f"_core.{unit.name}", path, ext.name, texts, [*units["C_FLAGS"]], unit))
+        else:
+            flags = [*units["C_FLAGS"], *units["PLAIN_C_FLAGS"]]
+            parts.append(Part(f"_core.{unit.name}", path, f"{unit.name}._core", [unit.text], flags, unit))
+    return parts
+
+
+def translate(part: Part, target: Path) -> None:
+    """Write the C code of a part."""
+    if part.source.suffix == ".c":
+        shutil.copy(part.source, target)
+        return
+    # Cython's pages are written beside this file, and its plugin for coverage reads it.
+    made = Path("build/trace/cython" if is_set("FPL_TRACE") else "build/cython") / part.source.with_suffix(".c")
+    made.parent.mkdir(parents=True, exist_ok=True)
+    # Cython holds the GIL, so the threads of a parallel build each need a process.
+    command = [sys.executable, "-c", CYTHON, *CYTHON_OPTIONS, f"--module-name={part.module}", "-o", made, part.source]
+    with progress(f"translating {part.name} to C"):
+        done = subprocess.run(command, stderr=subprocess.PIPE, text=True)
+    sys.stderr.write(part.unit.located(done.stderr) if part.unit else done.stderr)
+    if done.returncode:
+        raise CompileError(f"{part.name} does not compile")
+    if part.unit and (trouble := part.unit.trouble(made.read_text(encoding="utf-8"))):
+        raise CompileError(trouble)
+    if not part.unit and included(part.source) != part.text:
+        raise CompileError(f"a source of {part.name} was saved while Cython read it: build again")
+    shutil.copy(made, target)
+
+
+def place(built: Path, target: Path) -> None:
+    """Copy a library, unless it is there already. Running processes keep their files."""
+    target.parent.mkdir(parents=True, exist_ok=True)
+    if not target.exists() or built.read_bytes() != target.read_bytes():
+        os.replace(shutil.copy(built, target.with_name("incomplete.so")), target)
+
+
+def trim_cache() -> None:
+    """Delete the files that have been unused for the longest time."""
+    total = 0
+    with suppress(FileNotFoundError):  # another checkout does the same
+        ours = [path for path in CACHE.iterdir() if re.fullmatch(r".+-[0-9a-f]{32}\.(c|o|so)", path.name)]
+        for path in sorted(ours, key=lambda path: -path.stat().st_mtime):
+            if (total := total + path.stat().st_size) > CACHE_BYTES_MAX:
+                path.unlink()
+
+
+@contextmanager
+def alone() -> Iterator[None]:
+    """Wait for another build in this tree, such as that of a test which needs a model checker."""
+    with open("pyproject.toml", "rb") as file:
+        try:
+            fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except BlockingIOError:
+            with progress("waiting for another build"):
+                fcntl.flock(file, fcntl.LOCK_EX)
+        except OSError:  # some network file systems lock only files that are open for writing
+            pass
+        yield
 
 
 @contextmanager
@@ -190,23 +329,6 @@ def progress(step: str) -> Iterator[None]:
         yield
     finally:
         ended.set()
-
-
-def is_older(target: Path, sources: list[Path]) -> bool:
-    return not target.exists() or max(path.stat().st_mtime_ns for path in sources) > target.stat().st_mtime_ns
-
-
-def depfile(target: Path) -> Path:
-    return target.with_suffix(".c.dep")
-
-
-def is_stale(target: Path) -> bool:
-    try:
-        lines = depfile(target).read_text().splitlines()[1:]  # a rule for make, with a file on each line
-        read = [Path(line.strip(" \\").replace("\\ ", " ")) for line in lines]
-        return not read or is_older(target, read)
-    except OSError:
-        return True
 
 
 def extension(name: str) -> Extension:
@@ -229,7 +351,7 @@ def extension(name: str) -> Extension:
     else:
         flags += ["-O3", "-g" if is_set("FPL_SYMBOLS") else "-g0"]
         if name == EXTENSIONS["core"]:
-            # The core is one large unit: with GCC's default budget, new code anywhere costs the hot path its inlining.
+            # With GCC's default budget, new code anywhere in a unit costs the hot path its inlining.
             flags.append("--param=inline-unit-growth=90")
     if is_set("FPL_NATIVE"):
         flags.append("-march=native")
@@ -273,7 +395,8 @@ try:
     from fastpaxos_live._generate import generate
 
     if wanted():
-        generate(mutants=False)
+        with alone():
+            generate(mutants=False)
 except (SpecError, ValueError) as error:
     sys.exit(str(error))
 

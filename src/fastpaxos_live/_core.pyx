@@ -20,7 +20,8 @@ The hot path, in the order in which a write takes it:
               log_durable      core/log/events.pyx         releases the ACK once its group is synced
   commit      replica_deliver  core/replica/batch.pyx      applies what a majority has, and writes the replies
 
-All layers are one C unit, so that the compiler inlines across them. They are included lowest first.
+The layers are included lowest first. A wheel has them in one C unit, so that the compiler inlines across them. A
+checkout compiles them apart, by the headings in each all.pxi (tools/units.py).
 """
 from libc.stdint cimport int64_t, uint8_t, uint16_t, uint32_t, uint64_t
 from libc.stdio cimport snprintf

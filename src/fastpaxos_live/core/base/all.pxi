@@ -1,4 +1,6 @@
 # What Python has built in: assertions, memory, buffers, hashes.
+
+# Unit: base
 include "../../generated/limits.pxi"
 include "expect.pyx"
 include "u64.pyx"

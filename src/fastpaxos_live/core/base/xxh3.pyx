@@ -218,5 +218,5 @@ cdef inline uint64_t xxh3_with(const void *data, size_t size, uint64_t seed, siz
     return xx3_medium(p, size, seed) if size > XX3_SHORT else xx3_short(p, size, seed)
 
 
-cdef inline uint64_t xxh3(const void *data, size_t size, uint64_t seed) noexcept nogil:
+cdef uint64_t xxh3(const void *data, size_t size, uint64_t seed) noexcept nogil:
     return xxh3_with(data, size, seed, xx3_variant)

@@ -1,4 +1,6 @@
 # Frames, operations and values as bytes, and back.
+
+# Unit: base
 include "../../generated/formats.pxi"
 include "../../generated/drops.pxi"
 include "../../generated/levels.pxi"
@@ -21,7 +23,11 @@ include "score.pyx"
 include "glob.pyx"
 include "crc64.pyx"
 include "frames.pyx"
+
+# Unit: snapshots
 include "rdb.pyx"
+
+# Unit: base
 include "ops.pyx"
 include "check.pyx"
 include "slots.pyx"

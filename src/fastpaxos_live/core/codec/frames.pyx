@@ -98,7 +98,7 @@ cdef bint value_is_intact(uint64_t seed, const char *value, size_t size) noexcep
     return value_checksum(seed, v.hash, value, size) == v.checksum
 
 
-cdef inline void value_seal(Buf *b, uint64_t seed, ValueHead *v) noexcept nogil:
+cdef void value_seal(Buf *b, uint64_t seed, ValueHead *v) noexcept nogil:
     # Complete a value whose first VALUE_BYTES were left free: fill in header and checksum.
     cdef char *at = b.data + b.start
     memcpy(at, v, VALUE_BYTES)

@@ -1,6 +1,10 @@
 # The replicated log (PML 3, 4, 5.2). Start at paxos.pyx; it comes last, since Log contains the structs of the others.
+
+# Unit: machines
 include "../../generated/machines.pxi"
 include "../../generated/messages.pxi"
+
+# Unit: log
 include "settings.pyx"    # settings and callbacks
 include "stopwatch.pyx"   # laps for a profiler
 include "disk.pyx"        # write groups

@@ -1,19 +1,31 @@
 # The replica: clients above, the log below. state.pyx has the overview.
+
+# Unit: requests
 include "counts.pyx"
 include "client.pyx"
 include "../../generated/connection.pxi"
 include "clock.pyx"
+
+# Unit: features
 include "compare.pyx"
 include "parts.pyx"
 include "access.pyx"
 include "tap.pyx"
 include "client_pause.pyx"
 include "feed_readers.pyx"
+
+# Unit: scripts
 include "waiters.pyx"
 include "long_steps.pyx"
+
+# Unit: requests
 include "room.pyx"
+
+# Unit: scripts
 include "readers.pyx"
 include "scripts.pyx"
+
+# Unit: features
 include "notice.pyx"
 include "pushes.pyx"
 include "stranded.pyx"
@@ -21,22 +33,40 @@ include "resuming.pyx"
 include "eviction.pyx"
 include "clustering.pyx"
 include "local.pyx"
+
+# Unit: requests
 include "state.pyx"
 include "replies.pyx"
+
+# Unit: execute
 include "marks.pyx"
 include "batch.pyx"
+
+# Unit: forwarding
 include "watched_keys.pyx"
 include "forward.pyx"
 include "echoes.pyx"
+
+# Unit: requests
 include "admission.pyx"
 include "stopping.pyx"
 include "reads.pyx"
 include "follower_reads.pyx"
+
+# Unit: forwarding
 include "transaction.pyx"
 include "handover.pyx"
+
+# Unit: requests
 include "hints.pyx"
+
+# Unit: scripts
 include "blocking.pyx"
+
+# Unit: requests
 include "requests.pyx"
+
+# Unit: scripts
 include "direct.pyx"
 include "workspace.pyx"
 include "runner.pyx"

@@ -1,11 +1,17 @@
 # The databases: keys, values and deadlines in memory, and their snapshots. Read store.pyx first.
+
+# Unit: store
 include "block.pyx"
+
+# Unit: trees
 include "tree_pack.pyx"
 include "tree_node.pyx"
 include "tree.pyx"
 include "tree_change.pyx"
 include "collection.pyx"
 include "fields.pyx"
+
+# Unit: store
 include "entry.pyx"
 include "created.pyx"
 include "cluster.pyx"
@@ -18,6 +24,8 @@ include "edit.pyx"
 include "typed.pyx"
 include "field_expiry.pyx"
 include "databases.pyx"
+
+# Unit: snapshots
 include "snapshot.pyx"
 include "pieces.pyx"
 include "moved.pyx"

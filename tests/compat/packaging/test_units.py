@@ -1,0 +1,116 @@
+"""tools/units.py: what each unit of a module gets, and what it refuses. test_build.py compiles such units."""
+
+from pathlib import Path
+
+import pytest
+from tests.kit import ROOT
+from tools.units import MODULE, UnitError, divide
+
+SOURCE = """\
+cdef struct Pair:
+    int left   # a comment with a quote: "
+    int right
+
+cdef int calls = 0, table[2]
+
+# Unit: low
+cdef inline int twice(int n) noexcept nogil:
+    return 2 * n
+
+cdef int total(
+    Pair pair
+) noexcept nogil:
+    return pair.left + pair.right + calls
+
+# Unit: high
+cdef int doubled(Pair pair) noexcept nogil:
+    return twice(total(pair))
+
+cdef list listed(int n):
+    return [n]
+
+# Unit: apart
+cdef const char *word() noexcept nogil:
+    return "twice # Pair"
+"""
+COUNTER = '''\
+cdef extern from *:
+    """
+    static const char *const NAMES[] = {"a"};
+    static int count;
+    #define next_count() (++count)
+    """
+    int next_count() noexcept nogil
+
+# Unit: one
+cdef inline int take() noexcept nogil:
+    return next_count()
+'''
+
+
+@pytest.fixture(autouse=True)
+def _in_a_directory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.chdir(tmp_path)
+
+
+def texts(source: str) -> dict[str, str]:
+    Path("toy.pyx").write_text(source)
+    return {unit.name: unit.text for unit in divide(Path("toy.pyx"))}
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "changed"),
+    [
+        ("pair.left + ", "pair.left - ", {"low"}),
+        ("2 * n", "n + n", {"low", "high"}),
+        ("    int right\n", "    long right\n", {MODULE, "low", "high"}),
+        ("calls = 0", "calls = 1", {MODULE}),
+        ("[n]", "[n, n]", {MODULE}),
+        ("# Unit: low\n", "# Unit: low\n\n# More lines.\n", set()),
+        ('return "twice', 'with gil: pass\n    return "twice', {MODULE, "apart"}),
+    ],
+)
+def test_an_edit_changes_the_units_that_use_it(old: str, new: str, changed: set[str]) -> None:
+    before, after = texts(SOURCE), texts(SOURCE.replace(old, new))
+    assert {name for name in before if before[name] != after.get(name)} == changed
+
+
+def test_an_inline_function_has_one_address() -> None:
+    units = texts(SOURCE + "cdef int (*chosen)(int) noexcept nogil\nchosen = twice\n")
+    assert [name for name, text in units.items() if "2 * n" in text] == ["low"]
+
+
+@pytest.mark.parametrize(
+    ("source", "message"),
+    [
+        (
+            COUNTER + "# Unit: two\ncdef int again() noexcept nogil:\n    return take()\n",
+            "toy.pyx:1: the units module, one, two would each have their own `static int count`",
+        ),
+        (SOURCE + "cdef int total() noexcept nogil:\n    pass\n", "toy.pyx:26: total is also defined at toy.pyx:11"),
+        (SOURCE.replace("nogil:\n    return 2", "nogil\n    return 2"), "toy.pyx:8: this function lacks"),
+        (SOURCE + 'include "absent.pyx"\n', "toy.pyx:26: there is no file absent.pyx"),
+        (SOURCE + "DEF A = 1\n", "toy.pyx:26: tools/units.py does not know this kind of statement"),
+    ],
+    ids=["static", "twice", "colon", "include", "unknown"],
+)
+def test_what_cannot_be_divided_is_named_with_its_place(source: str, message: str) -> None:
+    with pytest.raises(UnitError) as error:
+        texts(source)
+    assert str(error.value).startswith(message)
+
+
+def test_one_unit_may_have_a_static_variable() -> None:
+    assert [name for name, text in texts("# Unit: one\n" + COUNTER).items() if "static int" in text] == ["one"]
+
+
+def test_each_line_of_the_core_keeps_its_place(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.chdir(ROOT)
+    files: dict[str, list[str]] = {}
+    for unit in divide(Path("src/fastpaxos_live/_core.pyx")):
+        for line, place in zip(unit.text.splitlines(), unit.places, strict=True):
+            file, _, number = place.partition(":")
+            if file not in files:
+                files[file] = Path(file).read_text().splitlines()
+            if line.startswith(" ") and "_in_unit" not in line:  # the heads of definitions are rewritten
+                assert files[file][int(number) - 1].startswith(line), place
