@@ -5,29 +5,35 @@ PYTHON ?= python3
 VENV := .venv
 BIN := $(VENV)/bin
 SOURCES := $(shell find src -name '*.pyx' -o -name '*.pxd' -o -name '*.pxi' ! -path '*/generated/*') \
-	$(shell find $(addprefix src/fastpaxos_live/,spec smc mutants _generate.py) tests/mutants -name '*.py' ! -name 'test_*')
+	$(shell find $(addprefix src/fastpaxos_live/,spec smc mutants _generate.py) tests/mutants -name '*.py' ! -name 'test_*') \
+	setup.py tools/units.py
 PIP := $(BIN)/pip install --quiet --disable-pip-version-check
 # $(call install,EXPRESSION[,OPTIONS]): install requirements from pyproject.toml (p), without the project itself.
 install = $(PYTHON) -c 'import tomllib; p = tomllib.load(open("pyproject.toml", "rb")); print(*$(1), sep="\n")' > $@.txt \
 	&& $(PIP) $(2) -r $@.txt
 # The variables of setup.py that change the libraries.
-VARIANT := $(strip $(foreach name,FPL_QUICK FPL_SYMBOLS FPL_NATIVE FPL_DEBUG,$(if $(filter-out 0,$($(name))),$(name))))
+VARIANT := $(strip $(foreach name,FPL_QUICK FPL_SYMBOLS FPL_NATIVE FPL_DEBUG,$(if $(filter-out 0,$($(name))),$(name))) \
+	$(if $(filter 0,$(FPL_UNITS)),ONE_UNIT))
 # For two jobs that need nothing of each other, such as pip and the compiler.
 TOGETHER = --no-print-directory --jobs=2
 # With bytecode, a worker of pytest need not rewrite the assertions of a file that another one has collected.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: build quick run test test-long soak pauses memory masterships compat manners fuzz asan tsan lint docs site wheels bench annotate trace clean
+.PHONY: build checkers quick run test test-long soak pauses memory masterships compat manners fuzz asan tsan lint docs site wheels bench annotate trace clean
 
 build:
 	@$(MAKE) $(TOGETHER) $(VENV)/built
+
+# The two model checkers. Without this target, each is compiled when it is first imported.
+checkers: build
+	@$(MAKE) --no-print-directory $(VENV)/checkers
 
 # For editing: build without optimisation, and run the tests that ARGS chooses. The other targets go back to the
 # optimised build.
 quick:
 	@$(MAKE) --no-print-directory FPL_QUICK=1 $(if $(ARGS),test,build)
 
-# Only what a replica needs: no packages for tests and benchmarks, and five of the seven extensions.
+# Only what a replica needs: no packages for tests and benchmarks.
 run:
 	@$(MAKE) $(TOGETHER) $(VENV)/serving
 	$(BIN)/fastpaxos-live up $(ARGS)
@@ -66,21 +72,21 @@ $(VENV)/variant: $(VENV)/compiler FORCE
 
 FORCE:
 
-# setup.py compiles only the extensions whose files have changed. A stamp has the time at which its build began, so
-# that the next one sees a file that was saved meanwhile.
-$(VENV)/server-extensions: $(SOURCES) setup.py $(VENV)/variant
+# setup.py compiles only what has changed. A stamp has the time at which its build began, so that the next one sees a
+# file that was saved meanwhile. The model checkers are removed, so that none explores rules that have changed since.
+$(VENV)/extensions: $(SOURCES) $(VENV)/variant
 	@touch $@.begun
+	@rm -f $(VENV)/checkers src/fastpaxos_live/*/_explore.*.so
 	@FPL_EXTENSIONS=core,edge,lua $(BIN)/python setup.py --quiet build_ext --inplace
 	@mv $@.begun $@
 
-$(VENV)/extensions: $(SOURCES) setup.py $(VENV)/variant
-	@touch $@.begun
-	@$(BIN)/python setup.py --quiet build_ext --inplace
-	@touch -r $@.begun $(VENV)/server-extensions && mv $@.begun $@
+$(VENV)/checkers: $(VENV)/extensions
+	@FPL_EXTENSIONS=check,mutants $(BIN)/python setup.py --quiet build_ext --inplace
+	@touch $@
 
 # The environment may forbid Python to write bytecode. Then each process would compile all modules again, which takes
 # longer than their import.
-$(VENV)/serving: $(VENV)/server-extensions $(VENV)/dependencies
+$(VENV)/serving: $(VENV)/extensions $(VENV)/dependencies
 	@$(BIN)/python -m compileall -q src
 	@touch $@
 
@@ -92,7 +98,7 @@ $(VENV)/built: $(VENV)/extensions $(VENV)/installed bench/load/loadgen.pyx
 # One worker more than there are processors, since tests with real cells often wait. The seed fixes the order of
 # sets, and so of the inputs that tests draw from them.
 test: export PYTHONHASHSEED ?= 0
-test: build
+test: $(if $(ARGS),build,checkers)
 ifdef ARGS
 	$(BIN)/python -m pytest $(ARGS)
 else
@@ -101,7 +107,7 @@ endif
 
 # The long tests: packages built from scratch, every scope and mutant of the model check, sanitizers, many inputs, a
 # thousand connections, real pauses. tests/long.py has the parts; PART=asan runs one.
-test-long: build
+test-long: checkers
 	MAKEFLAGS= ARGS= $(BIN)/python -m tests.long $(PART) $(ARGS)
 
 # Simulate cells with new seeds until Ctrl-C; violations go to soak-failures.txt.
@@ -204,7 +210,9 @@ bench: build
 		--benchmark-group-by=group $(ARGS)
 
 # Write Cython's pages, which show the lines that call into Python: build/cython/**/*.html
+# They need the core as one unit; the next build puts the usual one back.
 annotate: $(VENV)/compiler
+	@rm -f $(VENV)/extensions
 	FPL_ANNOTATE=1 $(BIN)/python setup.py --quiet build_ext --inplace --force
 
 # Build the package with line tracing in build/trace; the usual build does not change.

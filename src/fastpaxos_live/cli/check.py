@@ -2,7 +2,7 @@
 
 import json
 from dataclasses import asdict
-from importlib.util import find_spec
+from importlib import import_module
 from typing import Annotated
 
 import typer
@@ -28,8 +28,6 @@ def check(
     as_json: Annotated[bool, typer.Option("--json", help="Print JSON.")] = False,
 ) -> None:
     """Explore the protocol's state machines in small scopes: exhaustively, or to a number of steps if bounded."""
-    if not find_spec("..check._explore", __package__):
-        raise CommandFailed("the model checker is not compiled: run `make build` in a checkout")
     if mutants:
         _mutants(jobs, charts, as_json)
         return
@@ -38,6 +36,7 @@ def check(
         if name not in names:
             raise typer.BadParameter(f"there is no scope {name!r}; there are: {', '.join(names)}", param_hint="--scope")
     wanted = [one for one in SCOPES if not scope or one.name in scope]
+    _require_checker("check")
     found: list[Found] = []
     with Progress(console=Console(stderr=True), transient=True) as progress:
         task = progress.add_task("scopes", total=len(wanted))
@@ -54,6 +53,16 @@ def check(
         raise CommandFailed(f"scope {one.name}: {one.violation}")
     if cut:
         raise CommandFailed(f"scope {cut[0].name} was not explored to its end")
+
+
+def _require_checker(package: str) -> None:
+    # A checkout compiles it now, rather than in each worker and behind the progress bar.
+    try:
+        import_module(f"..{package}._explore", __package__)
+    except ModuleNotFoundError:
+        raise CommandFailed("the model checker is not compiled: run `make build` in a checkout") from None
+    except ImportError as error:
+        raise CommandFailed(str(error)) from None
 
 
 def _print(found: list[Found], rows: bool) -> None:
@@ -79,6 +88,7 @@ def _print(found: list[Found], rows: bool) -> None:
 
 def _mutants(jobs: int, charts: bool, as_json: bool) -> None:
     catching = from_source_tree("mutants.model_check")
+    _require_checker("mutants")
     caught = []
     with Progress(console=Console(stderr=True), transient=True) as progress:
         task = progress.add_task("mutants", total=catching.COUNT)

@@ -1,0 +1,5 @@
+"""Stands for the library of `_explore.pyx` until that is compiled."""
+
+from ..check.building import replace_with_library
+
+replace_with_library(__name__, __file__)
