@@ -21,7 +21,7 @@ from ..load.measuring import Steps, medians, steady
 from ..load.redis_benchmark import LoadError, Shape
 from ..report import machine, results
 from ..report.tables import new_table, print_notes
-from ..systems import commits
+from ..systems import builds, commits
 from ..systems.contestants import REPLICAS, SHIPPED, Workload, master_port
 
 THIS, THAT = "this", "that"
@@ -76,19 +76,20 @@ SHAPES = (
 def run(name: str, pairs: int, seconds: float, loads: Sequence[Asked], console: Console) -> dict[str, Any]:
     """Build the commit and compare it with this checkout. Raises LoadError and CommitError."""
     commit = commits.resolve(name)
-    print_notes(console, f"building {commit[:12]}, unless it is cached")
-    return compare(Program(THAT, commits.built(commit)), commit, pairs, seconds, loads, console)
+    with builds.alike(commit, partial(print_notes, console)) as (this, that):
+        return compare(Program(THAT, that), commit, pairs, seconds, loads, console, this)
 
 
 def compare(
-    that: Program, commit: str, pairs: int, seconds: float, loads: Sequence[Asked], console: Console
-) -> dict[str, Any]:
-    """Measure, with progress on `console`. Raises LoadError.
+    that: Program, commit: str, pairs: int, seconds: float, loads: Sequence[Asked], console: Console,
+    source: Path = commits.ROOT / "src",
+) -> dict[str, Any]:  # fmt: skip
+    """Measure the package below `source` and `that`, with progress on `console`. Raises LoadError.
 
     A row is a load. `results` has the medians and single rates of both programs, `ratio` the ratio of the medians
     (this / that), `low` and `high` the ends of its interval.
     """
-    this = Program(THIS, commits.ROOT / "src")
+    this = Program(THIS, source)
     found: dict[Asked, list[Pair]] = {load: [] for load in loads}
     with results.workspace() as (data, facts):
         with Steps(pairs * (1 + 2 * len(loads)), console) as step:
@@ -98,7 +99,7 @@ def compare(
                     _measure_pair(this, that, number, Path(directory), seconds, found, step)
     settings = {
         THIS: facts.commit, THAT: commit, "replicas": REPLICAS, "fsync": "always", "pairs": pairs, "seconds": seconds,
-        "interval": HOW, "keys": FILL.keys,
+        "interval": HOW, "keys": FILL.keys, "builds": builds.described({THIS: this.source, THAT: that.source}),
         "where": "both cells and the load share this machine; one idles while the other is loaded",
     }  # fmt: skip
     return results.result("against", facts, settings, [row(load, found[load]) for load in loads])
@@ -189,7 +190,8 @@ def show(result: dict[str, Any], console: Console) -> None:
             f"{ours['p99_ms']:.3g}", f"{theirs['p99_ms']:.3g}",
         )  # fmt: skip
     console.print(table)
-    print_notes(console, f"that: {settings[THAT]}; {settings['where']}", settings["interval"], *machine.lines(result))
+    that, kinds = f"that: {settings[THAT]}; {settings['where']}", builds.remark(settings.get("builds", {}))
+    print_notes(console, that, *kinds, settings["interval"], *machine.lines(result))
 
 
 def _name(row: results.Row) -> str:

@@ -6,6 +6,7 @@ from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -104,13 +105,8 @@ def run(settings: Settings, console: Console) -> dict[str, Any]:
     loads = [replace(load, cells=settings.cells) for load in settings.loads]
     for load in loads:
         generator.check(load)
-    sources = {THIS: Path(fastpaxos_live.__file__).resolve().parents[1]}
-    that = ""
-    if settings.against:
-        that, sources[THAT] = _other(settings.against, console)
-    elif settings.cells > 1:
-        that, sources[THAT] = "the same program", sources[THIS]
-    with results.workspace() as (directory, facts):
+    with _programs(settings, console) as (that, sources), results.workspace() as (directory, facts):
+        kinds = builds.described(sources)
         library, skipped = _tools(settings.parts, directory)
         print_notes(console, *_skipped_lines(skipped))
         jobs = [(load, name) for load in loads for name in sources]
@@ -140,7 +136,7 @@ def run(settings: Settings, console: Console) -> dict[str, Any]:
     ]
     described = {
         "replicas": REPLICAS, "fsync": "always", "seconds": settings.seconds, "parts": list(settings.parts),
-        THIS: facts.commit, THAT: that, "skipped": skipped, "cells": settings.cells,
+        THIS: facts.commit, THAT: that, "skipped": skipped, "cells": settings.cells, "builds": kinds,
     }  # fmt: skip
     return results.result("cost", facts, described, rows)
 
@@ -160,17 +156,22 @@ def is_checkout(against: str) -> bool:
     return Path(against, "src/fastpaxos_live").is_dir()
 
 
-def _other(against: str, console: Console) -> tuple[str, Path]:
-    """Return the name of the other program, and the directory to import it from. Raises CommitError."""
-    if is_checkout(against):
-        source = Path(against, "src").resolve()
-        if not any(source.glob("fastpaxos_live/_core.*.so")):
+@contextmanager
+def _programs(settings: Settings, console: Console) -> Iterator[tuple[str, dict[str, Path]]]:
+    """Yield the name of the other program, or "", and the directory to import each from. Raises CommitError."""
+    this, against = Path(fastpaxos_live.__file__).resolve().parents[1], settings.against
+    if not against:
+        yield ("the same program", {THIS: this, THAT: this}) if settings.cells > 1 else ("", {THIS: this})
+    elif is_checkout(against):
+        that = Path(against, "src").resolve()
+        if not any(that.glob("fastpaxos_live/_core.*.so")):
             raise commits.CommitError(f"{against} is not built: run `make build` in that checkout")
-        builds.require_optimised(source / "fastpaxos_live")
-        return str(source.parent), source
-    commit = commits.resolve(against)
-    print_notes(console, f"building {commit[:12]}, unless it is cached")
-    return commit, commits.built(commit).resolve()
+        builds.require_optimised(that / "fastpaxos_live")
+        yield str(that.parent), {THIS: this, THAT: that}
+    else:
+        commit = commits.resolve(against)
+        with builds.alike(commit, partial(print_notes, console)) as (this, that):
+            yield commit, {THIS: this, THAT: that}
 
 
 def _tools(parts: Sequence[str], directory: Path) -> tuple[Path | None, dict[str, str]]:
@@ -235,6 +236,7 @@ def show(result: dict[str, Any], console: Console) -> None:
     that = [f"that: {settings[THAT]}"] if settings[THAT] else []
     if (cells := settings.get("cells", 1)) > 1:
         that = [f"this: one of {cells} cells of a cluster", f"{that[0]}, as a single cell with the same keys"]
+    notes += builds.remark(settings.get("builds", {}))
     print_notes(console, *that, *notes, *_skipped_lines(settings["skipped"]), *machine.lines(result))
 
 

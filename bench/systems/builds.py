@@ -1,13 +1,18 @@
-"""Keeps the benchmarks from measuring a build that was made for editing."""
+"""The kinds of builds: benchmarks refuse the quick one, and compare only two of the same kind."""
 
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from pathlib import Path
 from sysconfig import get_config_var
 
 import fastpaxos_live
 
+from . import commits
 from .commits import CommitError
 
 QUICK_SYMBOL = b"fastpaxos_quick_build"  # setup.py links it into each library of such a build
+UNITS_SYMBOL = b"fastpaxos_built_in_units"  # and this into a core that it has compiled in units
+IN_UNITS, ONE_UNIT = "in units", "as one unit"
 PACKAGE = Path(fastpaxos_live.__file__).parent
 SERVING = ("_core", "server/edge/_edge", "scripts/lua/_lua", "host/pushes/_compiled")
 
@@ -20,3 +25,35 @@ def require_optimised(package: Path = PACKAGE) -> None:
             raise CommitError(
                 f"{package} has the quick build, which is not optimised: "
             "run `make build` without FPL_QUICK in its checkout")
+
+
+def kind(package: Path = PACKAGE) -> str:
+    """Return how the core of that package was compiled: IN_UNITS or ONE_UNIT. Their counts differ a little."""
+    library = package / f"_core{get_config_var('EXT_SUFFIX')}"
+    return IN_UNITS if library.exists() and UNITS_SYMBOL in library.read_bytes() else ONE_UNIT
+
+
+@contextmanager
+def alike(commit: str, note: Callable[[str], None]) -> Iterator[tuple[Path, Path]]:
+    """Yield the directories of this package and of a commit's, in builds of the same kind. Raises CommitError."""
+    in_units = kind() == IN_UNITS
+    note(f"building {commit[:12]}, unless it is cached")
+    that = commits.built(commit, in_units=in_units).resolve()
+    if in_units and not commits.has_units(commit):
+        note("its core is one unit: building this checkout like that, unless it is cached")
+        with commits.as_one_unit() as this:
+            yield this, that
+    else:
+        yield PACKAGE.resolve().parent, that
+
+
+def described(sources: dict[str, Path]) -> dict[str, str]:
+    """Return the kinds of the packages below these directories, by their names."""
+    return {name: kind(source / "fastpaxos_live") for name, source in sources.items()}
+
+
+def remark(kinds: dict[str, str]) -> list[str]:
+    """Return a line about what `described` has returned; none for a result that is older than that."""
+    if len(set(kinds.values())) == 1:
+        return [f"{'both cores' if len(kinds) > 1 else 'the core'} compiled {min(kinds.values())}"]
+    return [f"{name}: compiled {how}" for name, how in kinds.items()]

@@ -22,6 +22,7 @@ BUILDS = BUILD / "against"  # a directory for each commit, named by it
 KEPT = 6  # builds, of some 20 MB each; the least recently used is deleted first
 PLACE = re.compile(r"^\S+:\d+:\d+: .+|^\S*error.*|^fastpaxos_live: .+", re.M | re.I)  # an error, as a build reports it
 SHOWN = 300
+BUILT_FROM = ("src", "tests/mutants", "setup.py", "pyproject.toml", "README.md", "LICENSE")
 SERVING = r'"(core|edge|lua)": "fastpaxos_live\.'  # what a replica needs, among the EXTENSIONS of a setup.py
 
 
@@ -37,17 +38,39 @@ def resolve(name: str, root: Path = ROOT) -> str:
         raise CommitError(f"{name!r} is not a commit of {root}") from None
 
 
-def built(commit: str, root: Path = ROOT, builds: Path = BUILDS) -> Path:
-    """Return the directory to import that commit's package from; build it if necessary. Raises CommitError."""
-    target = builds / commit
+def has_units(commit: str, root: Path = ROOT) -> bool:
+    """Return whether that commit can compile its core in units. Raises CommitError."""
+    return bool(_git(root, "ls-tree", "--name-only", commit, "tools/units.py"))
+
+
+def built(commit: str, root: Path = ROOT, builds: Path = BUILDS, in_units: bool = True) -> Path:
+    """Return the directory to import that commit's package from; build it if necessary. Raises CommitError.
+
+    What the checkout has compiled already is not compiled again.
+    """
+    target = builds / (commit if in_units or not has_units(commit, root) else f"{commit}-one-unit")
     if not target.exists():
         with _worktree(root, builds, commit) as tree:
-            _compile(tree)
+            _compile(tree, root, in_units)
             _complete(tree)
             _move(tree / "src", target)
     os.utime(target)
     _forget(builds)
     return target
+
+
+@contextmanager
+def as_one_unit(root: Path = ROOT, builds: Path = BUILDS) -> Iterator[Path]:
+    """Yield the directory of a copy of the checkout's package, with the core as one unit. Raises CommitError."""
+    builds.mkdir(parents=True, exist_ok=True)
+    with tempfile.TemporaryDirectory(prefix="tree-", dir=builds) as directory:
+        tree = Path(directory).resolve()
+        for name in _git(root, "ls-files", "-z", "--cached", "--others", "--exclude-standard", *BUILT_FROM).split("\0"):
+            if (root / name).is_file():  # git also lists those that have been deleted
+                (tree / name).parent.mkdir(parents=True, exist_ok=True)
+                shutil.copy(root / name, tree / name)
+        _compile(tree, root, in_units=False)
+        yield tree / "src"
 
 
 @contextmanager
@@ -65,7 +88,7 @@ def _worktree(root: Path, builds: Path, commit: str) -> Iterator[Path]:
             _git(root, "worktree", "prune")
 
 
-def _compile(tree: Path) -> None:
+def _compile(tree: Path, root: Path, in_units: bool) -> None:
     # As `make build` does, but without the build variables of this shell: -O0 or -march=native on one side only would
     # distort the comparison.
     environment = {key: value for key, value in os.environ.items() if not key.startswith(("FPL_", "FASTPAXOS_"))}
@@ -73,6 +96,8 @@ def _compile(tree: Path) -> None:
     with suppress(FileNotFoundError):  # the command below reports that
         if names := re.findall(SERVING, (tree / "setup.py").read_text()):
             environment["FPL_EXTENSIONS"] = ",".join(names)
+    environment["FPL_UNITS"] = str(int(in_units))
+    environment["FPL_CACHE"] = str((root / (os.environ.get("FPL_CACHE") or "build/cache")).resolve())
     environment["PYTHONPATH"] = str(tree / "src")
     done = subprocess.run(command, cwd=tree, env=environment, capture_output=True, text=True)
     if done.returncode != 0:
