@@ -250,7 +250,7 @@ def parts_of_core(ext: Extension) -> list[Part]:
         raise CompileError(str(error)) from None
     for unit in divided:
         path = Path("build/units", f"{unit.name}.pyx")
-        path.parent.mkdir(exist_ok=True)
+        path.parent.mkdir(parents=True, exist_ok=True)
         path.write_text(unit.text, encoding="utf-8")
         if unit.name == units["MODULE"]:
             texts = [unit.text, *(one.read_text(encoding="utf-8") for one in source.parent.glob(f"{source.stem}.pxd"))]
