@@ -109,7 +109,7 @@ class Unit:
         functions = re.search(r"section: module_code ###(.*?)/\* #### Code section", c_code, re.S)
         if functions is None:
             return "tools/units.py does not know the output of this Cython. Build with FPL_UNITS=0"
-        use = re.search(r"^ *[^ */\n].*(__pyx_mstate|__PYX_ERR)", functions[1], re.M)
+        use = re.search(r"^ *(?![ */]).*(__pyx_mstate|__PYX_ERR)", functions[1], re.M)
         if use is None:
             return ""
         line = ["1", *re.findall(r'/\* "\S+\.pyx":(\d+)', functions[1][: use.start()])][-1]
