@@ -1,6 +1,7 @@
 """The tools that read an archive: what they check first, and how they fetch it."""
 
 import json
+import tempfile
 import threading
 import time
 from collections import Counter
@@ -80,6 +81,13 @@ def test_what_reads_a_backup_reads_an_archive(archived, tool):
         tool("compare", source, cell, code=1)
         tool("import", source, cell)
         tool("compare", source, cell)
+
+
+def test_a_machine_without_room_for_temporary_files_is_named(archived, tool, monkeypatch):
+    monkeypatch.setattr(tempfile, "tempdir", None)
+    monkeypatch.setattr(tempfile, "_candidate_tempdir_list", lambda: ["/dev/null/full"])
+    tool.text("export", archived[1], code=1)
+    assert "TMPDIR can name another place" in tool.err and "/dev/null/full" in tool.err
 
 
 @pytest.mark.long

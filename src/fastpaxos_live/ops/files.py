@@ -140,7 +140,11 @@ def spooled(stream: Stream) -> ReadFile:
 
 def lack_of_room(error: OSError) -> CommandFailed:
     """Return the error for a temporary file that can't be written."""
-    return CommandFailed(f"{tempfile.gettempdir()} (TMPDIR can name another place): {error.strerror}")
+    try:
+        place = tempfile.gettempdir()
+    except OSError:  # it tries to write a file in each usual place
+        place = "no room for temporary files"
+    return CommandFailed(f"{place} (TMPDIR can name another place): {error.strerror}")
 
 
 @contextmanager
