@@ -3,7 +3,7 @@
 Times are of one process without sockets and disk: they show the cost of the code, not the rate of a cell. Each call
 does many operations, in a loop that is C in the compiled core, so that the call itself hardly counts. All calls do the
 same operations, so that their data is in the processor's cache. The group of a benchmark is its part, so that the
-results of both cores are listed together.
+results of both cores are listed together. Each part runs at the highest level, as in a new cell.
 """
 
 from collections.abc import Iterator
@@ -12,6 +12,7 @@ from itertools import count as count_from
 from typing import Any
 
 import pytest
+from xxhash import xxh3_64_intdigest
 
 from bench.runs.hotpath import Measure
 from fastpaxos_live import _core
@@ -22,6 +23,7 @@ from fastpaxos_live.codec import ops
 from fastpaxos_live.reference.api import probe as reference_probe
 from fastpaxos_live.reference.log.machines import ROW_ACCEPTOR_ACCEPT, ROWS
 from fastpaxos_live.spec import formats
+from fastpaxos_live.spec.levels import LEVEL_MAX
 from fastpaxos_live.spec.operations import OP_SET
 from fastpaxos_live.testing import request as resp_request
 
@@ -49,7 +51,19 @@ def core(request: pytest.FixtureRequest) -> str:
 
 def make_probe(core: str) -> Any:
     """Return a probe: a parser, an empty store and a log."""
-    return PROBES[core](SEED, VALUE_BYTES_MAX, 2)
+    probe = PROBES[core](SEED, VALUE_BYTES_MAX, 2)
+    probe.set_level(LEVEL_MAX)
+    return probe
+
+
+def entry(body: bytes, count: int = 1, time_ms: int = TIME_MS) -> bytes:
+    """Return a log entry with so many operations."""
+    return log_frame.value_encode(SEED, time_ms, 0, count, formats.OPERATIONS, body, LEVEL_MAX)
+
+
+def payload_of(size: int) -> bytes:
+    """Return a log entry of that size, for a frame."""
+    return entry(b"x" * (size - formats.VALUE_BYTES))
 
 
 def key(n: int) -> bytes:
@@ -98,14 +112,22 @@ def text(size: int) -> str:
 
 # --- the log
 @pytest.mark.parametrize("size", [64, *SIZES[1:]], ids=text)
+def test_xxh3(measure: Measure, core: str, size: int) -> None:
+    data, count = b"x" * size, count_for(size)
+    total = measure(f"XXH3, {text(size)}", core, count, count * size, make_probe(core).checksum, data, count, LEVEL_MAX)
+    assert total == sum(xxh3_64_intdigest(data, seed) for seed in range(count)) % 2**64
+
+
+@pytest.mark.parametrize("size", [64, *SIZES[1:]], ids=text)
 def test_xxh64(measure: Measure, core: str, size: int) -> None:
+    """XXH64 guards the headers of frames, and whole frames that carry no operations."""
     data, count = b"x" * size, count_for(size)
     measure(f"XXH64, {text(size)}", core, count, count * size, make_probe(core).checksum, data, count)
 
 
 @pytest.mark.parametrize("size", SIZES, ids=text)
 def test_frame_encode(measure: Measure, core: str, size: int) -> None:
-    payload, count = b"x" * size, count_for(size)
+    payload, count = payload_of(size), count_for(size)
     total = count * (formats.HEADER_BYTES + size)
     measure(f"frame encode, {text(size)}", core, count, total, make_probe(core).encode_frames, payload, count)
 
@@ -113,14 +135,14 @@ def test_frame_encode(measure: Measure, core: str, size: int) -> None:
 @pytest.mark.parametrize("size", SIZES, ids=text)
 def test_frame_verify(measure: Measure, core: str, size: int) -> None:
     count = count_for(size)
-    frames = log_frame.frame_encode(SEED, formats.ACCEPT, 1, 1, payload=b"x" * size) * count
+    frames = log_frame.frame_encode(SEED, formats.ACCEPT, 1, 1, payload=payload_of(size)) * count
     verified = measure(f"frame verify, {text(size)}", core, count, len(frames), make_probe(core).verify_frames, frames)
     assert verified == count
 
 
 @pytest.mark.parametrize("size", SIZES, ids=text)
 def test_log_append(measure: Measure, core: str, size: int) -> None:
-    frame, count = log_frame.frame_encode(SEED, formats.ACCEPT, 1, 1, payload=b"x" * size), count_for(size)
+    frame, count = log_frame.frame_encode(SEED, formats.ACCEPT, 1, 1, payload=payload_of(size)), count_for(size)
     append = make_probe(core).append
     measure(f"log append, {text(size)} frames to a group", core, count, count * len(frame), append, frame, count)
 
@@ -136,7 +158,8 @@ def test_batch_seal(measure: Measure, core: str, size: int) -> None:
     data = operations(size)
     count = count_for(len(data))
     part = f"batch seal, {size} SET{'s' if size > 1 else ''}"
-    measure(part, core, count, count * len(data), make_probe(core).seal, data, count)
+    total = measure(part, core, count, count * len(data), make_probe(core).seal, data, count, LEVEL_MAX)
+    assert total == sum(log_frame.value_header(entry(data, 1, ms)).checksum for ms in range(count)) % 2**64
 
 
 # --- requests
@@ -160,7 +183,7 @@ def test_store_put(measure: Measure, core: str) -> None:
 
 def test_apply(measure: Measure, core: str) -> None:
     body = operations(CALL_COUNT)
-    value = log_frame.value_encode(SEED, TIME_MS, 0, CALL_COUNT, formats.OPERATIONS, body)
+    value = entry(body, CALL_COUNT)
     part = "apply a value of SETs, no replies"
     assert measure(part, core, CALL_COUNT, len(value), filled(core).apply, value) == CALL_COUNT
 
@@ -190,7 +213,7 @@ class Alone:
             cell_id=SEED, replica=me, replicas=replicas, incarnation=1, seed=1, clients=["127.0.0.1:1"] * replicas,
             lease_us=600_000, lease_master_us=500_000, beat_us=20_000, boost_us=10**15, election_us=0,
             window=4, batch_bytes=1 << 20, value_bytes_max=VALUE_BYTES_MAX, wait_master_us=10**7,
-            write_timeout_us=10**7, redirect=0,
+            write_timeout_us=10**7, redirect=0, level_stored=LEVEL_MAX,
         ))  # fmt: skip
         self.replica.start(self.now, TIME_MS)
 
@@ -202,6 +225,10 @@ class Alone:
         while (group := replica.drain_disk()) is not None:
             position, data, _ = group
             replica.durable(position + len(data))
+
+    def check_level(self) -> None:
+        """Assert that the replica runs what a new cell runs."""
+        assert self.replica.levels().current == LEVEL_MAX
 
     def rule(self) -> None:
         """Run turns until the replica is master. It must be alone in its cell."""
@@ -234,6 +261,7 @@ def master(core: str) -> Alone:
     alone.rule()
     alone.replica.open_client(1)
     alone.serve([requests(b"SET", first, CALL_COUNT) for first in range(0, KEYS, CALL_COUNT)])
+    alone.check_level()
     return alone
 
 
@@ -247,27 +275,31 @@ def test_whole_replica(measure: Measure, core: str, command: bytes, depth: int) 
     assert measure(part, core, count, size, master(core).serve, pipelines) == replies(command, count)
 
 
-def accepts(value: bytes) -> Iterator[tuple[bytes]]:
-    """Yield frames of replica 1 as master, FRAMES at a time. Each commits all earlier instances."""
+def accept(value: bytes, at: int) -> bytes:
+    """Return a frame of replica 1 as master, which commits all earlier instances."""
     number = 1 << 24 | 1 << 16 | 1
-    for first in count_from(1, FRAMES):
-        yield (
-            b"".join(
-                log_frame.frame_encode(SEED, formats.ACCEPT, 1, 1, number, at, mark=at - 1, sent=1, payload=value)
-                for at in range(first, first + FRAMES)
-            ),
-        )
+    return log_frame.frame_encode(SEED, formats.ACCEPT, 1, 1, number, at, commit=at - 1, sent=1, payload=value)
+
+
+def accepts(value: bytes) -> Iterator[tuple[bytes]]:
+    """Yield such frames from the second instance on, FRAMES at a time."""
+    for first in count_from(2, FRAMES):
+        yield (b"".join(accept(value, at) for at in range(first, first + FRAMES)),)
 
 
 @pytest.mark.parametrize("size", [1, 16])
 def test_follower(measure: Measure, core: str, size: int) -> None:
     follower = Alone(core, 2, 3)
+    follower.replica.meet_level(1, LEVEL_MAX)
     follower.replica.open_peer(1, 0)
-    value = log_frame.value_encode(SEED, TIME_MS, 0, size, formats.OPERATIONS, operations(size))
+    members = [log_frame.Member(replica, formats.VOTER, 1, 0, b"") for replica in (1, 2, 3)]
+    follower.follow(accept(log_frame.members_encode(SEED, 0, members, LEVEL_MAX), 1))
+    value = entry(operations(size), size)
     frames = accepts(value)
     part = f"follower: ACCEPT of {size} SET{'s' if size > 1 else ''} to ACK, applied"
     total = FRAMES * (formats.HEADER_BYTES + len(value))
     sent = measure(part, core, FRAMES, total, follower.follow, setup=lambda: next(frames))
+    follower.check_level()
     ack = log_frame.frame_decode(SEED, sent, 0, len(sent))
     assert ack.type == formats.ACK
     assert ack.instance == follower.replica.rows()[ROWS[ROW_ACCEPTOR_ACCEPT - 1]]

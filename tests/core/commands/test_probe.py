@@ -6,11 +6,12 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 from tests.core.store.probes import pair
-from xxhash import xxh64_intdigest
+from xxhash import xxh3_64_intdigest, xxh64_intdigest
 
 from fastpaxos_live.codec import frames
 from fastpaxos_live.codec.ops import op_encode
 from fastpaxos_live.spec import formats
+from fastpaxos_live.spec.levels import LEVEL_MAX
 from fastpaxos_live.spec.limits import GROUP_ALIGN
 from fastpaxos_live.spec.operations import OP_DEL, OP_SET
 from fastpaxos_live.testing import request
@@ -44,6 +45,8 @@ def test_sums_of_checksums(data: bytes, count: int) -> None:
     sums = [int.from_bytes(frame(data, instance)[:8], "little") for instance in range(1, count + 1)]
     assert same("encode_frames", data, count) == sum(sums) & mask
     same("seal", data, count)
+    assert same("checksum", data, count, LEVEL_MAX) == sum(xxh3_64_intdigest(data, n) for n in range(count)) & mask
+    same("seal", data, count, LEVEL_MAX)
 
 
 @settings(deadline=None)

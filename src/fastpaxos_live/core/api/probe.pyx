@@ -20,14 +20,15 @@ cdef class LogSteps:
         disk_free(&self.disk)
         buf_free(&self.out)
 
-    def checksum(self, data: bytes, count: int) -> int:
-        """Return the sum of `count` XXH64 of `data`, with seeds from 0 on."""
+    def checksum(self, data: bytes, count: int, level: int = 1) -> int:
+        """Return the sum of `count` checksums of `data` as entries have them at that level, with seeds from 0 on."""
+        cdef bint is_xxh3 = level >= LEVEL_XXH3
         cdef const char *at = data
         cdef size_t size = len(data)
         cdef uint64_t total = 0, n = count, i
         with nogil:
             for i in range(n):
-                total += xxh64(at, size, i)
+                total += xxh3(at, size, i) if is_xxh3 else xxh64(at, size, i)
         return total
 
     def encode_frames(self, payload: bytes, count: int) -> int:
@@ -100,12 +101,14 @@ cdef class LogSteps:
                 actions += out.count
         return machines.acceptor.last, machines.acceptor.chosen, actions
 
-    def seal(self, operations: bytes, count: int) -> int:
+    def seal(self, operations: bytes, count: int, level: int = 1) -> int:
         """Return the sum of the checksums of log entries with these operations, sealed at times from 0 ms on."""
         cdef uint64_t total = 0, n = count, i
         cdef ValueHead v
         memset(&v, 0, sizeof(v))
         v.count = 1
+        v.kind = OPERATIONS
+        v.hash = HASH_XXH3 if level >= LEVEL_XXH3 else HASH_XXH64
         buf_clear(&self.out)
         buf_reserve(&self.out, VALUE_BYTES)
         self.out.end += VALUE_BYTES

@@ -1,12 +1,13 @@
 """Direct access to the lower layers, without a replica: for tests and small benchmarks."""
 
-from xxhash import xxh64_intdigest
+from xxhash import xxh3_64_intdigest, xxh64_intdigest
 
 from ...codec.frames import BadFrame, frame_decode, frame_encode, frame_length, value_encode, value_header
 from ...codec.ops import op_places, op_size
 from ...codec.reply import OK, bulk
 from ...codec.slots import slot
 from ...spec.formats import ACCEPT, OPERATIONS, VALUE_BYTES
+from ...spec.levels import LEVEL_XXH3
 from ..commands.apply import reads_expired, run, value_is_sound
 from ..commands.bounds import Growth
 from ..commands.dispatch import encode
@@ -30,9 +31,10 @@ class LogSteps:
         self._seed = seed
         self._disk = LogDisk(seed, 1, 1)
 
-    def checksum(self, data: bytes, count: int) -> int:
-        """Return the sum of `count` XXH64 checksums, with seeds from 0 on."""
-        return sum(xxh64_intdigest(data, seed) for seed in range(count)) & MASK
+    def checksum(self, data: bytes, count: int, level: int = 1) -> int:
+        """Return the sum of `count` checksums as entries have them at that level, with seeds from 0 on."""
+        digest = xxh3_64_intdigest if level >= LEVEL_XXH3 else xxh64_intdigest
+        return sum(digest(data, seed) for seed in range(count)) & MASK
 
     def encode_frames(self, payload: bytes, count: int) -> int:
         """Return the sum of the checksums of ACCEPT frames for instances from 1 on."""
@@ -76,11 +78,11 @@ class LogSteps:
             actions += len(out)
         return machines.acceptor.last, machines.acceptor.chosen, actions
 
-    def seal(self, operations: bytes, count: int) -> int:
+    def seal(self, operations: bytes, count: int, level: int = 1) -> int:
         """Return the sum of the checksums of log entries with these operations, sealed at times from 0 ms on."""
         total = 0
         for time_ms in range(count):
-            value = value_encode(self._seed, time_ms, 0, 1, OPERATIONS, operations)
+            value = value_encode(self._seed, time_ms, 0, 1, OPERATIONS, operations, level)
             total += value_header(value).checksum
         return total & MASK
 
