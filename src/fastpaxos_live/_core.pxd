@@ -77,6 +77,7 @@ cdef bint replica_has_notices(ReplicaState *replica) noexcept nogil     # drain_
 cdef bint replica_answer_next(ReplicaState *replica, Answer *answer) noexcept nogil  # for profiles; keeps the oldest
 # Also for profiles only: call `lap` after each long activity, or with `wants_all` after each one (log/stopwatch.pyx).
 cdef void log_watch(Log *log, void *profiler, Lap lap, bint wants_all) noexcept nogil
+cdef const char *log_lapped_script(const Log *log) noexcept nogil
 cdef str name_of_command(uint32_t number)  # of a lap's subject
 
 # Peers, each with two channels. `space` and `fed` work as for clients; `fed` returns False for a bad frame.

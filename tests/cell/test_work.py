@@ -1,13 +1,17 @@
 """Whatever holds the loop for long is named by the profile and the slow log, however rare it is."""
 
 import json
+import os
+import signal
+import time
+from collections import Counter
 
 import pytest
 
 from fastpaxos_live.cli.application import run
 from fastpaxos_live.ops.profile.counters import read
 from fastpaxos_live.server.admin.profile import difference
-from fastpaxos_live.testing import HOST, LONG_LEASE, Cell, wait_until
+from fastpaxos_live.testing import HOST, LONG_LEASE, Cell, Connection, request, wait_until
 
 SPIN = "local n = 0 for i = 1, tonumber(ARGV[1]) do n = n + i end return redis.call('SET', 'sum', n)"
 
@@ -46,6 +50,35 @@ def test_one_long_request_is_always_timed(cell, request_, activity, kind):
         shares = {row["kind"]: row["share"] for row in found["kinds"]}
         assert shares[kind] > 0 and sum(shares.values()) == pytest.approx(found["busy_share"], rel=0.01)
         assert [row["calls"] for row in found["commands"] if row["command"] == name] == [1]
+
+
+def shares_during(cell, work, key="commands", name="command"):
+    first = laps(cell)
+    work()
+    return Counter({row[name]: row["share"] for row in difference(first, laps(cell))[key]})
+
+
+@pytest.mark.parametrize("command", [("ZUNIONSTORE", "copy", 1, "large"), ("SORT", "large", "ALPHA", "LIMIT", 0, 1)])
+def test_a_transaction_is_charged_to_the_command_that_did_the_work(cell, command):
+    transaction = cell.client(1).pipeline().incr("before").execute_command(*command).incr("after")
+    shares = shares_during(cell, transaction.execute)
+    assert shares[command[0].lower()] > shares["exec"] + shares["incrby"]
+
+
+def test_a_wait_for_the_processor_is_charged_to_no_work(cell):
+    client, pid = cell.client(1), cell.pid(1)
+
+    def stop_within_a_request():
+        with Connection(cell.ports[1]) as link:
+            link.send(request(b"EVAL", SPIN.encode(), b"0", b"3000000"))
+            for _ in range(20):
+                os.kill(pid, signal.SIGSTOP)
+                time.sleep(0.01)  # the wait that is measured
+                os.kill(pid, signal.SIGCONT)
+                time.sleep(0.001)
+            client.ping()
+
+    wait_until(lambda: shares_during(cell, stop_within_a_request, "kinds", "kind")["waiting"] > 0.05, "a wait")
 
 
 def test_the_slow_log_has_one_long_script_among_short_ones(cell):

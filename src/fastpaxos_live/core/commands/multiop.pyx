@@ -201,12 +201,18 @@ cdef bint db_refuses(DbCall *call, Parts parts, uint32_t count, size_t before) n
     return True
 
 
+cdef enum:
+    MEMBER_WORK = 64   # bytes that a profile counts for the visit of a member
+
+
 cdef void db_run_multiop(DbCall *call) noexcept nogil:
     # Run a MultiOp (PML 5.6): all of its tests, then the operations for their outcome.
     cdef size_t before = buf_size(call.out) if call.out != NULL else 0, first
     cdef uint32_t tests = db_op_counted(call.arg, 0), count = db_op_counted(call.arg, 1), i, _
     cdef bint plain = call.flags & MULTIOP_PLAIN, passed = True, passes
     cdef const char *test
+    cdef const char *part
+    cdef uint64_t timed
     cdef DbPrefetch ahead
     cdef Parts parts
     buf_trim(&call.all.shared.failures, IDLE_BYTES)
@@ -237,9 +243,18 @@ cdef void db_run_multiop(DbCall *call) noexcept nogil:
     reply_number(call.out, c'*', count)
     first = buf_size(call.out) if call.out != NULL else 0
     db_prefetch_begin(call.all, &ahead, parts.next, parts.end)
+    timed = db_work_of_parts(call.all)
     for i in range(count):
         db_prefetch_step(call.all, &ahead)
-        db_run_part(call, db_next_part(&parts), i, first)
+        part = db_next_part(&parts)
+        db_run_part(call, part, i, first)
+        if call.all.lap_part != NULL and call.all.lap_part(call.all.lapper, part, db_work_of_parts(call.all) - timed):
+            timed = db_work_of_parts(call.all)
+
+
+cdef inline uint64_t db_work_of_parts(const Databases *all) noexcept nogil:
+    # A count that rises with the work of a MultiOp's parts. Reads add only the members that they visit.
+    return all.handled + MEMBER_WORK * (all.afforded[0] + all.afforded[1])
 
 
 cdef void db_run_version(DbCall *call) noexcept nogil:

@@ -9,6 +9,7 @@ cdef struct Stopwatch:
     uint64_t least   # the work from which on the profiler wants a lap; in bytes, as in replica_charge
     void *profiler   # the first argument of `lap`
     Lap lap
+    const char *script   # during a lap of a script: its SHA-1, or the name of its function; else NULL
 
 
 cdef inline bint log_wants_lap(const Log *log, uint64_t work) noexcept nogil:
@@ -19,6 +20,18 @@ cdef inline void log_lap(Log *log, Activity activity, uint32_t subject, uint64_t
     # `subject` is the number of a command, SUBJECT_OPERATIONS plus an opcode, or 0.
     if log_wants_lap(log, work):
         log.stopwatch.lap(log.stopwatch.profiler, activity, subject, work >= STOPWATCH_LONG)
+
+
+cdef void log_lap_script(Log *log, const char *name) noexcept nogil:
+    # End the lap of a script. Any script may take long, so each is timed.
+    log.stopwatch.script = name
+    log_lap(log, DOING_SCRIPT, 0, STOPWATCH_LONG)
+    log.stopwatch.script = NULL
+
+
+cdef const char *log_lapped_script(const Log *log) noexcept nogil:
+    # For the profiler's `lap`.
+    return log.stopwatch.script
 
 
 cdef inline void log_before_lap(Log *log, uint64_t work) noexcept nogil:

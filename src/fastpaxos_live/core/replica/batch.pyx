@@ -315,6 +315,15 @@ cdef inline void replica_lap_applied(ReplicaState *replica, uint32_t subject, ui
         handled[0] = replica.dbs.handled
 
 
+cdef bint replica_lap_part(void *replica, const char *part, uint64_t work) noexcept nogil:
+    # End the lap of a part of a transaction, which would otherwise count for its EXEC. Return whether it was timed.
+    cdef Log *log = &(<ReplicaState *>replica).log
+    if not log_wants_lap(log, work):
+        return False
+    log_lap(log, DOING_READ if READS[db_op_code(part)] else DOING_APPLY, SUBJECT_OPERATIONS + db_op_code(part), work)
+    return True
+
+
 cdef void replica_open_epoch(ReplicaState *replica, const char *value, size_t size) noexcept nogil:
     cdef uint64_t features = 0
     expect(size >= VALUE_BYTES + EPOCH_BYTES, b"an epoch entry must have a sequence number")

@@ -140,6 +140,7 @@ cdef void replica_init(ReplicaState *replica) noexcept nogil:
     host.confirm_state = replica_confirm_state
     log_init(&replica.log, &replica.settings.log, &host)
     db_init(&replica.dbs, replica.settings.hash_seed)
+    replica.dbs.lap_part, replica.dbs.lapper = replica_lap_part, replica
     access_init(&replica.access)
     tap_arm(&replica.tap)
     pushes_init(replica)

@@ -159,6 +159,9 @@ cdef struct Databases:
     bint has_new_users              # a write has replaced their table since the replica read it
     int64_t (*publish)(void *, const char *) noexcept nogil  # sends a message; NULL: another replica does
     void *publisher                 # its first argument
+    # Tells a profiler of a part of a MultiOp, with the work since its last lap. Returns whether that was one. Or NULL.
+    bint (*lap_part)(void *, const char *, uint64_t) noexcept nogil
+    void *lapper                    # its first argument
     Uses uses                       # of keys, for eviction
     Handles handles                 # of the present operation
     Store *(*beneath)(void *, uint32_t, Text) noexcept nogil  # see Scratch.store_with; NULL: these are the real ones

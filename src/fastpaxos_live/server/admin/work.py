@@ -4,6 +4,7 @@ The edge times each stage always, and within it each long activity. The rest of 
 which all activities were timed.
 """
 
+import re
 from collections import Counter
 from collections.abc import Mapping
 from typing import Any
@@ -26,6 +27,7 @@ KINDS = {
     "upkeep": "runs timers, and tidies and checks the store",
     "snapshots": "encodes the data",
     "python": "answers INFO and the like, pub/sub, the admin port",
+    "waiting": "has work but no processor, or waits for the GIL",
 }
 """What the loop does in each kind of work."""
 
@@ -48,9 +50,30 @@ def _gain(first: Mapping[str, int], second: Mapping[str, int]) -> dict[str, int]
     return {name: count - first.get(name, 0) for name, count in second.items() if count > first.get(name, 0)}
 
 
+def _long_ns(first: Reading, second: Reading, stage: str) -> dict[str, int]:
+    # Returns the activities of a stage that were always timed. A replica of an earlier release does not time waits.
+    before, after = (
+        {**one["long_ns"]["stages"][stage], "waiting": one["long_ns"].get("waiting", {}).get(stage, 0)}
+        for one in (first, second)
+    )
+    return _gain(before, after)
+
+
+def _scripts(first: Reading, second: Reading, key: str) -> dict[str, int]:
+    # Returns the time or the runs of each script or function, by the name of its row.
+    def row(name: str) -> str:
+        return f"script {name[:8]}" if re.fullmatch("[0-9a-f]{40}", name) else f"function {name}"
+
+    before, after = (
+        {row(name): of[key] for name, of in one["long_ns"].get("scripts", {}).items()} for one in (first, second)
+    )
+    return _gain(before, after)
+
+
 def activities_ns(first: Reading, second: Reading, stage: str) -> dict[str, float]:
     """Return the time of each activity in a stage; "other" has what no lap names."""
-    short, long = (_gain(first[key]["stages"][stage], second[key]["stages"][stage]) for key in ("short_ns", "long_ns"))
+    short = _gain(first["short_ns"]["stages"][stage], second["short_ns"]["stages"][stage])
+    long = _long_ns(first, second, stage)
     rest = max(0, second["stages_ns"][stage] - first["stages_ns"][stage] - sum(long.values()))
     short = short or {"other": 1}
     return {name: long.get(name, 0) + rest * short.get(name, 0) / sum(short.values()) for name in short | long}
@@ -70,15 +93,15 @@ def kinds_ns(first: Reading, second: Reading) -> dict[str, float]:
 def commands_ns(first: Reading, second: Reading) -> dict[str, float]:
     """Return the time that each command has taken in the core, the longest first.
 
-    A replica that applies the writes of another master knows only their operations, such as `incrby` for INCR.
+    The parts of a transaction, and the writes of another master, are known only by their operations, such as `incrby`
+    for INCR. Each script has its own row, and EVALSHA keeps the time to find it and to apply its writes.
     """
     stages = [stage for stage in _OF_STAGE if stage != "outside"]
-    short, long = (
-        sum(sum(_gain(first[key]["stages"][stage], second[key]["stages"][stage]).values()) for stage in stages)
-        for key in ("short_ns", "long_ns")
-    )
+    before, after = first["short_ns"]["stages"], second["short_ns"]["stages"]
+    short = sum(sum(_gain(before[stage], after[stage]).values()) for stage in stages)
+    long = sum(sum(_long_ns(first, second, stage).values()) for stage in stages)
     busy = sum(second["stages_ns"][stage] - first["stages_ns"][stage] for stage in stages)
-    found: Counter[str] = Counter()
+    found = Counter(_scripts(first, second, "ns"))
     for key, scale in ("short_ns", max(0, busy - long) / max(1, short)), ("long_ns", 1):
         for name, ns in _gain(first[key]["commands"], second[key]["commands"]).items():
             found[name] += round(ns * scale)
@@ -93,7 +116,7 @@ def work_between(first: Reading, second: Reading) -> dict[str, Any]:
         return {}
     elapsed_ns = second["time_ns"] - first["time_ns"]
     count = second["operations"] - first["operations"]
-    calls = _gain(first["requests"], second["requests"])
+    calls = _gain(first["requests"], second["requests"]) | _scripts(first, second, "runs")
     return {
         "kinds": [
             {"kind": kind, "share": ns / elapsed_ns, "ns_per_operation": ns / count if count else None}

@@ -1,6 +1,9 @@
 # Measures where the loop's time goes. It is always active, so it must cost almost nothing: one clock read ends a stage
 # and begins the next, once a round and never for an operation. The activities within a stage are timed in one of
-# SAMPLE_EVERY rounds, and those that may take long in every round.
+# SAMPLE_EVERY rounds, and those that may take long in every round. After a long step, the thread's processor time shows
+# how much of it was a wait.
+
+from libc.string cimport strncmp, strncpy
 
 cdef extern from *:
     """
@@ -41,6 +44,9 @@ cdef enum:
     BUCKETS = 496  # of profile_bucket, for all 64 bits
     SAMPLE_EVERY = 17   # a prime, since rounds of different kinds may alternate
     SUBJECTS = SUBJECT_OPERATIONS + 256
+    WAIT_NS_MIN = 50_000   # a shorter step is not worth the system call that would show a wait in it
+    SCRIPTS_TIMED = 64     # the most recent ones
+    SCRIPT_NAME_BYTES = 64
 
 cdef enum Measure:
     HANDED_TO_DURABLE  # us from the handover of a group until the loop knows that it is durable
@@ -54,14 +60,25 @@ cdef struct Histogram:
     uint64_t sum
     uint64_t buckets[BUCKETS]
 
+cdef struct TimedScript:
+    char name[SCRIPT_NAME_BYTES + 1]
+    uint64_t ns
+    uint64_t runs
+    uint64_t last_ns   # when it last ran
+
 cdef struct Laps:
     uint64_t activity_ns[STAGES][ACTIVITIES]
     uint64_t subject_ns[SUBJECTS]
+    uint64_t waiting_ns[STAGES]          # only among the long laps, as are the scripts
+    TimedScript scripts[SCRIPTS_TIMED]
 
 cdef struct Profile:
     int stage                        # the current stage
     uint64_t since_ns                # when it began; 0: none did
     uint64_t left_cpu_ns             # the thread's processor time at the end of the last section
+    uint64_t checked_cpu_ns          # the same at the last check for a wait, ...
+    uint64_t checked_busy_ns         # ... and the clock less all idle time then
+    const Log *log                   # of the present round
     uint64_t stage_ns[STAGES]
     bint sampled                     # this round times all laps
     uint64_t lap_ns                  # when the clock was last read
@@ -97,9 +114,29 @@ cdef inline void profile_count(Profile *p, Measure measure, uint64_t value) noex
     h.buckets[profile_bucket(value)] += 1
 
 
+cdef void profile_check_wait(Profile *p, uint64_t now) noexcept nogil:
+    # Take out of the present lap the time in which the thread did not run. A send that wakes another process is where
+    # a busy machine most often takes the processor away, so system calls would seem to cost that time.
+    cdef uint64_t cpu = profile_cpu_ns(), busy, ran, waited
+    busy = (p.since_ns if p.stage == STAGE_IDLE else now) - p.stage_ns[<int>STAGE_IDLE]
+    ran = cpu - p.checked_cpu_ns
+    if p.stage != STAGE_IDLE and p.checked_cpu_ns and busy > p.checked_busy_ns + ran:
+        waited = min(busy - p.checked_busy_ns - ran, now - p.lap_ns)
+        p.long_laps.waiting_ns[p.stage] += waited
+        p.lap_ns += waited
+    p.checked_cpu_ns, p.checked_busy_ns = cpu, busy
+
+
+cdef inline uint64_t profile_now(Profile *p) noexcept nogil:
+    cdef uint64_t now = profile_ns()
+    if now - p.lap_ns > WAIT_NS_MIN:
+        profile_check_wait(p, now)
+    return now
+
+
 cdef inline void profile_stage(Profile *p, Stage stage) noexcept nogil:
     # End the current stage, and begin this one.
-    cdef uint64_t now = profile_ns()
+    cdef uint64_t now = profile_now(p)
     if p.since_ns:
         p.stage_ns[p.stage] += now - p.since_ns
         if p.sampled:
@@ -134,6 +171,7 @@ cdef void profile_calibrate(Profile *p) noexcept nogil:
 
 cdef inline void profile_round(Profile *p, Log *log) noexcept nogil:
     cdef bint was_sampled = p.sampled
+    p.log = log
     p.rounds += 1
     p.sampled = p.rounds % SAMPLE_EVERY == 0
     if p.sampled != was_sampled:
@@ -144,12 +182,32 @@ cdef void profile_lap(void *profile, Activity activity, uint32_t subject, bint i
     # Charge the time since the last reading of the clock. This is also the callback of the core.
     cdef Profile *p = <Profile *>profile
     cdef Laps *laps = &p.long_laps if is_long else &p.short_laps
-    cdef uint64_t now = profile_ns()
+    cdef uint64_t now = profile_now(p)
     cdef uint64_t took = now - min(now, p.lap_ns + p.reading_ns)
     p.lap_ns = now
     if (is_long or p.sampled) and p.stage != STAGE_IDLE:   # outside of a section, the time counts as a whole
         laps.activity_ns[p.stage][<int>activity] += took
         laps.subject_ns[subject] += took
+        if activity == DOING_SCRIPT and p.log != NULL and log_lapped_script(p.log) != NULL:
+            profile_script(laps, log_lapped_script(p.log), took, now)
+
+
+cdef void profile_script(Laps *laps, const char *name, uint64_t took, uint64_t now) noexcept nogil:
+    # Charge a run. A script without a place takes that of the one that has not run for longest.
+    cdef TimedScript *script = laps.scripts
+    cdef int i
+    for i in range(SCRIPTS_TIMED):
+        if laps.scripts[i].name[0] == name[0] and not strncmp(laps.scripts[i].name, name, SCRIPT_NAME_BYTES):
+            script = &laps.scripts[i]
+            break
+        if laps.scripts[i].last_ns < script.last_ns:
+            script = &laps.scripts[i]
+    else:
+        strncpy(script.name, name, SCRIPT_NAME_BYTES)
+        script.ns = script.runs = 0
+    script.ns += took
+    script.runs += 1
+    script.last_ns = now
 
 
 cdef inline void profile_after(Profile *p, Activity activity) noexcept nogil:
@@ -166,6 +224,11 @@ cdef dict profile_laps(const Laps *laps):
                 ACTIVITY_NAMES[j]: laps.activity_ns[i][j] for j in range(<int>ACTIVITIES) if laps.activity_ns[i][j]
             }
             for i in range(STAGES)
+        },
+        "waiting": {STAGE_NAMES[i]: laps.waiting_ns[i] for i in range(STAGES) if laps.waiting_ns[i]},
+        "scripts": {
+            (<bytes>laps.scripts[i].name).decode("latin-1"): {"ns": laps.scripts[i].ns, "runs": laps.scripts[i].runs}
+            for i in range(SCRIPTS_TIMED) if laps.scripts[i].runs
         },
         "commands": {
             name_of_command(i): laps.subject_ns[i] for i in range(1, SUBJECT_OPERATIONS) if laps.subject_ns[i]
