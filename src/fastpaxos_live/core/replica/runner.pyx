@@ -45,6 +45,7 @@ cdef bytes runner_transaction(Workspace workspace, const char *op):
     cdef bint passed = True
     cdef size_t size = 0
     cdef list replies
+    cdef const char *part
     cdef Parts parts
     db_parts(op, &parts)
     for _ in range(db_op_counted(db_op_arg(op), 0)):
@@ -56,7 +57,9 @@ cdef bytes runner_transaction(Workspace workspace, const char *op):
     reply_array(&workspace.reply, count)
     replies = [workspace.take_reply()]
     for _ in range(count):
-        reply = runner_part(workspace, db_next_part(&parts))
+        part = db_next_part(&parts)
+        reply = runner_part(workspace, part)
+        log_lap(&workspace.replica.log, DOING_SCRIPT, SUBJECT_OPERATIONS + db_op_code(part), STOPWATCH_LONG)
         replies.append(reply)
         size += len(reply)
         if size > REPLY_BYTES_MAX:
@@ -98,6 +101,7 @@ cdef bytes runner_script(Workspace workspace, const char *op):
         reply = workspace.direct(workspace.interpreter, &run, workspace, workspace.is_overdue)
     except BaseException as error:
         return workspace.delegate(workspace.runner._end_script, error)
+    log_lap_script(&workspace.replica.log, run.name)
     if workspace.is_exceeded or len(reply) > REPLY_BYTES_MAX or (workspace.may_undo and reply.startswith(b"-")):
         return workspace.delegate(workspace.runner._end_script, reply)
     workspace.charge(
