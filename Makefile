@@ -148,7 +148,7 @@ SANITIZED = LD_PRELOAD="$$(gcc -print-file-name=libasan.so) $$(gcc -print-file-n
 ASAN_TESTS = tests/core tests/spec/test_machines.py tests/disk/test_restarts.py tests/server/test_edge.py
 # The tests of the edge, for runs in which each call on a client's socket is lent to an I/O thread, and delayed.
 LENT_TESTS = -p no:cacheprovider --numprocesses $$(nproc) --dist worksteal --reference=none -m 'not timed' -k 'not python' \
-	$(addprefix tests/server/test_,edge.py edge_gone.py io_threads.py lent_sockets.py) tests/tls/test_records.py tests/cell/test_interval.py
+	$(addprefix tests/server/test_,edge.py edge_closing.py edge_gone.py io_threads.py lent_sockets.py) tests/tls/test_records.py tests/cell/test_interval.py
 asan: export FPL_SIM_SEED ?= $(shell date +%s)
 asan: build $(VENV)/fuzzer
 	test "$$(ls build/fuzz 2>/dev/null)" = "$$(ls tests/fuzz/corpus)" || $(BIN)/python -m tests.fuzz --seconds 10

@@ -330,6 +330,7 @@ def test_a_time_takes_no_history_that_merely_reaches_it(tmp_path, tool):
         old.client(1).set("orders", 4)
         archive_all(old, url)
         assert tool("restore", url, "--until", later, *rehearsal)["history"] == first.url
+        assert f"only an earlier history has that moment, so this takes {first.url}" in tool.err
     for path in Path(first.url).glob("*/*"):  # as if the old site had never returned
         if path.parent.name == "end" or path.parent.name == "log" and int(path.name) > first.committed:
             path.unlink()

@@ -404,7 +404,8 @@ def test_core_and_reference_mirror_each_other() -> None:
 
 def test_modules_within_packages_have_plain_names() -> None:
     paths = [path.relative_to(root) for root in (PACKAGE, ROOT / "bench") for path in root.glob("*/**/*.py")]
-    assert [path for path in paths if re.search(r"/_[a-z]", str(path))] == []
+    stand_ins = {"_explore.py"}  # for the extension of that name, until it is compiled
+    assert [path for path in paths if re.search(r"/_[a-z]", str(path)) and path.name not in stand_ins] == []
 
 
 def enums(path: Path) -> dict[str, int]:

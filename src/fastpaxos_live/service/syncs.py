@@ -120,8 +120,8 @@ class SyncCounter(CopyCounter):
     def _least_count(self) -> int:
         return NONE
 
-    def _take_round(self) -> None:
-        super()._take_round()
+    def take_round(self) -> None:
+        super().take_round()
         status = self._replica.status()
         if status["master"]:
             return
@@ -133,8 +133,8 @@ class SyncCounter(CopyCounter):
             if waiter.instance:
                 self._count_for(waiter, ends)
 
-    def _ends(self, status: Status) -> list[int] | None:
-        if (written := super()._ends(status)) is None or not self._is_current():
+    def log_ends(self, status: Status) -> list[int] | None:
+        if (written := super().log_ends(status)) is None or not self._is_current():
             return None
         if self._policy == NEVER:
             return []

@@ -77,18 +77,19 @@ class CopyCounter:
     async def _take_rounds(self) -> None:
         while self._waiters:
             self._arrival.clear()
-            self._take_round()
+            self.take_round()
             await sleep(POLL_S_EACH * len(self._waiters))
             age_s = self._runtime.now() - self._arrived_at
             await self._arrival.wait(min(POLL_S_MIN + age_s / 8, POLL_S_MAX))
         self._is_counting = False
 
-    def _take_round(self) -> None:
+    def take_round(self) -> None:
+        """Count for all waiting clients, or ask the master to."""
         status = self._replica.status()
         may_ask = self._replica.levels().current >= self._level
         self._round += 1
         if status["role"] == "master":
-            if (ends := self._ends(status)) is not None:
+            if (ends := self.log_ends(status)) is not None:
                 self._count(self._round, status["instance_applied"], ends)
         elif may_ask and status["master"]:
             # The rounds go on meanwhile, since a question or its answer may be lost.
@@ -105,12 +106,12 @@ class CopyCounter:
 
     def _respond(self, _: int) -> Answer | None:
         status = self._replica.status()
-        ends = self._ends(status)
+        ends = self.log_ends(status)
         return Answer(COPIES, status["instance_applied"], pack(f"<{len(ends)}Q", *ends)) if ends is not None else None
 
-    def _ends(self, status: Status) -> list[int] | None:
-        # Returns how far the disk of each voter that answers has the log. An empty list ends each wait. Without a
-        # majority this master may have been replaced, and the client's writes may lie beyond its log.
+    def log_ends(self, status: Status) -> list[int] | None:
+        """Return how far the disk of each voter that answers has the log. An empty list ends each wait."""
+        # Without a majority this master may have been replaced, and the client's writes may lie beyond its log.
         if not status["serving"] or len(status["heard"]) < status["quorum"]:
             return None
         followers = status["followers"]

@@ -51,6 +51,6 @@ def test_no_incr_is_applied_twice_or_in_silence(tmp_path, way, place, record_pro
         cell.wait_ready()
         values = [int(value or 0) for value in admin.mget([f"n:{n}" for n in range(len(outcomes))])]
     seen = Counter(zip(outcomes, values, strict=True))
-    record_property("outcomes", seen)
+    record_property("outcomes", str(seen))
     assert seen.keys() <= {(1, 1), ("UNKNOWN", 0), ("UNKNOWN", 1), ("TRYAGAIN", 0), ("CLUSTERDOWN", 0)}, seen
     assert seen["UNKNOWN", 1] and seen[1, 1], seen

@@ -278,13 +278,16 @@ def chosen(histories: Sequence[StoredHistory], moment: Moment | None = None) -> 
         return _latest(histories)
     having = [one for one in histories if one.has(moment)]
     if len(having) == 1:
-        return _unrivalled(having[0], histories, moment)
+        found = _unrivalled(having[0], histories, moment)
+        if found is not by_beginning(histories)[-1]:
+            feedback.warn(f"only an earlier history has that moment, so this takes {found.url}")
+        return found
     if len(histories) == 1:
         histories[0].check_reach(moment)
-    if having and moment.time_ms < TIME_MAX and (found := _running_at(having, moment)):
-        _unrivalled(found, histories, moment)
-        feedback.warn(f"of {len(having)} histories with that moment, this takes the one that ran then: {found.url}")
-        return found
+    if having and moment.time_ms < TIME_MAX and (ran := _running_at(having, moment)):
+        _unrivalled(ran, histories, moment)
+        feedback.warn(f"of {len(having)} histories with that moment, this takes the one that ran then: {ran.url}")
+        return ran
     text = (
         "has that moment in several histories, since the cell was restored or recovered: name one of these URLs"
         if having

@@ -61,7 +61,7 @@ class Local:
         if not self.syncs or log is None or not log.serving():
             return False
         self._searched = max(self._searched, log.applied())
-        while self._searched < log.proposed() and not _has_table(log.entries.get(self._searched + 1).value):
+        while self._searched < log.proposed() and not _has_table(log.value_in_flight(self._searched + 1)):
             self._searched += 1
         return self._searched >= log.proposed()
 
