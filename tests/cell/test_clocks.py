@@ -47,7 +47,8 @@ def test_a_slow_clock_at_a_start_moves_no_deadline(tmp_path, then):
         for id, ahead_s in (1, HOUR_S), (2, -24 * HOUR_S), (3, HOUR_S):  # the cell was down for an hour
             clocks[id].set(ahead_s)
         cell.start(1, 2)
-        assert cell.client(cell.wait_ready()).exists("token"), "one clock alone can't end a time to live"
+        master = cell.master()  # `wait_ready` writes, which would keep the lag
+        assert cell.client(master).exists("token"), "one clock alone can't end a time to live"
         if then == "a lock is taken":
             assert cell.client(1).set("lock", "a", nx=True, ex=600)
             cell.start(3)

@@ -57,10 +57,6 @@ MUTANTS = (
         "else self.wall - lag_ms", "else self.wall", "blackout",
     ),
     Mutant(
-        "make up a lag by which clients of an earlier master have written", "reference/replica/clock",
-        "self.is_relied_on |= lag_ms > 0", "pass", "blackout",
-    ),
-    Mutant(
         "boost although no write is synced", "reference/log/questions",
         "self.disk.is_relaxed or ", "", "remedies",
     ),

@@ -14,7 +14,7 @@ from typing import Any, NamedTuple
 
 import pytest
 import redis
-from tests.compat.redis_server.witness import redis_server
+from tests.compat.redis_server.witness import redis_at_least
 
 from fastpaxos_live.testing import Cell, connect
 
@@ -174,5 +174,5 @@ def test_in_a_cell(cell: Cell, name: str) -> None:
 
 @pytest.mark.parametrize("name", PATTERNS)
 def test_in_redis(tmp_path: Path, name: str) -> None:
-    with redis_server(tmp_path) as port:
+    with redis_at_least((7, 2), tmp_path) as port:  # before, TIME goes on in a script while deadlines stand still
         PATTERNS[name].judge(play(PATTERNS[name], [port], lambda: None, lambda: None))
