@@ -7,6 +7,7 @@ from tests.kit.scenario import start
 
 from fastpaxos_live.codec.times import shifted_chunk
 from fastpaxos_live.spec.cluster import PHASE_LOADING
+from fastpaxos_live.spec.formats import SNAPSHOT_MORE
 from fastpaxos_live.spec.limits import FAR_MS
 from fastpaxos_live.testing import request
 
@@ -183,6 +184,20 @@ def test_an_epoch_that_began_below_the_level_logs_its_lag_before_the_next_write(
     cell.do_stop("r1", "r2", "r3")
     cell.request("c", elect(cell, 1, 3), "EXISTS lock")
     assert cell.lines[-1] == "c: 1"
+
+
+def test_a_snapshot_under_way_lacks_the_lag_of_a_later_epoch(core):
+    cell = start(core, "3", "level=6")
+    other = cell.replicas[2]
+    cell.replicas[1].propose_offset(1)
+    cell.until(lambda: other.cell_clock().offset_ms)
+    cell.until(other.begin_snapshot)
+    cell.ahead_ms[3] = DAY_MS
+    cell.do_stop("r1")
+    cell.until(lambda: other.status()["clock_lag_ms"])
+    while other.step_snapshot().state == SNAPSHOT_MORE:
+        pass
+    assert not other.fault()
 
 
 def test_the_next_offset_ends_the_lag(core):

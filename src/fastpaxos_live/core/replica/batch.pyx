@@ -325,7 +325,7 @@ cdef bint replica_lap_part(void *replica, const char *part, uint64_t work) noexc
 
 
 cdef void replica_open_epoch(ReplicaState *replica, const char *value, size_t size) noexcept nogil:
-    cdef uint64_t features = 0
+    cdef uint64_t features = 0, lag_ms = 0
     expect(size >= VALUE_BYTES + EPOCH_BYTES, b"an epoch entry must have a sequence number")
     replica.dbs.shared.epoch += 1
     memcpy(&replica.opened, value + VALUE_BYTES, EPOCH_BYTES)
@@ -333,7 +333,10 @@ cdef void replica_open_epoch(ReplicaState *replica, const char *value, size_t si
         memcpy(&features, value + VALUE_BYTES + EPOCH_BYTES, sizeof(features))
     if features & FEATURE_VERSIONS:
         db_count_versions(&replica.dbs)
-    db_store_lag(&replica.dbs, xx_u64(value + size - 8) if size == VALUE_BYTES + EPOCH_BYTES_LAGGING else 0)
+    if size == VALUE_BYTES + EPOCH_BYTES_LAGGING:
+        memcpy(&lag_ms, value + VALUE_BYTES + EPOCH_BYTES_MAX, sizeof(lag_ms))
+    replica.dbs.shared.stamp += lag_ms > 0   # it is a write: a snapshot under way goes by the stamp
+    db_store_lag(&replica.dbs, lag_ms)
     if replica.dbs.level < LEVEL_WATCHES:
         created_begin(&replica.dbs.shared.created, db_stamp(&replica.dbs.shared))
     else:

@@ -169,6 +169,7 @@ class Batches:
         self.opened, features, lag_ms = epoch_fields(payload)
         if features & FEATURE_VERSIONS:
             self.dbs.count_versions()
+        shared.stamp += lag_ms > 0 and shared.stamp > 0  # it is a write: a snapshot under way goes by the stamp
         self.dbs.store_lag(lag_ms)
         if self.dbs.level < LEVEL_WATCHES:
             shared.created.begin(shared.stamp)

@@ -90,6 +90,7 @@ class Events(Model):
         for value in values:
             header = value_header(value)
             self.begin(header)
+            self.note_lag(header, value)
             for _ in run_entry(self, self.operations(header, value)):
                 pass
             self._end_entry()

@@ -155,6 +155,7 @@ class Log:
         model = self.model
         header, epoch = value_header(value), model.epoch
         expired = model.begin(header)
+        model.note_lag(header, value)
         self.last += 1
         self.starts.append(self.last)
         self.times.append(model.time_ms)

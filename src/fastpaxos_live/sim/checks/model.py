@@ -78,6 +78,10 @@ class Model:
         self.next_deadline = min([deadline for _, deadline, _ in self.entries.values() if deadline], default=FOREVER)
         return due
 
+    def note_lag(self, header: Value, value: bytes) -> None:
+        """Count the bound of a lag in an epoch's entry as a write."""
+        self.stamp += header.kind == EPOCH and len(value) > VALUE_BYTES + 16
+
     def _with_hidden_fields(self) -> list[bytes]:
         # In the order of their removal.
         firsts = {key: first for key in self._timed if (first := _first_field(self.entries.get(key)))}

@@ -185,6 +185,7 @@ def _last_write(world: World, instances: int) -> int:
     for instance, value in enumerate(applied_values(world.written, checksums), 1):
         header = value_header(value)
         model.begin(header)
+        model.note_lag(header, value)
         last = instance if model.operations(header, value) else last
     return last
 
