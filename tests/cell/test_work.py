@@ -58,11 +58,14 @@ def shares_during(cell, work, key="commands", name="command"):
     return Counter({row[name]: row["share"] for row in difference(first, laps(cell))[key]})
 
 
-@pytest.mark.parametrize("command", [("ZUNIONSTORE", "copy", 1, "large"), ("SORT", "large", "ALPHA", "LIMIT", 0, 1)])
-def test_a_transaction_is_charged_to_the_command_that_did_the_work(cell, command):
+@pytest.mark.parametrize(
+    ("command", "operation"),
+    [(("ZUNIONSTORE", "copy", 1, "large"), "zcombinestore"), (("SORT", "large", "ALPHA", "LIMIT", 0, 1), "sort")],
+)
+def test_a_transaction_is_charged_to_the_command_that_did_the_work(cell, command, operation):
     transaction = cell.client(1).pipeline().incr("before").execute_command(*command).incr("after")
     shares = shares_during(cell, transaction.execute)
-    assert shares[command[0].lower()] > shares["exec"] + shares["incrby"]
+    assert shares[operation] > shares["exec"] + shares["incrby"], shares
 
 
 def test_a_wait_for_the_processor_is_charged_to_no_work(cell):

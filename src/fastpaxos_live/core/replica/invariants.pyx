@@ -99,7 +99,7 @@ cdef void check_client(Client *c) noexcept nogil:
 
 cdef void replica_spoil(ReplicaState *replica) noexcept nogil:
     # Break the invariant that FPL_SPOIL names, so that a test sees the checks fail.
-    cdef const char *what = getenv(b"FPL_SPOIL")
+    cdef const char *what = getenv(b"FPL_SPOIL") if DEBUGGING else NULL   # tests know such a build by that name
     cdef Client *c = NULL
     cdef uint32_t i
     if what == NULL:

@@ -53,9 +53,9 @@ def requests(random: Random, large: bool) -> Iterator[list[bytes]]:
             [b"HSET", *(word for at in range(size) for word in (b"f%d" % at, b"7"))],
         ])  # fmt: skip
         args = [name, KEYS[0] if name == b"COPY" and key not in KEYS else key, *rest]  # or all would become strings
-        spoiled = hashes.spoiled(random, args) if name[:1] == b"H" and name != b"HSCAN" else args
-        is_valkey_s = name == b"HSETEX" and {b"NX", b"XX"} & {word.upper() for word in spoiled}  # see test_valkey.py
-        yield args if is_valkey_s else spoiled
+        args = hashes.spoiled(random, args) if name[:1] == b"H" and name != b"HSCAN" else args
+        # Only Valkey's HSETEX has these two, which test_valkey.py compares.
+        yield [b"GT" if name == b"HSETEX" and word.upper() in (b"NX", b"XX") else word for word in args]
 
 
 def alike(args: list[bytes], ours: object, theirs: object) -> bool:
