@@ -8,7 +8,7 @@ without the GIL, through _core.pxd.
 The hot path, in the order in which a write takes it:
 
   request     replica_run      core/replica/requests.pyx   parses RESP in place, and encodes an operation
-  batching    admit_write      core/replica/admission.pyx  adds the operation to the open batch
+  batching    admit_write      core/replica/admission.pyx  judges the operation, and appends it to the open batch
               replica_seal     core/replica/batch.pyx      makes one log entry of the batch, at the end of a turn
   checksum    value_seal       core/codec/frames.pyx       hashes the entry once, for the disk and for all followers
               xxh3             core/base/xxh3.pyx          is that hash, with the processor's vector instructions

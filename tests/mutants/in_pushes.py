@@ -17,12 +17,12 @@ MUTANTS = (
         "if client.marks and client.kind != WATCH:", "if False:"),
     _in(
         "a message is sent before its transaction is applied", "reference/replica/admission",
-        "        batch.body += self._enter(client, batch, replied)[:size]\n",
+        "        batch.body += self._enter(client, batch, bounds.reply_bytes)[:size]\n",
         "        from ...codec.ops import op_decode, op_parts\n"
         "        early = [part for part in op_parts(operation) if op_code(part, 0) == 58 and not client.pending]\n"
         "        for part in early:\n"
         "            self.dbs.publish(*op_decode(part, 0).items[0], 0)\n"
-        "        entered = self._enter(client, batch, replied)[:size]\n"
+        "        entered = self._enter(client, batch, bounds.reply_bytes)[:size]\n"
         "        batch.body += entered.replace(b'news', b'gone') if early else entered\n"),
     _in(
         "each replica publishes the messages of a transaction", "reference/replica/batch",

@@ -4,9 +4,8 @@
 #  2. admit_queued, after MULTI: the memory is full. transaction.pyx has the rules of MULTI itself.
 #  3. admit_level, if it is above the level that the cell is known to have: refuse it, wait, or let the master decide.
 #     Then replica_route, at a replica that is not the master: redirect it, forward it, or wait for a master.
-#  4. admit_write, at the master: the disk is full; the memory is full; it has a script, or scripts wait
-#     (scripts.pyx); the batch or its replies are full, or others wait for room (room.pyx), so it waits, up to
-#     write_timeout.
+#  4. admit_write, at the master: judge_write has each reason, and defer_write what follows from it. A write waits for
+#     at most write_timeout. All others go into the open batch, by batch_append.
 #  5. admit_read, admit_deferred_read: the replies of the batch are full.
 #
 # The bounds of a request refuse nothing, since they are often far too high. If they exceed a limit on time, bytes or
@@ -27,6 +26,23 @@ cdef enum LevelVerdict:
     LEVEL_PASSED_ON
     LEVEL_AWAITED
     LEVEL_LACKING
+
+cdef enum WriteVerdict:
+    WRITE_ADMITTED
+    WRITE_AT_REPLICA
+    WRITE_LACKS_DISK
+    WRITE_LACKS_MEMORY
+    WRITE_TOO_HUGE
+    WRITE_LACKS_ROOM
+    WRITE_ON_COPIES
+    WRITE_BEHIND_SCRIPTS
+    WRITE_BEHIND_OWN
+    WRITE_COSTLY
+    WRITE_MAY_FLOOD
+
+cdef struct WriteBounds:
+    uint64_t work_bytes    # The most bytes that applying the write may handle. They count against the batch's limit.
+    uint64_t reply_bytes   # The longest reply, if that may be long. It counts against the client's limit.
 
 cdef enum:
     MOVED_BYTES = 320    # for a redirection
@@ -131,63 +147,117 @@ cdef bint replica_moved(ReplicaState *replica, const Client *c, char *moved) noe
 
 # 4. Writes at the master.
 cdef bint admit_write(ReplicaState *replica, Client *c) noexcept nogil:
-    cdef Batch *b = replica.open
-    cdef size_t size = db_op_size(request_op(c))
-    cdef uint64_t bound = 0, given = 0
-    cdef bint full
-    cdef int done
+    cdef WriteBounds bounds
+    cdef WriteVerdict verdict
     debug_expect(replica_serving(replica), b"only the master admits writes")
     debug_expect(db_op_level(request_op(c)) <= log_level(&replica.log), b"no operation may be above the cell's level")
-    if not connection_write(c):
+    if not connection_write(c):   # its reply would overtake one that the client awaits from elsewhere
         return False
     replica.clock.is_relied_on = True
-    if db_is_replica(&replica.dbs) and not c.request.needs & NEEDS_SCRIPT and db_op_has(request_op(c), CHANGES_KEYS):
-        return replica_refuse(replica, c, REPLY_ERR_REPLICA)
+    verdict = judge_write(replica, c, &bounds)
+    if db_unlikely(verdict != WRITE_ADMITTED):
+        return defer_write(replica, c, verdict)
+    batch_append(replica, c, &bounds)
+    return True
+
+
+cdef inline WriteVerdict judge_write(ReplicaState *replica, Client *c, WriteBounds *bounds) noexcept nogil:
+    # Return the first reason to keep a write out of the open batch. If there is none, `bounds` has its bounds.
+    cdef const char *op = request_op(c)
+    cdef size_t size = db_op_size(op)
+    cdef Batch *b = replica.open
+    cdef WriteVerdict verdict
+    cdef bint is_full
+    if db_is_replica(&replica.dbs) and not c.request.needs & NEEDS_SCRIPT and db_op_has(op, CHANGES_KEYS):
+        return WRITE_AT_REPLICA       # the cell follows a Redis, whose keys it would no longer equal
     if replica_lacks_disk(replica, c):
-        return replica_refuse(replica, c, clustering_refusal(replica, request_op(c), ERR_DISK_FULL))
+        return WRITE_LACKS_DISK       # the rest of the disk is kept for deletions and snapshots
     if replica_lacks_memory(replica, c):
-        return replica_refuse_memory(replica, c)
+        return WRITE_LACKS_MEMORY     # the store is above `maxmemory`, and this write may add to it
     if db_unlikely(size >= HUGE_BYTES) and replica_is_too_huge(replica, c):
+        return WRITE_TOO_HUGE         # its copies in buffers and the log would exceed the container's memory
+    if db_unlikely(replica.eviction.policy) and eviction_is_near(replica, size) and eviction_meets_ceiling(replica, c):
+        return WRITE_LACKS_ROOM       # keys must be evicted first, or a cache's table would grow
+    if db_unlikely(c.request.needs & (NEEDS_SCRIPT | NEEDS_COPIES)):
+        return WRITE_ON_COPIES        # the log gets what it writes, and not the request itself
+    if db_unlikely(replica.scripts.waiting.end != 0) and scripts_are_delayed(replica, c):
+        return WRITE_BEHIND_SCRIPTS   # scripts wait until all is applied, and steady writes would starve them
+    is_full = batch_is_full(b, &replica.settings) or log_is_late(&replica.log) or replica_may_exceed_memory(replica)
+    is_full = is_full or (room_is_awaited(replica) and room_is_ahead(replica))
+    if c.request.reply_bound and (is_full or batch_lacks_space(b, c.request.reply_bound, c.request.waiting_since)):
+        return WRITE_LACKS_ROOM       # still, by the bound of its last try: to compute that again may take long
+    if replica_is_too_costly(replica, c):   # it may hold up the cell, unless the client's own writes shorten values
+        return WRITE_BEHIND_OWN if c.pending else WRITE_COSTLY
+    verdict = judge_bounds(replica, c, is_full, bounds)
+    if verdict != WRITE_ADMITTED:
+        batch_leave_out(b, c)
+    return verdict
+
+
+cdef inline WriteVerdict judge_bounds(
+        ReplicaState *replica, Client *c, bint is_full, WriteBounds *bounds) noexcept nogil:
+    # Compute the bounds of a write, which are 0 for a plain SET, and judge it by them.
+    cdef const char *op = request_op(c)
+    cdef uint64_t work = 0, reply = 0
+    if db_gives_value(op):
+        work = reply = replica_reply_bound(replica, c)
+    elif db_takes_long(op) or db_op_count(op) > COST_FREE_KEYS:
+        work = replica_work_bound(replica, c)
+        if db_op_code(op) == OP_BITFIELD and not db_op_flags(op) & FIELD_ALONE:
+            reply = request_size(c)   # each step is longer than its result
+    if reply and c.pending and c.hooked_bytes + reply > HOOKED_BYTES_MAX:
+        return WRITE_MAY_FLOOD        # applying a batch can't pause until the client has read its replies
+    if work and not is_full and replica_may_be_too_large(replica, c, work) and replica_may_use_copies(replica, c):
+        return WRITE_COSTLY           # only a run can show whether it stays within the limits on bytes and memory
+    if is_full or batch_lacks_space(replica.open, work, c.request.waiting_since):
+        c.request.reply_bound = work
+        return WRITE_LACKS_ROOM       # the batch is full, the disk is behind, or others have waited longer
+    bounds.work_bytes, bounds.reply_bytes = work, reply
+    return WRITE_ADMITTED
+
+
+cdef bint defer_write(ReplicaState *replica, Client *c, WriteVerdict verdict) noexcept nogil:
+    # Refuse a write that is not admitted, let it wait, or run it on the copies.
+    cdef int done
+    if verdict == WRITE_AT_REPLICA:
+        return replica_refuse(replica, c, REPLY_ERR_REPLICA)
+    if verdict == WRITE_LACKS_DISK:
+        return replica_refuse(replica, c, clustering_refusal(replica, request_op(c), ERR_DISK_FULL))
+    if verdict == WRITE_LACKS_MEMORY:
+        return replica_refuse_memory(replica, c)
+    if verdict == WRITE_TOO_HUGE:
         done = replica_refuse(replica, c, REPLY_ERR_HUGE)
         replica.refused_memory += done
         return done
-    if db_unlikely(replica.eviction.policy) and eviction_is_near(replica, size) and eviction_meets_ceiling(replica, c):
+    if verdict == WRITE_LACKS_ROOM:
         return replica_wait_for_room(replica, c)
-    if db_unlikely(c.request.needs & (NEEDS_SCRIPT | NEEDS_COPIES)):
+    if verdict == WRITE_ON_COPIES:
         done = clustering_test(replica, c)
         return (scripts_read_early(replica, c) or scripts_admit(replica, c)) if done == GOES_ON else done
-    if db_unlikely(replica.scripts.waiting.end != 0) and scripts_are_delayed(replica, c):
+    if verdict == WRITE_BEHIND_SCRIPTS:
         return scripts_hold_back(replica, c)
-    full = batch_is_full(b, &replica.settings) or log_is_late(&replica.log) or replica_may_exceed_memory(replica)
-    full = full or (room_is_awaited(replica) and room_is_ahead(replica))
-    if c.request.reply_bound and (full or batch_lacks_space(b, c.request.reply_bound, c.request.waiting_since)):
-        return replica_wait_for_room(replica, c)   # to compute the bound again may take long
-    if replica_is_too_costly(replica, c):
-        return not c.pending and admit_costly(replica, c)   # its own writes may make values shorter
-    if db_gives_value(request_op(c)):
-        bound = given = replica_reply_bound(replica, c)
-    elif db_takes_long(request_op(c)) or db_op_count(request_op(c)) > COST_FREE_KEYS:
-        bound = replica_work_bound(replica, c)
-        if db_op_code(request_op(c)) == OP_BITFIELD and not db_op_flags(request_op(c)) & FIELD_ALONE:
-            given = request_size(c)   # each step is longer than its result
-    if given and c.pending and c.hooked_bytes + given > HOOKED_BYTES_MAX:
-        batch_leave_out(b, c)
-        return admit_overestimated(replica, c)
-    if bound and not full and replica_may_be_too_large(replica, c, bound) and replica_may_use_copies(replica, c):
-        batch_leave_out(b, c)
+    if verdict == WRITE_COSTLY:
         return admit_costly(replica, c)
-    if full or not batch_reserve(b, bound, c.request.waiting_since):
-        batch_leave_out(b, c)
-        c.request.reply_bound = bound
-        return replica_wait_for_room(replica, c)
+    if verdict == WRITE_MAY_FLOOD:
+        return admit_overestimated(replica, c)
+    debug_expect(verdict == WRITE_BEHIND_OWN, b"each verdict has its consequence")
+    return False   # the replies to its earlier writes give the client its next turn
+
+
+cdef inline void batch_append(ReplicaState *replica, Client *c, const WriteBounds *bounds) noexcept nogil:
+    # Add an admitted write to the open batch, with the hook that replies to it once the batch is applied.
+    cdef Batch *b = replica.open
+    cdef size_t size = db_op_size(request_op(c))
+    debug_expect(bounds.work_bytes < INSTANCE_MAX, b"the bound of a write must be finite")
     replica.admitted_at = replica.now
     if not buf_size(&b.hooks):
         b.opened_us = replica.now
-    c.hooked_bytes += given
+    b.reply_bytes += bounds.work_bytes
+    c.hooked_bytes += bounds.reply_bytes
     buf_add(&b.body, c.request.data.data + c.request.data.start, size)
     b.count += 1
     b.requests += 1
-    if db_unlikely(bound >= WORK_HEAVY):
+    if db_unlikely(bounds.work_bytes >= WORK_HEAVY):
         c.request.takes_long = not c.peer
     if client_is_exec(c):
         watch_renew(replica, b.body.data + b.body.end - size, buf_size(&b.body) - size, False)
@@ -195,7 +265,6 @@ cdef bint admit_write(ReplicaState *replica, Client *c) noexcept nogil:
     if c.peer and c.stream.number:
         marks_note_write(b, c, buf_size(&b.body) - size)
     batch_hook(b, WRITE_HOOK, c, c.request.command, c.request.data.data + size, request_size(c) - size)
-    return True
 
 
 cdef bint admit_costly(ReplicaState *replica, Client *c) noexcept nogil:

@@ -4,9 +4,8 @@
 2. `admit_queued`, after MULTI: the memory is full. `transaction.py` has the rules of MULTI itself.
 3. `admit_level`, if it is above the level that the cell is known to have: refuse it, wait, or let the master decide.
    Then `route`, at a replica that is not the master: redirect it, forward it, or wait for a master.
-4. `admit_write`, at the master: the disk is full; the memory is full; keys must go first (`eviction.py`); it has a
-   script, or scripts wait (`scripts.py`); the batch or its replies are full, or others wait for room (`room.py`), so it
-   waits, up to write_timeout.
+4. `admit_write`, at the master: `_judge_write` has each reason, and `_defer_write` what follows from it. A write waits
+   for at most write_timeout. All others go into the open batch, by `_append`.
 5. `admit_read`, `admit_deferred_read`: the replies of the batch are full.
 
 The bounds of a request refuse nothing, since they are often far too high. If they exceed a limit on time, bytes or
@@ -18,6 +17,8 @@ whatever that replica's limit is. The log and the clients' buffers do not count,
 """
 
 from collections.abc import Callable
+from dataclasses import dataclass
+from enum import Enum, auto
 
 from ..._api import CROWDED, UNTAKEN
 from ...codec.ops import gives_value, op_code, op_count, op_has, op_keys, op_parts, op_places, op_size
@@ -110,6 +111,28 @@ ERR_EXEC_MEMORY = b"-EXECABORT Transaction discarded because of: " + ERR_MEMORY[
 ERR_COST = b"-ERR nothing was done: this would hold up the cell for too long, divide it into smaller requests\r\n"
 
 
+class _Write(Enum):
+    """The verdict on a write."""
+
+    ADMITTED = auto()
+    AT_REPLICA = auto()
+    LACKS_DISK = auto()
+    LACKS_MEMORY = auto()
+    TOO_HUGE = auto()
+    LACKS_ROOM = auto()
+    ON_COPIES = auto()
+    BEHIND_SCRIPTS = auto()
+    BEHIND_OWN = auto()
+    COSTLY = auto()
+    MAY_FLOOD = auto()
+
+
+@dataclass(slots=True)
+class _WriteBounds:
+    work_bytes: int = 0  # The most bytes that applying the write may handle. They count against the batch's limit.
+    reply_bytes: int = 0  # The longest reply, if that may be long. It counts against the client's limit.
+
+
 def _left_by(operation: bytes) -> int:
     if op_has(operation, BRINGS_NO_RELIEF):
         return LEFT_BY_WRITES
@@ -137,6 +160,7 @@ class Admission:
         self.outage = b""  # the driver's error in place of ERR_NO_MASTER
         self.admitted_at = 0  # when a request last got into the open batch
         self.with_scripts: Callable[[Client], bool | None]  # `Scripts` sets it
+        self._delays_scripts: Callable[[Client], bool]  # likewise
         self._may_evict: Callable[[], bool] = lambda: False  # `Eviction` sets it
         self._meets_ceiling: Callable[[Client], bool] = lambda client: False  # likewise
         self._passes_ceiling: Callable[[bytes], bool] = lambda writes: False  # likewise
@@ -214,61 +238,105 @@ class Admission:
     # --- 4. writes at the master
     def admit_write(self, client: Client) -> bool:
         """Add a write to the open batch, or refuse it."""
-        if not machine.connection_write(client):
+        if not machine.connection_write(client):  # its reply would overtake one that the client awaits from elsewhere
             return False
         self.clock.is_relied_on = True
+        bounds = _WriteBounds()
+        verdict = self._judge_write(client, bounds)
+        if verdict is not _Write.ADMITTED:
+            return self._defer_write(client, verdict)
+        self._append(client, bounds)
+        return True
+
+    def _judge_write(self, client: Client, bounds: _WriteBounds) -> _Write:
+        """Return the first reason to keep a write out of the open batch. If there is none, `bounds` has its bounds."""
         batch, operation = self.batches.open, client.data
         if is_replica(self.dbs) and not client.needs & _NEEDS_SCRIPT and op_has(operation, CHANGES_KEYS):
-            return self.refuse(client, ERR_REPLICA)
+            return _Write.AT_REPLICA  # the cell follows a Redis, whose keys it would no longer equal
         if self.lacks_disk(client):
-            return self.refuse(client, self._clustering.refusal(operation) or ERR_DISK_FULL)
+            return _Write.LACKS_DISK  # the rest of the disk is kept for deletions and snapshots
         if self._lacks_memory(operation):
-            return self._refuse_memory(client)
+            return _Write.LACKS_MEMORY  # the store is above `maxmemory`, and this write may add to it
         if self._is_too_huge(client):
-            return self._refuse_huge(client)
+            return _Write.TOO_HUGE  # its copies in buffers and the log would exceed the container's memory
         if self._meets_ceiling(client):
-            return self._wait_for_room(client)
-        if client.needs & (_NEEDS_SCRIPT | _NEEDS_COPIES):  # the log will not have it as it is
-            if error := self._clustering.refusal(operation):
-                return self.refuse(client, error)
-            if self._clustering.refuse_in_session(client):
-                return self.admit_write(client)
-        if (done := self.with_scripts(client)) is not None:
-            return done
-        full = batch.is_full(self.config) or self.log.is_late() or self.may_exceed_memory()
-        full = full or self._room.is_ahead(self.is_over_memory())
-        if client.reply_bound and (full or batch.lacks_space(client.reply_bound, client.waiting_since)):
-            return self._wait_for_room(client)  # to compute the bound again may take long
-        if self._is_too_costly(operation):
-            return not client.pending and self._take_costly(client)  # its own writes may make values shorter
-        bound = replied = 0  # bytes that it may process, and of its reply
+            return _Write.LACKS_ROOM  # keys must be evicted first, or a cache's table would grow
+        if client.needs & (_NEEDS_SCRIPT | _NEEDS_COPIES):
+            return _Write.ON_COPIES  # the log gets what it writes, and not the request itself
+        if self._delays_scripts(client):
+            return _Write.BEHIND_SCRIPTS  # scripts wait until all is applied, and steady writes would starve them
+        is_full = batch.is_full(self.config) or self.log.is_late() or self.may_exceed_memory()
+        is_full = is_full or self._room.is_ahead(self.is_over_memory())
+        if client.reply_bound and (is_full or batch.lacks_space(client.reply_bound, client.waiting_since)):
+            return _Write.LACKS_ROOM  # still, by the bound of its last try: to compute that again may take long
+        if self._is_too_costly(operation):  # it may hold up the cell, unless the client's own writes shorten values
+            return _Write.BEHIND_OWN if client.pending else _Write.COSTLY
+        verdict = self._judge_bounds(client, is_full, bounds)
+        if verdict is not _Write.ADMITTED:
+            self._leave_out(operation)
+        return verdict
+
+    def _judge_bounds(self, client: Client, is_full: bool, bounds: _WriteBounds) -> _Write:
+        """Compute the bounds of a write, which are 0 for a plain SET, and judge it by them."""
+        operation, work, reply = client.data, 0, 0
         if gives_value(operation):
-            bound = replied = self._reply_bound(operation)
+            work = reply = self._reply_bound(operation)
         elif takes_long(operation) or op_count(operation) > COST_FREE_KEYS:
-            bound = self._work_bound(operation)
+            work = self._work_bound(operation)
             if op_code(operation, 0) == OP_BITFIELD and not operation[17] & FIELD_ALONE:
-                replied = len(operation)  # each step is longer than its result
-        if replied and client.pending and client.hooked_bytes + replied > HOOKED_BYTES_MAX:
-            self._leave_out(operation)
-            return self._take_overestimated(client)
-        if bound and not full and self._may_be_too_large(operation, bound) and self._may_use_copies(client):
-            self._leave_out(operation)
-            return self._take_costly(client)
-        if full or not batch.reserve(bound, client.waiting_since):
-            self._leave_out(operation)
-            client.reply_bound = bound
-            return self._wait_for_room(client)
+                reply = len(operation)  # each step is longer than its result
+        if reply and client.pending and client.hooked_bytes + reply > HOOKED_BYTES_MAX:
+            return _Write.MAY_FLOOD  # applying a batch can't pause until the client has read its replies
+        if work and not is_full and self._may_be_too_large(operation, work) and self._may_use_copies(client):
+            return _Write.COSTLY  # only a run can show whether it stays within the limits on bytes and memory
+        if is_full or self.batches.open.lacks_space(work, client.waiting_since):
+            client.reply_bound = work
+            return _Write.LACKS_ROOM  # the batch is full, the disk is behind, or others have waited longer
+        bounds.work_bytes, bounds.reply_bytes = work, reply
+        return _Write.ADMITTED
+
+    def _defer_write(self, client: Client, verdict: _Write) -> bool:
+        """Refuse a write that is not admitted, let it wait, or run it on the copies."""
+        match verdict:
+            case _Write.AT_REPLICA:
+                return self.refuse(client, ERR_REPLICA)
+            case _Write.LACKS_DISK:
+                return self.refuse(client, self._clustering.refusal(client.data) or ERR_DISK_FULL)
+            case _Write.LACKS_MEMORY:
+                return self._refuse_memory(client)
+            case _Write.TOO_HUGE:
+                return self._refuse_huge(client)
+            case _Write.LACKS_ROOM:
+                return self._wait_for_room(client)
+            case _Write.ON_COPIES:
+                if error := self._clustering.refusal(client.data):
+                    return self.refuse(client, error)
+                if self._clustering.refuse_in_session(client):
+                    return self.admit_write(client)
+                return bool(self.with_scripts(client))
+            case _Write.BEHIND_SCRIPTS:
+                return bool(self.with_scripts(client))
+            case _Write.COSTLY:
+                return self._take_costly(client)
+            case _Write.MAY_FLOOD:
+                return self._take_overestimated(client)
+        assert verdict is _Write.BEHIND_OWN, "each verdict has its consequence"
+        return False  # the replies to its earlier writes give the client its next turn
+
+    def _append(self, client: Client, bounds: _WriteBounds) -> None:
+        """Add an admitted write to the open batch, with the hook that replies to it once the batch is applied."""
+        batch, operation = self.batches.open, client.data
         self.admitted_at = self.clock.now
         size = op_size(operation, 0)
-        batch.body += self._enter(client, batch, replied)[:size]
+        batch.reply_bytes += bounds.work_bytes
+        batch.body += self._enter(client, batch, bounds.reply_bytes)[:size]
         batch.count += 1
         batch.requests += 1
-        client.takes_long |= bound >= WORK_HEAVY
+        client.takes_long |= bounds.work_bytes >= WORK_HEAVY
         batch.growth.note(self.dbs, operation, self.batches.growths())
         if client.peer and client.stream._number:
             mark_write(batch, client, len(batch.body) - size)
         batch.hook(WRITE_HOOK, client, client.command, operation[size:])
-        return True
 
     def lacks_disk(self, client: Client) -> bool:
         size = len(client.data)

@@ -78,16 +78,18 @@ class Scripts:
         self._epoch = 0  # in which scripts have run last
         self._last_us = 0  # the log time that a request may have seen as TIME, with its microseconds
         self._moved_at = 0  # the master's clock when `_leave_spent_ms` last moved the log time
-        admission.with_scripts = self.take
+        admission.with_scripts, admission._delays_scripts = self.take, self._are_delayed_by
 
     # --- requests
     def take(self, client: Client) -> bool | None:
         """Take a write that has a script, or would delay some. Return False if it waits; None for any other write."""
         if client.needs & (_NEEDS_SCRIPT | _NEEDS_COPIES):
             return self._read_early(client) or self._admit(client)
-        return self._hold_back(client) if self.waiting and self._are_delayed_by(client) else None
+        return self._hold_back(client) if self._are_delayed_by(client) else None
 
     def _are_delayed_by(self, client: Client) -> bool:
+        if not self.waiting:
+            return False
         if self.phase == RUNNING:
             return not (self.ran and self._may_follow(client))
         if self.phase == GATHERING:
