@@ -3,7 +3,7 @@
 Wheels have this package as `fastpaxos_live.bench`, so its modules import each other by relative names.
 """
 
-from fastpaxos_live import _aliases
+from fastpaxos_live._compat import aliases as _aliases
 from fastpaxos_live.spec.limits import SEGMENT_BYTES
 
 # A module of a release, and the one that has its names today.
@@ -43,7 +43,7 @@ MOVED = {
     "writes": "load.writes",
     "zookeeper": "systems.zookeeper",
 }
-# Names of a release, and today's: `_aliases.RENAMED` explains the rows.
+# Names of a release, and today's: `_compat/aliases.py` explains the rows.
 RENAMED: dict[str, dict[str, object]] = {
     "failover": {"PATIENCE_S": "TIMEOUT_S"},
     "load": {"PATIENCE": "TIMEOUT_FACTOR"},

@@ -1,7 +1,7 @@
 """A fast, durable, replicated key-value store: the system of "Paxos Made Live", with the Redis protocol."""
 
-from . import _aliases
+from ._compat import aliases as _names
 
 __version__ = "0.6.0"
 
-_aliases.install(__name__, _aliases.MOVED, _aliases.RENAMED)
+_names.install(__name__, _names.MOVED, _names.RENAMED)

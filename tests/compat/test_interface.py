@@ -15,7 +15,7 @@ from tests.compat import interface
 from tests.compat.recorded import FOLDER, RELEASES, recorded
 
 import fastpaxos_live
-from fastpaxos_live._aliases import RENAMED, _Attribute
+from fastpaxos_live._compat.aliases import RENAMED, _Attribute
 from fastpaxos_live.config.cell import CellConfig, Lease, Limits, parse_fsync
 from fastpaxos_live.smc.__main__ import main as smc
 
@@ -200,7 +200,7 @@ def test_a_name_that_never_existed_is_an_error():
 def test_the_aliases_import_nothing_by_themselves():
     program = "import sys, fastpaxos_live.cli; print(*sorted(m for m in sys.modules if m.startswith('fastpaxos_live')))"
     done = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, check=True)
-    own = {"", "._aliases", ".cli", ".cli.output", ".cli.output.listener", ".ops", ".ops.feedback"}
+    own = {"", "._compat", "._compat.aliases", ".cli", ".cli.output", ".cli.output.listener", ".ops", ".ops.feedback"}
     assert {name.removeprefix("fastpaxos_live") for name in done.stdout.split()} == own
 
 

@@ -41,7 +41,7 @@ def small(tmp_path):
     """Return a package `small` whose module `old` has moved to `new`, and whose `kept` has lost its names to it."""
     package = tmp_path / "small"
     package.mkdir()
-    shutil.copy(PACKAGE / "_aliases.py", package)
+    shutil.copy(PACKAGE / "_compat/aliases.py", package / "_aliases.py")
     moved = {"old": "new", "kept": "new"}
     (package / "__init__.py").write_text(f"from . import _aliases\n_aliases.install(__name__, {moved}, {{}})\n")
     (package / "new.py").write_text("import sys\nprint(__name__, *sys.argv[1:])\n")

@@ -34,7 +34,7 @@ NUMBERS = [*(b"%d" % n for n in LIMITS), *(n.to_bytes(-(-n.bit_length() // 8), "
 
 
 def instrument() -> None:
-    """Record the coverage of the project's functions. Atheris's import hook would miss what `_aliases` loads."""
+    """Record the coverage of the project's functions. Atheris's import hook would miss what the aliases load."""
     source = str(Path(fastpaxos_live.__file__).parent)
     for function in gc.get_objects():
         if type(function) is FunctionType and function.__code__.co_filename.startswith(source):

@@ -6,6 +6,7 @@ import sys
 from tests.kit import ROOT
 
 BEFORE_THE_CHECK = "d4e03a87"  # the files of this commit keep their own layout
+MOVED_SINCE = {f"src/fastpaxos_live/_compat/{name}.py" for name in ("aliases", "former")}  # and so do these
 
 
 def git(*words: str) -> list[str]:
@@ -19,7 +20,7 @@ def main() -> int:
         print("the format is not checked: that needs the git history")
         return 0
     present = git("ls-files", "--cached", "--others", "--exclude-standard", "*.py")
-    new = sorted(name for name in {*present} - {*older} if (ROOT / name).exists())
+    new = sorted(name for name in {*present} - {*older} - MOVED_SINCE if (ROOT / name).exists())
     return subprocess.call([sys.executable, "-m", "ruff", "format", *(sys.argv[1:] or ["--check"]), *new], cwd=ROOT)
 
 

@@ -26,7 +26,6 @@ FUNCTION_MAX = 70
 # The packages and modules of the project that each may import; the others may import all.
 BOTTOM = {"_api", "_core", "_reference", "_select", "codec", "reference", "spec"}
 MAY_IMPORT = {
-    "_aliases": set(),
     "_api": set(),
     "_select": set(),
     "_reference": {"reference"},

@@ -1,19 +1,19 @@
-"""The simulator's former stand-ins for commands, as adapters around the service; `_aliases.py` gives their paths."""
+"""The simulator's former stand-ins for commands, as adapters around the service; `aliases.py` gives their paths."""
 
 from collections.abc import Callable
 from random import Random
 from types import SimpleNamespace
 from typing import Any, cast
 
-from ._api import ReplicaDriver
-from .codec.users import request_of
-from .host.host import Host
-from .service.service import Service
-from .service.users.book import Book
-from .sim.cell.system import OwnConnection, SimulatedSystem, config_of
-from .sim.faults.context import FaultContext
-from .sim.runs.plans import PLANS
-from .spec.rights import LOGIN_ANONYMOUS, USERS_SETTINGS
+from .._api import ReplicaDriver
+from ..codec.users import request_of
+from ..host.host import Host
+from ..service.service import Service
+from ..service.users.book import Book
+from ..sim.cell.system import OwnConnection, SimulatedSystem, config_of
+from ..sim.faults.context import FaultContext
+from ..sim.runs.plans import PLANS
+from ..spec.rights import LOGIN_ANONYMOUS, USERS_SETTINGS
 
 
 class Pushes:

@@ -1,4 +1,4 @@
-"""Functions and classes with the arguments and results of earlier releases; `_aliases.py` gives them their paths.
+"""Functions and classes with the arguments and results of earlier releases; `aliases.py` gives them their paths.
 
 Only a program that uses one of them imports this module.
 """
@@ -11,37 +11,37 @@ from typing import Any, NamedTuple, cast
 
 import structlog
 
-from .codec.glob import Glob
-from .codec.ops import op_decode
-from .codec.rdb import seal
-from .config.cell import CellConfig
-from .disk.datadir import DataDir
-from .disk.files import Directory
-from .disk.snapshots import Entry
-from .host import rebuild, removals, throttle, transfers
-from .host.context import Context
-from .host.limits import HostLimits
-from .ops.health import report as reports
-from .ops.migrate.read import files, server
-from .ops.migrate.read.tally import Tally
-from .ops.remote.cell import RemoteCell
-from .ops.remote.query import Info, Member
-from .reference.commands import bits, databases, dispatch, dump, keys, sessions, strings
-from .reference.commands import multiop as multiops
-from .reference.commands import scan as scans
-from .reference.commands.request import READ, REPLY, WRITE, Encoded, Refused, Request
-from .reference.store.store import Store
-from .scripts.former import former_reply
-from .server.files import truncate_unused
-from .service import arguments
-from .service import topology as clusters
-from .service.commands import introspection
-from .service.info import view as info
-from .service.reply import OK, CommandError
-from .service.users.access import WRONG_PASSWORD
-from .spec import commands, errors
-from .spec.limits import VALUE_BYTES_MAX
-from .text import parse_url
+from ..codec.glob import Glob
+from ..codec.ops import op_decode
+from ..codec.rdb import seal
+from ..config.cell import CellConfig
+from ..disk.datadir import DataDir
+from ..disk.files import Directory
+from ..disk.snapshots import Entry
+from ..host import rebuild, removals, throttle, transfers
+from ..host.context import Context
+from ..host.limits import HostLimits
+from ..ops.health import report as reports
+from ..ops.migrate.read import files, server
+from ..ops.migrate.read.tally import Tally
+from ..ops.remote.cell import RemoteCell
+from ..ops.remote.query import Info, Member
+from ..reference.commands import bits, databases, dispatch, dump, keys, sessions, strings
+from ..reference.commands import multiop as multiops
+from ..reference.commands import scan as scans
+from ..reference.commands.request import READ, REPLY, WRITE, Encoded, Refused, Request
+from ..reference.store.store import Store
+from ..scripts.former import former_reply
+from ..server.files import truncate_unused
+from ..service import arguments
+from ..service import topology as clusters
+from ..service.commands import introspection
+from ..service.info import view as info
+from ..service.reply import OK, CommandError
+from ..service.users.access import WRONG_PASSWORD
+from ..spec import commands, errors
+from ..spec.limits import VALUE_BYTES_MAX
+from ..text import parse_url
 
 # --- the command line
 

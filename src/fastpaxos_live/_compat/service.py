@@ -1,6 +1,6 @@
 """The classes and functions that `server/commands/` had in earlier releases, as adapters around `service/`.
 
-Only a program that uses one of them imports this module; `_aliases.py` gives them their paths. The adapters are made
+Only a program that uses one of them imports this module; `aliases.py` gives them their paths. The adapters are made
 for a bare replica: they take a function `later` in place of a runtime, and poll where the service is told.
 """
 
@@ -17,51 +17,51 @@ from typing import Any, NamedTuple, cast
 
 import structlog
 
-from ._api import Levels, ReplicaDriver, Waiting
-from .config.cell import CellConfig, ReplicaConfig
-from .config.fsync import APPENDFSYNC as FSYNC  # noqa: F401
-from .config.logged import OBEYS, OF_CELL, Row
-from .config.memory import memory_bytes
-from .config.redis_only import WITHOUT_EFFECT as INERT
-from .config.settings import BY_NAME, RedisTable
-from .config.values import text_of
-from .disk.transfer import Part
-from .host.context import Context as HostContext
-from .host.limits import HostLimits
-from .host.pushes.hub import NO_PUSHES, Hub
-from .host.pushes.outlets import Listener
-from .host.runtime import Task, sleep
-from .host.settings import FSYNC_POLICY
-from .scripts import catalog
-from .server.dumps import Converter
-from .server.system import OsSystem
-from .service import arguments, counters, limits, settings, transactions
-from .service.arguments import Args
-from .service.client_lists import RemoteLists
-from .service.clients import Client as Connection
-from .service.commands import client as client_commands
-from .service.commands import pubsub
-from .service.commands import tools as tool_commands
-from .service.commands.config import ConfigCommands
-from .service.commands.introspection import fill_caches, help_lines
-from .service.commands.sync import EOF, ONLY_DUMP, ONLY_FUNCTIONS
-from .service.dispatch import handler_name
-from .service.info import view
-from .service.lookup import HintLog
-from .service.peers import Peers
-from .service.rate_limit import LogLimit
-from .service.reply import LATER, CommandError
-from .service.request import Request, Scheduler
-from .service.service import Service
-from .service.tools import monitor, pause, slowlog, spikes, tools
-from .service.users import acl_log, gate
-from .service.users.book import Book
-from .service.users.table import Send, UserTable
-from .service.wait import CopyCounter
-from .service.waiting import Condition, Conditions, Future
-from .spec.commands import COMMANDS, Command
-from .spec.levels import LEVEL_MESSAGES
-from .spec.rights import LOGIN_ANONYMOUS
+from .._api import Levels, ReplicaDriver, Waiting
+from ..config.cell import CellConfig, ReplicaConfig
+from ..config.fsync import APPENDFSYNC as FSYNC  # noqa: F401
+from ..config.logged import OBEYS, OF_CELL, Row
+from ..config.memory import memory_bytes
+from ..config.redis_only import WITHOUT_EFFECT as INERT
+from ..config.settings import BY_NAME, RedisTable
+from ..config.values import text_of
+from ..disk.transfer import Part
+from ..host.context import Context as HostContext
+from ..host.limits import HostLimits
+from ..host.pushes.hub import NO_PUSHES, Hub
+from ..host.pushes.outlets import Listener
+from ..host.runtime import Task, sleep
+from ..host.settings import FSYNC_POLICY
+from ..scripts import catalog
+from ..server.dumps import Converter
+from ..server.system import OsSystem
+from ..service import arguments, counters, limits, settings, transactions
+from ..service.arguments import Args
+from ..service.client_lists import RemoteLists
+from ..service.clients import Client as Connection
+from ..service.commands import client as client_commands
+from ..service.commands import pubsub
+from ..service.commands import tools as tool_commands
+from ..service.commands.config import ConfigCommands
+from ..service.commands.introspection import fill_caches, help_lines
+from ..service.commands.sync import EOF, ONLY_DUMP, ONLY_FUNCTIONS
+from ..service.dispatch import handler_name
+from ..service.info import view
+from ..service.lookup import HintLog
+from ..service.peers import Peers
+from ..service.rate_limit import LogLimit
+from ..service.reply import LATER, CommandError
+from ..service.request import Request, Scheduler
+from ..service.service import Service
+from ..service.tools import monitor, pause, slowlog, spikes, tools
+from ..service.users import acl_log, gate
+from ..service.users.book import Book
+from ..service.users.table import Send, UserTable
+from ..service.wait import CopyCounter
+from ..service.waiting import Condition, Conditions, Future
+from ..spec.commands import COMMANDS, Command
+from ..spec.levels import LEVEL_MESSAGES
+from ..spec.rights import LOGIN_ANONYMOUS
 
 POLL_S = 0.01
 VERSION_OF_REDIS = RedisTable().version

@@ -1,4 +1,4 @@
-"""What the `Keyspace` of `import` had while it implemented strings itself; `_aliases.py` gives these their paths."""
+"""What the `Keyspace` of `import` had while it implemented strings itself; `aliases.py` gives these their paths."""
 
 import operator
 from collections.abc import Callable
