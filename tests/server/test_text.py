@@ -85,6 +85,10 @@ def test_no_part_of_a_password_is_shown(form, middle):
             assert "Ж" not in str(error)
 
 
+def test_the_password_in_a_connection_string_of_dotnet_is_hidden():
+    assert hide_passwords("h:1,password=word,ssl=True") == "h:1,password=***"
+
+
 def test_text_without_a_password_stays():
     for text in ("redis://h:1/0", "[::1]:7001", "me@home.jsonl", "a/b"):
         assert hide_passwords(text) == text

@@ -33,7 +33,7 @@ def hide_passwords(text: str) -> str:
     People leave `?`, `/`, `@` and spaces in passwords unescaped. So this hides all that any reading of the text takes
     for a password, also where the URL is malformed.
     """
-    query = re.search(r"[?&;]\w*(?:pass|pwd|secret|token|auth)\w*=", text, re.IGNORECASE)
+    query = re.search(r"[?&;,]\w*(?:pass|pwd|secret|token|auth)\w*=", text, re.IGNORECASE)
     end = query.end() if query else len(text)
     at = text.rfind("@")
     scheme = re.search(r":/+", text[: max(at, 0)])
