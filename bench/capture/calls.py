@@ -77,7 +77,7 @@ def seen_in(traffic: Traffic, left_out: Counter[tuple[str, str]]) -> Iterator[Se
             calls, script, reasons = _request(sort, lines, sources)
             for name, why in reasons:
                 left_out[name, why] += weight  # type: ignore[assignment]
-            if calls:
+            if calls or script:
                 yield Seen(calls, weight, script)
 
 
@@ -105,9 +105,6 @@ def _request(sort: Sort, lines: list[Line], sources: set[str]) -> tuple[list[Cal
             calls.append(found)
         else:
             reasons.append((name, found))
-    if sort[0] == "multi" and {call.name for call in calls} <= BRACKETS or not calls:
-        unused = [call.name for call in calls] + [names[0]] * (script == "source")
-        return [], "", reasons + [(name, SERVER if name in BRACKETS else UNFIT) for name in unused]
     return calls, script, reasons
 
 

@@ -18,7 +18,7 @@ from ..load.generator import KINDS_MAX
 from ..load.redis_benchmark import VALUE_BYTES
 from ..load.workload import KEY, Keyspace, Words
 from ..load.workload_file import VALUE_BYTES_MAX
-from .calls import UNFIT, Call, Seen, seen_in
+from .calls import SERVER, UNFIT, Call, Seen, seen_in
 from .patterns import ID, PREFIX, Patterns, fitted
 from .traffic import TOO_LONG, TOO_MANY, Traffic, Word
 
@@ -26,6 +26,7 @@ OTHER_KEY = "__other_key__"
 MEMBERS_MAX = 16  # of each collection of a pattern with many keys
 ELEMENTS = 10  # of each of its lists and streams
 BACKLOG = 1000  # of a single list or stream, so that its readers find something
+BLOCK_MS = 2  # a wait for data counts as latency, so it must stay below a usual aim; Redis 7.0 rounds 1 ms down to 0
 FILL_BYTES_MAX = 256 << 20
 KEY_BYTES = 100  # that a store needs besides a value, about
 REQUEST_CHARACTERS_MAX = 12_000
@@ -37,7 +38,7 @@ _MEMBERS = frozenset(("field", "member", "member1", "member2"))
 _LIFETIMES = frozenset(("seconds", "milliseconds"))
 _CONSTANTS = {
     "increment": "1", "decrement": "1", "float": "1", "integer": "1", "weight": "1", "bit": "1", "cursor": "0",
-    "timeout": "0.01", "pattern": "*", "score": SCORE, "group": "group1", "consumer": "consumer1",
+    "timeout": str(BLOCK_MS / 1000), "pattern": "*", "score": SCORE, "group": "group1", "consumer": "consumer1",
     "unix-time-seconds": "4000000000", "unix-time-milliseconds": "4000000000000", "digest": "0" * 16,
     "longitude": "13.__int:100-999__", "latitude": "52.__int:100-999__", "radius": "10", "width": "10", "height": "10",
 }  # fmt: skip
@@ -136,6 +137,9 @@ class Model:
             self._leave_out([call.name for call, of in zip(one.calls, found, strict=True) if not of], one.weight, UNFIT)
             if any(slot.family for slots in found for slot in slots):
                 slotted.append((one, [slots for slots in found if slots]))
+            else:  # only the brackets of a transaction remain, or a script without calls
+                self._leave_out([slots[0].text.lower() for slots in found if slots], one.weight, SERVER)
+                self._leave_out(["evalsha"] * (one.script == "source"), one.weight, UNFIT)
         for by_size in True, False:  # values of very different sizes get their own requests, as far as there is room
             kinds: dict[object, Kind] = {}
             for one, commands in slotted:
@@ -286,7 +290,7 @@ def _slot(call: Call, tokens: set[str], word: Word, meaning: Argument, family: F
     if name in _DATA:
         return Slot("__int:1-1000__") if family.type == "counter" else Slot(what="data", number=word.size)
     if name == "milliseconds" and family.type == "stream" and call.type:
-        return Slot("10")  # to block
+        return Slot(str(BLOCK_MS))
     if name in _CONSTANTS:
         return Slot(_CONSTANTS[name])
     if bound := _bound(call, tokens, name, text):

@@ -38,6 +38,7 @@ WORDS = frozenset(
 )
 
 _UUID = re.compile(r"[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}", re.I)
+_MAIL = re.compile(r"(?<![^:/|{}#])[^:/|{}#@]*@[^:/|{}#]*")  # a name or a domain may be a common word
 _SEPARATOR = re.compile(r"([:./|_{}@#-]+)")
 _WORD, _OTHER = "\1", "\2"  # in a skeleton, for an unknown part of letters, and for any other
 
@@ -63,9 +64,9 @@ class Patterns:
         # Returns the known parts and separators, with a mark for each unknown part; and those parts.
         skeleton: list[str] = []
         unknown: list[str] = []
-        for at, part in enumerate(
-            _SEPARATOR.split(_UUID.sub(lambda found: found[0].replace("-", "0"), key), PARTS_MAX)
-        ):
+        for whole in _UUID, _MAIL:
+            key = whole.sub(lambda found: _SEPARATOR.sub("0", found[0]), key)
+        for at, part in enumerate(_SEPARATOR.split(key, PARTS_MAX)):
             if at % 2 or not part or part.lower() in self._known:
                 skeleton.append(part[:2] if at % 2 else part.lower())
             elif len(skeleton) > 1 and skeleton[-2] in (_WORD, _OTHER) and ":" not in skeleton[-1]:

@@ -9,6 +9,7 @@ import time
 from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager
 from math import inf
+from pathlib import Path
 
 from fastpaxos_live.client.login import Login
 from fastpaxos_live.testing import request
@@ -26,6 +27,7 @@ PIECE_BYTES = 1 << 16
 STRANGE_SHARE_MAX = 0.02  # of the lines of a file
 
 Say = Callable[[str], None]
+Place = Address | Path  # the latter is a Unix socket
 
 
 def read(name: str, say: Say, progress: Say) -> tuple[Traffic, float]:
@@ -50,10 +52,10 @@ def read(name: str, say: Say, progress: Say) -> tuple[Traffic, float]:
     return traffic, traffic.span_s
 
 
-def listen(address: Address, login: Login, seconds: float, say: Say, progress: Say) -> tuple[Traffic, float]:
+def listen(address: Place, login: Login, seconds: float, say: Say, progress: Say) -> tuple[Traffic, float]:
     """Return the traffic of a server for so long, or until it has to stop, and its seconds. Raises LoadError."""
     traffic = Traffic()
-    with closing(driver.connect(address, login)) as sock:
+    with closing(_connect(address, login)) as sock:
         try:
             _begin(sock, address)
         except OSError as error:
@@ -64,7 +66,18 @@ def listen(address: Address, login: Login, seconds: float, say: Say, progress: S
     return traffic, listened_s
 
 
-def _begin(sock: socket.socket, address: Address) -> None:
+def _connect(address: Place, login: Login) -> socket.socket:
+    if isinstance(address, Address):
+        return driver.connect(address, login)
+    sock = socket.socket(socket.AF_UNIX)
+    sock.settimeout(REPLY_S)
+    with driver.setting_up(sock, address):
+        sock.connect(str(address))
+        driver.log_in(sock, address, login)
+    return sock
+
+
+def _begin(sock: socket.socket, address: Place) -> None:
     sock.settimeout(REPLY_S)
     sock.sendall(request(b"MONITOR"))
     reply = b""

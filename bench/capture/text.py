@@ -8,19 +8,21 @@ from typing import Any
 
 from ..load.workload import Words
 from .calls import NOT_ON_DATA
-from .model import BACKLOG, ELEMENTS, FILL_BYTES_MAX, Kind, Model
+from .model import BACKLOG, BLOCK_MS, ELEMENTS, FILL_BYTES_MAX, Kind, Model
 from .traffic import OTHER, Traffic
 
 CLIENTS_MAX = 200  # more are mostly connections that did not last
+SOCKET_CLIENTS = 50  # of a Unix socket, where all have the same name
 COLUMNS = 118
 
+_BLOCKING = frozenset("blpop brpop blmove brpoplpush blmpop bzpopmin bzpopmax bzmpop xread xreadgroup".split())
 _ABOUT = (
     "It has no values or ids. Keys keep only common words, and others become name1, name2 and so on, unless "
     "`--keep` allows them. Fields and members are m1, m2 or numbers. Times and counts are rounded."
 )
 _SCRIPTS = {
     "source": "A script. Its source may have secrets, so this one only makes the same calls.",
-    "calls": "A script whose source was not seen, replayed as the commands that it called.",
+    "calls": "A script whose source was not seen, or in a transaction, replayed as the commands that it called.",
 }
 
 
@@ -34,30 +36,33 @@ def summary(model: Model, traffic: Traffic, seconds: float) -> dict[str, Any]:
     left_out: dict[str, dict[str, float]] = {}
     for (name, why), count in model.left_out.most_common():
         left_out.setdefault(why, {})["other commands" if name == OTHER else name.upper()] = count / traffic.commands
+    sockets = sum(client.startswith(b"unix:") for client in traffic.clients)
     return {
         "commands": traffic.commands,
         "seconds": seconds,
         "rate": float(f"{sum(kind.weight for kind in model.kinds) / seconds:.3g}") if seconds > 0 else 0.0,
-        "clients": max(1, min(len(traffic.clients), CLIENTS_MAX)),
+        "clients": max(1, min(len(traffic.clients) + sockets * (SOCKET_CLIENTS - 1), CLIENTS_MAX)),
         "modelled_share": modelled.total() / on_data if on_data else 0.0,
         "modelled": {name.upper(): count / traffic.commands for name, count in modelled.most_common()},
         "left_out": left_out,
-        "guessed": [*_guesses(model)],
+        "guessed": [*_guesses(model, bool(sockets))],
     }
 
 
-def _guesses(model: Model) -> Iterator[str]:
+def _guesses(model: Model, has_socket: bool) -> Iterator[str]:
     names = {name for kind in model.kinds for name in kind.names()}
     types = {family.type for kind in model.kinds for family in kind.families()}
     yield "no pipelines, and a client for each connection that was seen"
+    if has_socket:
+        yield f"{SOCKET_CLIENTS} clients for a Unix socket, since MONITOR does not tell its connections apart"
     yield "the number of keys and their skew, from how often keys were seen again"
     yield "each key that is read exists, with the size of the values that were written to such keys, or else 100 bytes"
     if types - {"string", "counter"}:
         yield f"as many members as were seen; {ELEMENTS} elements in a list, or {BACKLOG:,} if it is the only one"
     if types & {"zset", "stream", "geo"}:
         yield "scores and places are random, a range of scores has a thousandth of them, and no id of a stream exists"
-    if names & {"blpop", "brpop", "blmove", "brpoplpush", "blmpop", "bzpopmin", "bzpopmax", "bzmpop", "xreadgroup"}:
-        yield "a blocking command waits for at most 10 ms"
+    if names & _BLOCKING:
+        yield f"a blocking command waits for at most {BLOCK_MS} ms, which count as latency"
     if model.is_shrunk:
         yield f"fewer keys than there are, so that their data fits into {FILL_BYTES_MAX >> 20} MiB"
 

@@ -76,11 +76,12 @@ class Stratum:
 
 @dataclass
 class _Open:
-    """A request of several lines: a transaction, or a script with its calls."""
+    """A request of several lines: a transaction from its WATCH on, or a script with its calls."""
 
     names: list[str] = field(default_factory=list)
     lines: list[Line] = field(default_factory=list)
     size: int = 0
+    is_queuing: bool = False  # its MULTI has come
 
 
 class Traffic:
@@ -118,7 +119,8 @@ class Traffic:
             self._end_script()
         if len(self.clients) < CLIENTS_MAX:
             self.clients.add(client)
-        if name == "multi" or self._transactions and client in self._transactions:
+        begun = self._transactions.get(client) if self._transactions else None
+        if name in ("multi", "watch") or begun and (begun.is_queuing or name == "unwatch"):
             self._add_to_transaction(client, name, body)
         elif name in EVALS:
             self._script, self._is_alone = _Open(), True
@@ -147,15 +149,18 @@ class Traffic:
             self._add(tuple(self._close(script).names), script.lines)
 
     def _add_to_transaction(self, client: bytes, name: str, body: bytes | None) -> None:
-        if name == "multi":
-            if client in self._transactions or len(self._transactions) >= OPEN_MAX:
-                stale = client if client in self._transactions else next(iter(self._transactions))
+        # A WATCH that is replayed without its end would abort other transactions, which then cost the server nothing.
+        begun = self._transactions.get(client)
+        if begun is None or begun.is_queuing and name in ("multi", "watch"):
+            if begun or len(self._transactions) >= OPEN_MAX:
+                stale = client if begun else next(iter(self._transactions))
                 self._drop(self._close(self._transactions.pop(stale)), INCOMPLETE)
             self._transactions[client] = _Open()
         self._extend(transaction := self._transactions[client], name, body)
+        transaction.is_queuing |= name == "multi"
         if name in EVALS:
             self._script, self._is_alone = transaction, False
-        elif name in ("exec", "discard"):
+        elif name in (("exec", "discard") if transaction.is_queuing else ("unwatch",)):
             self._add(tuple(self._close(self._transactions.pop(client)).names), transaction.lines)
 
     def _extend(self, request: _Open, name: str, body: bytes | None) -> None:

@@ -15,7 +15,7 @@ from rich.console import Console
 from fastpaxos_live.cli.access import reach
 from fastpaxos_live.cli.choices import seconds_option
 from fastpaxos_live.client.login import DEFAULT_USER, Login
-from fastpaxos_live.text import STANDARD, Address, InputError, escape
+from fastpaxos_live.text import STANDARD, InputError, escape
 from fastpaxos_live.text.addresses import is_url, parse_url
 
 from ..capture import sources, text
@@ -30,6 +30,8 @@ from . import targets
 from .running import _check_writable, fail, warn
 
 FILE = Path("capture.toml")
+_FILE_NAME = re.compile(r"/|\.(?:txt|log|out|gz|xz|bz2)\Z")
+_MISTYPED = re.compile(r":.*[@=]|:\d+/\d*\Z")  # an address: the error about a missing file would quote its password
 COST = (
     "listening to {address} for {seconds:g} s with MONITOR, which changes no setting. Meanwhile each request costs the "
     "server more, so a busy Redis may lose half of its throughput, and a cell more. All requests come to this machine "
@@ -39,7 +41,7 @@ COST = (
 
 def capture(
     source: Annotated[
-        str, typer.Argument(metavar="SERVER|FILE", help="HOST:PORT or a URL; or a saved output of MONITOR, or -.")
+        str, typer.Argument(metavar="SERVER|FILE", help="HOST:PORT, a URL or a socket; or MONITOR's output, or -.")
     ] = "",
     seconds: Annotated[float, seconds_option("How long to listen.", 0.05, 3600)] = 10.0,
     out: Annotated[Path, typer.Option(metavar="FILE", help="The workload's file, which must be new.")] = FILE,
@@ -80,7 +82,7 @@ def _traffic(
     source: str, seconds: float, config: Path | None, password_file: Path | None, tls_dir: Path | None
 ) -> tuple[Traffic, float]:
     path = Path(os.path.expanduser(source))
-    looks_like_file = not is_url(source) and re.search(r"/|\.(?:txt|log|out|gz|xz|bz2)\Z", source)
+    looks_like_file = not is_url(source) and _FILE_NAME.search(source) and not _MISTYPED.search(source)
     is_file = source == STANDARD or source and not path.is_socket() and (looks_like_file or os.path.isfile(path))
     server = None if is_file else _server(source, config, password_file, tls_dir)
     if server:
@@ -93,13 +95,15 @@ def _traffic(
 
 def _server(
     source: str, config: Path | None, password_file: Path | None, tls_dir: Path | None
-) -> tuple[Address, Login]:
+) -> tuple[sources.Place, Login]:
     url = parse_url(source) if is_url(source) else None
-    if url and url.addresses:
+    if url or (path := Path(os.path.expanduser(source))).is_socket():
         login = reach("", config, password_file, tls_dir)[1]
         login.check(source)
-        if url.password is not None:
+        if url and url.password is not None:
             login = replace(login, user=url.user or DEFAULT_USER, password=os.fsencode(url.password))
+        if not (url and url.addresses):
+            return Path(url.path) if url else path, login
         addresses = [*url.addresses]
     else:
         named, login = reach(source, config, password_file, tls_dir)

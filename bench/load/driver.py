@@ -8,6 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing, contextmanager, suppress
 from dataclasses import replace
 from functools import lru_cache, partial
+from pathlib import Path
 from random import Random
 from typing import Any, NamedTuple
 
@@ -16,6 +17,7 @@ import redis
 
 from fastpaxos_live.client.login import Login, refusal_of
 from fastpaxos_live.codec.slots import key_slot
+from fastpaxos_live.server.sockets import raise_file_limit
 from fastpaxos_live.server.tls import native
 from fastpaxos_live.spec.cluster import SLOTS_OF_CLUSTER
 from fastpaxos_live.testing import request
@@ -134,6 +136,7 @@ class Driver:
         clients = workload.shape.clients
         if clients < len(parts):
             raise _SetupError(f"the keys are in {len(parts)} cells, so the load needs at least that many clients")
+        raise_file_limit(2 * clients, warns=False)  # a connection that is lost stays open until it is replaced
         counts = 1 + np.diff(np.rint(np.cumsum([0, *shares / shares.sum()]) * (clients - len(parts)))).astype(int)
         for (server, kinds, share), count in zip(parts, counts, strict=True):
             sockets = self._sockets[server]
@@ -202,24 +205,38 @@ class Driver:
 def connect(address: Address, login: Login) -> socket.socket:
     """Return a socket that has logged in, and does not block. Raises LoadError."""
     sock = generator._connect(address.host, address.port)
-    try:
-        if login.trust is not None:
+    if login.trust is not None:
+        with setting_up(sock, address):
             sock = login.trust.context.wrap_socket(sock, server_hostname=address.host)
-        if login.password is not None:
-            sock.sendall(request(b"AUTH", os.fsencode(login.user), login.password))
-            with sock.makefile("rb") as replies:
-                if (reply := replies.readline(1000)) != b"+OK\r\n":
-                    raise _SetupError(f"{address}: {escape(reply.strip(b'-').strip()) or 'it has hung up'}")
+    with setting_up(sock, address):
+        log_in(sock, address, login)
+    sock.setblocking(False)
+    return sock
+
+
+@contextmanager
+def setting_up(sock: socket.socket, address: Address | Path) -> Iterator[None]:
+    """Close a socket if the context fails, and raise LoadError in place of OSError."""
+    try:
+        yield
     except BaseException as error:
         sock.close()
         if isinstance(error, OSError):
             raise failure(address, error) from None
         raise
-    sock.setblocking(False)
-    return sock
 
 
-def failure(address: Address, error: Exception) -> LoadError:
+def log_in(sock: socket.socket, address: Address | Path, login: Login) -> None:
+    """Send AUTH, if there is a password. Raises LoadError and OSError."""
+    if login.password is not None:
+        sock.sendall(request(b"AUTH", os.fsencode(login.user), login.password))
+        with sock.makefile("rb") as replies:
+            if (reply := replies.readline(1000)) != b"+OK\r\n":
+                reply = reply.partition(b", with args beginning")[0]  # a Redis without AUTH quotes the password
+                raise _SetupError(f"{address}: {escape(reply.strip(b'-').strip()) or 'it has hung up'}")
+
+
+def failure(address: Address | Path, error: Exception) -> LoadError:
     """Return the error for a server that can't be reached, or that refuses the user."""
     if refusal := refusal_of(error):
         return _SetupError(f"{address}: {refusal}; --config with the cell's file also provides the login")

@@ -173,6 +173,7 @@ def test_the_number_of_keys_is_found_although_many_were_not_seen(keys, zipf, use
         (":1:django.contrib.sessions.cache{}x", (), ":name1:django.contrib.sessions.*"),
         ("celery-task-meta-{:08}-feed-4bad-8add-0123456789ab", (), "celery-task-meta-*"),
         ("login:ann{}@example.org", (), "login:*"),
+        ("login:ann{}.page@shop.com:count", (), "login:*:count"),
         ("cart:{{{}}}:items", (), "cart:{*}:items"),
         ("\xff\0 \"'{}", (), "*"),
     ],
@@ -243,6 +244,29 @@ def test_what_is_not_replayed_is_listed_with_its_share(capture):
     assert found["modelled_share"] == 2 / 8 and workload.unconfined() == []
 
 
+def test_a_watch_stays_with_its_end(capture):
+    ours = ["WATCH cart:1", "GET cart:1", "MULTI", "SET cart:1 v", "EXEC", "WATCH lock", "UNWATCH", "UNWATCH"]
+    others = ["INCR hits", "MULTI", "EXPIRE hits soon", "EXEC", "WATCH hits", "PING", "PING", "PING"]
+    pairs = zip(ours, others, strict=True)
+    found, _, workload = capture(line(*one.split(), client=f"h:{at}") for pair in pairs for at, one in enumerate(pair))
+    requests = {" ".join(words[0] for words in one.commands) for one in workload.requests}
+    assert requests == {"WATCH MULTI SET EXEC", "WATCH UNWATCH", "GET", "INCR"}
+    shares = [found["modelled"], *found["left_out"].values()]
+    assert sum(share for of in shares for share in of.values()) == pytest.approx(1), "each command is accounted for"
+
+
+def test_the_clients_of_a_unix_socket_are_not_taken_for_one(capture):
+    found, _, workload = capture(line("GET", "k", at=at, client="unix:/run/redis.sock") for at in range(9))
+    assert workload.shape.clients == 50 and any("Unix socket" in guess for guess in found["guessed"])
+
+
+@pytest.mark.parametrize("source", ["me:{}@h:1/0", "redis:/:{}@h:1", "h:1,password=a/{}=,ssl=True"])
+def test_a_mistyped_address_is_refused_without_its_password(source, tmp_path, capsys):
+    assert app(["capture", source.format(MARK), "--out", str(tmp_path)], standalone_mode=False) == 2
+    said = capsys.readouterr().err
+    assert "is not an address" in said and MARK not in said
+
+
 SAVED = ["OK\n", *(line("SET", f"k:{at}", 'a "b" \\ é\n', at=at) for at in range(60))]
 
 
@@ -288,7 +312,7 @@ def test_memory_has_a_bound_and_the_counts_stay_exact(monkeypatch):
 
 
 @contextmanager
-def monitor(send):
+def monitor(send, path=None):
     """Run a server that takes one request and calls `send`; yield its address, and an event for the end."""
     ended = threading.Event()
 
@@ -300,12 +324,13 @@ def monitor(send):
             client.recv(1)
         ended.set()
 
-    with socket.create_server((HOST, 0)) as listener:
+    with socket.create_server(path or (HOST, 0), family=socket.AF_UNIX if path else socket.AF_INET) as listener:
         threading.Thread(target=serve, daemon=True).start()
-        yield Address(*listener.getsockname()), ended
+        yield path or Address(*listener.getsockname()), ended
 
 
-def test_a_capture_logs_in_and_sends_nothing_but_monitor(tmp_path, capsys):
+@pytest.mark.parametrize("scheme", ["redis", "unix"])
+def test_a_capture_logs_in_and_sends_nothing_but_monitor(tmp_path, capsys, scheme):
     def send(client):
         got.append(client.recv(100))
         client.sendall(f"+OK\r\n+{line('AUTH', MARK)}+{line('GET', 'k')}".encode())
@@ -313,12 +338,19 @@ def test_a_capture_logs_in_and_sends_nothing_but_monitor(tmp_path, capsys):
         got.append(client.recv(100))
 
     got = []
-    with monitor(send) as (address, ended):
-        code = app(["capture", f"redis://:{MARK}@{address}", "--out", str(tmp_path)], standalone_mode=False)
+    with monitor(send, str(tmp_path / "s") if scheme == "unix" else None) as (address, ended):
+        code = app(["capture", f"{scheme}://:{MARK}@{address}", "--out", str(tmp_path)], standalone_mode=False)
         assert not code and ended.wait(WAIT_S) and got == [request(b"MONITOR"), b""]
     said = capsys.readouterr()
     assert said.err.startswith("listening to") and MARK not in said.out + said.err
     assert "GET 50%" in (tmp_path / "capture.toml").read_text()
+
+
+def test_a_server_without_auth_does_not_get_the_password_into_a_message():
+    ours, theirs = socket.socketpair()
+    with ours, theirs, pytest.raises(driver.LoadError, match="unknown command 'AUTH'$"):
+        theirs.sendall(f"-ERR unknown command 'AUTH', with args beginning with: 'default' '{MARK}' \r\n".encode())
+        driver.log_in(ours, Path("s"), Login(password=MARK.encode()))
 
 
 def test_a_capture_that_falls_behind_disconnects_and_says_so():
