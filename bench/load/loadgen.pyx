@@ -912,7 +912,7 @@ def run(list descriptors, *, list kinds, uint32_t depth, uint64_t keys, double r
     r.head, r.head_bytes = <const uint8_t *> <char *> head, len(head)
     r.tail, r.tail_bytes, r.tail_min = <const uint8_t *> <char *> tail, len(tail), tail_min
     r.tail_passed = tail_passed
-    r.period_ns = depth * 1e9 / rate if rate else 0
+    r.period_ns = min(depth * 1e9 / rate, 1e18) if rate else 0  # the time of the second burst must fit into 64 bits
     r.random = seed * 2 + 1
     try:
         allocate(&r, descriptors, sessions)

@@ -34,7 +34,8 @@ class Steps:
 
     def __call__(self, what: str) -> None:
         """Begin the next step."""
-        self._bar.advance(self._task)
+        task = self._bar.tasks[0]
+        self._bar.update(self._task, advance=1, total=max(task.total or 0, task.completed + 1))
         self.rename(what)
 
     def rename(self, what: str) -> None:

@@ -158,7 +158,7 @@ def tables(result: dict[str, Any]) -> Parts:
         }
         yield contest(result, f"{settings['server']}, requests/s", ratios)
         return
-    rate = f"{settings['rate']:,g} requests/s offered" if settings["rate"] else "closed loop"
+    rate = f"{settings['rate']:,.12g} requests/s offered" if settings["rate"] else "closed loop"
     name, cells = settings.get("workload", ""), settings.get("cells", 1)
     title = f"{name} {settings['clients']} x {settings['depth']}, {rate}".strip() + f", {cells} cells" * (cells > 1)
     times = {"p50_ms": "p50 ms", "p99_ms": "p99 ms", "p999_ms": "p99.9 ms", "max_ms": "max ms"}

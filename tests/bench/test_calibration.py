@@ -2,6 +2,8 @@
 
 import io
 import json
+import os
+import resource
 import subprocess
 import sys
 from dataclasses import replace
@@ -142,6 +144,30 @@ def test_plain_reads_are_filled_on_request_and_unused_keys_are_named(load):
         assert "no request has __key__" in load(server, "--command PING --keys 7 --rate 100 --seconds 0.05")[2]
     assert Load(100, Shape(1, 1), plain(0.5)).as_workload().fill == plain().requests[0].commands
     assert not Load(100, Shape(1, 1), replace(plain(0.5), keys=10**9)).as_workload().fill
+
+
+def test_a_rate_whose_period_is_beyond_any_clock_sends_one_request(load):
+    with Scripted() as server:
+        code, result, _ = load(server, "--rate 1e-12 --clients 1 --seconds 0.05")
+    assert (code, result["rows"][0]["samples"]) == (0, 1)
+
+
+def test_a_load_has_more_clients_than_the_soft_limit_of_files(load):
+    limits, used = resource.getrlimit(resource.RLIMIT_NOFILE), len(os.listdir("/proc/self/fd"))
+    resource.setrlimit(resource.RLIMIT_NOFILE, (used + 30, limits[1]))
+    try:
+        with Scripted() as server:
+            assert load(server, "--rate 100 --clients 40 --seconds 0.05")[0] == 0
+    finally:
+        resource.setrlimit(resource.RLIMIT_NOFILE, limits)
+
+
+def test_progress_never_passes_its_total(monkeypatch):
+    monkeypatch.setattr("bench.load.measuring.LINE_EVERY_S", -1)
+    with Steps(1, Console(file=(said := io.StringIO()))) as step:
+        step("planned")
+        step("one more")
+    assert "step 2 of 2: one more" in said.getvalue()
 
 
 @pytest.mark.long
