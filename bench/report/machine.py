@@ -15,7 +15,7 @@ import fastpaxos_live
 from fastpaxos_live import _busy
 
 from ..places import CHECKOUT
-from ..systems import hardware
+from ..systems import builds, hardware
 
 SYNC_SAMPLES = 200
 SYNC_BYTES = 512  # a small append, as from a write of one client
@@ -39,6 +39,7 @@ def describe(directory: Path) -> dict[str, Any]:
         "fdatasync_us_p99": p99,
         "python": platform.python_version(),
         "fastpaxos_live": fastpaxos_live.__version__,
+        "build": builds.kind(),
         "cython": _cython(),
         "uvloop": version("uvloop"),
         "redis_server": first_line("redis-server", "--version"),
@@ -55,6 +56,12 @@ def emulation(result: dict[str, Any]) -> str:
     }
     said = [text.format(ms) for text, ms in parts.items() if isinstance(ms, int | float) and ms]
     return f"emulated: {', and '.join(said)}" if said else ""
+
+
+def build(result: dict[str, Any]) -> str:
+    """Return how the core was compiled, as the end of a line; "" if the result does not know, or names its builds."""
+    kind, settings = result["machine"].get("build"), result["settings"]
+    return f", compiled {kind}" if kind and not (isinstance(settings, dict) and settings.get("builds")) else ""
 
 
 def _busy_share() -> float:
@@ -158,12 +165,13 @@ def lines(result: dict[str, Any]) -> list[str]:
     facts = result["machine"]
     disk = "emulated disk" if "emulated_sync_ms" in facts else facts["file_system"]
     cython = f", Cython {facts['cython']}" * (facts["cython"] != "unknown")
+    commit = f", commit {result['commit']}" * bool(result["commit"])
     return [
         *filter(None, [emulation(result)]),
         f"{facts['processors']} x {facts['processor']}, {facts['memory_bytes'] / 2**30:.0f} GiB, {facts['system']}",
         f"{disk}, fdatasync of a small append: {facts['fdatasync_us_p50']} us (p99 {facts['fdatasync_us_p99']} us)",
         f"Python {facts['python']}{cython}, uvloop {facts['uvloop']}{_beside(result)}",
-        f"fastpaxos_live {facts['fastpaxos_live']}" + f", commit {result['commit']}" * bool(result["commit"]),
+        f"fastpaxos_live {facts['fastpaxos_live']}{build(result)}{commit}",
     ]
 
 

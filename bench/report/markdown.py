@@ -13,7 +13,7 @@ from . import headlines, overviews
 from .figures import Axis, Bars, Dots, to_png
 from .kinds import TITLES as TITLES
 from .kinds import Result, _failover_lines, peer_title, peer_versus, rounded_text
-from .machine import _busy_remark, emulation
+from .machine import _busy_remark, build, emulation
 from .printed import Show as Show
 from .printed import printed
 from .report import ReportError, need, read
@@ -237,9 +237,10 @@ def _ratios_picture(run: Result) -> Bars:
 
 def _machine(run: Result) -> str:
     facts, settings = run["machine"], run["settings"]
+    core = f" The core was{build(run)[1:]}." if build(run) else ""
     return (
         f"Measured on {run['date'][:10]} with {facts['processors']} cores ({facts['processor']}), Linux and "
-        f"{facts['file_system']}; an fdatasync takes {facts['fdatasync_us_p50'] / 1000:.2f} ms.\n"
+        f"{facts['file_system']}; an fdatasync takes {facts['fdatasync_us_p50'] / 1000:.2f} ms.{core}\n"
         f"The systems took turns in {settings['rounds']} rounds of {settings['seconds']:g} s for each load."
     )
 

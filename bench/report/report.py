@@ -25,7 +25,7 @@ from .kinds import (
     kind_of,
     run_name,
 )
-from .machine import _beside, _busy_remark, _rivals, emulation
+from .machine import _beside, _busy_remark, _rivals, build, emulation
 from .printed import Show, printed
 from .tables import NUMBER_COLUMNS as NUMBER_COLUMNS
 from .tables import parts_of
@@ -177,7 +177,7 @@ def machine_line(result: Result) -> str:
     return (
         f"{fact('processors')} x {fact('processor')}, {bytes_text(facts.get('memory_bytes'))}, {fact('system')}, "
         f"{fact('file_system')}; Python {fact('python')}, Cython {fact('cython')}, uvloop {fact('uvloop')}; "
-        f"fastpaxos_live {fact('fastpaxos_live')}"
+        f"fastpaxos_live {fact('fastpaxos_live')}{build(result)}"
     )
 
 

@@ -15,7 +15,7 @@ from contextlib import contextmanager, suppress
 from importlib.metadata import PackageNotFoundError, distribution
 from pathlib import Path
 
-from ..report.results import BUILD
+from ..places import BUILD
 
 ROOT = Path(__file__).parents[2]
 BUILDS = BUILD / "against"  # a directory for each commit, named by it

@@ -8,8 +8,10 @@ import typer
 from bench.__main__ import app
 from bench.cli.options import parse_sizes
 from bench.report import kinds, machine, markdown, paper, results
+from bench.report.report import machine_line
 from bench.report.tables import Table, print_parts
 from bench.runs import commits, docs
+from bench.systems import builds
 from rich.console import Console
 from tests.kit import ROOT
 
@@ -118,6 +120,21 @@ def test_the_ratios_of_the_readme_say_where_the_cell_loses():
     assert re.findall(r"\*\*(.*)\*\*", table) == ["5.00", "10.0", "0.50", "1.00", "0.50"]
     assert "worst of 2: GET" in table and "| 1.00 to 5.00 |" in table
     assert markdown._lost(table, table.replace(": GET", ": HGET")) == ""
+
+
+def test_a_result_names_the_kind_of_build_with_its_machine(tmp_path):
+    facts = results.Facts(machine.describe(tmp_path), "", "2026-01-01")
+    run = results.result("peers", facts, {"rounds": 1, "seconds": 1}, [])
+
+    def naming():
+        texts = "".join(machine.lines(run)), machine_line(run), markdown._machine(run)
+        return {f"compiled {builds.kind()}" in text for text in texts}
+
+    assert naming() == {True}
+    run["settings"]["builds"] = {"this": builds.ONE_UNIT}  # it has measured another build than the checkout's
+    assert naming() == {False}
+    del run["settings"]["builds"], run["machine"]["build"]  # as in a result of a release
+    assert naming() == {False}
 
 
 def test_the_manual_and_the_report_get_the_table_that_a_command_prints(tmp_path):
