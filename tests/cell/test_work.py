@@ -68,6 +68,20 @@ def test_a_transaction_is_charged_to_the_command_that_did_the_work(cell, command
     assert shares[operation] > shares["exec"] + shares["incrby"], shares
 
 
+def test_each_script_and_function_has_its_own_row(cell):
+    client = cell.client(1)
+    slow, quick = client.script_load(SPIN), client.script_load("return 1")
+    client.function_load("#!lua name=rows\nredis.register_function('one', function() return 1 end)")
+    client.pipeline().evalsha(quick, 0).fcall("one", 0).execute()  # before the first reading, so they must not count
+    first = laps(cell)
+    client.evalsha(slow, 0, 500_000)
+    client.pipeline().eval(SPIN, 0, 500_000).evalsha(quick, 0).fcall("one", 0).execute()
+    rows = {row["command"]: row for row in difference(first, laps(cell))["commands"]}
+    calls = {name: row["calls"] for name, row in rows.items() if " " in name}
+    assert calls == {f"script {slow[:8]}": 2, f"script {quick[:8]}": 1, "function one": 1}
+    assert max(rows, key=lambda name: rows[name]["share"]) == f"script {slow[:8]}"
+
+
 def test_a_wait_for_the_processor_is_charged_to_no_work(cell):
     client, pid = cell.client(1), cell.pid(1)
 
