@@ -87,7 +87,7 @@ def sweep_(
     seconds: Seconds = None,
     batch_bytes: Annotated[str | None, typer.Option(help="Batch limits in bytes, such as 4KiB,1MiB.")] = None,
     window: Annotated[str | None, typer.Option(help="Batches in flight, separated by commas; 0 adapts.")] = None,
-    fsync: Annotated[str | None, typer.Option(help="Fsync policies, separated by commas.")] = None,
+    fsync: Annotated[str | None, typer.Option(help="Fsync policies or always+mark, separated by commas.")] = None,
     value_bytes: Annotated[str | None, typer.Option(help="Value sizes, such as 100,4KiB.")] = None,
     load: Annotated[str | None, typer.Option(help="Loads, such as 1x1,50x16: clients x pipeline.")] = None,
     core: Annotated[Core | None, typer.Option(help="The cells' core; by default both, with --quick compiled.")] = None,

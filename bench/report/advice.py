@@ -10,9 +10,8 @@ from math import inf, log2
 from statistics import median
 from typing import Any, NamedTuple
 
-from fastpaxos_live.config.cell import parse_fsync
-
 from ..load.sizes import short_size
+from ..systems.policies import MARKED, fsync_of
 from . import intervals
 from .choice import Limits, all_limits, load_text, more_text, setting_text
 from .intervals import Interval
@@ -106,8 +105,10 @@ def advise(rows: Sequence[Row], default: Limits, where: str = "", fsync: str = "
     """
     default = all_limits(default)
     rows = [row for row in rows if row["core"] == rows[0]["core"] and not row["copy"]]
+    if all(row["fsync"] != "always" for row in rows):  # the advice is about `fsync`, and leaves the mark as it is
+        rows = [{**row, "fsync": "always"} if row["fsync"] == MARKED else row for row in rows]
     evidence = Evidence({name: [row for row in rows if load_text(row) == name] for name in map(load_text, rows)})
-    policies = sorted(dict.fromkeys(row["fsync"] for row in rows), key=_unsynced_ms)
+    policies = sorted(dict.fromkeys(row["fsync"] for row in rows if row["fsync"] != MARKED), key=_unsynced_ms)
     limits = sorted(
         {_candidate(row) for row in rows if row["fsync"] == policies[0]},
         key=lambda one: (one[2:] != default[1:], abs(log2(one.batch_bytes / default[0])), one.io_threads, one),
@@ -120,7 +121,8 @@ def advise(rows: Sequence[Row], default: Limits, where: str = "", fsync: str = "
     faster = evidence.first_unbeaten(gaining).fsync if is_offered else None
     sentences = [
         _about_limits(evidence, chosen, limits, default), _about_gains(evidence, chosen, weaker),
-        _about_risks(chosen, weaker, faster), _about_noise(evidence, chosen, [*limits, *weaker]),
+        _about_mark(evidence, chosen), _about_risks(chosen, weaker, faster),
+        _about_noise(evidence, chosen, [*limits, *weaker]),
         f"Threads are a setting of each replica: put io_threads = {chosen.io_threads} into "
         "[limits] of the cell's file." * (chosen.io_threads != default[3]),
     ]  # fmt: skip
@@ -141,7 +143,7 @@ def advise(rows: Sequence[Row], default: Limits, where: str = "", fsync: str = "
 def _command(chosen: Candidate, present: Candidate, where: str) -> str:
     # It has only what changes, since a setting that is set once outranks the cell's file from then on.
     size = short_size(chosen.batch_bytes).replace("K", "KiB").replace("M", "MiB")
-    words = [f"fsync={chosen.fsync}"] * (parse_fsync(chosen.fsync) != parse_fsync(present.fsync))
+    words = [f"fsync={chosen.fsync}"] * (fsync_of(chosen.fsync) != fsync_of(present.fsync))
     words += [f"batch_bytes={size}"] * (chosen.batch_bytes != present.batch_bytes)
     for name in "window", "batch_requests":
         words += [f"{name}={getattr(chosen, name)}"] * (getattr(chosen, name) != getattr(present, name))
@@ -164,7 +166,7 @@ def _rounded(number: float) -> str:
 
 
 def _unsynced_ms(policy: str) -> float:
-    return inf if policy == "never" else parse_fsync(policy).interval_ms
+    return inf if policy == "never" else fsync_of(policy).interval_ms
 
 
 def _loss(policy: str) -> str:
@@ -219,6 +221,11 @@ def _about_gains(evidence: Evidence, chosen: Candidate, weaker: Sequence[Candida
             tail = f" at {times} times the p99" if (times := span(one, "p99_ms")) else ""
             parts.append(f'"{one.fsync}" has {rate} times the rate{of}{tail}')
     return f"{'Depending on the load' if len(evidence.loads) > 1 else 'Here'}, {', and '.join(parts)}." if parts else ""
+
+
+def _about_mark(evidence: Evidence, chosen: Candidate) -> str:
+    price = _about_gains(evidence, chosen, [chosen._replace(fsync=MARKED)])
+    return price and f"{price} To pay that for a synced mark, put sync_mark = true into [limits] of the cell's file."
 
 
 def _about_risks(chosen: Candidate, weaker: Sequence[Candidate], faster: str | None) -> str:

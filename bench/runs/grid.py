@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from itertools import product
 
-from fastpaxos_live.config.cell import ConfigError, Limits, convert, parse_fsync
+from fastpaxos_live.config.cell import ConfigError, Limits, convert
 
 from ..load import generator
 from ..load.redis_benchmark import VALUE_BYTES, Shape
@@ -15,6 +15,7 @@ from ..load.sizes import short_size
 from ..load.workload import Workload, filled, plain
 from ..report import choice
 from ..systems.contestants import CORES, keys_for
+from ..systems.policies import fsync_of
 
 DEFAULT = Limits()
 LADDER = tuple(4096 << 2 * step for step in range(7))  # batch limits, from the least that a cell takes to the most
@@ -42,7 +43,7 @@ class Setting:
     def check(self) -> None:
         """Raise ConfigError, one line, if a setting is invalid."""
         convert(self.limits(), Limits, "[limits]")
-        parse_fsync(self.fsync)
+        fsync_of(self.fsync)
 
     def __str__(self) -> str:
         return f"{self.core}, {choice.setting_text(vars(self))}"

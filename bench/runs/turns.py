@@ -12,13 +12,12 @@ from random import Random
 from statistics import fmean, median
 from typing import Any
 
-from fastpaxos_live.config.cell import parse_fsync
-
 from ..load import generator
 from ..load.generator import Measured
 from ..load.measuring import Steps
 from ..report import choice, intervals
 from ..report.results import Row
+from ..systems.policies import fsync_of
 from .grid import Load, Setting, row_name
 
 ROUNDS_MIN = 2  # whatever the time
@@ -138,7 +137,7 @@ class Table:
 
 def window_s(setting: Setting, seconds: float) -> float:
     """Return how long to measure a setting: a shorter window might miss the syncs of its policy."""
-    interval_s = parse_fsync(setting.fsync).interval_ms / 1000 if setting.fsync != "never" else 0
+    interval_s = fsync_of(setting.fsync).interval_ms / 1000
     return max(seconds, min(SYNCS_MIN * interval_s, WINDOW_MAX_S))
 
 

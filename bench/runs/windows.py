@@ -10,7 +10,6 @@ from pathlib import Path
 from typing import Any
 
 from fastpaxos_live.client.login import Login
-from fastpaxos_live.config.cell import parse_fsync
 from fastpaxos_live.ops.errors import CommandFailed
 from fastpaxos_live.ops.remote.query import fetch
 from fastpaxos_live.testing import Cell, wait_until
@@ -23,6 +22,7 @@ from ..load.redis_benchmark import LoadError, _SetupError
 from ..load.workload import Workload
 from ..systems import distance, patient
 from ..systems.contestants import CORES, REPLICAS
+from ..systems.policies import MARKED, fsync_of, policy_of
 from ..systems.swept import PART_S, TIMEOUT_S, SweptCell
 from .grid import BASE, Load, Setting, row_name
 from .turns import Point
@@ -36,20 +36,21 @@ _Data = tuple[Workload | None, int]  # a workload, and the size of its values
 
 def new_cell(stack: ExitStack, directory: Path, setting: Setting, delay_ms: float = 0.0, **options: Any) -> Cell:
     """Return a cell as the sweep measures it, not started yet. It ends with the stack."""
-    options |= {"replicas": REPLICAS, "core": CORES[setting.core], "fsync": setting.fsync}
-    return patient.new_cell(stack, directory, delay_ms, setting.limits(), **options)
+    options |= {"replicas": REPLICAS, "core": CORES[setting.core], "fsync": str(fsync_of(setting.fsync))}
+    limits = setting.limits() | ({"sync_mark": True} if setting.fsync == MARKED else {})
+    return patient.new_cell(stack, directory, delay_ms, limits, **options)
 
 
 def values_of(setting: Setting) -> dict[str, str]:
     """Return a setting as FPL.CONFIG has it."""
     limits = {name.replace("io_threads", "io-threads"): str(value) for name, value in setting.limits().items()}
-    return {"fsync": str(parse_fsync(setting.fsync)), **limits}
+    return {"fsync": str(fsync_of(setting.fsync)), "sync-mark": "yes" if setting.fsync == MARKED else "no", **limits}
 
 
 def setting_of(values: dict[str, str]) -> Setting:
     """Return the setting that a cell has, from the values of FPL.CONFIG."""
     limits: Any = {name: int(values[name.replace("io_threads", "io-threads")]) for name in BASE.limits()}
-    return Setting(fsync=values["fsync"], **limits)
+    return Setting(fsync=policy_of(values["fsync"], values.get("sync-mark", "no")), **limits)
 
 
 class Windows:

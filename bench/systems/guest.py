@@ -12,7 +12,6 @@ from typing import Any
 from fastpaxos_live.client.login import Login
 from fastpaxos_live.client.routing import shards_of
 from fastpaxos_live.codec.slots import key_slot
-from fastpaxos_live.config.cell import parse_fsync
 from fastpaxos_live.host.settings import unsynced_ms
 from fastpaxos_live.ops.cluster.survey import databases_of
 from fastpaxos_live.ops.errors import CommandFailed
@@ -23,6 +22,7 @@ from fastpaxos_live.spec.levels import LEVEL_TRIALS
 from fastpaxos_live.text import escape, parse_address
 
 from ..load.redis_benchmark import LoadError, _SetupError
+from .policies import MARKED, fsync_of, policy_of
 from .swept import SweptCell
 
 PREFIX = "fastpaxos-bench:"
@@ -82,7 +82,8 @@ class RunningCell(SweptCell):
     def _settings(self) -> dict[str, str]:
         master: Any = self.master
         found = {row.name: row.value for row in rows_of(master.execute_command("FPL.CONFIG", "GET"))}
-        return {"batch_requests": "0", "io-threads": "1"} | found | master.config_get("io-threads")
+        defaults = {"batch_requests": "0", "io-threads": "1", "sync-mark": "no"}  # earlier releases lack them
+        return defaults | found | master.config_get("io-threads") | master.config_get("sync-mark")
 
     def _fresh_prefix(self) -> str:
         name = secrets.token_hex(6)
@@ -107,7 +108,10 @@ class RunningCell(SweptCell):
 
     def is_relaxed(self, policy: str) -> bool:
         """Return whether a policy may lose more than the cell's."""
-        return unsynced_ms(str(parse_fsync(policy))) > unsynced_ms(self.settings["fsync"])
+        own = self.settings["fsync"]
+        if policy_of(own, self.settings["sync-mark"]) == MARKED:
+            return policy != MARKED
+        return unsynced_ms(str(fsync_of(policy))) > unsynced_ms(own)
 
     def may_relax(self) -> bool:
         """Return whether such a policy may be tried."""

@@ -188,6 +188,17 @@ def test_a_policy_with_a_much_longer_tail_is_not_offered():
     assert found["faster_fsync"] is None and "times the p99" in found["sentences"][1]
 
 
+@pytest.mark.parametrize("policies", [("always+mark", "always", "never"), ("always+mark", "never")])
+def test_the_synced_mark_gets_its_price_and_is_no_value_of_fsync(policies):
+    def rate(setting, _):
+        return 1 if setting.fsync == "always+mark" else 2
+
+    grid = replace(BYTES, fsync=policies)
+    found = advice.advise([point.row() for point in points(rate, 0, grid, noise=0.01)], (M, 0))
+    assert 'fsync = "always"\n' in found["toml"] and "mark" not in found["toml"] + found["command"]
+    assert ('"always+mark" has 0.5 times the rate' in " ".join(found["sentences"])) == ("always" in policies)
+
+
 def test_the_advice_ends_with_a_command_for_what_changes_and_nothing_else():
     def rate(setting, _):
         return 2 if setting.batch_requests == 100 else 1

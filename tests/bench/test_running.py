@@ -247,6 +247,14 @@ def test_threads_are_swept_and_the_highest_rate_keeps_its_p99(client, sweep):
     assert is_untouched(client) and client.config_get("io-threads") == {"io-threads": "1"}
 
 
+@pytest.mark.long
+def test_the_synced_mark_is_swept_like_a_policy(client, sweep):
+    result = sweep(*SHORT, "--allow-settings", "--fsync", "always,always+mark", "--rates", "0")
+    assert [row["fsync"] for row in result["rows"]] == ["always", "always+mark"]
+    assert result["advice"]["fsync"] == "always"
+    assert is_untouched(client) and client.config_get("sync-mark") == {"sync-mark": "no"}
+
+
 def test_the_advice_names_a_lower_rate_that_missed_the_p99():
     figures = ("always", 50, 30, 99), ("always", 100, 22, 900), ("always", 200, 4, 900), ("never", 200, 4, 900)
     rows = [dict(zip(("fsync", "rate", "p99_ms", "samples"), row, strict=True), rps=row[1]) for row in figures]

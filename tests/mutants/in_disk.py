@@ -19,6 +19,48 @@ MUTANTS = (
         "torn_tail",
     ),
     Mutant(
+        "ignore the mark of the log", "disk/reconstruct",
+        "if position < self._mark and not self._missing:", "if False:",
+        "zeroes",
+    ),
+    Mutant(
+        "write the mark with its group, before the sync", "disk/storage",
+        "        self._written = position + len(data)\n",
+        "        self._written = position + len(data)\n        self.mark and self.mark.write(self._written)\n",
+        "zeroes",
+    ),
+    Mutant(
+        "write the mark after the reply", "disk/storage",
+        "        self._written = position + len(data)\n", "        self._written = position\n",
+        "zeroes",
+    ),
+    Mutant(
+        "write no mark for a promise", "disk/log_mark",
+        "if position <= self.position:", "if position <= self.position + 128:",
+        "zeroes",
+    ),
+    Mutant(
+        "write the mark after a failed sync", "disk/storage",
+        "                self._failed = error\n",
+        "                self._failed = error\n                self.mark and self.mark.write(self._written)\n",
+        "zeroes",
+    ),
+    Mutant(
+        "begin a run without the mark of what it has found", "host/host",
+        "run, replica.durable_position())", "run, 0)",
+        "zeroes",
+    ),
+    Mutant(
+        "acknowledge a write before its synced mark", "disk/log_mark",
+        "            if self.syncs_each:\n                self.sync()\n", "",
+        "zeroes",
+    ),
+    Mutant(
+        "leave the mark in the page cache", "host/log_mark",
+        "if (position := synced_position()) > kept:", "if (position := synced_position()) < 0:",
+        "zeroes",
+    ),
+    Mutant(
         "compact the log beyond its snapshot", "disk/compaction",
         "replica.needs_from(handle.instance), handle", "replica.needs_from(handle.instance + 1), handle",
         "snapshots",

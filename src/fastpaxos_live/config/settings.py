@@ -96,8 +96,8 @@ class Limits(Struct, frozen=True):
         _like_redis("maxmemory", parse=values.size(0, INSTANCE_MAX), computed=_data_bytes)] = 0
     window: Annotated[int, _within(
         0, WINDOW_MAX, "How many batches of writes the master may send before the first is acknowledged. Leave it at 0 "
-        "(automatic): the master then sends one at a time, or up to 16 in a round trip if that takes longer than a "
-        "disk sync."),
+        "(automatic): on one machine the master then sends one at a time. Over a network it sends them at even "
+        "intervals, up to 16 in a round trip, and a full one at once."),
         _tuning("window")] = 0
     batch_bytes: Annotated[int, _within(
         4096, 16 << 20, "The master collects concurrent writes in a batch, which becomes one entry of the log. A batch "
@@ -160,6 +160,11 @@ class Limits(Struct, frozen=True):
         0, 1 << 24, "A batch also takes no more writes once it has this many. A transaction, a script and a request of "
         "a session each count as one. With 1, writes are not batched. With 0, only `batch_bytes` limits a batch."),
         _tuning("batch_requests", level=LEVEL_TRIALS, logged_level=LEVEL_TRIALS)] = 0
+    sync_mark: Annotated[bool, Meta(
+        description="If true, a replica also syncs "
+        "[the mark of its log](../start/guarantees.md#faults-that-are-handled) before it acknowledges a write. It then "
+        "notices zeroes in its last writes even after a loss of power. Each write waits for two syncs instead of one."),
+        Use("sync-mark", level=6, parse=values.flag, may_be_tried=True)] = False
 
     @property
     def busy_ms(self) -> int:

@@ -11,7 +11,7 @@ NOTES = "peers.json"  # about the disks of the other replicas; it may be missing
 FAULTS = "faults.json"  # of the memory, see `memory_faults.py`; it may be missing
 MEMBERS = "members.json"  # the newest members that the replica knows; only after a change through the log
 JOINED = "cell.json"  # the settings of the cell, if the replica got them by `serve --join`
-LOCK = "lock"
+LOCK = "lock"  # it also holds the mark of how far the log was synced (`log_mark.py`)
 RESERVE = "reserve"  # reserves space for meta.json on a full disk; it holds the previous one
 ASIDE = "lost."  # prefix of files that were set aside (`removal.py`)
 

@@ -7,7 +7,8 @@ Entries are, or may be, lost if
   * the bytes after the last sound group are damage (`recovery.py`), can't be read, or lie in a file that is missing;
   * the last group is cut short, though the replica stopped cleanly;
   * the log ends before a snapshot, which gets its name only when the log on the disk has all of its entries;
-  * the log ends before the instance that it had at the last start, or the position that it had at a clean stop.
+  * the log ends before the instance that it had at the last start, or the position that it had at a clean stop;
+  * the log ends before its mark (`log_mark.py`).
 """
 
 from collections.abc import Callable, Collection, Iterable, Iterator
@@ -22,6 +23,7 @@ from .compaction import Beginning
 from .datadir import DataDirError, Meta
 from .files import UNFINISHED, Directory, LostState
 from .groups import BLOCK_BYTES, Progress, Read, ReadAhead, group_header, next_group, reader_of, records, whole_groups
+from .log_mark import read_mark
 from .names import snapshot_instance, snapshot_name, split_name
 from .recovery import LogCorrupt, Recovery, Replays, judge, replay, stray_bytes
 from .segments import SEGMENT_HEADER_BYTES, file_name, file_number, pieces
@@ -211,6 +213,7 @@ class _Search(Generic[R]):
         self._directory = directory
         self._files = files
         self._meta = files.meta
+        self._mark = read_mark(directory, files.meta)  # before the log, which may grow meanwhile
         self._make = make
         self._load = load
         self._progress = progress
@@ -358,7 +361,7 @@ class _Search(Generic[R]):
         return found
 
     def _checked(self, best: Reconstruction[R]) -> Reconstruction[R]:
-        # Compares the end of the log with what meta.json and the snapshots that were not loaded say of it.
+        # Compares the end of the log with what meta.json, the mark and the snapshots that were not loaded say of it.
         meta, highest, position = self._meta, best.replica.highest(), best.found.position
         self._missing = best.missing
         for instance in self._files.snapshots:
@@ -373,6 +376,11 @@ class _Search(Generic[R]):
             self._note(self._files.damage_at(
                 position, f"lost state: the log of replica {meta.replica_id} reached position {meta.end} at a clean "
                 f"stop, and ends at {position}"))
+        if position < self._mark and not self._missing:
+            self._note(self._files.damage_at(
+                position, f"lost state: the log of replica {meta.replica_id} was synced up to position {self._mark}, "
+                f"and lacks the last {self._mark - position} bytes of that: the disk has lost them or ignores syncs, "
+                "or the directory was copied while it was in use"))
         return best._replace(missing=self._missing, unreadable=list(self._unreadable.values()))
 
     def _note_ahead(self, instance: int, position: int) -> None:

@@ -17,6 +17,7 @@ from .._api import Config, ReplicaDriver
 from ..disk.datadir import Identity, open_data_dir
 from ..disk.files import Directory, LostState
 from ..disk.groups import Progress
+from ..disk.log_mark import LogMark, begin_mark
 from ..disk.startup import SMALLER, Load, R, Started, start_up
 from ..disk.transfer import Part
 from ..peers.handshake import COUNTER_SHIFT, Greeter, Terms
@@ -31,6 +32,7 @@ from .following import Following, _replaced, check_member
 from .headroom import Headroom
 from .health import Health
 from .limits import HostLimits
+from .log_mark import keep_mark
 from .rebuild import keep_notes, load_notes, log_if_rebuilding, watch_rebuild
 from .roster import Roster, _configured_before, _former_addresses, _is_at, _newest, _was_added_again, recall
 from .runtime import ANY_THREAD, Runtime, Task, join
@@ -189,10 +191,13 @@ class Host:
     def start(self, application: Application, lease_us: int) -> None:
         """Record the start in the directory, and start the replica, which grants that lease. Raises OSError."""
         context, runtime = self.context, self.runtime
+        mark = self._begin_mark()
         self.data_dir.begin(self._fsync, runtime.boot_id(), lease_us, context.replica.highest())
         context.replica.relax_syncs(self._fsync != ALWAYS)
         self._application = application
         self._recording = [context.spawn(keep_notes, context, self.notes), context.spawn(self.following.run)]
+        synced = context.replica.durable_position if self.tuning is None else self.tuning.synced_position
+        self._recording.append(context.spawn(keep_mark, context, mark, synced))
         if not self.data_dir.meta.incarnation or context.peers and not context.replica.highest():
             self._recording.append(context.spawn(watch_rebuild, context))
         self.faults.start()
@@ -203,6 +208,15 @@ class Host:
                 self._scrubbing = context.spawn(Scrubber(context, self.health, application).run)
         self.transfers.start()
         context.replica.start(runtime.boot_us(), runtime.wall_ms())
+
+    def _begin_mark(self) -> LogMark:
+        data_dir, replica = self.data_dir, self.context.replica
+        run = data_dir.runs(replica.highest())[-1]
+        mark = begin_mark(data_dir.directory, data_dir.meta, run, replica.durable_position())
+        self.context.storage.mark = mark
+        if mark.failure:
+            self.runtime.log.warning("the mark of how far the log is synced can't be written", reason=mark.failure)
+        return mark
 
     # --- events from the driver
     def on_parts(self, parts: list[Any]) -> None:

@@ -116,3 +116,6 @@ class HostLimits:
     wait_master_s: float = 5.0  # from the loss of the master until requests get errors
     step_down_s: float = 0.95  # the same at a master, from the loss of its majority
     dismissal_s: float = 30.0  # for which they get errors, if no client has used the cell as a Sentinel
+
+    # --- the mark of the log (log_mark.py)
+    mark_s: float = 1.0  # between two syncs of it

@@ -446,8 +446,9 @@ class Process:
             verdict = self.host.disk_failed(error)
             raise (_NoSpaceToBegin(str(verdict)) if error.errno in EXHAUSTED else verdict) from None
         self.service.start()
-        self.edge.start()
         settings = self.service.settings
+        settings.subscribe(lambda: self.edge.sync_marks(settings["sync-mark"] == "yes"), "sync-mark")
+        self.edge.start()
         settings.subscribe(lambda: self._threads.choose(settings.number("io-threads")), "io-threads")
         self.links.start()
         if self._config.lease.probe:

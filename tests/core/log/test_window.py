@@ -7,7 +7,8 @@ import pytest
 from tests.kit.hand import Cell
 
 from fastpaxos_live.spec.formats import ACCEPT, NACK
-from fastpaxos_live.spec.limits import PACED_ENTRIES
+from fastpaxos_live.spec.limits import PACED_ENTRIES, PACED_IN_SYNC, SCRIPTS_PACE_US, WINDOW_MAX
+from fastpaxos_live.testing import request
 
 STEP_US = 200
 
@@ -106,3 +107,57 @@ def test_a_gap_is_filled_once_however_often_it_is_reported(core):
     copies = [sent.frame.instance for sent in cell.sent(ACCEPT) if sent.receiver == far]
     assert len(cell.sent(NACK)) > 5 and max(map(copies.count, copies)) == 2
     cell.settle()
+
+
+class SlowDisks(Delayed):
+    """Each disk finishes its write after every `SYNC_STEPS` steps."""
+
+    SYNC_STEPS = 40
+    steps = 0  # since the disks became slow; 0: they are not
+
+    def step(self, *arguments):
+        self.steps += bool(self.steps)
+        self.held = set(self.ids) if self.steps % self.SYNC_STEPS else set()
+        super().step(*arguments)
+
+
+def entries_of(cell, master, count):
+    """Return how many entries that many SETs take, one in each step."""
+    before = cell.replicas[master].highest()
+    cell.write(master, count)
+    return cell.replicas[master].highest() - before
+
+
+def test_entries_leave_during_a_sync_unless_a_script_has_just_waited(core):
+    cell = SlowDisks(core, window=0)
+    cell.delays = dict.fromkeys(cell.ids, 2000)
+    master = cell.newest().master()
+    for _ in range(600):
+        cell.step(STEP_US)
+    cell.steps = 1
+    entries_of(cell, master, 400)  # the master learns how long a sync takes
+    assert 5 * 10 <= entries_of(cell, master, 10 * SlowDisks.SYNC_STEPS) <= (PACED_IN_SYNC + 2) * 10
+    cell.feed_client(master, b"SET k v")
+    cell.step(STEP_US)
+    cell.feed_client(master, request(b"EVAL", b"return redis.call('set', 'k', 'w')", b"0"))
+    for _ in range(4 * SlowDisks.SYNC_STEPS):
+        cell.step(STEP_US)
+    assert len(cell.answers) == 2
+    cell.answers.clear()
+    assert entries_of(cell, master, 10 * SlowDisks.SYNC_STEPS) <= 15
+    cell.steps = 0
+    cell.run(SCRIPTS_PACE_US)
+    cell.steps = 1
+    assert entries_of(cell, master, 10 * SlowDisks.SYNC_STEPS) >= 5 * 10
+
+
+@pytest.mark.parametrize(("window", "flying"), [(0, WINDOW_MAX), (2, 2)])
+def test_a_full_batch_leaves_at_once_unless_the_window_is_fixed(core, window, flying):
+    cell, master = delayed(core, 0, window=window)
+    cell.replicas[master].limit_batches(1 << 20, window, 1)
+    cell.held = set(cell.ids)
+    before = cell.replicas[master].highest()
+    for _ in range(WINDOW_MAX + 10):
+        cell.feed_client(master, b"SET k v")
+        cell.step(STEP_US)
+    assert cell.replicas[master].highest() == before + flying

@@ -1,9 +1,12 @@
 # When a master may propose another entry while earlier ones are in flight.
 #
-# On one machine or rack a second entry gains nothing: each disk writes one group at a time, and fewer, larger batches
-# cost less. Over a longer distance a write would wait for up to two round trips. So if a round trip to a majority takes
-# longer than a sync, entries leave at even intervals. A fixed number in flight would leave in bursts instead, and
-# requests that miss a burst would wait as before.
+# On one machine a second entry gains nothing: each disk writes one group at a time, and fewer, larger batches cost less.
+# Over a longer distance, an entry that waits for the last one's commit leaves the disks idle for a round trip. So
+# entries leave early, and each disk gathers those that arrive during a sync into its next group. They leave at even
+# intervals: a fixed number in flight would leave in bursts, and requests that miss a burst would wait as before.
+#
+# A script waits until all entries are applied, so a deeper pipeline delays it. While scripts come, entries leave no
+# more often than a disk syncs.
 
 cdef uint64_t WINDOW_CLOSED = <uint64_t>-1
 
@@ -23,16 +26,21 @@ cdef uint64_t window_round_trip(Log *log) noexcept nogil:
     return times[log.members.quorum - 2] if 2 <= log.members.quorum <= count + 1 else 0
 
 
-cdef uint64_t log_window_opens_at(Log *log, uint32_t fixed) noexcept nogil:
+cdef uint64_t log_window_opens_at(Log *log, uint32_t fixed, bint spares_scripts, bint is_full) noexcept nogil:
     # Return from when on the next entry may be proposed; WINDOW_CLOSED: not before one is chosen. `fixed` is the number
-    # of entries in flight, or 0 to choose by the round trip.
+    # of entries in flight, or 0 to choose by the round trip. `is_full`: waiting would not enlarge the entry.
     cdef uint64_t proposed = log.machines.reign.proposed, chosen = log.machines.acceptor.chosen, round_trip, interval
     if proposed <= chosen:
         return 0
     if fixed:
         return 0 if proposed - chosen < fixed else WINDOW_CLOSED
+    if proposed - chosen >= WINDOW_MAX:
+        return WINDOW_CLOSED
+    if is_full and not spares_scripts:
+        return 0
     round_trip = window_round_trip(log)
-    interval = u64_max(u64_max(PACE_US_MIN, log.disk.sync_us), round_trip // PACED_ENTRIES)
-    if round_trip <= interval or proposed - chosen >= WINDOW_MAX:
+    interval = log.disk.sync_us if spares_scripts else log.disk.sync_us // PACED_IN_SYNC
+    interval = u64_max(u64_max(PACE_US_MIN, interval), round_trip // PACED_ENTRIES)
+    if round_trip <= interval:
         return WINDOW_CLOSED
     return entries_get(log, proposed).sent + interval

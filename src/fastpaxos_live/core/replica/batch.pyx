@@ -135,7 +135,8 @@ cdef bint replica_seal(ReplicaState *replica) noexcept nogil:
     flying = log_in_flight(&replica.log, &size)
     if flying and size + buf_size(&b.body) + steps > FLIGHT_BYTES_MAX:
         return False
-    opens_at = log_window_opens_at(&replica.log, replica.settings.window)
+    opens_at = log_window_opens_at(
+        &replica.log, replica.settings.window, replica.now < replica.spares_until, batch_is_full(b, &replica.settings))
     if replica.now < opens_at:
         replica.seal_at = opens_at
         return False

@@ -77,6 +77,7 @@ cdef struct ReplicaState:
     uint64_t timed_out_until               # the last instance of these
     uint64_t opened                        # the sequence number at which the current epoch began
     uint64_t seal_at                       # the open batch waits for the window until then; 0: it does not
+    uint64_t spares_until                  # a script has waited for entries in flight, so until then they are kept few
     uint64_t expire_at                     # until then no batch is sealed only to expire keys
     uint64_t timeouts_at                   # when to look for requests that wait too long
     uint64_t awaited                       # the last instance that was proposed at the last such look
@@ -315,6 +316,7 @@ cdef void replica_schedule(ReplicaState *replica) noexcept nogil:
             continue
         if db_unlikely(replica.scripts.waiting.end != 0) and not scripts_fill(replica):
             replica.seal_at = 0   # the scripts wait for entries in flight, not for the window
+            replica.spares_until = replica.now + SCRIPTS_PACE_US
             return
         if not replica_seal(replica) or not buf_size(&replica.waiting) or replica_is_busy(replica):
             return

@@ -1,15 +1,18 @@
 """When a master may propose another entry while earlier ones are in flight.
 
-On one machine or rack a second entry gains nothing: each disk writes one group at a time, and fewer, larger batches
-cost less. Over a longer distance a write would wait for up to two round trips. So if a round trip to a majority takes
-longer than a sync, entries leave at even intervals. A fixed number in flight would leave in bursts instead, and
-requests that miss a burst would wait as before.
+On one machine a second entry gains nothing: each disk writes one group at a time, and fewer, larger batches cost less.
+Over a longer distance, an entry that waits for the last one's commit leaves the disks idle for a round trip. So entries
+leave early, and each disk gathers those that arrive during a sync into its next group. They leave at even intervals: a
+fixed number in flight would leave in bursts, and requests that miss a burst would wait as before.
+
+A script waits until all entries are applied, so a deeper pipeline delays it. While scripts come, entries leave no more
+often than a disk syncs.
 """
 
 from dataclasses import dataclass
 
 from ...spec.formats import VOTER
-from ...spec.limits import PACE_US_MIN, PACED_ENTRIES, WINDOW_MAX
+from ...spec.limits import PACE_US_MIN, PACED_ENTRIES, PACED_IN_SYNC, WINDOW_MAX
 from .disk import LogDisk
 from .entries import Entries
 from .members import Members
@@ -32,17 +35,23 @@ class Window:
         times = sorted(peer.round_trip_us for peer in voters if peer.round_trip_us)
         return times[members.quorum - 2] if 2 <= members.quorum <= len(times) + 1 else 0
 
-    def opens_at(self, fixed: int) -> int | None:
+    def opens_at(self, fixed: int, spares_scripts: bool = False, is_full: bool = False) -> int | None:
         """Return from when on the next entry may be proposed; None: not before one is chosen.
 
-        `fixed` is the number of entries in flight, or 0 to choose by the round trip.
+        `fixed` is the number of entries in flight, or 0 to choose by the round trip. `is_full`: waiting would not
+        enlarge the entry.
         """
         reign, chosen = self.entries.machines.reign, self.entries.machines.acceptor.chosen
         flying = reign.proposed - chosen
         if flying <= 0 or fixed:
             return 0 if flying < max(fixed, 1) else None
+        if flying >= WINDOW_MAX:
+            return None
+        if is_full and not spares_scripts:
+            return 0
         round_trip = self.round_trip()
-        interval = max(PACE_US_MIN, self.disk.sync_us, round_trip // PACED_ENTRIES)
-        if round_trip <= interval or flying >= WINDOW_MAX:
+        interval = self.disk.sync_us if spares_scripts else self.disk.sync_us // PACED_IN_SYNC
+        interval = max(PACE_US_MIN, interval, round_trip // PACED_ENTRIES)
+        if round_trip <= interval:
             return None
         return self.entries.get(reign.proposed).sent + interval

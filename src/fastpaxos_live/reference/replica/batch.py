@@ -6,7 +6,7 @@ from ...codec.frames import value_encode, value_header
 from ...codec.ops import op_encode, op_size
 from ...spec.formats import EPOCH, FEATURE_VERSIONS, FEATURES, MEMBERS, NOOP, OPERATIONS, VALUE_BYTES
 from ...spec.levels import LEVEL_LAG, LEVEL_PRIMARY_ORDER, LEVEL_WATCHES
-from ...spec.limits import FLIGHT_BYTES_MAX, LEFT_BY_WRITES, SHOWN_AHEAD_MS
+from ...spec.limits import FLIGHT_BYTES_MAX, LEFT_BY_WRITES, SCRIPTS_PACE_US, SHOWN_AHEAD_MS
 from ...spec.operations import CLOCK_LAG, OP_CLOCK
 from ...spec.pushes import MARK_TRACKED
 from ..commands.apply import EPOCH_BYTES, epoch_fields, reads_expired, run
@@ -38,6 +38,7 @@ class Batches:
         self._awaited = 0  # the last instance that was proposed at the last look for timeouts
         self._is_stalled = False  # an entry was in flight from the look before until that one
         self.seal_at = 0  # the open batch waits for the window until then; 0: it does not
+        self._spares_until = 0  # a script has waited for entries in flight, so until then the window keeps them few
         self.expire_at = 0  # until then no batch is sealed only to expire keys
         self.opened = 0  # the sequence number at which the current epoch began
         self._owes_lag = False  # the epoch began below LEVEL_LAG, so its entry lacks the bound of the clock's lag
@@ -72,7 +73,8 @@ class Batches:
         flying, size = log.in_flight()
         if flying and size + VALUE_BYTES + len(batch.body) + steps > FLIGHT_BYTES_MAX:
             return False
-        opens_at = log.window_opens_at(self.config["window"])
+        spares_scripts = clock.now < self._spares_until
+        opens_at = log.window_opens_at(self.config["window"], spares_scripts, batch.is_full(self.config))
         if opens_at is None or clock.now < opens_at:
             self.seal_at = opens_at or 0
             return False
@@ -95,6 +97,10 @@ class Batches:
             self.flight_memory += batch.growth.memory
         log.propose(value)
         return True
+
+    def await_drain(self) -> None:
+        """Note that scripts wait for the entries in flight, and so the open batch does, whatever the window allows."""
+        self.seal_at, self._spares_until = 0, self.clock.now + SCRIPTS_PACE_US
 
     def log_lag(self) -> None:
         """Propose the bound that the epoch's entry lacks, once the cell has its level, as a new one soon has."""

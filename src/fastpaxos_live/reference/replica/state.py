@@ -208,7 +208,7 @@ class ReplicaState:
             if self.waiters.keys and self.waiters.serve():
                 continue
             if self.scripts.waiting and not self.scripts.fill(self.requests.run, self._serve_waiters):
-                self.batches.seal_at = 0  # the scripts wait for entries in flight, not for the window
+                self.batches.await_drain()
                 return
             if not self.batches.seal() or not scheduler.waiting or scheduler.is_busy():
                 return

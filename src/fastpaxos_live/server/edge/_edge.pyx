@@ -16,11 +16,12 @@ from heapq import heappop, heappush
 
 from cpython.ref cimport Py_DECREF, Py_INCREF
 from libc.errno cimport ENOMEM, EPIPE, EPROTO
-from libc.stdint cimport uint8_t, uint32_t, uint64_t
+from libc.stdint cimport int64_t, uint8_t, uint32_t, uint64_t
 from libc.stdlib cimport calloc, free, malloc, realloc
 from libc.string cimport memcpy, memmove, memset, strcasecmp, strlen
 
 from ..._core cimport *
+from ...disk.names import LOCK
 from ...disk.segments import encode_header, reserve_bytes
 from ...disk.storage import StorageError, log_damaged
 from ...service.system import IoThreads
@@ -34,6 +35,7 @@ from .interface import GONE_S, LINGER_S, UNHEARD_BYTES_MAX, EdgeFailed, MetaWrit
 include "../../generated/limits.pxi"
 include "../../core/base/xxh64.pyx"
 include "writer.pxi"
+include "mark.pxi"
 include "syncer.pxi"
 include "profile.pxi"
 include "clients.pxi"
@@ -208,6 +210,7 @@ cdef class Edge:
         pthread_cond_init(&w.idle, NULL)
         pthread_cond_init(&w.syncer.idle, NULL)
         w.files[0].file = w.files[1].file = w.made.file = w.preparing = w.directory = w.event = w.spare = -1
+        w.mark.file = -1
         w.directory = os.open(storage.directory.path, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
         w.event = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC)
         if w.event < 0:
@@ -225,7 +228,13 @@ cdef class Edge:
         return 0
 
     def start(self):
-        cdef int error = writer_create_thread(&self.writer.thread, writer_main, self.writer)
+        cdef Mark *m = &self.writer.mark
+        cdef int error
+        mark, name = self.storage.mark, LOCK.encode()
+        if mark is not None:
+            m.seed, m.position, m.block = mark.seed, mark.position, mark.block
+            m.file = writer_open(self.writer.directory, name, O_RDWR | O_CLOEXEC)
+        error = writer_create_thread(&self.writer.thread, writer_main, self.writer)
         if error:
             raise OSError(error, os.strerror(error))
         self.started = True
@@ -244,6 +253,11 @@ cdef class Edge:
         pthread_mutex_lock(&w.lock)
         w.new_policy, w.new_interval_us, w.has_new_policy = kind, interval_us, True
         writer_wake(&w.asleep, &w.lock)
+
+    def sync_marks(self, bint is_on):
+        pthread_mutex_lock(&self.writer.lock)
+        self.writer.syncs_marks = is_on
+        pthread_mutex_unlock(&self.writer.lock)
 
     def has_fsync(self):
         cdef bint is_pending

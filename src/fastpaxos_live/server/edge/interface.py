@@ -78,6 +78,9 @@ class Edge(LogWriter, Protocol):
     def keep_free(self, size: int) -> None:
         """Count the disk as full if the next log file would leave less than `size` bytes free."""
 
+    def sync_marks(self, is_on: bool) -> None:
+        """Begin or cease to sync the log's mark before a group is reported. The host must have been started."""
+
     def use_threads(self, count: int) -> None:
         """Let that many threads make the calls on clients' sockets, with the loop's. The plain edge has no others."""
 

@@ -20,12 +20,13 @@ from typing import Any
 
 from ..._api import DiskWrite, ReplicaDriver
 from ...config.cell import FsyncPolicy, parse_fsync
+from ...disk.files import File
 from ...disk.storage import NoSpace, Storage, StorageError, log_damaged
 from ...peers.handshake import CHANNELS
 from ...service.system import IoThreads
 from ...spec.limits import BULK_WAITING_BYTES
 from ...spec.types.blocking import UNBLOCK_HUNG_UP
-from ..files import allocates_safely
+from ..files import OsFile, allocates_safely
 from ..linger import CLOSE_S, POLL_S, Linger, unacknowledged_bytes
 from ..sockets import error_text
 from ..tls.session import Session
@@ -86,6 +87,10 @@ class Edge:
 
     def choose_fsync(self, policy: str) -> None:
         self.disk.choose_fsync(parse_fsync(policy))
+
+    def sync_marks(self, is_on: bool) -> None:
+        if self._storage.mark is not None:
+            self._storage.mark.syncs_each = is_on
 
     def has_fsync(self) -> bool:
         return not self.disk.new_policies
@@ -612,6 +617,7 @@ class Disk:
     def _use(self, fsync: FsyncPolicy) -> None:
         self._fsync = fsync
         self._storage.zeroes_ahead = fsync.kind == "always" and self._allocates
+        self._storage.write_back = None if fsync.kind == "always" else _write_back
 
     def choose_fsync(self, fsync: FsyncPolicy) -> None:
         """Sync all that the old policy has left, and go on with this one."""
@@ -758,6 +764,11 @@ class Disk:
         finally:
             self._writer.shutdown(wait=False)
             self._reader.shutdown(wait=False)
+
+
+def _write_back(file: File, size: int) -> None:
+    if isinstance(file, OsFile):
+        file.write_back(size)
 
 
 def _had_fin(transport: asyncio.BaseTransport) -> bool:

@@ -36,15 +36,18 @@ cdef int syncer_begin(Writer *w) noexcept nogil:
 cdef int syncer_finish(Writer *w) noexcept nogil:
     # Take the result of a sync that has ended. The caller holds the lock, which is free meanwhile. Return an errno.
     cdef SegmentFile *older = &w.files[w.files[0].number > w.files[1].number]
+    cdef int error
     w.syncer.oldest_us = 0
     if w.syncer.error:
         return writer_fail(w, b"fdatasync of the log", w.syncer.error)
-    w.synced = w.syncer.end
+    pthread_mutex_unlock(&w.lock)
+    error = mark_write(w, w.syncer.end)
     if w.files[0].file >= 0 and w.files[1].file >= 0 and not older.dirty:
-        pthread_mutex_unlock(&w.lock)
         writer_close(w, older)  # nothing is written to it any more
-        pthread_mutex_lock(&w.lock)
-    return 0
+    pthread_mutex_lock(&w.lock)
+    if not error:
+        w.synced = w.syncer.end
+    return error
 
 
 cdef int syncer_await(Writer *w) noexcept nogil:

@@ -12,6 +12,7 @@
 #  6. A shortage of disk space or descriptors while a file is prepared is no error, since nothing of the log is written
 #     then. The writer reports it (`shortage`, `limit`) and retries. A group that needs the file waits.
 #  7. No group is taken while a write that no finished sync covers is a whole interval old.
+#  8. The mark follows each sync that has succeeded, and precedes the report of its group (mark.pxi).
 #
 # Under an interval, a second thread syncs when a write is half of that old, and groups go on meanwhile (syncer.pxi).
 #
@@ -19,7 +20,7 @@
 # all other work on a group. Direct writes need whole blocks. So `stage` holds the block in which the log ends, and a
 # group is written from there on. The bytes before the group are those in the file, and the bytes after it are zeros, as
 # in the file. So a torn block harms an earlier group no more than a page that is written twice. Other sync policies use
-# the page cache, which saves them the wait.
+# the page cache, which saves them the wait. They let the disk begin with each full part at once; see disk/storage.py.
 #
 # `stage` and `zeros` are huge pages where the kernel has them. A write is then one piece of physical memory instead of
 # hundreds, which saves the kernel and the device, a virtual one above all, more than the copy costs.
@@ -138,6 +139,7 @@ cdef extern from *:
     int writer_pwrite(int, const char *, size_t, uint64_t) nogil
     int writer_fallocate(int, uint64_t, uint64_t) nogil
     int writer_pread(int, char *, size_t, uint64_t) nogil
+    int sync_file_range(int, int64_t, int64_t, unsigned int) nogil
     int fdatasync(int) nogil
     int fsync(int) nogil
     int close(int) nogil
@@ -148,7 +150,7 @@ cdef extern from *:
     int snprintf(char *, size_t, const char *, ...) nogil
     int fcntl(int, int, ...) nogil
     int errno, EAGAIN, EINTR, ENOSPC, EDQUOT, EMFILE, ENFILE, EOPNOTSUPP, ENOSYS, F_DUPFD_CLOEXEC
-    int EFD_NONBLOCK, EFD_CLOEXEC, O_RDWR, O_CREAT, O_TRUNC, O_CLOEXEC, O_DIRECT, F_SETFL
+    int EFD_NONBLOCK, EFD_CLOEXEC, O_RDWR, O_CREAT, O_TRUNC, O_CLOEXEC, O_DIRECT, F_SETFL, SYNC_FILE_RANGE_WRITE
 
 cdef enum:
     SEGMENT_HEADER = 4096
@@ -183,6 +185,13 @@ cdef struct Syncer:        # the writer's lock guards the first five fields
     uint64_t end           # of the last group that the sync covers
     uint64_t oldest_us     # when the oldest write ended that the sync covers; 0: the writer has seen it finish
 
+cdef struct Mark:
+    int file           # `lock`; -1 if the start could not open it
+    uint64_t seed      # of its checksum
+    uint64_t position  # that was written last
+    uint32_t block     # 0 or 1: the one that gets the next position
+    bint syncs         # it is synced after each write
+
 cdef struct Writer:
     pthread_mutex_t lock
     uint32_t asleep        # a futex: 1 while the thread waits for a group or for its stop
@@ -208,6 +217,7 @@ cdef struct Writer:
     bint has_new_policy    # the next two are not in force yet
     Policy new_policy
     uint64_t new_interval_us
+    bint syncs_marks       # the setting; `mark.syncs` follows it before each group
     Syncer syncer
     # Constants while the thread runs.
     pthread_t thread
@@ -221,6 +231,7 @@ cdef struct Writer:
     # The thread's fields.
     Policy policy
     uint64_t interval_us
+    Mark mark
     int open_flags         # of log files
     char *stage            # STAGE_BYTES, the source of direct writes
     uint64_t staged        # if the log ends at this position, the first block of `stage` is its last one
@@ -403,6 +414,9 @@ cdef int writer_sync(Writer *w) noexcept nogil:
         if fdatasync(second.file):
             return writer_fail(w, b"fdatasync of the log", errno)
         second.dirty = False
+    error = mark_write(w, w.end)
+    if error:
+        return error
     if first.file >= 0 and second.file >= 0:
         writer_close(w, first)  # nothing is written to it any more
     pthread_mutex_lock(&w.lock)
@@ -454,7 +468,10 @@ cdef int writer_put(Writer *w, int file, const char *data, size_t size, uint64_t
     cdef size_t part, whole
     cdef int error
     if not w.open_flags & O_DIRECT:
-        return writer_pwrite(file, data, size, at)
+        error = writer_pwrite(file, data, size, at)
+        if at // WRITE_BACK_BYTES < (at + size) // WRITE_BACK_BYTES:   # the next sync reports its errors
+            sync_file_range(file, 0, (at + size) // WRITE_BACK_BYTES * WRITE_BACK_BYTES, SYNC_FILE_RANGE_WRITE)
+        return error
     if before and w.staged != position:
         error = writer_pread(file, w.stage, BLOCK_BYTES, at - before)
         if error:
@@ -554,6 +571,7 @@ cdef void *writer_main(void *argument) noexcept nogil:
     pthread_mutex_lock(&w.lock)
     while not error and (w.busy or not w.stopping):
         needed = writer_needs_slice(w)
+        w.mark.syncs = w.syncs_marks
         if w.has_new_policy:
             error = writer_change_policy(w)
         elif w.syncer.oldest_us and not w.syncer.busy:
@@ -651,10 +669,10 @@ cdef int writer_stop(Writer *w) noexcept nogil:
 cdef void writer_free(Writer *w) noexcept nogil:
     # Free a writer whose thread has ended, or was never started.
     cdef int i
-    cdef int[7] files = [
-        w.files[0].file, w.files[1].file, w.made.file, w.preparing, w.spare, w.directory, w.event
+    cdef int[8] files = [
+        w.files[0].file, w.files[1].file, w.made.file, w.preparing, w.spare, w.directory, w.event, w.mark.file
     ]
-    for i in range(7):
+    for i in range(8):
         if files[i] >= 0:
             close(files[i])
     pthread_cond_destroy(&w.idle)

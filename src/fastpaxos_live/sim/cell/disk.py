@@ -114,6 +114,13 @@ class SimFile:
         })  # fmt: skip
         return {sector: bytes(image[sector : sector + SECTOR]) for sector in sectors}
 
+    def first_unsynced(self) -> int | None:
+        """Return the offset of the first byte that the disk may have otherwise than the page cache."""
+        for sector, before in sorted((self._on_disk() | self._lost).items()):
+            if (now := self.data[sector : sector + len(before)]) != before:
+                return sector + next(at for at, byte in enumerate(before) if now[at : at + 1] != bytes([byte]))
+        return None
+
     def power_cut(self, random: Random) -> None:
         """Keep only the disk's content. A file that was removed is there again if its name is."""
         self.removed = ""

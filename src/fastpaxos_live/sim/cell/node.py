@@ -32,6 +32,7 @@ from ...spec.limits import APPLY_WORK_MAX, FETCH_BYTES
 from ..cell.plan import draw_settings
 from ..checks import trace as t
 from ..checks.invariants import Violation
+from ..checks.log_mark import check_mark
 from .client_side import ClientSide
 from .clock import PPM as PPM
 from .clock import WALL_MS as WALL_MS
@@ -315,6 +316,8 @@ class Node:
         host.health.processor_s = float  # work takes no time here, so late timers are the only sign
         host.health.has_sentinels = world.seed % 2 == 0  # then replicas let their clients go in each outage
         host.start(host.store(self.saving, keep_free), self.lease_us)
+        assert started.storage.mark is not None
+        started.storage.mark.syncs_each = plan.sync_mark
         self.service.start()
         return started
 
@@ -582,6 +585,8 @@ class Node:
         if self.replica is not None:
             self.writer.leave()
             self._die("power")
+        if not self.damage:
+            check_mark(self.disk)
         self.disk.power_cut(world.random)
         self.kernel += 1
         self._clock.restart()

@@ -146,6 +146,7 @@ class Plan:
     scrub_bytes_per_s: int = field(default=0, repr=False)  # of the disk's scrubber; 0: there is none
     relief_bytes: int = field(default=0, repr=False)  # of a full log, that only deletions and reads may use
     slow_sync_us: int = field(default=0, repr=False)  # at a majority, after the run (`sim/checks/sick.py`); 0: none
+    sync_mark: bool = field(default=False, repr=False)  # replicas sync the mark of the log with each group
 
     @property
     def drift_bound_ppm(self) -> int:

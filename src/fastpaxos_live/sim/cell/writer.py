@@ -43,6 +43,7 @@ class Writer:
         self.synced_instance = 0  # the highest that a sync has ever covered; kept only for clients that ask
         self.vouched = 0  # a later group says that the groups below were durable
         self.vouched_told = 0  # `vouched`, as far as the process knows
+        self._errors_before = 0  # that were injected into the disk before this process began
         self.read_at = 0  # reads are answered in order
         self.before_read: Callable[[int], None] | None = None  # called with the position that it reads next
 
@@ -62,6 +63,11 @@ class Writer:
         """Begin a process, with the configured policy."""
         self.fsync, self._new_fsync = self.world.plan.fsync, ""
         self._note_sync()  # by its recovery
+        self._errors_before = self.node.disk._injected
+
+    def has_met_errors(self) -> bool:
+        """Return whether an operation of this process has failed, which may have been one on the log's mark."""
+        return bool(self.node.disk._injected > self._errors_before)
 
     def choose_fsync(self, policy: str) -> None:
         """See `host.settings.LogWriter`."""

@@ -18,6 +18,7 @@ from .runbook import KINDS as RUNBOOK
 from .settings import KINDS as SETTINGS
 from .targeted import KINDS as TARGETED
 from .upgrade import KINDS as UPGRADE
+from .zeroes import KINDS as ZEROES
 
 KINDS: dict[str, Fault] = {
     fault.__name__: fault
@@ -25,7 +26,7 @@ KINDS: dict[str, Fault] = {
         PROCESS + NETWORK + OPERATOR + TARGETED + DISK + PEER + MEMORY + RUNBOOK + UPGRADE + BOOTSTRAP + MEMBERS
         + MASKED)
 }
-KINDS |= {fault.__name__: fault for fault in (*HAND_OVER, *SETTINGS)}
+KINDS |= {fault.__name__: fault for fault in (*HAND_OVER, *SETTINGS, *ZEROES)}
 DAMAGE = tuple(fault.__name__ for fault in DAMAGING)
 
 # Names that faults had in a release.

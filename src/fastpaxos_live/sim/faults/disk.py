@@ -10,6 +10,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from ...disk.datadir import read_meta
+from ...disk.names import LOCK
 from ...disk.segments import SEGMENT_HEADER_BYTES, file_name, file_number, pieces
 from ...disk.snapshots import snapshot_name, snapshots
 from ...spec.formats import HEADER_BYTES
@@ -171,12 +172,18 @@ def rot_end(ctx: FaultContext) -> str | None:
     if node is None or node.replica is None or not node.writer.durable:
         return None
     node.crash()
+    _lose_mark(node)
     at = ctx.random.randrange(node.writer.vouched, node.writer.durable)
     number, inside = divmod(at, ctx.world.plan.segment_bytes)
     node.disk.files[file_name(number)].flip(SEGMENT_HEADER_BYTES + inside, 1 << ctx.random.randrange(8))
     _mark_damaged(ctx, node, file_name(number))
     ctx.restart_later(node)
     return f"replica {node.id}, byte {inside} of {file_name(number)}"
+
+
+def _lose_mark(node: "Node") -> None:
+    # As after the run of a release without marks. The mark would show the damage before the rules that a fault aims at.
+    node.disk.files[LOCK].damage(b"")
 
 
 def zero_end(ctx: FaultContext) -> str | None:
@@ -196,6 +203,7 @@ def _zero_end(ctx: FaultContext, node: "Node", boots: int) -> None:
     is_stopped = node.boots == boots and meta.clean and stated_level(node.disk.files) > 1
     if world.faulty and is_stopped and position >= meta.begins.position and may_be_damaged(ctx, node):
         node.damage, node.sure = ctx.name, True
+        _lose_mark(node)
         for number, offset, length in pieces(position, node.writer.durable - position, world.plan.segment_bytes):
             file = node.disk.files[file_name(number)]
             file.damage(file.data[:offset] + bytes(length) + file.data[offset + length :])

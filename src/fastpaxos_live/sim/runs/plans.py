@@ -33,7 +33,8 @@ NOT_IN_SWARM = frozenset((
     "rot_snapshot", "power_in_takeover", "flip", "flip_sum", "outage", "sigterm", "recover", "backup",
     "zero_end", "upgrade", "downgrade", "finish", "first_start", "wipe_majority", "change_members", "disturb_change",
     "oversleep", "removed_returns", "cut_followers", "hang_follower", "stall_holder", "hidden_rollback", "late_nack",
-    "walls_set", "throttle", "retune", "power_retuned", "blackout", "kill_client", "trial",
+    "walls_set", "throttle", "retune", "power_retuned", "blackout", "kill_client", "trial", "zero_tail",
+    "zero_after_power",
 ))  # fmt: skip
 NOT_IN_BASIC = frozenset(("disk_hang", "wall_wrong"))
 DRAWN = tuple(kind for kind in FAULTS if kind not in NOT_IN_SWARM)
@@ -367,6 +368,18 @@ def torn_tail_plan(random: Random) -> Plan:
         basic_plan(random), replicas=random.choice((3, 5)), drift_ppm=(0,) * 5, wall_offset_ms=(0,) * 5,
         value_bytes=3000, zeros=True, disk_us=(200, 4000), fsync="always",
         faults={"rot_end": 600_000, "zero_end": 1_500_000, "power": 600_000, "sync_error": 300_000},
+    )  # fmt: skip
+
+
+def zeroes_plan(random: Random) -> Plan:
+    """Draw a plan in which the ends of logs are zeroed, among losses of power of one replica and of all."""
+    block = random.choice((512, 4096))
+    other = random.choice(("sync_error", "write_error", "crash_writing", "crash_starting", "failover"))
+    return replace(
+        torn_tail_plan(random), sync_mark=random.random() < 0.5, limits={"mark_s": 0.05}, zeros=False, clients=3,
+        readers=0, think_us=random.choice((30_000, 30_000, 2_000_000)), block_bytes=block,
+        align=4096 if block == 4096 else 64,
+        faults={"zero_tail": 1_000_000, "zero_after_power": 500_000, "power": 800_000, other: 1_000_000},
     )  # fmt: skip
 
 
@@ -1039,5 +1052,5 @@ PLANS.update((draw.__name__.removesuffix("_plan"), draw) for draw in (
     pushes_plan, feed_plan, collections_plan, queues_plan, slips_plan, late_nack_plan,
     long_steps_plan, troubled_long_steps_plan, script_reads_plan, eviction_plan, cluster_plan, moves_plan,
     stepping_plan, troubled_moves_plan, uncopied_clocks_plan, repairs_plan, settings_plan, blackout_plan,
-    remedies_plan, service_plan, trials_plan, syncs_plan, tight_cache_plan,
+    remedies_plan, service_plan, trials_plan, syncs_plan, tight_cache_plan, zeroes_plan,
 ))  # fmt: skip
