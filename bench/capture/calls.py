@@ -77,7 +77,7 @@ def seen_in(traffic: Traffic, left_out: Counter[tuple[str, str]]) -> Iterator[Se
             calls, script, reasons = _request(sort, lines, sources)
             for name, why in reasons:
                 left_out[name, why] += weight  # type: ignore[assignment]
-            if calls or script:
+            if calls:
                 yield Seen(calls, weight, script)
 
 
@@ -105,7 +105,7 @@ def _request(sort: Sort, lines: list[Line], sources: set[str]) -> tuple[list[Cal
             calls.append(found)
         else:
             reasons.append((name, found))
-    return calls, script, reasons
+    return calls, script, reasons + [(names[0], UNFIT)] * (script == "source" and not calls)
 
 
 def _by_name(name: str) -> str:

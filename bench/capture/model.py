@@ -137,7 +137,7 @@ class Model:
             self._leave_out([call.name for call, of in zip(one.calls, found, strict=True) if not of], one.weight, UNFIT)
             if any(slot.family for slots in found for slot in slots):
                 slotted.append((one, [slots for slots in found if slots]))
-            else:  # only the brackets of a transaction remain, or a script without calls
+            else:  # only the brackets of a transaction remain, or a script whose calls are all left out
                 self._leave_out([slots[0].text.lower() for slots in found if slots], one.weight, SERVER)
                 self._leave_out(["evalsha"] * (one.script == "source"), one.weight, UNFIT)
         for by_size in True, False:  # values of very different sizes get their own requests, as far as there is room
