@@ -32,7 +32,7 @@ def test_a_system_that_never_recovers_pauses_until_the_end():
 @pytest.mark.long
 def test_the_picture_and_the_table_of_the_manual(tmp_path):
     rows = [{"system": "one", "fault": "kill", **outage.tally(TIMES, {b"after"}, 1.0)}]
-    settings = {"clients": 3, "interval_ms": 10}
+    settings = {"clients": 3, "interval_ms": 10, "seconds": 1.0, "systems": {}}
     results.save(results.result("outage", results.Facts({}, "", "2026-01-01"), settings, rows), tmp_path)
     tables = markdown.make([tmp_path], tmp_path)
     assert "| one | kill | 2,550 | 4 | 3 |" in tables["outage"]
