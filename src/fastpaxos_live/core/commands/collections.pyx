@@ -41,6 +41,13 @@ cdef Collection *db_new_collection(DbCall *call, int kind) noexcept nogil:
     return &handle.c
 
 
+cdef Collection *db_filled(DbCall *call, int kind, Bulk *members) noexcept nogil:
+    # The same with these members.
+    cdef Collection *c = db_new_collection(call, kind)
+    coll_fill(c, members)
+    return c
+
+
 cdef inline Handle *handle_prepare(Handles *handles) noexcept nogil:
     # Return the next handle. It stays a spare one until handle_use.
     if handles.spare == NULL:

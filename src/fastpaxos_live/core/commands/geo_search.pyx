@@ -31,7 +31,7 @@ cdef struct GeoCandidates:  # the members in the cells around a shape
 cdef struct GeoFound:
     Text member        # in the source
     double score       # its geohash
-    double distance_m  # from the center
+    double distance_m  # from the center, if geo_needs_distances
     uint64_t visited   # when it was found
 
 
@@ -172,19 +172,23 @@ cdef void geo_candidates(const GeoSearch *s, GeoCandidates *found) noexcept nogi
         found.total += found.size[i]
 
 
-cdef bint geo_is_inside(const GeoSearch *s, GeoPosition position, double *distance_m) noexcept nogil:
-    cdef double across_m = s.across * s.unit_m
-    cdef GeoPosition abreast = position
-    abreast.longitude = s.center.longitude
-    if s.shape == GEO_BOX and (
-        geo_meridian_m(position.latitude, s.center.latitude) > s.along * s.unit_m
-        or geo_distance_m(position, abreast) > across_m
-    ):
-        return False
-    if s.polygon.count and not geo_encloses(&s.polygon, position):
-        return False
-    distance_m[0] = geo_distance_m(s.center, position)
-    return s.polygon.count or s.shape == GEO_BOX or distance_m[0] <= across_m
+cdef inline bint geo_needs_distances(const GeoSearch *s) noexcept nogil:
+    return s.with_distance or s.stores_distance or s.order != 0 or (s.count > 0 and not s.any)
+
+
+cdef bint geo_is_inside(
+    const GeoSearch *s, const GeoReach *reach, GeoPosition position, double *distance_m
+) noexcept nogil:
+    cdef bint is_inside
+    if s.polygon.count:
+        is_inside = geo_encloses(&s.polygon, position)
+    elif s.shape == GEO_BOX:
+        is_inside = not geo_meridian_m(position.latitude, s.center.latitude) > s.along * s.unit_m and (
+            geo_reaches(reach, position, True))
+    else:
+        is_inside = geo_reaches(reach, position, False)
+    distance_m[0] = geo_distance_m(s.center, position) if is_inside and geo_needs_distances(s) else 0
+    return is_inside
 
 
 cdef inline uint64_t geo_visits(const GeoSearch *s, uint64_t members) noexcept nogil:
@@ -193,6 +197,7 @@ cdef inline uint64_t geo_visits(const GeoSearch *s, uint64_t members) noexcept n
 
 cdef bint geo_collect(DbCall *call, GeoSearch *s, Buf *found) noexcept nogil:
     # Add a GeoFound for each member in the shape.
+    cdef GeoReach reach = geo_reach(s.center, s.across * s.unit_m)
     cdef GeoCandidates candidates
     cdef int64_t count = 0
     cdef GeoFound one
@@ -208,7 +213,7 @@ cdef bint geo_collect(DbCall *call, GeoSearch *s, Buf *found) noexcept nogil:
             s.visited += 1
             if geo_visits(s, s.visited) > VISITED_MAX:
                 return db_refuse(call, REPLY_ERR_VISITED)
-            if geo_is_inside(s, geo_position_of(cur.score), &one.distance_m):
+            if geo_is_inside(s, &reach, geo_position_of(cur.score), &one.distance_m):
                 one.member, one.score, one.visited = cur.member, cur.score, s.visited
                 buf_add(found, &one, sizeof(GeoFound))
                 count += 1
@@ -249,10 +254,14 @@ cdef void geo_reply_found(DbCall *call, const GeoSearch *s, const GeoFound *foun
 
 
 cdef void geo_store_found(DbCall *call, const GeoSearch *s, const GeoFound *found, uint64_t count) noexcept nogil:
-    cdef Collection *result = db_new_collection(call, TYPE_ZSET)
+    cdef Collection *result
+    cdef Bulk members
     cdef uint64_t i
+    memset(&members, 0, sizeof(members))
     for i in range(count):
-        zset_put(result, found[i].member, found[i].distance_m / s.unit_m if s.stores_distance else found[i].score)
+        bulk_add(&members, found[i].member, found[i].distance_m / s.unit_m if s.stores_distance else found[i].score)
+    result = db_filled(call, TYPE_ZSET, &members)
+    bulk_free(&members)
     if db_call_opcode(call) == OP_GEOSEARCHSTORE:
         zset_store_result(call, 0, result, EVENT_GEOSEARCHSTORE, <int64_t>count)
     else:

@@ -25,6 +25,14 @@ cdef struct GeoPosition:
     double longitude  # degrees
     double latitude   # degrees
 
+cdef struct GeoReach:  # a distance from a center
+    GeoPosition center
+    double meters
+    double sine       # of the center's latitude
+    double cosine     # of that
+    double inside     # a position with a lower haversine is within the distance, however the functions here round
+    double outside    # one with a higher haversine is not
+
 cdef double geo_sine_terms[GEO_SINE_TERMS]        # from x^3 on
 cdef double geo_cosine_terms[GEO_SINE_TERMS]      # from x^4 on
 cdef double geo_arcsine_terms[GEO_ARCSINE_TERMS]  # from x^3 on
@@ -114,3 +122,36 @@ cdef double geo_distance_m(GeoPosition one, GeoPosition other) noexcept nogil:
     along = geo_sine((end - start) / 2)
     return 2 * GEO_EARTH_RADIUS_M * geo_arcsine(
         sqrt(along * along + geo_cosine(start) * geo_cosine(end) * across * across))
+
+
+cdef GeoReach geo_reach(GeoPosition center, double meters) noexcept nogil:
+    cdef double latitude = center.latitude * GEO_RADIANS, half = meters / (2 * GEO_EARTH_RADIUS_M)
+    cdef GeoReach reach = GeoReach(center, meters, geo_sine(latitude), geo_cosine(latitude), -1, GEO_EARTH_RADIUS_M)
+    if half < 1:   # beyond that the arcsine magnifies errors
+        reach.inside = geo_sine(half) * geo_sine(half) * (1 - 1e-9) - 1e-30
+        reach.outside = geo_sine(half) * geo_sine(half) * (1 + 1e-9) + 1e-30
+    return reach
+
+
+cdef inline double geo_sine_below(double x) noexcept nogil:
+    # Return a lower bound for the sine of an angle from 0 to pi.
+    return max(x - x * x * x * (1.0 / 6), 0.0)
+
+
+cdef inline bint geo_reaches(const GeoReach *reach, GeoPosition position, bint is_abreast) noexcept nogil:
+    # Whether a position is within the distance: of the center, or with `is_abreast` of the center's longitude at its
+    # own latitude. The first terms of the series bound the haversine, and decide all but the positions near the edge.
+    cdef double north = position.latitude * GEO_RADIANS - reach.center.latitude * GEO_RADIANS
+    cdef double across = fabs(position.longitude * GEO_RADIANS - reach.center.longitude * GEO_RADIANS) / 2
+    cdef double cosine = reach.cosine * (1 - north * north / 2) - reach.sine * north
+    cdef double error = north * north * fabs(north) * (1.0 / 6) + 1e-12, along = 0 if is_abreast else fabs(north) / 2
+    cdef double high = cosine + error, low = max(cosine - error, 0.0)
+    high, low = high * (high if is_abreast else reach.cosine), low * (low if is_abreast else reach.cosine)
+    if along * along + high * across * across < reach.inside:
+        return True
+    along, across = geo_sine_below(along), geo_sine_below(across)
+    if along * along + low * across * across > reach.outside:
+        return False
+    if is_abreast:
+        return not geo_distance_m(position, GeoPosition(reach.center.longitude, position.latitude)) > reach.meters
+    return geo_distance_m(reach.center, position) <= reach.meters

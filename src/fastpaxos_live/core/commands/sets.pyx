@@ -120,28 +120,33 @@ cdef inline Collection *sets_other(const SetSources *sets, uint64_t i) noexcept 
     return (<Collection **>sets.others.data)[i]
 
 
-cdef void sets_add_all(Collection *made, Collection *c, Collection *apart) noexcept nogil:
-    # Leave out the members of `apart`, unless that is NULL. Stop when `made` has too many members.
+cdef void sets_add_all(Bulk *all, Collection *c, Collection *apart) noexcept nogil:
+    # Leave out the members of `apart`, unless that is NULL.
     cdef Cursor cur
     cdef bint more = c != apart and coll_at(c, 0, &cur)
-    while more and coll_count(made) <= CHANGED_MAX:
+    while more:
         if apart == NULL or not map_get(apart, cur.member, NULL):
-            set_put(made, cur.member)
+            bulk_add(all, cur.member, 0)
         more = cursor_next(&cur)
 
 
 cdef Collection *sets_union(DbCall *call, const SetSources *sets, Collection *base, Collection *apart) noexcept nogil:
     # Return the union of the others, and of `base` unless that is NULL, without `apart`. Return NULL after an error.
     cdef uint64_t members = sets.members + (coll_count(base) if base != NULL else 0), i
-    cdef Collection *made
+    cdef Collection *made = NULL
+    cdef Bulk all
     if not db_affords(call, members, 0, sets.bytes + (coll_total_bytes(base) if base != NULL else 0)):
         return NULL
-    made = db_new_collection(call, TYPE_SET)
+    memset(&all, 0, sizeof(all))
     if base != NULL:
-        sets_add_all(made, base, apart)
+        sets_add_all(&all, base, apart)
     for i in range(sets.count):
-        sets_add_all(made, sets_other(sets, i), apart)
-    return made if db_affords(call, 0, coll_count(made), 0) else NULL
+        sets_add_all(&all, sets_other(sets, i), apart)
+    bulk_merge(&all, NULL, NULL)
+    if db_affords(call, 0, u64_min(all.count, CHANGED_MAX + 1), 0):   # the count ends with the first one too many
+        made = db_filled(call, TYPE_SET, &all)
+    bulk_free(&all)
+    return made
 
 
 cdef inline bint sets_merges_first(DbCall *call, const SetSources *sets) noexcept nogil:
@@ -233,6 +238,7 @@ cdef void db_run_scombinestore(DbCall *call) noexcept nogil:
     cdef Collection *made = NULL
     cdef SetSources sets
     cdef int64_t count, i
+    cdef Bulk members
     cdef Buf found
     if not sets_open(call, 1, &sets):
         return
@@ -242,9 +248,11 @@ cdef void db_run_scombinestore(DbCall *call) noexcept nogil:
     else:
         count = sets_filter(call, &sets, 0, &found)
         if count >= 0 and db_affords(call, 0, <uint64_t>count, 0):
-            made = db_new_collection(call, TYPE_SET)
+            memset(&members, 0, sizeof(members))
             for i in range(count):
-                set_put(made, (<Text *>found.data)[i])
+                bulk_add(&members, (<Text *>found.data)[i], 0)
+            made = db_filled(call, TYPE_SET, &members)
+            bulk_free(&members)
     buf_free(&found)
     buf_free(&sets.others)
     if made != NULL:

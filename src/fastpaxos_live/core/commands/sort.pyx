@@ -286,12 +286,15 @@ cdef void db_run_sortstore(DbCall *call) noexcept nogil:
     cdef Sorting s
     cdef int64_t count = sort_run(call, &s), i
     cdef Collection *made
+    cdef Bulk members
     cdef Text value
     if count >= 0:
-        made = db_new_collection(call, TYPE_LIST)
+        memset(&members, 0, sizeof(members))
         for i in range(count):
             value = (<Text *>s.results.data)[i]
-            list_insert(made, <uint64_t>i, value if value.at != NULL else text_of(b"", 0))
+            bulk_add(&members, value if value.at != NULL else text_of(b"", 0), 0)
+        made = db_filled(call, TYPE_LIST, &members)
+        bulk_free(&members)
         db_changed(call, count if count else db_type_at(call, 1) != TYPE_NONE)
         db_store(call, 1, made, EVENT_SORTSTORE)
         reply_integer(call.out, count)

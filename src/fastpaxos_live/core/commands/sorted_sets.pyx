@@ -28,6 +28,14 @@ cdef inline bint zset_affords(
     return db_affords(call, SCORE_VISITS * count if with_scores else count, count if changes else 0, size)
 
 
+cdef inline void zset_reply_member(DbCall *call, Text member, double score, bint scored, bint paired) noexcept nogil:
+    if scored and paired:
+        reply_text(call.out, b"*2\r\n")
+    reply_bulk(call.out, member.at, member.size)
+    if scored:
+        reply_score(call.out, score, call.resp, call.all.level)
+
+
 cdef void zset_reply_range(
     DbCall *call, Collection *c, uint64_t first, uint64_t end, bint reverse, bint with_scores, bint paired
 ) noexcept nogil:
@@ -39,11 +47,7 @@ cdef void zset_reply_range(
         return
     coll_at(c, end - 1 if reverse else first, &cur)
     while True:
-        if with_scores and paired:
-            reply_text(call.out, b"*2\r\n")
-        reply_bulk(call.out, cur.member.at, cur.member.size)
-        if with_scores:
-            reply_score(call.out, cur.score, call.resp, call.all.level)
+        zset_reply_member(call, cur.member, cur.score, with_scores, paired)
         left -= 1
         if not left:
             return

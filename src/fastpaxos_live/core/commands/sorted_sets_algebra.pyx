@@ -23,7 +23,8 @@ cdef struct Zcombination:
     int aggregate       # ZSET_SUM and so on
     bint with_scores    # the option
     int64_t limit       # of `common`; 0: none
-    Collection *result  # NULL for ZINTERCARD
+    Bulk *members       # of the result; NULL for ZINTERCARD
+    Collection *result  # has them instead, if some had to be removed; else NULL
     int64_t common      # the members that ZINTERCARD has counted
     uint64_t visited    # members
     uint64_t changed    # members of the result
@@ -110,7 +111,8 @@ cdef bint zcombine_read_options(DbCall *call, Zcombination *z) noexcept nogil:
 
 # The work. It ends at a limit, and then db_affords replies with the error. A source is walked in the order of hashes,
 # so that look-ups in the others stay in the cache.
-cdef inline double zcombine_scores(const Zcombination *z, double old, double score) noexcept nogil:
+cdef double zcombine_scores(const void *combination, double old, double score) noexcept nogil:
+    cdef const Zcombination *z = <const Zcombination *>combination
     if z.aggregate == ZSET_SUM or z.aggregate == ZSET_COUNT:
         return zsource_number(old + score)
     return score if (score < old if z.aggregate == ZSET_MIN else score > old) else old
@@ -131,7 +133,7 @@ cdef inline bint zcombine_visit(Zcombination *z, Text member, uint64_t visits) n
 
 
 cdef inline void zcombine_store(Zcombination *z, Text member, double score) noexcept nogil:
-    zset_put(z.result, member, score + 0.0 if z.stores else score)   # no key gets a -0
+    bulk_add(z.members, member, score + 0.0 if z.stores else score)   # no key gets a -0
 
 
 cdef inline bint zcombine_put(Zcombination *z, Text member, double score) noexcept nogil:
@@ -157,7 +159,7 @@ cdef void zcombine_intersect(Zcombination *z) noexcept nogil:
                 break
             score = zcombine_scores(z, score, other)
         else:
-            if z.result != NULL and not zcombine_put(z, cur.member, score):
+            if z.members != NULL and not zcombine_put(z, cur.member, score):
                 return
             z.common += 1
             if z.common == z.limit:
@@ -166,7 +168,6 @@ cdef void zcombine_intersect(Zcombination *z) noexcept nogil:
 
 
 cdef void zcombine_unite(Zcombination *z) noexcept nogil:
-    cdef double score, old
     cdef uint32_t i
     cdef Cursor cur
     cdef bint more
@@ -179,11 +180,9 @@ cdef void zcombine_unite(Zcombination *z) noexcept nogil:
     for i in range(z.count):
         more = coll_scan(z.sources[i].c, 0, &cur)
         while more:
-            score = zsource_score(&z.sources[i], &cur)
-            if i and zset_get(z.result, cur.member, &old):
-                score = zcombine_scores(z, old, score)
-            zcombine_store(z, cur.member, score)
+            zcombine_store(z, cur.member, zsource_score(&z.sources[i], &cur))
             more = cursor_next(&cur)
+    bulk_merge(z.members, zcombine_scores, z)
 
 
 cdef inline bint zcombine_is_large(const Zcombination *z, uint32_t i) noexcept nogil:
@@ -215,6 +214,8 @@ cdef void zcombine_subtract(Zcombination *z) noexcept nogil:
             if not zcombine_put(z, cur.member, zsource_score(&z.sources[0], &cur)):
                 return
         more = cursor_next(&cur)
+    if large < z.count:
+        z.result = db_filled(z.call, TYPE_ZSET, z.members)
     qsort(z.sources + large, z.count - large, sizeof(Zsource), zsource_order)
     for i in range(large, z.count):
         more = coll_scan(z.sources[i].c, 0, &cur)
@@ -252,12 +253,29 @@ cdef uint64_t db_visits_zcombine(DbCall *call) noexcept nogil:
     return visits
 
 
+cdef void zcombine_reply(const Zcombination *z) noexcept nogil:
+    # A result that is only returned needs no trees.
+    cdef bint paired = z.with_scores and z.call.resp == 3
+    cdef size_t count = z.members.count, i
+    cdef const BulkRecord *record
+    if z.result != NULL:
+        zset_reply_range(z.call, z.result, 0, coll_count(z.result), False, z.with_scores, paired)
+    elif z.call.out != NULL:
+        bulk_sort(z.members, BY_SCORE)
+        reply_array(z.call.out, 2 * count if z.with_scores and not paired else count)
+        for i in range(count):
+            record = z.members.ranks[i].record
+            zset_reply_member(z.call, record.member, record.score, z.with_scores, paired)
+
+
 cdef void db_run_zcombine(DbCall *call) noexcept nogil:
     cdef Zcombination z
     cdef uint8_t event
+    cdef Bulk members
     cdef bint done
+    memset(&members, 0, sizeof(members))
     if zcombine_open(call, &z):
-        z.result = db_new_collection(call, TYPE_ZSET)
+        z.members = &members
         if call.flags & ZSET_DIFF:
             zcombine_subtract(&z)
             event = EVENT_ZDIFFSTORE
@@ -269,9 +287,10 @@ cdef void db_run_zcombine(DbCall *call) noexcept nogil:
             event = EVENT_ZUNIONSTORE
         done = db_affords(call, z.visited, z.changed, z.bytes)
         if done and z.stores:
-            zset_store_result(call, 0, z.result, event, 1)
+            zset_store_result(call, 0, z.result if z.result != NULL else db_filled(call, TYPE_ZSET, &members), event, 1)
         elif done:
-            zset_reply_range(call, z.result, 0, coll_count(z.result), False, z.with_scores, call.resp == 3)
+            zcombine_reply(&z)
+    bulk_free(&members)
     free(z.sources)
 
 

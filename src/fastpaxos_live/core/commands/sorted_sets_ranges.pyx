@@ -170,7 +170,7 @@ cdef void db_run_zrange(DbCall *call) noexcept nogil:
 
 
 cdef void db_run_zrangestore(DbCall *call) noexcept nogil:
-    cdef Collection *result
+    cdef Bulk members
     cdef Cursor cur
     cdef Zrange r
     cdef uint64_t _
@@ -178,12 +178,13 @@ cdef void db_run_zrangestore(DbCall *call) noexcept nogil:
         return
     if not zset_affords(call, r.c, r.first, r.end, False, True):
         return
-    result = db_new_collection(call, TYPE_ZSET)
+    memset(&members, 0, sizeof(members))
     coll_at(r.c, r.first, &cur)
     for _ in range(r.end - r.first):
-        zset_put(result, cur.member, cur.score)
+        bulk_add(&members, cur.member, cur.score)
         cursor_next(&cur)
-    zset_store_result(call, 0, result, EVENT_ZRANGESTORE, 1)
+    zset_store_result(call, 0, db_filled(call, TYPE_ZSET, &members), EVENT_ZRANGESTORE, 1)
+    bulk_free(&members)
 
 
 cdef void db_run_zremrange(DbCall *call) noexcept nogil:

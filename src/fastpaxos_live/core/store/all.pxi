@@ -9,6 +9,7 @@ include "tree_node.pyx"
 include "tree.pyx"
 include "tree_change.pyx"
 include "collection.pyx"
+include "bulk.pyx"
 include "fields.pyx"
 
 # Unit: store

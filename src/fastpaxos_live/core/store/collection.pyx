@@ -382,7 +382,6 @@ cdef bint coll_pack(Collection *c, size_t i, size_t removed, Text member, Text v
 
 cdef bint coll_find_packed(const Collection *c, Text member, size_t *index) noexcept nogil:
     # Find a member and return True, or else the index that it would get in a hash or set.
-    cdef PackKey key
     cdef int64_t number
     if c.layout != LAYOUT_INTEGERS:
         index[0] = pack_find(c.pack, coll_shape(c), member)
@@ -390,8 +389,7 @@ cdef bint coll_find_packed(const Collection *c, Text member, size_t *index) noex
     if not integer_parse(member.at, member.size, &number):
         index[0] = pack_count(c.pack)
         return False
-    key = pack_key(prefix_of_integer(member), member)
-    return pack_search(c.pack, coll_shape(c), &key, index)
+    return pack_search_integer(c.pack, member, index)
 
 
 cdef inline bint coll_find(const Collection *c, Text member, PackRecord *record) noexcept nogil:

@@ -247,6 +247,37 @@ cdef bint pack_bisect(const char *pack, PackShape shape, const PackKey *key, siz
     return False
 
 
+cdef inline int integers_compare(const char *one, size_t size, Text other) noexcept nogil:
+    # Compare two integers in their canonical spelling, without parsing them: by sign, by length, and by digits.
+    cdef int sign = -1 if one[0] == c'-' else 1
+    cdef size_t i
+    if (one[0] == c'-') != (other.at[0] == c'-'):
+        return sign
+    if size != other.size:
+        return sign if size > other.size else -sign
+    for i in range(size):
+        if one[i] != other.at[i]:
+            return sign * (one[i] - other.at[i])
+    return 0
+
+
+cdef bint pack_search_integer(const char *pack, Text member, size_t *index) noexcept nogil:
+    # Run pack_search for an integer, in the order of integers.
+    cdef const char *strings = pack_strings(pack, pack_shape(BY_INTEGER, False, False))
+    cdef size_t low = 0, high = pack_count(pack), middle, start
+    cdef int differs
+    while low < high:
+        middle = (low + high) // 2
+        start = pack_start(pack, middle)
+        differs = integers_compare(strings + start, pack_ends(pack)[middle] - start, member)
+        if not differs:
+            index[0] = middle
+            return True
+        low, high = (middle + 1 if differs < 0 else low), (high if differs < 0 else middle)
+    index[0] = low
+    return False
+
+
 cdef size_t pack_find(const char *pack, PackShape shape, Text member) noexcept nogil:
     # Return the index of a member, or the count. It needs no order, and allows no blobs.
     cdef const char *strings = pack_strings(pack, shape)
@@ -293,6 +324,13 @@ cdef void pack_reshape(char *pack, PackShape shape, size_t i, size_t removed, si
     (<PackEnd *>pack)[0] += added - removed
 
 
+cdef inline void pack_put_tag(char *tag, PackShape shape, const PackRecord *record) noexcept nogil:
+    if shape.scored:
+        memcpy(tag, &record.score, sizeof(double))
+    if shape.order == BY_HASH:
+        memcpy(tag + shape.tag - sizeof(uint32_t), &record.position, sizeof(uint32_t))
+
+
 cdef inline size_t pack_put_text(char *strings, size_t start, Text text, Blob *blob) noexcept nogil:
     # Write a member or value, and return its end.
     if blob != NULL:
@@ -315,10 +353,7 @@ cdef void pack_splice(char *pack, PackShape shape, size_t i, size_t removed, con
     if removed != 1 or span != pack_span(pack, shape, i, i + 1):
         pack_reshape(pack, shape, i, removed, 1, span)
     strings = pack_strings(pack, shape)
-    if shape.scored:
-        memcpy(strings + start, &record.score, sizeof(double))
-    if shape.order == BY_HASH:
-        memcpy(strings + start + shape.tag - sizeof(uint32_t), &record.position, sizeof(uint32_t))
+    pack_put_tag(strings + start, shape, record)
     ends[0] = pack_put_text(strings, start + shape.tag, record.member, record.blobs[0])
     if shape.strings == 2:
         ends[1] = pack_put_text(strings, ends[0] & PACK_END, record.value, record.blobs[1])
