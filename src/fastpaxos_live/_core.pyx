@@ -638,6 +638,10 @@ cdef class Replica(LogInterface):
     def newest(self) -> int:
         return log_newest(&self.state.log) or self.state.opened
 
+    def begin_log(self, position, instance, history, members):
+        LogInterface.begin_log(self, position, instance, history, members)
+        self.state.dbs.level = log_level(self.log)   # the state checksum depends on it, and no entry may follow
+
     def load_snapshot(self, uint64_t instance, uint64_t time_ms, uint64_t epoch, uint64_t opened):
         self.state.loaded = instance
         feed_begin_entry(&self.state.dbs.shared.feed, instance)

@@ -43,8 +43,8 @@ MUTANTS = (
     ),
     Mutant(
         "leave out entries with a deadline when all are checked", "reference/store/scrub",
-        "            size += store.check(key)\n",
-        "            size += store.check(key) if getattr(store.peek(key), 'deadline', 1) == 0 else 1\n",
+        " = store.check_part(key, position, room)\n",
+        " = store.check_part(key, position, room) if getattr(store.peek(key), 'deadline', 1) == 0 else (0, 1)\n",
         "memory",
     ),
     Mutant(

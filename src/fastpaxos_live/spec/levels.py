@@ -126,3 +126,5 @@ LEVEL_VALKEY = 6
 """libraries of functions may use `server` as a second name for `redis`, and HSETEX takes NX and XX"""
 LEVEL_LOGINS = 6
 """forwarded requests name both logins of a connection that has given a password"""
+LEVEL_PIECES = 6
+"""a long string counts in the state checksum by a sum over its pieces, and in a MultiOp by the part that is read"""

@@ -170,6 +170,7 @@ GROWS = LENGTHENS | GAINS
 MAKES_REAL = {OP_INCRBYFLOAT, OP_INCREXFLOAT}  # its value may be longer than the operation, up to REAL_BYTES_MAX
 REPLACES = {OP_DEL, OP_SET, OP_MSET}  # without FLAG_NX and FLAG_GET, nothing is left of the values of its keys
 PIECEWISE = {OP_BITFIELD_RO, OP_GETRANGE, OP_STRLEN, OP_EXISTS, OP_TYPE, OP_TTL}  # reads at most some bytes of a string
+ON_PREFIX = {OP_TEST, OP_VERSION}  # of a long string it reads no more bytes than its item has
 MAY_OUTGROW = CONTAINERS | {sorted_sets.OP_ZREMRANGE}  # its own limits don't keep it within HANDLED_BYTES_MAX
 # As in Redis, these are no use of a key, for eviction. The parts of a container count by themselves.
 IS_NO_USE = CONTAINERS | {OP_EXISTS, OP_TYPE, OP_TTL, OP_OBJECT, OP_DIGEST, OP_TEST, OP_VERSION}
@@ -296,6 +297,9 @@ HANDLED_CHANGE = 224  # for a member of an operation of SLOW_VISITS, so that no 
 # If a bound was too low, further parts on collections fail once the writes, or the reads, have visited too much.
 AFFORDED_MAX = 3 * VISITED_MAX  # the members that they may really visit
 AFFORDED_LEAST = 32  # only commands with more members count: for fewer, a core may take a shortcut
+# The digest of a long value follows from the checksums of its pieces. From LEVEL_PIECES on, replicas compare it.
+EDITED_BYTES = 12 << 10  # a longer value is long, as a dense HyperLogLog is
+PIECE_BYTES = 4 << 10
 # From LEVEL_CHANGES on, a value that an earlier part has changed in place is not read again as a whole.
 CHANGE_BYTES = 16 << 10  # of such a value that APPEND or SETRANGE reads, besides those that it writes
 CHANGE_STEP = 8 << 10  # of such a value that BITFIELD reads, and again for each step
@@ -342,5 +346,6 @@ COST_TIMED = 200_000  # a script that costs this much is always timed, as a requ
 SCRIPTS_COST_MAX = 10_000_000  # above this a batch takes no more scripts
 CAUGHT_UP_MAX = 256  # other writes that the copies run at a time, so that a script can follow them in their batch
 READERS_SLOTS = 4096  # scripts and functions of which the master remembers whether they only read
+COST_KEPT_SHARE = 4  # from LEVEL_PIECES on, the values that a batch changes in place may have so many times its limit
 COST_FREE_KEYS = 32 << 10  # no cost is computed for a command with at most that many keys: the other limits keep it low
 COST_FREE_BYTES = 256  # no cost is computed for a MultiOp of at most that many bytes, either

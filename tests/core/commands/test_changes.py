@@ -9,6 +9,7 @@ from tests.core.store.probes import T, pair
 from tests.kit.hand import Cell
 
 from fastpaxos_live.spec.errors import ERR_HANDLED
+from fastpaxos_live.spec.levels import LEVEL_PIECES
 from fastpaxos_live.testing import request
 
 
@@ -60,7 +61,7 @@ def test_a_replay_uses_the_rules_of_each_instance() -> None:
 def entries(core: str, level: int, before: str, text: str) -> int:
     """Return how many log entries these pipelined writes take."""
     cell, sent = single(core, level), lines(text)
-    pipeline(cell, 1, *lines(before), replies=1)
+    pipeline(cell, 1, *lines(before), replies=len(lines(before)))
     first = cell.replicas[1].status()["instance_applied"]
     pipeline(cell, 1, *sent, replies=len(sent))
     return cell.replicas[1].status()["instance_applied"] - first
@@ -72,26 +73,52 @@ def test_they_share_log_entries() -> None:
     assert entries("cython", 2, LONG, f"20 DEL k, SETBIT k {FAR} 1") >= 20
 
 
+def test_several_long_values_share_log_entries() -> None:
+    before, text = f"3 SETBIT {{n}} {FAR} 1", "50 " + ", ".join(f"SETBIT {key} {FAR} 0" for key in range(3))
+    assert entries("cython", LEVEL_PIECES - 1, before, text) >= 50
+    assert entries("cython", LEVEL_PIECES, before, text) == 1
+
+
+def test_a_value_that_stays_does_not_count_as_new_memory() -> None:
+    cell, sent = single("cython", LEVEL_PIECES, memory_bytes_max=200 << 20), lines(f"200 SETBIT k {FAR} 0")
+    pipeline(cell, 1, *lines(LONG), replies=1)
+    first = cell.replicas[1].status()["instance_applied"]
+    pipeline(cell, 1, *sent, replies=len(sent))
+    assert cell.replicas[1].status()["instance_applied"] == first + 1
+
+
+@pytest.mark.parametrize("text", ["BITCOUNT k 9 99", "BITPOS k 1 -99 -1 BIT", "FPL.VERSION k"])
+def test_a_read_counts_by_its_part(text: str) -> None:
+    for probe in pair(1, 8 << 20):
+        probe.feed(b"SETRANGE k 999999 x\r\n", T)
+        operation = probe.encode(request(*text.encode().split()))[1]
+        assert probe.bound(operation) > 1_000_000
+        probe.set_level(LEVEL_PIECES)
+        assert probe.bound(operation) < 13_000
+
+
 def test_both_cores_make_the_same_entries() -> None:
     text = "12 SETBIT k 1 1, APPEND k x, BITFIELD k INCRBY u8 0 1, SETRANGE j 999999 x, DEL j"
     assert entries("cython", 2, "1 SETRANGE k 1048575 x", text) == entries("python", 2, "1 SETRANGE k 1048575 x", text)
 
 
-def test_both_cores_count_the_same() -> None:
+@pytest.mark.parametrize("level", [2, LEVEL_PIECES])
+def test_both_cores_count_the_same(level: int) -> None:
     random, probes = Random(1), pair(1, 1 << 20)
     forms = [
         "SETBIT {k} {n} 1", "SETRANGE {k} {n} xy", "APPEND {k} x", "BITFIELD {k} SET u8 {n} 1 GET u8 0", "DEL {k}",
         "EXPIRE {k} 9", "PERSIST {k}", "COPY {k} a DB 1", "MOVE {k} 1", "SWAPDB 0 1", "STRLEN {k}", "FLUSHDB",
+        "BITCOUNT {k} 5 {n} BIT", "BITPOS {k} 1 {n}", "FPL.VERSION {k}",
     ]  # fmt: skip
     for _ in range(60):
         parts = [
             form.format(k=random.choice("abc"), n=random.choice([1, 17_000, 200_000])).encode().split()
-            for form in random.choices(forms, [9, 5, 5, 5, *[1] * 8], k=12)
+            for form in random.choices(forms, [9, 5, 5, 5, *[1] * 11], k=12)
         ]
         parts.append([b"ECHO", bytes(200_002)])  # `encode` allows no value that is longer than the request
         sent = request(b"FPL.MULTIOP", *(word for part in parts for word in (b"THEN", b"%d" % len(part), *part)))
         seen = []
         for probe in probes:
-            probe.set_level(2)
+            probe.set_level(level)
             seen.append((probe.bound(probe.encode(sent)[1]), probe.feed(sent, T)))
         assert seen[0] == seen[1], parts

@@ -1,5 +1,6 @@
-"""A small change of a long value costs little, gives the same sums as a hash of all of it, and hides no fault."""
+"""A small change of a long value costs little, gives the same sums as a new value would, and hides no fault."""
 
+from collections.abc import Iterator
 from random import Random
 from typing import Any
 
@@ -9,14 +10,20 @@ from tests.core.store.probes import MIB, T, apply, tidy
 from fastpaxos_live import _core
 from fastpaxos_live.reference.api import probe as reference_probe
 from fastpaxos_live.spec.formats import FAULT_VALUE, SNAPSHOT_GIVEN_UP, SNAPSHOT_MORE
+from fastpaxos_live.spec.levels import LEVEL_PIECES
+from fastpaxos_live.spec.limits import SCRUB_BYTES
+from fastpaxos_live.spec.operations import EDITED_BYTES as EDITED
+from fastpaxos_live.spec.operations import PIECE_BYTES as PIECE
 from fastpaxos_live.testing import request
 
-PIECE, EDITED = 4 << 10, 16 << 10  # as in core/store/edit.pyx
 KEYS = [b"a", b"b", b"another", b"k" * 200]
+LEVELS = pytest.mark.parametrize("level", [LEVEL_PIECES - 1, LEVEL_PIECES])
 
 
-def compiled() -> Any:
-    return _core.Probe(3, 16 * MIB, 2)
+def compiled(level: int = 1) -> Any:
+    probe = _core.Probe(3, 16 * MIB, 2)
+    probe.set_level(level)
+    return probe
 
 
 def both() -> list[Any]:
@@ -72,6 +79,8 @@ def test_replies_sums_and_snapshots_are_those_of_the_reference(seed: int) -> Non
     random, probes, taking = Random(seed), both(), False
     for step in range(600):
         words = anything(random)
+        for probe in probes if step == 400 else ():
+            probe.set_level(LEVEL_PIECES)
         same([run(probe, *words, time_ms=T + step) for probe in probes])
         if random.random() < 0.05:
             probes[1].check()
@@ -109,12 +118,58 @@ SMALL = {
 def test_a_long_value_is_hashed_once_for_many_changes(name: str) -> None:
     probe, rounds = compiled(), 200
     run(probe, "SET", "a", Random(1).randbytes(MIB))
+    before = probe.hashed()
     for number in range(rounds):
         for words in SMALL[name](number):
             assert not run(probe, *words).startswith(b"-")
     probe.state()
-    assert probe.hashed() <= 4 * MIB + rounds * 4 * PIECE
+    assert probe.hashed() - before <= 2 * MIB + rounds * 4 * PIECE
     assert len(run(probe, "GET", "a")) > MIB and probe.fault() is None
+
+
+@pytest.mark.parametrize("name", SMALL)
+def test_no_sum_hashes_a_long_value_from_its_level_on(name: str) -> None:
+    probe = compiled(LEVEL_PIECES)
+    run(probe, "SET", "a", Random(1).randbytes(MIB))
+    for number in range(20):
+        before = probe.hashed()
+        for words in SMALL[name](number):
+            assert not run(probe, *words).startswith(b"-")
+        probe.state()
+        assert probe.hashed() - before <= 4 * PIECE
+
+
+def test_the_sum_depends_only_on_the_values_and_the_level() -> None:
+    """So a replica that has loaded a snapshot agrees with one that has made the changes, before or after the rise."""
+    random, changed, loaded = Random(1), compiled(LEVEL_PIECES - 1), compiled(LEVEL_PIECES)
+    for _ in range(30):
+        run(changed, *change(random, random.choice(KEYS)))
+    changed.begin_snapshot()
+    while True:
+        state, section, database, count, chunk = changed.step_snapshot()
+        assert not chunk or loaded.load(section, 2, database, count, chunk)
+        if state != SNAPSHOT_MORE:
+            break
+    assert changed.state() != loaded.state()
+    changed.set_level(LEVEL_PIECES)
+    assert changed.state() == loaded.state()
+
+
+def test_the_sum_shows_the_order_of_pieces_and_zeros_at_the_end() -> None:
+    one, other, probe = b"1" * PIECE, b"2" * PIECE, compiled(LEVEL_PIECES)
+    values = [one + other * 3, other * 3 + one, *(one * 4 + bytes(size) for size in (0, 1, PIECE, 2 * PIECE))]
+    assert len({(run(probe, "SET", "a", value), probe.state()) for value in values}) == len(values)
+
+
+@pytest.mark.parametrize("which", [0, 1], ids=["reference", "compiled"])
+def test_the_scrubber_takes_a_long_value_in_steps(which: int) -> None:
+    probe = both()[which]
+    run(probe, "SET", "a", Random(1).randbytes(4 * SCRUB_BYTES + 5))
+    assert [probe.scrub()[:2] for _ in range(5)] == [(SCRUB_BYTES, 0)] * 4 + [(5, 1)]
+    probe.flip(0, 0, 8 * 4 * SCRUB_BYTES)
+    for _ in range(5):
+        probe.scrub()
+    assert probe.fault()[:3] == (FAULT_VALUE, 0, b"a")
 
 
 def test_an_append_never_hashes_the_beginning_again() -> None:
@@ -131,8 +186,9 @@ def test_an_append_never_hashes_the_beginning_again() -> None:
 def test_getex_without_a_client_does_not_read_the_value() -> None:
     probe = compiled()
     run(probe, "SET", "a", bytes(MIB))
+    before = probe.hashed()
     apply(probe, T, [probe.encode(request(b"GETEX", b"a", b"EX", b"9"))[1]])
-    assert probe.hashed() == 0 and run(probe, "TTL", "a") == b":9\r\n"
+    assert probe.hashed() == before and run(probe, "TTL", "a") == b":9\r\n"
 
 
 def test_the_work_for_a_sum_has_a_bound() -> None:
@@ -148,9 +204,9 @@ def test_the_work_for_a_sum_has_a_bound() -> None:
 SIZE = 10 * PIECE + 100
 
 
-def stale() -> Any:
-    """Return a probe with one long value whose digest is stale."""
-    probe = compiled()
+def stale(level: int = 1) -> Any:
+    """Return a probe with one long value that was changed since the last sum."""
+    probe = compiled(level)
     run(probe, "SET", "a", Random(1).randbytes(SIZE))
     run(probe, "SETRANGE", "a", 0, "changed")
     return probe
@@ -178,10 +234,11 @@ USES = {
 }
 
 
-@pytest.mark.parametrize("use", USES)
+@pytest.mark.parametrize(
+    ("use", "level"), [*((use, LEVEL_PIECES - 1) for use in USES), *((use, LEVEL_PIECES) for use in [*USES][1:])])
 @pytest.mark.parametrize("bit", [8 * SIZE - 1, 8 * SIZE + 5], ids=["value", "checksum"])
-def test_each_use_checks_a_value_whose_digest_is_stale(use: str, bit: int) -> None:
-    probe = stale()
+def test_each_use_checks_a_value_that_was_changed(use: str, level: int, bit: int) -> None:
+    probe = stale(level)
     probe.flip(0, 0, bit)
     USES[use](probe)
     assert probe.fault()[:3] == (FAULT_VALUE, 0, b"a")
@@ -195,10 +252,11 @@ def test_a_version_is_checked_without_the_value(words: tuple[object, ...]) -> No
     assert probe.fault()[:3] == (FAULT_VALUE, 0, b"a")
 
 
-def test_no_change_gives_a_fault_a_valid_checksum() -> None:
+@LEVELS
+def test_no_change_gives_a_fault_a_valid_checksum(level: int) -> None:
     """A bit changes before the first change, between two, or after a sum."""
     for seed in range(200):
-        random, probe, key = Random(seed), compiled(), b"a"
+        random, probe, key = Random(seed), compiled(level), b"a"
         run(probe, "SET", key, random.randbytes(random.choice((EDITED, EDITED + 1, SIZE))))
         flipped = random.randrange(8)
         for step in range(12):
@@ -232,3 +290,38 @@ def test_bits_are_counted_found_and_combined_at_any_place() -> None:
             ("BITFIELD", "b", "INCRBY", f"i{bits}", abs(last), random.getrandbits(63)), ("GET", "b"),
         ):  # fmt: skip
             same([run(probe, *words) for probe in probes])
+
+
+@pytest.fixture(params=["portable", "vectors"])
+def loops(request: pytest.FixtureRequest) -> Iterator[None]:
+    if not _core.use_vectors(request.param == "vectors") and request.param == "vectors":
+        pytest.skip("this processor has only the portable loops")
+    yield
+    _core.use_vectors(True)
+
+
+@pytest.mark.usefixtures("loops")
+def test_each_kind_of_loop_gives_the_bits_and_registers_of_the_reference() -> None:
+    random, probes = Random(3), both()
+    for probe in probes:
+        probe.set_level(LEVEL_PIECES)
+    for key in "abc":
+        bits, dense = random.randbytes(random.randrange(900)), b"HYLL" + bytes(12) + random.randbytes(12 << 10)
+        same([run(probe, "MSET", key, bits, 2 * key, dense) for probe in probes])
+    requests = [("PFMERGE", "to", "aa"), ("PFMERGE", "to", "bb", "cc"), ("PFCOUNT", "aa", "bb")]
+    requests += [("BITOP", "NOT", "to", "a")]
+    requests += [("BITOP", kind, "to", *"abc") for kind in ("AND", "OR", "XOR", "DIFF", "DIFF1", "ANDOR", "ONE")]
+    requests += [("BITCOUNT", "aa", first, first + size) for first in (1, 16) for size in (254, 255, 256, 9999)]
+    for words in requests:
+        assert not same([run(probe, *words) + run(probe, "GET", "to") for probe in probes]).startswith(b"-")
+
+
+def test_an_element_checks_the_piece_with_its_register() -> None:
+    """It does so whether it raises that register or not."""
+    for is_new in False, True:
+        probe, elements = compiled(LEVEL_PIECES), range(30)
+        run(probe, "PFADD", "p", *elements[: 1 if is_new else None])
+        run(probe, "PFDEBUG", "TODENSE", "p")
+        probe.flip(0, 0, 8 * 2 * PIECE + 99)
+        run(probe, "PFADD", "p", *elements)
+        assert probe.fault()[:3] == (FAULT_VALUE, 0, b"p")

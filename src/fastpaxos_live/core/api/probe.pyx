@@ -415,3 +415,10 @@ def xxh3_variants(data: bytes, start: int, seed: int) -> dict[str, int]:
     cdef const char *at = data
     cdef size_t first = min(start, len(data)), size = len(data) - first, i
     return {XX3_VARIANTS[i].name.decode(): xxh3_with(at + first, size, seed, i) for i in range(xx3_variant + 1)}
+
+
+def use_vectors(is_wanted: bool) -> bool:
+    """Choose the loops for bits and registers: the portable ones, or the processor's. Return whether that has any."""
+    global has_vectors
+    has_vectors = is_wanted and vectors_are_there()
+    return bool(vectors_are_there())

@@ -1,29 +1,6 @@
 # Bitmap commands. Bit 0 is the highest bit of the first byte.
 
 cdef extern from *:
-    """
-    /* Without its instruction a count takes five times as long, and a compiler for all x86-64 must not use that. */
-    static inline __attribute__((always_inline)) uint64_t bits_sum(const char *words, size_t count) {
-        uint64_t a = 0, b = 0, c = 0, d = 0;
-        for (; count >= 4; count -= 4, words += 32) {
-            a += __builtin_popcountll(xx_u64(words));
-            b += __builtin_popcountll(xx_u64(words + 8));
-            c += __builtin_popcountll(xx_u64(words + 16));
-            d += __builtin_popcountll(xx_u64(words + 24));
-        }
-        for (; count; count--, words += 8) a += __builtin_popcountll(xx_u64(words));
-        return a + b + c + d;
-    }
-    #if defined(__x86_64__) && !defined(__POPCNT__)
-    static __attribute__((target("popcnt"))) uint64_t bits_sum_popcnt(const char *words, size_t count) {
-        return bits_sum(words, count);
-    }
-    #define bits_in_words(words, n) (__builtin_cpu_supports("popcnt") ? bits_sum_popcnt(words, n) : bits_sum(words, n))
-    #else
-    #define bits_in_words bits_sum
-    #endif
-    """
-    uint64_t bits_in_words(const char *words, size_t count) noexcept nogil
     uint64_t bytes_swapped "__builtin_bswap64"(uint64_t word) noexcept nogil
 
 
@@ -85,7 +62,7 @@ cdef uint64_t bits_count(const char *value, uint64_t at, uint64_t end) noexcept 
         total += bits_at(value, at)
         at += 1
     words = (end - at) // 64
-    total += bits_in_words(value + (at >> 3), words)
+    total += vectors_count(has_vectors, value + (at >> 3), words)
     at += 64 * words
     while at < end:
         total += bits_at(value, at)
@@ -143,7 +120,9 @@ cdef void db_run_bitpos(DbCall *call) noexcept nogil:
     cdef Item item
     cdef uint64_t first, end, at
     cdef bint one = (call.flags & BITS_ONES) != 0
-    cdef Entry *entry = db_read(call, &item)
+    cdef Entry *entry
+    call.all.searched = 0
+    entry = db_read(call, &item)
     if db_is_wrong(call, entry):
         return
     if entry == NULL:
@@ -153,6 +132,7 @@ cdef void db_run_bitpos(DbCall *call) noexcept nogil:
     else:
         bits_span(call, &item, entry, &first, &end)
         at = bits_find(db_value(entry), first, end, one)
+        call.all.searched = (at - first) // 8 if entry.value_size > CHECKED_BYTES else entry.value_size
         if at == end and (one or first == end or not call.flags & BITS_OPEN):
             reply_integer(call.out, -1)
         else:
@@ -184,27 +164,14 @@ cdef int resp_bitop(const RespRequest *q, const RespCommand *row) noexcept nogil
 
 
 cdef void bits_combine(char *to, size_t size, const Entry *entry, int kind) noexcept nogil:
-    # Combine with a value; a missing one is empty, and zeros follow a shorter one. The compiler turns these plain loops
-    # into vector instructions.
-    cdef size_t length = entry.value_size if entry != NULL else 0, i
-    cdef const char *value = db_value(entry) if entry != NULL else NULL
-    if kind == BITOP_AND or kind == BITOP_ANDOR:
-        for i in range(length):
-            to[i] &= value[i]
+    # Combine with a value; a missing one is empty, and zeros follow a shorter one.
+    cdef size_t length = entry.value_size if entry != NULL else 0
+    cdef int how = VECTORS_OR if kind == BITOP_OR else VECTORS_WITHOUT if kind == BITOP_DIFF1 else VECTORS_XOR
+    if kind == BITOP_AND or kind == BITOP_ANDOR or kind == BITOP_DIFF:
+        how = VECTORS_LACKED if kind == BITOP_DIFF else VECTORS_AND
         memset(to + length, 0, size - length)
-    elif kind == BITOP_DIFF:
-        for i in range(length):
-            to[i] = ~to[i] & value[i]
-        memset(to + length, 0, size - length)
-    elif kind == BITOP_DIFF1:
-        for i in range(length):
-            to[i] &= ~value[i]
-    elif kind == BITOP_OR:
-        for i in range(length):
-            to[i] |= value[i]
-    else:
-        for i in range(length):
-            to[i] ^= value[i]
+    if length:
+        vectors_combine(has_vectors, to, db_value(entry), length, how)
 
 
 cdef void bits_note_one(char *once, char *some, const Entry *entry) noexcept nogil:
@@ -259,7 +226,7 @@ cdef void bits_store(DbCall *call, const Item *to, const char *sources, size_t s
     else:
         entry = db_put_hashed(s, to.key, to.key_size, hash, NULL, size, 0, FORM_RAW)
         bits_combine_all(call, sources, db_value(entry), size)
-        db_seal_put(s, entry, xxh64(db_value(entry), size, hash))
+        db_seal_value(s, entry, db_value(entry), size, hash)
 
 
 cdef void db_run_bitop(DbCall *call) noexcept nogil:

@@ -15,6 +15,7 @@ cdef struct Growth:
     uint64_t keys     # that it may gain
     uint64_t largest  # bytes of the longest operation, so no key and no short value is longer
     bint swaps        # a database may get the keys of another one
+    bint renames      # a value may go to another key
     Sparse places     # GROWN_PLACES of Grown, by the hashes of the keys
     Gains gains       # of collections
 
@@ -62,6 +63,7 @@ cdef void db_growth_join(Growth *to, const Growth *more) noexcept nogil:
     to.keys += more.keys
     to.largest = u64_max(to.largest, more.largest)
     to.swaps |= more.swaps
+    to.renames |= more.renames
     gains_join(&to.gains, &more.gains)
     if more.places.cleared:
         for i in range(GROWN_PLACES):
@@ -167,13 +169,28 @@ cdef void db_growth_note_long(Databases *all, const char *part, Growth *growth, 
             made = u64_max(made, db_longest(all, part, &item, growths))
         at = part + OP_BYTES
     if NEEDS_MEMORY[opcode]:
-        growth.memory += made
+        growth.memory += made if COPIES[opcode] or made <= CHANGE_BYTES else db_filled_bytes(all, part, made, growths)
+    else:
+        growth.renames |= COPIES[opcode]
     for _ in range(db_op_count(part)):
         at = db_item(at, &item)
         if APPENDS[opcode]:
             db_grow_by(growth, db_place(&item), 0, item.value_size)
         elif made > GROWN_BYTES or item.value_size > GROWN_BYTES:
             db_grow_by(growth, db_place(&item), u64_max(made, item.value_size), 0)
+
+
+cdef uint64_t db_filled_bytes(Databases *all, const char *part, uint64_t made, const Growths *growths) noexcept nogil:
+    # Return how much more memory than now a value may need after a write that pads it to `made` bytes. The bytes that
+    # it has now count, unless they may stay in use under another key.
+    cdef Store *s = db_of(all, part)
+    cdef Item item
+    cdef uint32_t i
+    for i in range(growths.count):
+        if growths.items[i].swaps or growths.items[i].renames:
+            return made
+    db_item(part + OP_BYTES, &item)
+    return made - u64_min(made, db_length(s, &item, db_hash(s, item.key, item.key_size)))
 
 
 # Handled bytes: the values that an operation returns, copies or reads.
@@ -201,11 +218,22 @@ cdef uint64_t db_handled(
         return db_handled_of[opcode](part, &lengths, read)
     if db_returns_values(part):
         return lengths.sum + members
+    if (ON_RANGE[opcode] or ON_PREFIX[opcode]) and all.level >= LEVEL_PIECES:
+        read[0] = u64_min(db_part_read(part, &lengths), lengths.sum)
+        return 0
     made = db_made_bytes(part)
     read[0] = u64_max(made, lengths.sum) + (0 if READS[opcode] else lengths.sum)   # a write verifies the old value
     if changes != NULL and IN_PLACE[opcode]:
         read[0] = u64_min(read[0], 2 * db_changes_note(all, changes, part, u64_max(made, lengths.sum)))
     return made - lengths.sum if made > lengths.sum else 0
+
+
+cdef uint64_t db_part_read(const char *part, const Lengths *lengths) noexcept nogil:
+    # Return an upper bound for the bytes that this reads and checks, of a value of any length.
+    cdef uint64_t unit = 8 if db_op_flags(part) & BITS_UNIT else 1
+    if ON_PREFIX[db_op_code(part)]:
+        return <uint64_t>EDITED_BYTES + lengths.item.value_size
+    return CHECKED_BYTES + db_span_bound(&lengths.item, unit * lengths.sum) // unit
 
 
 cdef uint64_t db_handled_bytes(Databases *all, Parts parts, uint32_t count, const Growths *growths) noexcept nogil:

@@ -26,7 +26,6 @@ cdef struct HllPlace:  # of a register in a sparse value
     uint32_t skipped   # registers of its run that precede it
 
 cdef enum:
-    HLL_WORDS = HLL_REGISTERS >> 3
     HLL_SPLIT_BYTES = 8  # more than a sparse value grows by one element
     HLL_FULL_RUN = 255   # in place of a rank
 
@@ -129,35 +128,6 @@ cdef inline void hll_set_group(uint8_t *group, uint32_t bits) noexcept nogil:
     group[0], group[1], group[2] = <uint8_t>bits, <uint8_t>(bits >> 8), <uint8_t>(bits >> 16)
 
 
-cdef void sketch_merge_dense(Sketch *sketch, const uint8_t *value) noexcept nogil:
-    # Eight registers make a word. The steps are apart, so that the compiler takes many at a time.
-    cdef uint64_t words[HLL_WORDS]
-    cdef uint64_t bits
-    cdef size_t i
-    for i in range(HLL_WORDS):
-        words[i] = xx_u64(<const char *>value + HLL_HEAD_BYTES + 6 * i - 2)
-    for i in range(HLL_WORDS):
-        bits = words[i] >> 16 & 0xFFFFFFULL | words[i] >> 40 << 32
-        bits = bits & 0x00000FFF00000FFFULL | bits << 4 & 0x0FFF00000FFF0000ULL
-        words[i] = bits & 0x003F003F003F003FULL | bits << 2 & 0x3F003F003F003F00ULL
-    for i in range(HLL_REGISTERS):
-        sketch.registers[i] = max(sketch.registers[i], (<const uint8_t *>words)[i])
-    sketch.is_dense = True
-
-
-cdef void sketch_write_dense(const Sketch *sketch, uint8_t *value) noexcept nogil:
-    cdef uint64_t words[HLL_WORDS]
-    cdef uint64_t bits
-    cdef size_t i
-    for i in range(HLL_WORDS):
-        bits = xx_u64(<const char *>sketch.registers + 8 * i)
-        bits = bits & 0x003F003F003F003FULL | bits >> 2 & 0x0FC00FC00FC00FC0ULL
-        bits = bits & 0x00000FFF00000FFFULL | bits >> 4 & 0x00FFF00000FFF000ULL
-        words[i] = bits & 0xFFFFFFULL | bits >> 32 << 24
-    for i in range(HLL_WORDS):
-        memcpy(value + HLL_HEAD_BYTES + 6 * i, &words[i], 6)
-
-
 cdef bint sketch_merge_sparse(Sketch *sketch, const uint8_t *value, size_t size) noexcept nogil:
     # Return False if the value is corrupt.
     cdef size_t at = HLL_HEAD_BYTES, covered = 0, i
@@ -206,7 +176,7 @@ cdef void db_put_sketch(DbCall *call, const Sketch *sketch, const Entry *old, in
     value[HLL_HEAD_BYTES - 1] |= 0x80
     if not size:
         size = HLL_DENSE_BYTES
-        sketch_write_dense(sketch, value)
+        vectors_pack(has_vectors, value + <size_t>HLL_HEAD_BYTES, sketch.registers, HLL_REGISTERS)
     db_put(call.store, key.at, key.size, <char *>value, size, db_deadline_of(old) if old != NULL else 0, FORM_RAW)
 
 
@@ -241,7 +211,9 @@ cdef bint db_merge_hll(DbCall *call, Sketch *sketch, const Entry *entry) noexcep
     if entry != NULL:
         db_verify_long(call.store, entry)
     if hll_is_dense(entry):
-        sketch_merge_dense(sketch, <const uint8_t *>db_value(entry))
+        vectors_raise(
+            has_vectors, sketch.registers, <const uint8_t *>db_value(entry) + <size_t>HLL_HEAD_BYTES, HLL_REGISTERS)
+        sketch.is_dense = True
     elif entry != NULL and not sketch_merge_sparse(sketch, <const uint8_t *>db_value(entry), entry.value_size):
         reply_text(call.out, REPLY_ERR_HLL_CORRUPT)
         return False
@@ -311,7 +283,6 @@ cdef double hll_tau(double x) noexcept nogil:
 cdef int64_t sketch_estimate(const Sketch *sketch) noexcept nogil:
     cdef uint32_t lanes[4][64]   # most registers are alike, and an increment would wait for the one before
     cdef double counts[64]
-    cdef double m = HLL_REGISTERS, z, exact
     cdef int i, lane
     memset(lanes, 0, sizeof(lanes))
     for i in range(HLL_REGISTERS // 4):
@@ -319,6 +290,30 @@ cdef int64_t sketch_estimate(const Sketch *sketch) noexcept nogil:
             lanes[lane][sketch.registers[4 * i + lane]] += 1
     for i in range(64):
         counts[i] = lanes[0][i] + lanes[1][i] + lanes[2][i] + lanes[3][i]
+    return hll_estimate(counts)
+
+
+cdef int64_t hll_estimate_sparse(const uint8_t *value, size_t size) noexcept nogil:
+    # Count the registers by runs. Return -1 if the value is corrupt.
+    cdef size_t at = HLL_HEAD_BYTES, covered = 0
+    cdef uint32_t whole[64]
+    cdef double counts[64]
+    cdef HllRun run
+    cdef int i
+    memset(whole, 0, sizeof(whole))
+    while at < size:
+        run = hll_run(value, at, size)
+        whole[run.rank] += run.length
+        at, covered = at + run.size, covered + run.length
+    for i in range(64):
+        counts[i] = whole[i]
+    return hll_estimate(counts) if at == size and covered == HLL_REGISTERS else -1
+
+
+cdef int64_t hll_estimate(const double *counts) noexcept nogil:
+    # `counts`: of the registers with each rank.
+    cdef double m = HLL_REGISTERS, z, exact
+    cdef int i
     if counts[0] == m:
         return 0
     z = m * hll_tau((m - counts[HLL_RANK_MAX]) / m)
@@ -337,30 +332,44 @@ cdef int resp_hyperloglog(const RespRequest *q, const RespCommand *row) noexcept
     return resp_keyed(q, row.opcode, 0, encoding_limits.hll_sparse_bytes, 1, keys, 0)
 
 
-cdef int64_t db_add_to_dense(DbCall *call, const Entry *entry) noexcept nogil:
-    # Add the elements in place, and return how many have raised a register.
-    cdef uint8_t *value = <uint8_t *>db_value(entry)
-    cdef uint32_t index, rank, bits, shift, at, i
-    cdef int64_t changes = 0
-    cdef Opened opened
-    cdef Item item
+cdef uint32_t db_first_raising(DbCall *call, const Entry *entry) noexcept nogil:
+    # Return the first element that raises a register of a dense value, or their number. Check the pieces that the
+    # elements before it depend on.
+    cdef const uint8_t *value = <const uint8_t *>db_value(entry)
+    cdef uint32_t index, rank, at, pieces, checked = 0, i
     for i in range(call.words):
         index = hll_place(db_word(call, i), &rank)
+        at = HLL_HEAD_BYTES + 3 * (index >> 2)
+        if rank > hll_group(value + at) >> 6 * (index & 3) & 63:
+            return i
+        pieces = 1 << at // PIECE_BYTES | 1 << (at + 2) // PIECE_BYTES
+        if pieces & ~checked:
+            db_verify_part(call.store, entry, at, at + 3)
+            checked |= pieces
+    return call.words
+
+
+cdef int64_t db_add_to_dense(DbCall *call, const Entry *entry) noexcept nogil:
+    # Add the elements in place, and return how many have raised a register.
+    cdef uint32_t first = db_first_raising(call, entry), index, rank, bits, shift, at, i
+    cdef int64_t changes = 0
+    cdef uint8_t *group
+    cdef Opened opened
+    cdef Item item
+    if first == call.words:
+        return 0
+    db_item(call.items, &item)
+    db_open(call.store, &item, HLL_DENSE_BYTES, &opened)
+    db_expose(call.store, &opened, 0, HLL_HEAD_BYTES)[HLL_HEAD_BYTES - 1] |= 0x80
+    for i in range(first, call.words):
+        index = hll_place(db_word(call, i), &rank)
         at, shift = HLL_HEAD_BYTES + 3 * (index >> 2), 6 * (index & 3)
-        bits = hll_group(value + at)
-        if rank <= bits >> shift & 63:
-            continue
-        if not changes:
-            db_item(call.items, &item)
-            db_open(call.store, &item, HLL_DENSE_BYTES, &opened)
-            value = <uint8_t *>db_expose(call.store, &opened, 0, HLL_DENSE_BYTES)
-            value[HLL_HEAD_BYTES - 1] |= 0x80
-        hll_set_group(value + at, bits & ~(<uint32_t>63 << shift) | rank << shift)
-        changes += 1
-    if changes:
-        db_close(call.store, &opened, True)
-    else:   # db_open would have done that
-        db_verify_long(call.store, entry)
+        group = <uint8_t *>db_expose(call.store, &opened, at, at + 3)
+        bits = hll_group(group)
+        if rank > bits >> shift & 63:
+            hll_set_group(group, bits & ~(<uint32_t>63 << shift) | rank << shift)
+            changes += 1
+    db_close(call.store, &opened, True)
     return changes
 
 
@@ -419,27 +428,40 @@ cdef void db_run_pfmerge(DbCall *call) noexcept nogil:
         reply_text(call.out, REPLY_OK)
 
 
+cdef int64_t db_estimate(DbCall *call, const Entry *entry) noexcept nogil:
+    # Return the count of one value; below 0 after an error. A read can't leave it in the value, as in Redis.
+    cdef uint64_t digest = entry_digest(entry)
+    cdef Estimate *known = &call.all.estimates[digest % ESTIMATES]
+    cdef Sketch sketch
+    cdef int64_t count
+    if known.check == ~digest + known.count * XXP1:
+        return <int64_t>known.count
+    if hll_is_dense(entry):
+        db_begin_sketch(call, &sketch, entry)
+        count = sketch_estimate(&sketch)
+    else:
+        db_verify_long(call.store, entry)
+        count = hll_estimate_sparse(<const uint8_t *>db_value(entry), entry.value_size)
+    if count < 0:
+        reply_text(call.out, REPLY_ERR_HLL_CORRUPT)
+    else:
+        known.count, known.check = <uint64_t>count, ~digest + <uint64_t>count * XXP1
+    return count
+
+
 cdef void db_run_pfcount(DbCall *call) noexcept nogil:
+    cdef int64_t count = -1
     cdef Sketch sketch
     cdef Entry *entry
-    cdef Estimate *known
     if call.out == NULL:
         return
     if call.count > 1:
         if db_merge_keys(call, &sketch, &entry):
-            reply_integer(call.out, sketch_estimate(&sketch))
+            count = sketch_estimate(&sketch)
     elif db_find_hll(call, 0, &entry):
-        if entry == NULL:
-            reply_integer(call.out, 0)
-            return
-        # A read can't leave its count in the value, as in Redis. The digest of a longer value may be stale.
-        known = &call.all.estimates[entry_digest(entry) % ESTIMATES]
-        if known.check != ~entry_digest(entry) + known.count * XXP1 or entry.value_size > EDITED_BYTES:
-            if not db_begin_sketch(call, &sketch, entry):
-                return
-            known.count = <uint64_t>sketch_estimate(&sketch)
-            known.check = ~entry_digest(entry) + known.count * XXP1 if entry.value_size <= EDITED_BYTES else 0
-        reply_integer(call.out, <int64_t>known.count)
+        count = db_estimate(call, entry) if entry != NULL else 0
+    if count >= 0:
+        reply_integer(call.out, count)
 
 
 cdef void db_run_pfdebug(DbCall *call) noexcept nogil:

@@ -299,7 +299,7 @@ cdef bint db_passes(Databases *all, const char *test) noexcept nogil:
         entry = db_entry(s, item.key, item.key_size)
         if entry == NULL:
             return False
-        db_verify_prefix(s, entry, item.value_size)
+        db_verify_part(s, entry, 0, item.value_size)
         if db_is_collection(entry):
             return False
         order = memcmp(db_value(entry), item.value, u64_min(entry.value_size, item.value_size))

@@ -6,7 +6,7 @@
 cdef struct Partial:       # a byte for each piece of the original follows: 1 if the copy has got it
     Store *real            # has the original
     const Entry *original
-    Edit *edit             # of the original, with the checksums of its pieces; NULL: all of it was checked
+    Edit *edit             # of the original, with the checksums of its pieces; NULL only after a fault
     Store *store           # has the copy
 
 assert <size_t>PARTIAL_BYTES >= EDITED_BYTES
@@ -22,7 +22,7 @@ cdef Partial *partial_begin(Store *real, const Entry *original, Store *store, co
     cdef Opened opened
     partial[0] = Partial(real, original, db_checked_edit(real, original, db_hash(real, item.key, item.key_size)), store)
     if partial.edit == NULL:
-        db_verify_whole(real, original)
+        db_blame_entry(real, original)
     db_put(store, item.key, item.key_size, b"", 0, db_deadline_of(original), FORM_RAW)
     db_open(store, item, original.value_size, &opened)
     db_close(store, &opened, True)

@@ -1,7 +1,8 @@
-# What a series of changes in place really hashes (store/edit.pyx).
+# What a series of changes in place may cost (store/edit.pyx).
 #
-# The first change of a long value hashes all of it, and each further one only the pieces that it touches. From
-# LEVEL_CHANGES on this decides whether a MultiOp runs, so it depends only on the operations and the lengths of values.
+# The first change of a long value counts all of it: a snapshot may copy it, and below LEVEL_PIECES it is hashed anew.
+# Each further one counts only the pieces that it touches. From LEVEL_CHANGES on this decides whether a MultiOp runs, so
+# it depends only on the operations and the lengths of values.
 
 # The long values that the operations so far have changed in place, and have not replaced since; or all zeros.
 cdef struct Changes:

@@ -67,10 +67,20 @@ cdef uint64_t db_reply_bound(Databases *all, const char *op, const Growths *grow
 
 
 cdef uint64_t db_change_bound(Databases *all, const char *op, const Growths *growths, Changes *changes) noexcept nogil:
-    # db_reply_bound for a change in place that follows `changes`, and is noted there.
+    # db_reply_bound for a change in place that follows `changes`, and is noted there. From LEVEL_PIECES on, the first
+    # change of a value hashes no more than any other. But a replica that takes a snapshot may copy the value, once.
     cdef uint64_t read
     cdef uint64_t filled = db_handled(all, op, growths, changes, &read)
+    if all.level >= LEVEL_PIECES:
+        read //= COST_KEPT_SHARE
     return REPLY_SHORT + LOOKUP_BYTES + filled + read // 2   # so that the longest value leaves room for more changes
+
+
+cdef uint64_t db_read_work(Databases *all, const char *op) noexcept nogil:
+    # Return the work of a read that has just run, and for which db_takes_long.
+    if db_op_code(op) == OP_BITPOS:   # it ends at the first such bit
+        return REPLY_SHORT + LOOKUP_BYTES + all.searched
+    return db_reply_bound(all, op, &NO_GROWTHS)
 
 
 # The work of applied writes that their size in the log does not show: bytes of stored values read or written. It ends a
@@ -86,14 +96,15 @@ cdef inline void db_note_work(Databases *all, const char *op) noexcept nogil:
 
 
 cdef uint64_t db_work_in_place(Databases *all, const char *op) noexcept nogil:
-    # A long value is hashed once for a series of changes, unless too many others change in between.
+    # A long value is hashed, or copied for a snapshot, once for a series of changes, unless too many others change in
+    # between.
     cdef uint64_t size, made = db_made_bytes(op), work, hash
     cdef Item item
     cdef uint32_t i
     db_item(op + OP_BYTES, &item)
     size = db_longest(all, op, &item, &NO_GROWTHS)
     work = 2 * u64_min(size, CHECKED_BYTES) + (made - size if made > size else 0)
-    if size <= CHECKED_BYTES:
+    if size <= CHECKED_BYTES or (all.level >= LEVEL_PIECES and not all.taking):
         return work
     hash = xxh64(item.key, item.key_size, db_op_database(op))
     for i in range(CHANGED_KEYS):

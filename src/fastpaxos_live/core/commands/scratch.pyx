@@ -38,6 +38,7 @@ cdef class Scratch:
         self.real, self.copies = real, <Databases *>memory_zeroed(sizeof(Databases))
         self.named.seed = real.stores[0].seed
         db_init(self.copies, real.stores[0].seed)
+        self.copies.shared.edits.level = NULL
         self.copies.beneath, self.copies.scratch = scratch_store_with, <void *>self
 
     cdef void begin(self, uint64_t time_ms) noexcept:

@@ -19,6 +19,7 @@ cdef void db_init(Databases *all, uint64_t seed) noexcept nogil:
     all.shared.feed.bytes_max = FEED_BYTES
     all.shared.feed.cluster = &all.shared.cluster
     all.shared.forest.blocks = &all.shared.blocks
+    all.shared.edits.level = &all.level
     for i in range(STORES_MAX):
         all.stores[i].shared = &all.shared
         all.stores[i].seed = seed
@@ -233,16 +234,20 @@ cdef void db_tidy(Databases *all) noexcept nogil:
 
 cdef uint64_t db_state_sum(Databases *all) noexcept nogil:
     # Return the checksum of all databases; it depends on which database has a key.
-    cdef uint64_t total
-    cdef uint32_t left = all.used & ~<uint32_t>1, number
+    cdef bint has_wholes = all.level < LEVEL_PIECES
+    cdef uint32_t left = all.used | 1, number
+    cdef uint64_t total = 0, sum
     cdef Store *s
-    db_update_digests(&all.shared)
-    total = all.of[0].state_sum
+    if has_wholes:
+        db_update_wholes(&all.shared)
     while left:
         number = lowest_bit(left)
         s = db_next(all, &left)
-        if s.size:
-            total += xxh64(&s.state_sum, 8, number)
+        sum = s.state_sum + (s.excess if has_wholes else 0)
+        if not number:
+            total = sum
+        elif s.size:
+            total += xxh64(&sum, 8, number)
     return total
 
 

@@ -1,39 +1,77 @@
-# Small changes of long values. The digest of a value must stay one hash over all of it: replicas compare
-# the sum of the digests, and snapshots store it. But no change needs it at once. So a long value that is changed in
-# place gets an Edit, with a checksum for each piece of 4 KiB. A change checks and renews those of its pieces, and the
-# digest is *stale* until the state checksum is needed: db_update_digests then hashes the value once for all changes.
+# Long values, and small changes of them. The digest of a long value follows from a sum over the checksums of its
+# pieces, and its Edit has these. So a change checks and renews only the pieces that it touches.
 #
-# 1. An entry with a stale digest is sealed with the old one, and the sum of its store has that one. So its deadline may
-#    change, and it may be removed, without any hashing.
-# 2. The checksums of the pieces are always right, and so is the digest unless it is stale.
-# 3. Either kind is made from the bytes first, and then the bytes are compared with the other kind. So a bit that flips
-#    at any time breaks one of them: no new checksum hides it.
-# 4. An Edit ends when its entry leaves the store.
+# Below LEVEL_PIECES, replicas compare a state checksum in which each value counts with one hash over all of it: its
+# *whole* hash. There the `excess` of a store turns its sum into that one, so the rise of the level changes no entry.
+# After a change the whole hash is *stale*, until db_update_wholes computes it once for all changes.
 #
-# The reference hashes the whole value with each change, and has the same checksums. It may only notice a fault earlier.
+# 1. Each long value of a store has an Edit, until a fault is found. It ends when its entry leaves the store.
+# 2. The digest and the checksums of the pieces are always right.
+# 3. A whole hash is made from the bytes first, and then these are compared with their checksums. The same holds for the
+#    first checksums of a value that was short. So no new hash hides a bit that has flipped.
+#
+# The reference hashes all of the value with each change, and has the same sums. It may only notice a fault earlier.
 
 cdef enum:
-    EDITED_BYTES = 16 << 10    # a value of up to this length is hashed with each change: that takes two microseconds
-    PIECE_BYTES = 4 << 10      # of a value, with one checksum
     PIECE_OPEN = 1             # in place of a checksum while a write changes the piece; checksums are even
-    OWED_BYTES_MAX = 64 << 20  # that db_update_digests has to hash: about ten milliseconds
-    EDITS_BITS = 14            # of the index of a chain: a look-up costs less than hashing, up to a million values
+    OWED_BYTES_MAX = 64 << 20  # that db_update_wholes has to hash: about ten milliseconds
+    EDITS_BITS = 16            # of the index of a chain: a look-up costs less than hashing, up to a million values
 
 cdef struct Edit:
     Edit *next        # in its chain
-    Edit *older       # the previous one by last change, among those with stale digests
-    Edit *newer       # the next one in that order
     Entry *entry      # has the value
+    size_t size       # bytes of the value
+    uint64_t hash     # of the key
+    uint64_t sum      # of piece_term, over the pieces that are not open
+    uint64_t *pieces  # their checksums
+    # The others count only below LEVEL_PIECES.
     Store *store      # has the entry, unless it was cleared since
     uint64_t clears   # how often the store had been cleared
-    uint64_t digest   # that the entry is sealed with
-    size_t size       # bytes of the value
-    size_t owed       # bytes to hash for the right digest; 0: it is not stale
-    Hashing hashing   # of the first pieces, seeded with the hash of the key: an APPEND hashes only the last ones
-    uint64_t *pieces  # their checksums
+    uint64_t whole    # the whole hash
+    uint64_t excess   # its part of that of the store
+    size_t owed       # bytes to hash for the right one; 0: it is not stale
+    Edit *older       # the previous one by last change, among the stale ones
+    Edit *newer       # the next one in that order
+    Hashing hashing   # of the first pieces: an APPEND hashes only the last ones
 
 cdef char ZERO_PIECE[PIECE_BYTES]
-cdef uint64_t ZERO_PIECE_HASH = xxh64(ZERO_PIECE, PIECE_BYTES, 0)
+cdef uint64_t ZERO_PIECE_HASH = xxh3(ZERO_PIECE, PIECE_BYTES, 0)
+
+
+# Digests.
+cdef inline size_t pieces_in(size_t size) noexcept nogil:
+    return (size + PIECE_BYTES - 1) // PIECE_BYTES
+
+
+cdef inline uint64_t piece_checksum(const char *value, size_t size, size_t piece) noexcept nogil:
+    # A whole piece of zeros has 0, so a new bitmap needs no hashing.
+    cdef size_t at = piece * PIECE_BYTES
+    return (xxh3(value + at, u64_min(PIECE_BYTES, size - at), 0) - ZERO_PIECE_HASH) << 1
+
+
+cdef inline uint64_t piece_term(size_t piece, uint64_t checksum) noexcept nogil:
+    # The factor makes the sum depend on the order of the pieces.
+    return (2 * piece + 1) * checksum
+
+
+cdef uint64_t pieces_digest(uint64_t sum, uint64_t size, uint64_t hash) noexcept nogil:
+    cdef uint64_t[2] words = [sum, size]
+    return xxh64(words, sizeof(words), hash)
+
+
+cdef uint64_t value_digest(const char *value, size_t size, uint64_t hash) noexcept nogil:
+    # Compute the digest of any value. Its key has this hash.
+    cdef uint64_t sum = 0
+    cdef size_t piece
+    if size <= EDITED_BYTES:
+        return xxh64(value, size, hash)
+    for piece in range(pieces_in(size)):
+        sum += piece_term(piece, piece_checksum(value, size, piece))
+    return pieces_digest(sum, size, hash)
+
+
+cdef inline uint64_t edit_digest(const Edit *edit) noexcept nogil:
+    return pieces_digest(edit.sum, edit.size, edit.hash)
 
 
 # Finding an Edit.
@@ -59,31 +97,46 @@ cdef void edit_detach(Edits *edits, const Edit *edit) noexcept nogil:
     edits_place(edits, edit.entry)[0] = edit.next
 
 
+cdef Edit *db_checked_edit(Store *s, const Entry *entry, uint64_t hash) noexcept nogil:
+    # Return the Edit of an entry if it has one. Then record a fault if anything but the value is not as it was written.
+    cdef Edit *edit = edit_of(&s.shared.edits, entry)
+    if edit == NULL or edit_fits(edit, hash):
+        return edit
+    db_blame_entry(s, entry)
+    db_end_edit(s.shared, edit)
+    return NULL
+
+
+cdef inline bint edit_fits(const Edit *edit, uint64_t hash) noexcept nogil:
+    # Whether all of the entry but its value is as it was written. Its key has this hash.
+    return entry_digest(edit.entry) == edit_digest(edit) and edit.entry.value_size == edit.size and hash == edit.hash
+
+
 # Pieces.
-cdef inline size_t pieces_in(size_t size) noexcept nogil:
-    return (size + PIECE_BYTES - 1) // PIECE_BYTES
-
-
 cdef inline size_t pieces_room(size_t size) noexcept nogil:
     # Return the bytes of the checksums for a value of that size.
     return blocks_room(pieces_in(size) * sizeof(uint64_t))
 
 
-cdef uint64_t piece_checksum(Edits *edits, const Edit *edit, size_t piece) noexcept nogil:
-    # A whole piece of zeros has 0, so a new bitmap needs no hashing.
-    cdef size_t at = piece * PIECE_BYTES, size = u64_min(PIECE_BYTES, edit.size - at)
-    edits.hashed += size
-    return (xxh64(db_value(edit.entry) + at, size, 0) ^ ZERO_PIECE_HASH) << 1
+cdef uint64_t edit_checksum(Edits *edits, const Edit *edit, const char *value, size_t piece) noexcept nogil:
+    edits.hashed += u64_min(PIECE_BYTES, edit.size - piece * PIECE_BYTES)
+    return piece_checksum(value, edit.size, piece)
 
 
 cdef inline bint piece_is_intact(Edits *edits, const Edit *edit, size_t piece) noexcept nogil:
-    return piece_checksum(edits, edit, piece) == edit.pieces[piece]
+    return edit_checksum(edits, edit, db_value(edit.entry), piece) == edit.pieces[piece]
 
 
 cdef void piece_open(Edits *edits, Edit *edit, size_t piece) noexcept nogil:
     if edit.pieces[piece] != PIECE_OPEN:
+        edit.sum -= piece_term(piece, edit.pieces[piece])
         edit.pieces[piece] = PIECE_OPEN
         buf_add(&edits.open, &piece, sizeof(piece))
+
+
+cdef inline void piece_close(Edits *edits, Edit *edit, const char *value, size_t piece) noexcept nogil:
+    edit.pieces[piece] = edit_checksum(edits, edit, value, piece)
+    edit.sum += piece_term(piece, edit.pieces[piece])
 
 
 cdef size_t pieces_close(Edits *edits, Edit *edit) noexcept nogil:
@@ -91,74 +144,42 @@ cdef size_t pieces_close(Edits *edits, Edit *edit) noexcept nogil:
     cdef size_t first = edit.size, piece, i
     for i in range(buf_size(&edits.open) // sizeof(size_t)):
         piece = (<size_t *>edits.open.data)[i]
-        edit.pieces[piece] = piece_checksum(edits, edit, piece)
+        piece_close(edits, edit, db_value(edit.entry), piece)
         first = u64_min(first, piece * PIECE_BYTES)
     buf_trim(&edits.open, IDLE_BYTES)
     return first
 
 
-cdef bint edit_fits(const Edit *edit, uint64_t hash) noexcept nogil:
-    # Whether all of the entry but its value is as it was written. Its key has this hash.
-    return entry_digest(edit.entry) == edit.digest and edit.entry.value_size == edit.size and hash == edit.hashing.seed
-
-
-cdef bint edit_is_intact(Edits *edits, const Edit *edit, uint64_t hash) noexcept nogil:
-    # The same with its value.
-    cdef size_t piece
-    if not edit_fits(edit, hash):
-        return False
-    for piece in range(pieces_in(edit.size)):
-        if not piece_is_intact(edits, edit, piece):
-            return False
-    return True
-
-
-cdef uint64_t edit_hash_piece(Edits *edits, Edit *edit, size_t piece) noexcept nogil:
-    # Hash the piece that follows those of `hashing`. If it is the last one, return the digest. That piece stays out of
-    # `hashing`, since an APPEND changes it.
-    cdef const uint8_t *value = <const uint8_t *>db_value(edit.entry)
-    cdef size_t at = piece * PIECE_BYTES, end = u64_min(at + PIECE_BYTES, edit.size)
-    edits.hashed += end - at
-    if end == edit.size:
-        return xx_end(edit.hashing, value + at, value + end)
-    xx_add(&edit.hashing, value + at, value + end)
-    return 0
-
-
 # Creating and ending an Edit.
-cdef Edit *db_begin_edit(Store *s, Entry *entry, uint64_t hash) noexcept nogil:
-    # Make the Edit of an entry whose value is long, or about to be. Record a fault if the entry is not as it was
-    # written.
+cdef Edit *db_begin_edit(Store *s, Entry *entry, const char *value, uint64_t hash) noexcept nogil:
+    # Make the Edit of an entry whose value is long, or about to be. `value` has the same bytes.
     cdef Edits *edits = &s.shared.edits
     cdef Blocks *blocks = &s.shared.blocks
     cdef Edit *edit = <Edit *>blocks_allocate_zeroed(blocks, sizeof(Edit))
-    cdef uint64_t digest = xxh64(b"", 0, hash)
     cdef size_t piece
     if edits.chains == NULL:
         edits.chains = <Edit **>blocks_allocate_zeroed(blocks, sizeof(Edit *) << EDITS_BITS)
     edit_attach(edits, edit, entry)
-    edit.store, edit.clears, edit.digest, edit.size = s, s.clears, entry_digest(entry), entry.value_size
+    edit.store, edit.clears, edit.hash, edit.size = s, s.clears, hash, entry.value_size
     edit.pieces = <uint64_t *>blocks_allocate_zeroed(blocks, pieces_room(edit.size))
     xx_begin(&edit.hashing, hash)
     for piece in range(pieces_in(edit.size)):
-        edit.pieces[piece] = piece_checksum(edits, edit, piece)
-        digest = edit_hash_piece(edits, edit, piece)
-    if digest != edit.digest:
-        db_blame_entry(s, entry)
+        piece_close(edits, edit, value, piece)
+        if edits_need_wholes(edits):
+            whole_add(edits, edit, value, piece)
     return edit
 
 
-cdef void edit_dequeue(Edits *edits, Edit *edit) noexcept nogil:
-    if not edit.owed:
-        return
-    (&edit.older.newer if edit.older != NULL else &edits.oldest)[0] = edit.newer
-    (&edit.newer.older if edit.newer != NULL else &edits.newest)[0] = edit.older
-    edits.owed -= edit.owed
-    edit.owed = 0
+cdef void db_seal_long(Store *s, Entry *entry, const char *value, uint64_t hash) noexcept nogil:
+    # See db_seal_value.
+    cdef Edit *edit = db_begin_edit(s, entry, value, hash)
+    db_seal_put(s, entry, edit_digest(edit))
+    whole_count(edit)
 
 
 cdef void db_end_edit(Shared *shared, Edit *edit) noexcept nogil:
-    edit_dequeue(&shared.edits, edit)
+    whole_dequeue(&shared.edits, edit)
+    whole_uncount(edit)
     edit_detach(&shared.edits, edit)
     blocks_free(&shared.blocks, edit.pieces, pieces_room(edit.size))
     blocks_free(&shared.blocks, edit, sizeof(Edit))
@@ -177,16 +198,6 @@ cdef void db_free_edits(Shared *shared) noexcept nogil:
     if shared.edits.chains != NULL:
         blocks_free(&shared.blocks, shared.edits.chains, sizeof(Edit *) << EDITS_BITS)
     buf_free(&shared.edits.open)
-
-
-cdef Edit *db_checked_edit(Store *s, const Entry *entry, uint64_t hash) noexcept nogil:
-    # Return the Edit of an entry if it has one. Then record a fault if anything but the value is not as it was written.
-    cdef Edit *edit = edit_of(&s.shared.edits, entry)
-    if edit == NULL or edit_fits(edit, hash):
-        return edit
-    db_blame_entry(s, entry)
-    db_end_edit(s.shared, edit)
-    return NULL
 
 
 # Changes.
@@ -211,46 +222,79 @@ cdef void db_lengthen_edit(Store *s, Edit *edit, size_t size) noexcept nogil:
     piece_open(&s.shared.edits, edit, pieces_in(size) - 1)
 
 
-cdef void edit_update_digest(Edits *edits, Edit *edit) noexcept nogil:
-    # Bring the digest of the entry up to date, and the state checksum of its store.
-    cdef Store *s = edit.store
-    cdef Entry *entry = edit.entry
-    cdef uint64_t digest = 0
-    cdef bint intact = edit_fits(edit, edit.hashing.seed)
+# Whole hashes.
+cdef inline bint edits_need_wholes(const Edits *edits) noexcept nogil:
+    return edits.level != NULL and edits.level[0] < LEVEL_PIECES
+
+
+cdef void whole_add(Edits *edits, Edit *edit, const char *value, size_t piece) noexcept nogil:
+    # Hash the piece that follows those of `hashing`. The last one stays out of that, since an APPEND changes it.
+    cdef const uint8_t *at = <const uint8_t *>value + piece * PIECE_BYTES
+    cdef size_t rest = edit.size - piece * PIECE_BYTES
+    edits.hashed += u64_min(rest, PIECE_BYTES)
+    if rest <= PIECE_BYTES:
+        edit.whole = xx_end(edit.hashing, at, at + rest)
+    else:
+        xx_add(&edit.hashing, at, at + <size_t>PIECE_BYTES)
+
+
+cdef inline void whole_uncount(Edit *edit) noexcept nogil:
+    if edit.clears == edit.store.clears:
+        edit.store.excess -= edit.excess
+    edit.excess = 0
+
+
+cdef void whole_count(Edit *edit) noexcept nogil:
+    # Run this after the whole hash or the deadline has changed.
+    whole_uncount(edit)
+    edit.excess = digest_sum(edit.whole, db_deadline_of(edit.entry)) - db_sum(edit.entry)
+    edit.store.excess += edit.excess
+
+
+cdef void whole_dequeue(Edits *edits, Edit *edit) noexcept nogil:
+    if not edit.owed:
+        return
+    (&edit.older.newer if edit.older != NULL else &edits.oldest)[0] = edit.newer
+    (&edit.newer.older if edit.newer != NULL else &edits.newest)[0] = edit.older
+    edits.owed -= edit.owed
+    edit.owed = 0
+
+
+cdef void whole_update(Edits *edits, Edit *edit) noexcept nogil:
+    cdef bint intact = edit_fits(edit, edit.hash)
     cdef size_t piece
-    edit_dequeue(edits, edit)
-    if edit.clears != s.clears:   # it only waits to be freed
+    whole_dequeue(edits, edit)
+    if edit.clears != edit.store.clears:   # it only waits to be freed
         return
     for piece in range(edit.hashing.size // PIECE_BYTES, pieces_in(edit.size)):
-        digest = edit_hash_piece(edits, edit, piece)
+        whole_add(edits, edit, db_value(edit.entry), piece)
         intact = intact and piece_is_intact(edits, edit, piece)
-    if not intact:
-        db_blame_entry(s, entry)
+    if intact:
+        whole_count(edit)
+    else:
+        db_blame_entry(edit.store, edit.entry)
+
+
+cdef void whole_postpone(Edits *edits, Edit *edit, size_t first) noexcept nogil:
+    # The value has changed from this byte on. Leave its whole hash for later, unless that is cheap, or too many bytes
+    # wait to be hashed.
+    if not edits_need_wholes(edits):
         return
-    s.state_sum -= db_sum(entry)
-    edit.digest = digest
-    entry_seal(entry, digest)
-    s.state_sum += db_sum(entry)
-
-
-cdef void edit_postpone(Edits *edits, Edit *edit, size_t first) noexcept nogil:
-    # The value has changed from this byte on. Leave the digest for later, unless it is cheap, or too many bytes wait to
-    # be hashed.
-    if first < edit.hashing.size:
-        xx_begin(&edit.hashing, edit.hashing.seed)
-    edit_dequeue(edits, edit)
+    if first < edit.hashing.size or edit.hashing.seed != edit.hash:
+        xx_begin(&edit.hashing, edit.hash)
+    whole_dequeue(edits, edit)
     edit.owed = edit.size - edit.hashing.size
     edit.older, edit.newer = edits.newest, NULL
     (&edit.older.newer if edit.older != NULL else &edits.oldest)[0] = edit
     edits.newest = edit
     edits.owed += edit.owed
     if edit.owed <= EDITED_BYTES:
-        edit_update_digest(edits, edit)
+        whole_update(edits, edit)
     while edits.owed > OWED_BYTES_MAX and edits.oldest != edit:
-        edit_update_digest(edits, edits.oldest)
+        whole_update(edits, edits.oldest)
 
 
-cdef void db_update_digests(Shared *shared) noexcept nogil:
-    # Run this before the state checksum of any store is used.
+cdef void db_update_wholes(Shared *shared) noexcept nogil:
+    # Run this before the excess of any store is used.
     while shared.edits.oldest != NULL:
-        edit_update_digest(&shared.edits, shared.edits.oldest)
+        whole_update(&shared.edits, shared.edits.oldest)

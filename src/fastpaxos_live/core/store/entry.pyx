@@ -19,7 +19,7 @@ cdef enum:
     ENTRY_VERSION_AT = 12  # the other bits: `stamp` when the entry last changed; restored cells begin above 2^50
 
 cdef packed struct Entry:
-    uint64_t check       # XXH64 of the value, seeded with the hash of the key, and mixed with `meta` and deadline
+    uint64_t check       # value_digest, mixed with `meta` and the deadline
     uint64_t meta        # see above
     uint32_t value_size  # bytes
 

@@ -18,7 +18,7 @@ cdef struct Scrubber:
     uint32_t database  # of the next entries
     uint64_t reversed  # bits of their hash; they come from this position on
     uint64_t checked   # entries with this very hash that are done
-    uint64_t position  # the members to go on with, if the next entry is a large collection
+    uint64_t position  # the members or the piece to go on with, if the next entry is a large collection or long
     uint64_t sweeps    # how often all databases were checked
     uint64_t entries   # checked so far
 
@@ -27,7 +27,7 @@ cdef struct Scrubber:
 cdef int64_t changed_bit(const char *data, size_t size, uint64_t seed, uint64_t checksum) noexcept nogil:
     # Return which bit has changed since the data had this checksum, -1: not a single one, or the data is too long. Bits
     # after the end of the data are those of the checksum itself.
-    cdef uint64_t difference = xxh64(data, size, seed) ^ checksum
+    cdef uint64_t difference = value_digest(data, size, seed) ^ checksum
     cdef int64_t bits = 8 * <int64_t>size, bit = 0
     cdef char *tried
     if difference and not difference & (difference - 1):
@@ -138,12 +138,10 @@ cdef inline void db_verify_deadline(Store *s, const Entry *entry, uint64_t hash)
 
 cdef bint db_is_intact(Store *s, const Entry *entry, uint64_t hash) noexcept nogil:
     # Whether all of the entry, whose key has this hash, is as it was written.
-    cdef const Edit *edit = edit_of(&s.shared.edits, entry)
-    if edit != NULL and edit.owed:
-        return edit_is_intact(&s.shared.edits, edit, hash)
-    if entry.value_size > EDITED_BYTES:
-        s.shared.edits.hashed += entry.value_size
-    return xxh64(db_value(entry), entry.value_size, hash) == entry_digest(entry)
+    if entry.value_size <= EDITED_BYTES:
+        return xxh64(db_value(entry), entry.value_size, hash) == entry_digest(entry)
+    s.shared.edits.hashed += entry.value_size
+    return value_digest(db_value(entry), entry.value_size, hash) == entry_digest(entry)
 
 
 cdef inline void db_verify(Store *s, const Entry *entry, uint64_t hash) noexcept nogil:
@@ -172,15 +170,15 @@ cdef inline void db_verify_long(Store *s, const Entry *entry) noexcept nogil:
         db_verify_whole(s, entry)
 
 
-cdef void db_verify_prefix(Store *s, const Entry *entry, size_t size) noexcept nogil:
-    # The same if only the version, the length and that many bytes of a long value are about to be used. Only an Edit
-    # can check these without the rest.
+cdef void db_verify_part(Store *s, const Entry *entry, size_t first, size_t end) noexcept nogil:
+    # The same if only the version, the length and these bytes of a long value are about to be used. Only an Edit can
+    # check these without the rest.
     cdef const Edit *edit = db_checked_edit(s, entry, db_hash_of(s, entry)) if entry.value_size > EDITED_BYTES else NULL
     cdef size_t piece
     if edit == NULL:
         db_verify_long(s, entry)
         return
-    for piece in range(pieces_in(u64_min(size, edit.size))):
+    for piece in range(first // PIECE_BYTES, pieces_in(u64_min(end, edit.size))):
         if not piece_is_intact(&s.shared.edits, edit, piece):
             db_blame_entry(s, entry)
 
@@ -201,14 +199,25 @@ cdef void db_verify_slot(Store *s, Slot slot) noexcept nogil:
 
 
 # The scrubber.
-cdef void scrub_entry(Store *s, const Found *found) noexcept nogil:
-    db_verify_whole(s, found.entry)
-    db_verify_deadline(s, found.entry, bits_reversed(found.reversed))
+cdef uint64_t scrub_entry(Store *s, const Found *found, uint64_t *position, uint64_t room) noexcept nogil:
+    # Check an entry; of a large one about `room` bytes. Set the position of the next ones, 0 at the end. Return the
+    # work that this was.
+    cdef const Entry *entry = found.entry
+    cdef uint64_t first, end
+    if entry.value_size <= EDITED_BYTES:
+        db_verify_whole(s, entry)
+        db_verify_deadline(s, entry, bits_reversed(found.reversed))
+        return entry.value_size + scrub_members(s, entry, position, room)
+    first = u64_min(position[0] * PIECE_BYTES, entry.value_size)
+    end = u64_min(first + pieces_in(room) * PIECE_BYTES, entry.value_size)
+    position[0] = end // PIECE_BYTES if end < entry.value_size else 0
+    db_verify_part(s, entry, first, end)
+    db_verify_deadline(s, entry, bits_reversed(found.reversed))
+    return end - first
 
 
 cdef uint64_t scrub_members(Store *s, const Entry *entry, uint64_t *position, uint64_t room) noexcept nogil:
-    # Check about `room` bytes of a large collection, and set the position of the next ones, 0 at the end. Return the
-    # work that this was.
+    # The same for the members of a large collection.
     cdef Collection c
     if not entry.meta & ENTRY_TREES or not db_open_collection(s, entry, &c):
         position[0] = 0
@@ -272,8 +281,7 @@ cdef uint64_t db_scrub(Databases *all, Scrubber *scrubber) noexcept nogil:
             db_prefetch(<const char *>found[i + FDB_AHEAD_ENTRIES].entry + 64)
         if found[i].reversed != scrubber.reversed:
             scrubber.reversed, scrubber.checked, scrubber.position = found[i].reversed, 0, 0
-        scrub_entry(s, &found[i])
-        size += found[i].entry.value_size + scrub_members(s, found[i].entry, &scrubber.position, end - size)
+        size += scrub_entry(s, &found[i], &scrubber.position, end - size)
         if scrubber.position:
             break
         scrubber.entries += 1
@@ -396,6 +404,9 @@ cdef void db_check_table(
         meta = entry_meta(db_key_size(entry), entry.value_size, db_deadline_of(entry))
         meta = (entry.meta ^ meta) & ((1 << ENTRY_VERSION_AT) - 1 - ENTRY_FORM - ENTRY_TREES)
         expect(not meta, b"store: the layout of an entry must fit its sizes")
+        expect(
+            entry.value_size <= EDITED_BYTES or db_checked_edit(s, entry, hash) != NULL,
+            b"store: a long value must have its Edit")
         if db_is_collection(entry):
             db_check_collection(s, entry)
         if db_deadline_of(entry):

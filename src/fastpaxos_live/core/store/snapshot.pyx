@@ -491,7 +491,6 @@ cdef bint db_prepare_snapshot(Databases *all) noexcept nogil:
         budget = snapshot_free(&all.stores[i], budget)   # a small one has asked for no turn to be freed in
         if all.stores[i].snapshot != NULL:
             return False
-    db_update_digests(&all.shared)
     all.taking = True
     all.shared.kept_bytes = 0
     all.shared.kept_max = u64_max(SNAPSHOT_KEPT_BYTES_MAX, all.shared.memory // SNAPSHOT_KEPT_PART)

@@ -5,7 +5,7 @@
 # 2. `expiry` has an item with an entry's deadline and the hash of its key if and only if the entry has a deadline.
 #    `next_deadline` is the earliest, or 0.
 # 3. `state_sum` is the sum of db_sum over all entries, including those that have expired and are not removed yet.
-#    Digests of long values may be stale in it, until db_update_digests has run (store/edit.pyx).
+#    Below LEVEL_PIECES replicas compare it with `excess` added (store/edit.pyx).
 # 4. An entry whose deadline is not above `time_ms` is hidden: db_entry does not find it.
 # 5. `check` is right, unless the memory is corrupt. Then `fault` is set as soon as the entry is used, and the replica
 #    sends no more replies. `expiry` is frozen from then on, because it may lack the deadline of the entry.
@@ -46,14 +46,15 @@ cdef struct Handle      # in store/typed.pyx
 cdef struct Snapshot    # in store/snapshot.pyx
 cdef struct Fault       # in store/scrub.pyx
 
-# The long values that were changed in place (store/edit.pyx).
+# The long values (store/edit.pyx).
 cdef struct Edits:
-    Edit **chains    # by the address of the entry; NULL: no long value was changed yet
-    Edit *oldest     # of those with stale digests
-    Edit *newest     # of those with stale digests
-    size_t owed      # bytes to hash for all of these
-    Buf open         # of size_t: the pieces that the present write changes
-    uint64_t hashed  # bytes of long values so far, for tests
+    Edit **chains          # by the address of the entry; NULL: there was no long value yet
+    const uint32_t *level  # of the databases; NULL: nobody compares their checksum
+    Edit *oldest           # of those with stale whole hashes
+    Edit *newest           # of those with stale whole hashes
+    size_t owed            # bytes to hash for all of these
+    Buf open               # of size_t: the pieces that the present write changes
+    uint64_t hashed        # bytes of long values so far, for tests
 
 # The collections that the present operation has opened (commands/collections.pyx).
 cdef struct Handles:
@@ -118,7 +119,7 @@ cdef struct Store:
     size_t mask             # number of slots - 1; the number is a power of two
     uint64_t size           # entries
     uint64_t longest        # bytes of the longest key so far
-    uint64_t state_sum      # over all entries, in any order; see db_update_digests
+    uint64_t state_sum      # over all entries, in any order
     uint64_t clears         # how often all keys were removed
     uint64_t next_deadline  # the earliest; 0: none
     Slot *next              # the next, larger table, while it is prepared
@@ -133,6 +134,7 @@ cdef struct Store:
     uint64_t memory         # bytes that this store needs: entries, tables and deadlines
     uint64_t stored         # bytes that its entries take in a snapshot
     Snapshot *snapshot      # its part of the snapshot in progress; NULL: none
+    uint64_t excess         # what the whole hashes of long values add to `state_sum`; see db_update_wholes
 
 cdef enum:
     ESTIMATES = 1024
@@ -155,6 +157,7 @@ cdef struct Databases:
     uint64_t cost                   # of the members that were afforded since the meter last reset this
     uint64_t cost_max               # up to which the meter lets the present command go on; 0: there is no meter
     uint64_t handled                # bytes of stored values that applied writes have read or made (db_note_work)
+    uint64_t searched               # bytes that the last BITPOS has read
     uint64_t changed[CHANGED_KEYS]  # hashes of the last keys whose long values changed in place
     bint has_new_users              # a write has replaced their table since the replica read it
     int64_t (*publish)(void *, const char *) noexcept nogil  # sends a message; NULL: another replica does
@@ -224,13 +227,16 @@ cdef inline uint64_t db_version(Store *s, const char *key, size_t size) noexcept
     cdef Entry *entry = db_entry(s, key, size)
     if entry == NULL:
         return 0
-    db_verify_prefix(s, entry, 0)
+    db_verify_part(s, entry, 0, 0)
     return u64_max(db_counted(s.shared, entry_changed(entry)), 1)
 
 
+cdef inline uint64_t digest_sum(uint64_t digest, uint64_t deadline) noexcept nogil:
+    return xxh64(&deadline, sizeof(deadline), digest) if deadline else digest
+
+
 cdef inline uint64_t db_sum(const Entry *entry) noexcept nogil:
-    cdef uint64_t deadline = db_deadline_of(entry)
-    return xxh64(&deadline, sizeof(deadline), entry_digest(entry)) if deadline else entry_digest(entry)
+    return digest_sum(entry_digest(entry), db_deadline_of(entry))
 
 
 cdef inline uint64_t db_size(Store *s) noexcept nogil:
@@ -270,6 +276,14 @@ cdef inline void db_seal_put(Store *s, Entry *entry, uint64_t digest) noexcept n
     s.state_sum += db_sum(entry) if entry.meta & ENTRY_TIMED else digest
 
 
+cdef inline void db_seal_value(Store *s, Entry *entry, const char *value, size_t size, uint64_t hash) noexcept nogil:
+    # Finish an entry that has got a new value. `value` has the same bytes.
+    if db_unlikely(size > EDITED_BYTES):
+        db_seal_long(s, entry, value, hash)
+    else:
+        db_seal_put(s, entry, xxh64(value, size, hash))
+
+
 cdef inline bint db_overwrite(
     Store *s, Entry *entry, size_t key_size, uint64_t hash, const char *value, size_t value_size, int form
 ) noexcept nogil:
@@ -302,7 +316,7 @@ cdef Entry *db_put_hashed(
     Store *s, const char *key, size_t key_size, uint64_t hash, const char *value, size_t value_size, uint64_t deadline,
     int form
 ) noexcept nogil:
-    # The same, if the hash is known. Return the entry. If `value` is NULL, the caller writes it, and runs db_seal_put.
+    # The same, if the hash is known. Return the entry. If `value` is NULL, the caller writes and seals it.
     cdef Slot *slot = db_slot_of(s, key, key_size, hash)
     cdef Entry *entry = slot_entry(slot[0])
     if db_unlikely(s.shared.feed.is_on):
@@ -350,7 +364,7 @@ cdef Entry *db_put_at(
     entry.value_size = <uint32_t>value_size
     if value != NULL:
         bytes_copy(<char *>entry + entry_value_at(meta, key_size), value, value_size)
-        db_seal_put(s, entry, xxh64(value, value_size, hash))
+        db_seal_value(s, entry, value, value_size, hash)
     if deadline != before:
         db_update_expiry(s, hash, before, deadline)
     return entry
@@ -393,11 +407,14 @@ cdef void db_set_deadline(Store *s, const Item *item, uint64_t deadline) noexcep
 cdef inline void db_change_deadline(Store *s, Slot *slot, uint64_t hash, uint64_t deadline) noexcept nogil:
     cdef Entry *entry = slot_entry(slot[0])
     cdef uint64_t before = db_deadline_of(entry)
+    cdef Edit *edit = edit_of(&s.shared.edits, entry)
     db_keep_head(s, entry, hash)
     s.state_sum -= db_sum(entry)
     entry = db_resize(s, slot, entry.value_size, deadline)
     entry_change(entry, s.shared.stamp, db_form(entry))
     s.state_sum += db_sum(entry)
+    if edit != NULL:
+        whole_count(edit)
     db_update_expiry(s, hash, before, deadline)
 
 
@@ -418,10 +435,10 @@ cdef bint db_open(Store *s, const Item *item, size_t size, Opened *opened) noexc
         db_verify_whole(s, entry)
         return False
     edit = db_checked_edit(s, entry, hash)
-    if u64_max(size, entry.value_size) <= EDITED_BYTES:
+    if edit == NULL:
+        if u64_max(size, entry.value_size) > EDITED_BYTES:
+            edit = db_begin_edit(s, entry, db_value(entry), hash)
         db_verify(s, entry, hash)   # all of it: bytes that stay get a new checksum, too
-    elif edit == NULL:
-        edit = db_begin_edit(s, entry, hash)
     opened.hash = hash
     opened.value_before = entry.value_size
     opened.kept = db_keep(s, entry, hash)
@@ -448,7 +465,7 @@ cdef void db_close(Store *s, const Opened *opened, bint counts) noexcept nogil:
     # The entry has changed if its value has grown, or if the write counts as a change. It must if any byte has changed.
     cdef Entry *entry = opened.entry
     cdef bint changed = counts or entry.value_size != opened.value_before
-    cdef size_t first
+    cdef size_t first = pieces_close(&s.shared.edits, opened.edit) if opened.edit != NULL else 0
     if s.shared.feed.is_on and (changed or opened.is_new):
         db_report_written(s, db_key(entry), db_key_size(entry), opened.is_new)
     if changed:
@@ -457,11 +474,11 @@ cdef void db_close(Store *s, const Opened *opened, bint counts) noexcept nogil:
         snapshot_unkeep(s, entry, opened.hash)
     if changed and opened.edit == NULL:
         entry_seal(entry, xxh64(db_value(entry), entry.value_size, opened.hash))
+    elif changed:
+        entry_seal(entry, edit_digest(opened.edit))
     s.state_sum += db_sum(entry)
-    if opened.edit != NULL:
-        first = pieces_close(&s.shared.edits, opened.edit)
-        if changed:
-            edit_postpone(&s.shared.edits, opened.edit, first)
+    if changed and opened.edit != NULL:
+        whole_postpone(&s.shared.edits, opened.edit, first)
 
 
 cdef inline void db_unlink(Store *s, Slot *slot, uint64_t hash) noexcept nogil:
@@ -498,29 +515,30 @@ cdef void db_relink(Store *s, const Item *item, Store *target, const Item *to) n
     cdef Edit *edit = db_checked_edit(s, entry, hash)
     cdef int form = db_form(entry)
     cdef Entry *empty
-    if edit == NULL and to_hash != hash:   # the hash of the key is the seed of the digest
-        edit = db_begin_edit(s, entry, hash)
+    if edit == NULL:   # after a fault
+        db_blame_entry(s, entry)
+        edit = db_begin_edit(s, entry, db_value(entry), hash)
+    whole_uncount(edit)
     empty = db_put_hashed(target, to.key, to.key_size, to_hash, b"", 0, db_deadline_of(entry), form)
     if s.shared.feed.is_on:
         feed_deleted(&s.shared.feed, s.number, item.key, item.key_size)
     db_unlink(s, db_slot_of(s, item.key, item.key_size, hash), hash)
     db_account(s, 0, entry_memory(entry))
     db_after_removal(s)
-    if edit != NULL:
-        edit_detach(edits, edit)
+    edit_detach(edits, edit)
     entry = entry_rekey(&s.shared.blocks, entry, to.key, to.key_size, to_hash)
+    edit_attach(edits, edit, entry)
+    edit.store, edit.clears, edit.hash = target, target.clears, to_hash
+    entry_seal(entry, edit_digest(edit))
     entry_change(entry, s.shared.stamp, form)
     slot_set(db_slot_of(target, to.key, to.key_size, to_hash), entry)
     target.state_sum += db_sum(entry) - db_sum(empty)
     target.stored += entry.value_size
     db_account(target, entry_memory(entry), 0)
     db_free_block(target, empty, entry_room(empty), entry_memory(empty))
-    if edit != NULL:
-        edit_attach(edits, edit, entry)
-        edit.store, edit.clears = target, target.clears
-    if to_hash != hash:
-        xx_begin(&edit.hashing, to_hash)
-        edit_postpone(edits, edit, 0)
+    whole_count(edit)
+    if to_hash != hash:   # that is the seed of the whole hash
+        whole_postpone(edits, edit, 0)
 
 
 cdef inline bint db_delete(Store *s, const char *key, size_t size) noexcept nogil:

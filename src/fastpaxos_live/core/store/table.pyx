@@ -287,7 +287,7 @@ cdef void db_clear(Store *s) noexcept nogil:
     if s.by_field.node != NULL:
         child_drop(&s.shared.forest, &s.by_field)
         memset(&s.by_field, 0, sizeof(TreeChild))
-    s.size = s.longest = s.expiring = s.state_sum = s.next_deadline = s.next_field = s.stored = 0
+    s.size = s.longest = s.expiring = s.state_sum = s.excess = s.next_deadline = s.next_field = s.stored = 0
     db_account(s, 0, s.memory)   # the entries and tables are soon freed
     db_new_slots(s, SLOTS_OF_STORE_MIN)
 

@@ -321,6 +321,10 @@ class Replica(LogInterface, ReplicaTools, ReplicaCluster):
         if not self.dbs._is_copying():
             self.dbs.end_snapshot()
 
+    def begin_log(self, position: int, instance: int, history: int, members: bytes) -> None:
+        super().begin_log(position, instance, history, members)
+        self.dbs.level = self.log.level()  # the state checksum depends on it, and no entry may follow the snapshot
+
     def load_snapshot(self, instance: int, time_ms: int, epoch: int, opened: int) -> None:
         self.loaded = instance
         self.dbs.shared.feed.begin_entry(instance)

@@ -10,7 +10,7 @@ from ...codec.reply import array, integer
 from ...spec import operations as spec
 from ...spec.errors import ADVICE_STEPS, ERR_BITOP, ERR_OFFSET, ERR_SYNTAX, ERR_VALUE
 from ...spec.formats import FIELD_BYTES, FieldRecord, packing
-from ...spec.limits import BULK_BYTES_MAX
+from ...spec.limits import BULK_BYTES_MAX, CHECKED_BYTES
 from ..store.store import Store
 from .call import Call, span
 from .request import RANGE, Encoded, Refused, Request, on_keys, option_of, pack_range
@@ -69,14 +69,15 @@ def run_bitcount(call: Call) -> bytes:
 
 
 def run_bitpos(call: Call) -> bytes:
+    ones, call.all.searched = call.flags & spec.BITS_ONES, 0
     value = call.read()[0]
-    ones = call.flags & spec.BITS_ONES
     if value is None:
         return integer(-1 if ones else 0)
     if call.arg:
         return call.mistake()
     bits, first = _bits(call, value)
     at = bits.find("1" if ones else "0")
+    call.all.searched = (at if at >= 0 else len(bits)) // 8 if len(value) > CHECKED_BYTES else len(value)
     if at < 0 and bits and not ones and call.flags & spec.BITS_OPEN:
         at = len(bits)
     return integer(first + at if at >= 0 else -1)

@@ -13,11 +13,11 @@ from xxhash import xxh64_intdigest
 from ...codec.ops import Operation, gives_value, is_read, op_code, op_count, op_database, op_decode, op_parts, part_keys
 from ...codec.real import REAL_BYTES_MAX
 from ...spec import operations as spec
-from ...spec.levels import LEVEL_CHANGES
-from ...spec.limits import DATABASES_MAX, GROWN_BYTES, GROWN_ENTRY, GROWN_PLACES, SESSION_REPLY_BYTES_MAX
+from ...spec.levels import LEVEL_CHANGES, LEVEL_PIECES
+from ...spec.limits import CHECKED_BYTES, DATABASES_MAX, GROWN_BYTES, GROWN_ENTRY, GROWN_PLACES, SESSION_REPLY_BYTES_MAX
 from ..store.databases import Databases
 from ..store.store import Store
-from .call import Handled
+from .call import Handled, span_bound
 from .groups import functions
 from .rehash import Changes
 from .sessions import has_long_reply
@@ -39,13 +39,14 @@ class Grown(NamedTuple):
 class Growth:
     """What a set of pending writes can do to the store."""
 
-    __slots__ = ("memory", "keys", "largest", "swaps", "places", "gains")
+    __slots__ = ("memory", "keys", "largest", "swaps", "renames", "places", "gains")
 
     def __init__(self) -> None:
         self.memory = 0  # bytes that the store may need more, if no value is replaced
         self.keys = 0  # that it may gain
         self.largest = 0  # bytes of the longest operation, so no key and no short value is longer
         self.swaps = False  # a database may get the keys of another one
+        self.renames = False  # a value may go to another key
         self.places: dict[int, Grown] = {}  # by the bucket of the key
         self.gains = Gains()  # of collections
 
@@ -76,7 +77,12 @@ class Growth:
             self.swaps = True
         if opcode in spec.COPIES:
             made = max(longest(all, part, key, growths) for key, _ in items)
-        self.memory += made * needs_memory
+        if not needs_memory:
+            self.renames = self.renames or opcode in spec.COPIES
+        elif opcode in spec.COPIES or made <= spec.CHANGE_BYTES:
+            self.memory += made
+        else:
+            self.memory += _filled_bytes(all.of(op_database(part, 0)), items[0][0], made, growths)
         for key, value in items:
             if opcode in spec.APPENDS:
                 self._add(_place(key), 0, len(value))
@@ -93,6 +99,7 @@ class Growth:
         self.keys += more.keys
         self.largest = max(self.largest, more.largest)
         self.swaps = self.swaps or more.swaps
+        self.renames = self.renames or more.renames
         self.gains.join(more.gains)
         for place, (made, appended) in more.places.items():
             self._add(place, made, appended)
@@ -113,6 +120,12 @@ def length(store: Store, key: bytes) -> int:
     """Return the length of a value, or 0, without its check, which takes longer than the look-up. For bounds only."""
     entry = store.peek(key)
     return 0 if entry is None else len(entry.value)
+
+
+def _filled_bytes(store: Store, key: bytes, made: int, growths: Sequence[Growth]) -> int:
+    # Returns how much more memory than now a value may need after a write that pads it to `made` bytes. The bytes that
+    # it has now count, unless they may stay in use under another key.
+    return made if any(growth.swaps or growth.renames for growth in growths) else max(made - length(store, key), 0)
 
 
 def longest(all: Databases, part: bytes, key: bytes, growths: Sequence[Growth]) -> int:
@@ -154,11 +167,21 @@ def _handled(
     total, made = sum(lengths), made_bytes(part)
     if _returns_values(part):
         return Handled(total + members)
+    if op.opcode in spec.ON_RANGE | spec.ON_PREFIX and all.level >= LEVEL_PIECES:
+        return Handled(0, min(_part_read(op, total), total))
     before = 0 if is_read(op.opcode) else total  # a write reads the old value for its checksum
     read = max(made, total) + before
     if changes is not None and op.opcode in spec.IN_PLACE:
         read = min(read, 2 * changes.note(part, max(made, total)))
     return Handled(max(made - total, 0), read)
+
+
+def _part_read(op: Operation, size: int) -> int:
+    # Returns an upper bound for the bytes that this reads and checks, of a value of any length.
+    item, unit = op.items[0][1], 8 if op.flags & spec.BITS_UNIT else 1
+    if op.opcode in spec.ON_PREFIX:
+        return spec.EDITED_BYTES + len(item)
+    return CHECKED_BYTES + span_bound(item, unit * size) // unit
 
 
 def handled_bytes(all: Databases, parts: Iterable[bytes], growths: Sequence[Growth] = ()) -> int:

@@ -1,7 +1,8 @@
-"""What a series of changes in place really hashes (store/edit.pyx of the compiled core).
+"""What a series of changes in place may cost (store/edit.pyx of the compiled core).
 
-The first change of a long value hashes all of it, and each further one only the pieces that it touches. From
-LEVEL_CHANGES on this decides whether a MultiOp runs, so it depends only on the operations and the lengths of values.
+The first change of a long value counts all of it: a snapshot may copy it, and below LEVEL_PIECES it is hashed anew.
+Each further one counts only the pieces that it touches. From LEVEL_CHANGES on this decides whether a MultiOp runs, so
+it depends only on the operations and the lengths of values.
 """
 
 from xxhash import xxh64_intdigest

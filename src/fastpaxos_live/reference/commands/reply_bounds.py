@@ -10,6 +10,7 @@ from xxhash import xxh64_intdigest
 
 from ...codec.ops import Operation, gives_value, op_code, op_count, op_database, op_decode, op_has, op_parts, op_size
 from ...spec import operations as spec
+from ...spec.levels import LEVEL_PIECES
 from ...spec.limits import CHECKED_BYTES, LOOKUP_BYTES, SESSION_REPLY_BYTES_MAX, SESSIONS_AT
 from ..store.databases import Databases
 from ..store.store import Store
@@ -57,9 +58,22 @@ def reply_bound(all: Databases, operation: bytes, growths: Sequence[Growth] = ()
 
 
 def change_bound(all: Databases, operation: bytes, growths: Sequence[Growth], changes: Changes) -> int:
-    """Return `reply_bound` for a change in place that follows `changes`, and note it there."""
+    """Return `reply_bound` for a change in place that follows `changes`, and note it there.
+
+    From LEVEL_PIECES on, the first change of a value hashes no more than any other. But a replica that takes a snapshot
+    may copy the value, once.
+    """
     filled, read = _handled(all, operation, op_decode(operation, 0), growths, changes)
+    if all.level >= LEVEL_PIECES:
+        read //= spec.COST_KEPT_SHARE
     return REPLY_SHORT + LOOKUP_BYTES + filled + read // 2  # so that the longest value leaves room for more changes
+
+
+def read_work(all: Databases, operation: bytes) -> int:
+    """Return the work of a read that has just run, and that `takes_long`."""
+    if op_code(operation, 0) == spec.OP_BITPOS:  # it ends at the first such bit
+        return REPLY_SHORT + LOOKUP_BYTES + all.searched
+    return reply_bound(all, operation)
 
 
 # --- the work of applied writes that their size in the log does not show: bytes of stored values read or written.
@@ -74,12 +88,13 @@ def note_work(all: Databases, operation: bytes) -> None:
 
 
 def _in_place(all: Databases, operation: bytes) -> int:
-    # A long value is hashed once for a series of changes, unless too many others change in between.
+    # A long value is hashed, or copied for a snapshot, once for a series of changes, unless too many others change in
+    # between.
     key = op_decode(operation, 0).items[0][0]
     size = longest(all, operation, key, ())
     work = 2 * min(size, CHECKED_BYTES) + max(made_bytes(operation) - size, 0)
     hash = xxh64_intdigest(key, op_database(operation, 0))
-    if size <= CHECKED_BYTES or hash in all.changed:
+    if size <= CHECKED_BYTES or all.level >= LEVEL_PIECES and all.shared.snapshot is None or hash in all.changed:
         return work
     all.changed.append(hash)
     return work + 2 * size

@@ -15,7 +15,7 @@ from ...codec.times import LAG_KEY, OFFSET_KEY, offset_decode
 from ...spec.cluster import PHASE_SWEEPING, SLOTS_OF_CLUSTER, ClusterRecord
 from ...spec.events import EVENT_FLUSHALL, EVENT_FLUSHDB, EVENT_SWAPDB
 from ...spec.formats import SECTION_END, SECTION_ENTRIES, SECTION_STATE, SNAPSHOT_GIVEN_UP, STATE_BYTES, packing
-from ...spec.levels import LEVEL_STAMPS
+from ...spec.levels import LEVEL_PIECES, LEVEL_STAMPS
 from ...spec.limits import (
     CHANGED_KEYS,
     DATABASES_MAX,
@@ -57,6 +57,7 @@ class Databases:
         self._cost = 0  # of the members that were afforded since the meter last reset this
         self._cost_max = 0  # up to which the meter lets the present command go on; 0: there is no meter
         self.handled = 0  # bytes of stored values that applied writes have read or made (`note_work`)
+        self.searched = 0  # bytes that the last BITPOS has read
         self.changed: deque[int] = deque(maxlen=CHANGED_KEYS)  # hashes of keys whose long values changed in place
         self.applies = False  # the present operation is a write, or a part of one
         self.has_new_users = False  # a write has replaced their table since the replica read it
@@ -108,10 +109,8 @@ class Databases:
         """The checksum of all databases; it depends on which database has a key."""
         total = 0
         for number, store in self._stores.items():
-            if number and store.all_keys:
-                total += xxh64_intdigest(store.state_sum.to_bytes(8, "little"), number)
-            else:
-                total += store.state_sum
+            own = store.state_sum + (store.excess if self.level < LEVEL_PIECES else 0) & _MASK
+            total += xxh64_intdigest(own.to_bytes(8, "little"), number) if number and store.all_keys else own
         return total & _MASK
 
     @property

@@ -1,14 +1,18 @@
 """Entries with their checksums, and finding the flipped bit after memory corruption (PML 6.2)."""
 
 from dataclasses import dataclass, field
+from struct import pack
 from typing import NamedTuple
 
-from xxhash import xxh64_intdigest
+from xxhash import xxh3_64_intdigest, xxh64_intdigest
 
 from ...spec.collections import TREE_EXTRA, TYPE_NONE, TYPE_STREAM, TYPE_STRING
 from ...spec.formats import ENTRY_BYTES, FORM_COLLECTION
 from ...spec.limits import BLOCK_HEAD, BLOCK_STEP, CHECKED_BYTES, ENTRY_FIELD, ENTRY_HEAD, ENTRY_LARGE, ENTRY_SIZE_MAX
+from ...spec.operations import EDITED_BYTES, PIECE_BYTES
 from .collection import Collection, _value_stored, value_memory
+
+_ZERO_PIECE_HASH = xxh3_64_intdigest(bytes(PIECE_BYTES))
 
 
 class WrongType(Exception):
@@ -28,11 +32,13 @@ class Entry(NamedTuple):
     """A value, and what else is known of its key."""
 
     value: bytes
-    check: int  # XXH64 of the value, seeded with the XXH64 of the key, and mixed with the following fields
+    check: int  # `value_digest`, mixed with the next three fields
     deadline: int  # ms, 0: none
     form: int  # how Redis would have stored a string (FORM_SET and so on), or FORM_COLLECTION
     version: int  # `Shared.stamp` when it last changed
     trees: Trees | None = None  # of a large collection, whose head is the value
+    whole: int = 0  # of a long value: its XXH64, which stands for the digest in the state checksum below LEVEL_PIECES
+    excess: int = 0  # what that adds to `entry_sum`
 
     @property
     def is_collection(self) -> bool:
@@ -73,6 +79,17 @@ def _mixed(deadline: int, form: int, version: int) -> int:
     return ((version << 2 | form) * 0x9E3779B185EBCA87 + deadline * 0xC2B2AE3D27D4EB4F) % (1 << 64)
 
 
+def value_digest(value: bytes, hash: int) -> int:
+    """Return the digest of a value whose key has this hash. That of a long one follows from a sum over its pieces."""
+    if len(value) <= EDITED_BYTES:
+        return xxh64_intdigest(value, hash)
+    view = memoryview(value)
+    total = sum(
+        (2 * piece + 1) * (xxh3_64_intdigest(view[at : at + PIECE_BYTES]) - _ZERO_PIECE_HASH << 1)
+        for piece, at in enumerate(range(0, len(value), PIECE_BYTES)))
+    return xxh64_intdigest(pack("<2Q", total % (1 << 64), len(value)), hash)
+
+
 def sealed(value: bytes, digest: int, deadline: int, form: int, version: int, trees: Trees | None = None) -> Entry:
     """Return the entry with these fields and its check; `digest` is that of the value."""
     return Entry(value, digest ^ _mixed(deadline, form, version), deadline, form, version, trees)
@@ -85,9 +102,16 @@ def entry_digest(entry: Entry) -> int:
 
 def entry_sum(entry: Entry) -> int:
     """Return what this entry adds to the state checksum."""
-    if not entry.deadline:
-        return entry_digest(entry)
-    return xxh64_intdigest(entry.deadline.to_bytes(8, "little"), entry_digest(entry))
+    return _digest_sum(entry_digest(entry), entry.deadline)
+
+
+def _digest_sum(digest: int, deadline: int) -> int:
+    return xxh64_intdigest(deadline.to_bytes(8, "little"), digest) if deadline else digest
+
+
+def with_whole(entry: Entry, whole: int) -> Entry:
+    """Return the entry of a long value with that XXH64 of it."""
+    return entry._replace(whole=whole, excess=_digest_sum(whole, entry.deadline) - entry_sum(entry))
 
 
 def entry_memory(key: bytes, entry: Entry) -> int:
@@ -123,7 +147,7 @@ def changed_bit(data: bytes, seed: int, checksum: int) -> int:
 
     Bits after the end of the data are those of the checksum itself.
     """
-    difference = xxh64_intdigest(data, seed) ^ checksum
+    difference = value_digest(data, seed) ^ checksum
     if difference.bit_count() == 1:
         return 8 * len(data) + difference.bit_length() - 1
     tried = bytearray(data)

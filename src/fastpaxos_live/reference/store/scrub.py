@@ -19,7 +19,7 @@ class Place(NamedTuple):
     database: int = 0
     hash: int = 0  # in the order of SCAN, with its bits reversed
     checked: int = 0  # keys with this very hash that are done
-    position: int = 0  # the members to go on with, if the next key has a large collection
+    position: int = 0  # the members or the piece to go on with, if the next key has a large collection or a long value
 
 
 class Scrubber:
@@ -48,8 +48,7 @@ class Scrubber:
             room, hash = end - size, store.rank(key)[0]
             if hash != first:
                 first, checked, position = hash, 0, 0
-            size += store.check(key)
-            position, work = store.check_members(key, position, room)
+            position, work = store.check_part(key, position, room)
             size += work
             if position:
                 self._place = Place(database, first, checked, position)

@@ -49,7 +49,7 @@ from ...spec.limits import (
     SLOTS_OF_STORE_MIN,
     SWEPT_SLOTS,
 )
-from ...spec.operations import FORM_SET, SCAN_COUNT_BITS
+from ...spec.operations import EDITED_BYTES, FORM_SET, PIECE_BYTES, SCAN_COUNT_BITS
 from . import fields as timed_fields
 from .collection import Collection, is_large, is_sound
 from .entry import (
@@ -64,6 +64,8 @@ from .entry import (
     entry_sum,
     sealed,
     trees_memory,
+    value_digest,
+    with_whole,
 )
 from .expiry import Deadlines, Expiry
 from .pieces import _add_piece
@@ -108,6 +110,7 @@ class Store(Tables):
         self.stored = 0  # bytes that the entries take in a snapshot
         self.longest = 0  # bytes of the longest key so far
         self.state_sum = 0  # sum mod 2^64 over all entries, hidden ones included, in any order
+        self.excess = 0  # the sum of `Entry.excess`
 
     @property
     def all_keys(self) -> int:
@@ -291,7 +294,7 @@ class Store(Tables):
     def _put(
         self, key: bytes, value: bytes, deadline_ms: int, form: int, version: int | None, trees: Trees | None
     ) -> None:
-        digest = xxh64_intdigest(value, self._hash(key))
+        digest = value_digest(value, self._hash(key))
         if version is None and self.peek(key) is None:
             self._shared.created.create(key, self.number, self._shared.stamp)
         old = self._entries.get(key)
@@ -304,7 +307,8 @@ class Store(Tables):
             self._verify_short(key, old)
             self._remove(key, old)
         version = self._shared.stamp if version is None else version
-        self._add(key, sealed(value, digest, deadline_ms, form, version, trees))
+        new = sealed(value, digest, deadline_ms, form, version, trees)
+        self._add(key, with_whole(new, xxh64_intdigest(value, self._hash(key))) if len(value) > EDITED_BYTES else new)
 
     def _report_replaced(self, key: bytes) -> bool:
         # Returns whether the key is new.
@@ -336,7 +340,7 @@ class Store(Tables):
             return
         self._remove(key, old, value_stays=True)
         new = sealed(old.value, entry_digest(old), deadline_ms, old.form, self._shared.stamp)
-        self._add(key, new._replace(trees=old.trees))
+        self._add(key, with_whole(new, old.whole) if len(old.value) > EDITED_BYTES else new._replace(trees=old.trees))
 
     def delete(self, key: bytes) -> bool:
         """Remove a key; return False if it did not exist. A hidden key stays until its turn to be removed."""
@@ -359,6 +363,7 @@ class Store(Tables):
         self._account(entry_memory(key, entry))
         self.stored += _entry_stored(key, entry)
         self.state_sum = (self.state_sum + entry_sum(entry)) & _MASK
+        self.excess += entry.excess
         if _due(entry):
             insort(self._by_field, (_due(entry), key))
         if entry.deadline and not self._shared.fault:
@@ -382,6 +387,7 @@ class Store(Tables):
         self._account(-entry_memory(key, entry))
         self.stored -= _entry_stored(key, entry)
         self.state_sum = (self.state_sum - entry_sum(entry)) & _MASK
+        self.excess -= entry.excess
         if _due(entry):
             del self._by_field[bisect_left(self._by_field, (_due(entry), key))]
         if entry.deadline and not self._shared.fault:
@@ -396,7 +402,7 @@ class Store(Tables):
     def verify(self, key: bytes, entry: Entry) -> None:
         """Record a fault if anything of the entry is not as it was written."""
         hash, digest = self._hash(key), entry_digest(entry)
-        if xxh64_intdigest(entry.value, hash) != digest:
+        if value_digest(entry.value, hash) != digest:
             bit = changed_bit(entry.value, hash, digest)
             if bit < 0:
                 self._verify_deadline(key, entry)
@@ -423,11 +429,24 @@ class Store(Tables):
         self._verify_deadline(key, entry)
         return len(entry.value)
 
-    def check_members(self, key: bytes, position: int, room: int) -> tuple[int, int]:
-        """Do the same for about `room` bytes of the members of a large collection.
+    def check_part(self, key: bytes, position: int, room: int) -> tuple[int, int]:
+        """Do the same, but for only about `room` bytes of a long value or a large collection.
 
         Return the position of the next ones, 0 at the end, and the work that this was.
         """
+        length = len(self._entries[key].value)
+        if length <= EDITED_BYTES:
+            self.check(key)
+            position, work = self.check_members(key, position, room)
+            return position, length + work
+        if not position:  # there are no checksums of single pieces here
+            self.check(key)
+        first = min(position * PIECE_BYTES, length)
+        end = min(first + -(-room // PIECE_BYTES) * PIECE_BYTES, length)
+        return end // PIECE_BYTES if end < length else 0, end - first
+
+    def check_members(self, key: bytes, position: int, room: int) -> tuple[int, int]:
+        """Do the same for the members of a large collection alone."""
         entry = self._entries[key]
         if entry.trees is None or self._shared.fault:
             return 0, 0

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 
 from ...codec.ops import op_level
 from ...spec.commands import COMMANDS as ROWS
+from ...spec.operations import PIECE_BYTES
 from ..checks.requests import TYPED_DATABASE, Kind, Parts, Request, _altered, typed
 from .clients import Client
 from .selection import Selection
@@ -21,8 +22,8 @@ from .transactions import SCRIPT_BYTES_MAX
 if TYPE_CHECKING:
     from ..cell.world import World
 
-# `$h`, `$l`, `$s`, `$z`, `$x`, `$g`, `$p` and `$a` (strings) are keys, each mostly of one type. `CollectionClient` has
-# the other words.
+# `$h`, `$l`, `$s`, `$z`, `$x`, `$g`, `$p`, `$a` (strings) and `$b` (long ones) are keys, each mostly of one type.
+# `CollectionClient` has the other words.
 # No reply depends on a clock or on the replica, as those of SRANDMEMBER and of XINFO CONSUMERS do.
 COMMANDS = {
     "h": """
@@ -64,6 +65,9 @@ COMMANDS = {
     "a": """
         MSETEX 2 $a $n $a $n PX $w; MSETEX 1 $a $n KEEPTTL; SET $a $n IFEQ $n; SET $a $n IFNE $n PX $w;
         DELEX $a IFEQ $n; DIGEST $a; INCREX $a BYINT $i PX $w; INCREX $a BYFLOAT $f; BITOP DIFF $a $a $a""",
+    "b": """
+        SETBIT $b $y 1; SETBIT $b $y 1; SETBIT $b $y 0; BITFIELD $b INCRBY i64 $y $i GET u8 $y; BITCOUNT $b $i $y BIT;
+        BITPOS $b 1 $y -1 BIT; GETBIT $b $y; BITOP XOR $b $b $b""",
 }
 ON_ANY = "COPY $k $o REPLACE; COPY $k $o; RENAME $k $o; TYPE $k"  # a key of the type that was drawn, and another one
 ALONE = {  # these would not wait in a transaction
@@ -74,10 +78,10 @@ PLAIN = (Kind.DEL, Kind.PEXPIRE, Kind.PEXPIRE, Kind.PERSIST, Kind.PTTL, Kind.VER
 FILLS = {"h": "HSET $h $m $v", "l": "RPUSH $l $v", "s": "SADD $s $v", "z": "ZADD $z $f $v", "x": "XADD $x * $m $v"}
 WHOLE = {
     "h": "HGETALL", "l": "LRANGE 0 -1", "s": "SMEMBERS", "z": "ZRANGE 0 -1 WITHSCORES", "x": "XRANGE - +",
-    "g": "ZRANGE 0 -1 WITHSCORES", "p": "PFCOUNT", "a": "GETRANGE 0 -1",
+    "g": "ZRANGE 0 -1 WITHSCORES", "p": "PFCOUNT", "a": "GETRANGE 0 -1", "b": "BITCOUNT",
 }  # fmt: skip
 
-TYPES = "hhlllsszzzxxxgpa"  # as often as each one here
+TYPES = "hhlllsszzzxxxgpab"  # as often as each one here
 KEYS = 2  # of each type
 MEMBERS = 12  # that commands name
 FILLED = 140  # members that one request adds: more than a packed collection has
@@ -155,6 +159,7 @@ class CollectionClient(TypedClient):
             "$v": self._value,
             "$n": lambda: b"%d" % random.randint(1, 4),
             "$i": lambda: b"%d" % random.randint(-6, 6),
+            "$y": lambda: b"%d" % (8 * PIECE_BYTES * random.randint(1, 5) + random.randint(-9, 9)),  # a bit
             "$f": lambda: b"%.1f" % random.uniform(-4, 4),
             "$t": lambda: b"%.3f" % random.uniform(0.001, 0.1),  # seconds to wait
             "$w": lambda: b"%d" % random.randint(1, 100),  # milliseconds to wait
