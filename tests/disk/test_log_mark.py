@@ -18,6 +18,7 @@ from fastpaxos_live.disk.names import LOCK
 from fastpaxos_live.server.files import ReadOnlyDirectory
 from fastpaxos_live.sim.cell.disk import Died, Disk
 from fastpaxos_live.spec.formats import GROUP_MAGIC
+from fastpaxos_live.spec.limits import UNSYNCED_BYTES
 from fastpaxos_live.testing import Cell, Closed, Connection, request, wait_until
 
 META = Meta(
@@ -188,6 +189,23 @@ def test_the_mark_follows_the_sync_and_precedes_the_reply(tmp_path, core):
             while writer.ask(b"SET", b"k", b"v") != b"+OK":
                 pass
         assert cell.wait_end(1) != 0
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("core", CORES)
+def test_under_never_a_sync_begins_long_before_a_file_is_full(tmp_path, core):
+    disks = Disks(tmp_path, 1)
+    limits = {"segment_bytes": 16 * UNSYNCED_BYTES}
+    with single(tmp_path / "cell", core, env=disks.env, fsync="never", limits=limits) as cell:
+        client, before = cell.client(1), mark_of(cell)
+        client.set("k", bytes(UNSYNCED_BYTES // 2))
+        assert mark_of(cell) == before
+        if core == "cython":  # the reference pauses for a sync
+            disks.strike(Fault(LOGS, Call.SYNC, delay_ms=FOREVER_MS))
+        for _ in range(6):
+            client.set("k", bytes(UNSYNCED_BYTES // 2))
+        disks.release()
+        wait_until(lambda: mark_of(cell) > before + 2 * UNSYNCED_BYTES, "two syncs")
 
 
 @pytest.mark.long

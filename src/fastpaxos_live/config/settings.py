@@ -96,8 +96,8 @@ class Limits(Struct, frozen=True):
         _like_redis("maxmemory", parse=values.size(0, INSTANCE_MAX), computed=_data_bytes)] = 0
     window: Annotated[int, _within(
         0, WINDOW_MAX, "How many batches of writes the master may send before the first is acknowledged. Leave it at 0 "
-        "(automatic): on one machine the master then sends one at a time. Over a network it sends them at even "
-        "intervals, up to 16 in a round trip, and a full one at once."),
+        "(automatic): the master then sends them at even intervals, which follow from the times of a sync and a "
+        "round trip, and a full one at once."),
         _tuning("window")] = 0
     batch_bytes: Annotated[int, _within(
         4096, 16 << 20, "The master collects concurrent writes in a batch, which becomes one entry of the log. A batch "
@@ -300,7 +300,7 @@ class CellTable(Struct, frozen=True):
         _SET_BY_UP]
     fsync: Annotated[str, Meta(description='When a replica syncs its log to disk. With `"always"`, it does so before '
         'it acknowledges a write. With `"interval:MS"`, unsynced writes span at most MS milliseconds (1 to 60000). '
-        'With `"never"` it leaves syncs to the kernel. The last two '
+        'With `"never"` no time limits them. The last two '
         "[can lose writes](../start/guarantees.md#fsync-policies)."),
         _tuning("fsync", is_for_operators=True, is_set_by_up=True, parse=policy_text)] = "always"
     core: Annotated[Literal["cython", "python"] | None, Meta(

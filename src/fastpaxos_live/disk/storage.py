@@ -10,8 +10,8 @@ that a read returns.
 
 `write` creates the next file before it writes a group that reaches the end of a file. So a log that ends where its last
 file ends has lost a file. Only the last two files written to may hold data that was not synced. So
-under a relaxed policy a group may wait for the sync of an older file. To keep that short, the disk begins to write each
-full part at once.
+a group may wait for the sync of an older file, or for that of a new one, which flushes all that the disk has cached. To
+keep those short, both edges sync after UNSYNCED_BYTES under any policy.
 
 If there is no space or no descriptor for the next file (NoSpace), nothing was written to the log, and the caller may
 try again. All other errors are final. `limit` is where the log should end in that case. A prepared file stays open
@@ -25,7 +25,7 @@ from contextlib import AbstractContextManager, closing, nullcontext
 from errno import EAGAIN, ENOMEM, ENOSPC
 from math import inf
 
-from ..spec.limits import SMALL_GROUP_BYTES, WRITE_BACK_BYTES, ZEROS_AHEAD_BYTES
+from ..spec.limits import SMALL_GROUP_BYTES, ZEROS_AHEAD_BYTES
 from .files import EXHAUSTED, TRANSIENT, UNFINISHED, Directory, File, LostState
 from .log_mark import LogMark
 from .recovery import Recovery
@@ -80,7 +80,6 @@ class Storage:
         self.segment_bytes = header.segment_bytes
         self.headroom = 0  # bytes of the disk that a new file must leave free
         self.zeroes_ahead = False  # of small groups: for callers that sync each group in allocated files
-        self.write_back: Callable[[File, int], None] | None = None  # begins to write so many first bytes of a file
         self.mark: LogMark | None = None  # of a replica that runs; each sync advances it
         self._written = 0  # the end of the last group
         self._usual_bytes = 0  # of a group, smoothed
@@ -200,9 +199,6 @@ class Storage:
             self._dirty.add(piece.number)
             file.pwrite(view[: piece.size], piece.offset)
             view = view[piece.size :]
-            end = piece.offset + piece.size
-            if self.write_back is not None and piece.offset // WRITE_BACK_BYTES < end // WRITE_BACK_BYTES:
-                self.write_back(file, end - end % WRITE_BACK_BYTES)
         self._written = position + len(data)
         if self.zeroes_ahead:
             self._zero_ahead(parts[-1].number, position + len(data), len(data))

@@ -14,7 +14,6 @@ from threading import Lock
 import structlog
 
 RENAME_EXCHANGE = 2  # flag of Linux's renameat2
-SYNC_FILE_RANGE_WRITE = 2
 # See ioctl_iflags(2). The numbers say that the argument is a long, but the kernel takes an int.
 FS_IOC_GETFLAGS = 2 << 30 | struct.calcsize("l") << 16 | ord("f") << 8 | 1
 FS_IOC_SETFLAGS = 1 << 30 | struct.calcsize("l") << 16 | ord("f") << 8 | 2
@@ -75,10 +74,6 @@ class OsFile:
     def sync(self) -> None:
         """Call fdatasync, which syncs the size with the data."""
         os.fdatasync(self._file)
-
-    def write_back(self, size: int) -> None:
-        """Begin to write the first `size` bytes to the disk. Only `sync` waits for that, and reports its errors."""
-        ctypes.CDLL(None).sync_file_range(self._file, ctypes.c_int64(0), ctypes.c_int64(size), SYNC_FILE_RANGE_WRITE)
 
     def close(self) -> None:
         """See `File`."""

@@ -75,6 +75,17 @@ def test_an_edit_changes_the_units_that_use_it(old: str, new: str, changed: set[
     assert {name for name in before if before[name] != after.get(name)} == changed
 
 
+def test_a_new_value_of_a_constant_concerns_only_the_units_that_use_it() -> None:
+    table = "# Unit: limits\ncdef enum:\n    FEW = 2\n    MANY = 3\n    HUGE = 4294967296\n    BELOW = -1\n"
+    source = table + "".join(
+        f"# Unit: {name.lower()}\ncdef long get_{name}() noexcept nogil:\n    return {name}\n"
+        for name in ("FEW", "MANY", "HUGE")
+    )
+    before, after = texts(source), texts(source.replace("FEW = 2", "FEW = 1"))
+    assert {name for name in before if before[name] != after[name]} == {"limits", "few"}
+    assert "HUGE = 4294967296\n    BELOW = -1" in before["huge"]
+
+
 def test_an_inline_function_has_one_address() -> None:
     units = texts(SOURCE + "cdef int (*chosen)(int) noexcept nogil\nchosen = twice\n")
     assert [name for name, text in units.items() if "2 * n" in text] == ["low"]

@@ -1,4 +1,4 @@
-"""Entries in flight: one at a time among neighbours, evenly paced over a distance, and never sent again in a storm."""
+"""Entries in flight: evenly paced, fewer while scripts come, and never sent again in a storm."""
 
 from collections import deque
 from statistics import median
@@ -7,7 +7,7 @@ import pytest
 from tests.kit.hand import Cell
 
 from fastpaxos_live.spec.formats import ACCEPT, NACK
-from fastpaxos_live.spec.limits import PACED_ENTRIES, PACED_IN_SYNC, SCRIPTS_PACE_US, WINDOW_MAX
+from fastpaxos_live.spec.limits import PACE_US_MIN, PACED_ENTRIES, PACED_IN_SYNC, SCRIPTS_PACE_US, WINDOW_MAX
 from fastpaxos_live.testing import request
 
 STEP_US = 200
@@ -71,16 +71,16 @@ def test_over_a_distance_a_write_waits_for_one_round_trip(core, window, round_tr
     assert len({sent.frame.instance for sent in cell.sent(ACCEPT)}) <= PACED_ENTRIES * 300 * STEP_US / 20_000 + 2
 
 
-def test_a_near_majority_takes_one_entry_at_a_time(core):
+def test_a_near_majority_takes_entries_at_the_shortest_interval(core):
     cell, master = delayed(core, 0, window=0)
     near, far = cell.others(master)
     cell.delays[far] = 10_000
-    cell.held = {near}  # slow disks are no reason for more
+    cell.held = {near}
     before = cell.replicas[master].highest()
     for _ in range(20):
         cell.feed_client(master, b"SET k v")
         cell.step(STEP_US)
-    assert cell.replicas[master].highest() == before + 1
+    assert cell.replicas[master].highest() == before + 20 * STEP_US // PACE_US_MIN
 
 
 def test_a_paced_batch_needs_no_other_event_to_leave(core):

@@ -1,12 +1,12 @@
 # When a master may propose another entry while earlier ones are in flight.
 #
-# On one machine a second entry gains nothing: each disk writes one group at a time, and fewer, larger batches cost less.
-# Over a longer distance, an entry that waits for the last one's commit leaves the disks idle for a round trip. So
-# entries leave early, and each disk gathers those that arrive during a sync into its next group. They leave at even
-# intervals: a fixed number in flight would leave in bursts, and requests that miss a burst would wait as before.
+# An entry that waits for the last one's commit leaves the disks idle for a round trip, and even on one machine for the
+# time in which threads wake each other. So entries leave early, and each disk gathers those that arrive during a sync
+# into its next group. They leave at even intervals: a fixed number in flight would leave in bursts, and requests that
+# miss a burst would wait as before. Shorter intervals would only cost processor time.
 #
 # A script waits until all entries are applied, so a deeper pipeline delays it. While scripts come, entries leave no
-# more often than a disk syncs.
+# more often than a disk syncs, and one at a time unless a round trip takes longer.
 
 cdef uint64_t WINDOW_CLOSED = <uint64_t>-1
 
@@ -41,6 +41,6 @@ cdef uint64_t log_window_opens_at(Log *log, uint32_t fixed, bint spares_scripts,
     round_trip = window_round_trip(log)
     interval = log.disk.sync_us if spares_scripts else log.disk.sync_us // PACED_IN_SYNC
     interval = u64_max(u64_max(PACE_US_MIN, interval), round_trip // PACED_ENTRIES)
-    if round_trip <= interval:
+    if spares_scripts and round_trip <= interval:
         return WINDOW_CLOSED
     return entries_get(log, proposed).sent + interval

@@ -1,12 +1,12 @@
 """When a master may propose another entry while earlier ones are in flight.
 
-On one machine a second entry gains nothing: each disk writes one group at a time, and fewer, larger batches cost less.
-Over a longer distance, an entry that waits for the last one's commit leaves the disks idle for a round trip. So entries
-leave early, and each disk gathers those that arrive during a sync into its next group. They leave at even intervals: a
-fixed number in flight would leave in bursts, and requests that miss a burst would wait as before.
+An entry that waits for the last one's commit leaves the disks idle for a round trip, and even on one machine for the
+time in which threads wake each other. So entries leave early, and each disk gathers those that arrive during a sync
+into its next group. They leave at even intervals: a fixed number in flight would leave in bursts, and requests that
+miss a burst would wait as before. Shorter intervals would only cost processor time.
 
 A script waits until all entries are applied, so a deeper pipeline delays it. While scripts come, entries leave no more
-often than a disk syncs.
+often than a disk syncs, and one at a time unless a round trip takes longer.
 """
 
 from dataclasses import dataclass
@@ -52,6 +52,6 @@ class Window:
         round_trip = self.round_trip()
         interval = self.disk.sync_us if spares_scripts else self.disk.sync_us // PACED_IN_SYNC
         interval = max(PACE_US_MIN, interval, round_trip // PACED_ENTRIES)
-        if round_trip <= interval:
+        if spares_scripts and round_trip <= interval:
             return None
         return self.entries.get(reign.proposed).sent + interval

@@ -16,7 +16,7 @@ from heapq import heappop, heappush
 
 from cpython.ref cimport Py_DECREF, Py_INCREF
 from libc.errno cimport ENOMEM, EPIPE, EPROTO
-from libc.stdint cimport int64_t, uint8_t, uint32_t, uint64_t
+from libc.stdint cimport uint8_t, uint32_t, uint64_t
 from libc.stdlib cimport calloc, free, malloc, realloc
 from libc.string cimport memcpy, memmove, memset, strcasecmp, strlen
 

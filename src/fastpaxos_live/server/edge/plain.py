@@ -20,13 +20,12 @@ from typing import Any
 
 from ..._api import DiskWrite, ReplicaDriver
 from ...config.cell import FsyncPolicy, parse_fsync
-from ...disk.files import File
 from ...disk.storage import NoSpace, Storage, StorageError, log_damaged
 from ...peers.handshake import CHANNELS
 from ...service.system import IoThreads
-from ...spec.limits import BULK_WAITING_BYTES
+from ...spec.limits import BULK_WAITING_BYTES, UNSYNCED_BYTES
 from ...spec.types.blocking import UNBLOCK_HUNG_UP
-from ..files import OsFile, allocates_safely
+from ..files import allocates_safely
 from ..linger import CLOSE_S, POLL_S, Linger, unacknowledged_bytes
 from ..sockets import error_text
 from ..tls.session import Session
@@ -608,6 +607,7 @@ class Disk:
         self._syncing: asyncio.TimerHandle | None = None
         self._position = 0  # of the last group
         self._end = 0  # of the last group that is written; only the writer's thread uses it
+        self._unsynced_bytes = 0  # likewise
         self.synced = 0  # a finished sync covers the log up to this position
         self._prepared = 0
         self._preparing = False
@@ -617,7 +617,6 @@ class Disk:
     def _use(self, fsync: FsyncPolicy) -> None:
         self._fsync = fsync
         self._storage.zeroes_ahead = fsync.kind == "always" and self._allocates
-        self._storage.write_back = None if fsync.kind == "always" else _write_back
 
     def choose_fsync(self, fsync: FsyncPolicy) -> None:
         """Sync all that the old policy has left, and go on with this one."""
@@ -647,13 +646,14 @@ class Disk:
     def _write(self, group: DiskWrite) -> int:
         self._storage.write(group.position, group.data)
         self._end = group.position + len(group.data)
-        if group.must_sync or self._fsync.kind == "always":
+        self._unsynced_bytes += len(group.data)
+        if group.must_sync or self._fsync.kind == "always" or self._unsynced_bytes >= UNSYNCED_BYTES:
             self._sync_now()
         return self._end
 
     def _sync_now(self) -> None:
         self._storage.sync()
-        self.synced = self._end
+        self.synced, self._unsynced_bytes = self._end, 0
 
     def _written(self, end: int) -> None:
         self._writing = None
@@ -764,11 +764,6 @@ class Disk:
         finally:
             self._writer.shutdown(wait=False)
             self._reader.shutdown(wait=False)
-
-
-def _write_back(file: File, size: int) -> None:
-    if isinstance(file, OsFile):
-        file.write_back(size)
 
 
 def _had_fin(transport: asyncio.BaseTransport) -> bool:

@@ -1,12 +1,16 @@
-# The thread that syncs the log under `fsync = "interval:MS"`, so that the writer can take groups meanwhile.
+# The thread that syncs the log under a relaxed policy, so that the writer can take groups meanwhile.
 #
 # The writer hands it the dirty files, and from then on counts them as clean: a sync covers only the writes that ended
 # before it began. The writer awaits the thread before it syncs or closes a file itself. Linux reports a failed write
 # once for each open file, so of two concurrent syncs one could succeed falsely, and confirm a promise.
 
 cdef inline uint64_t syncer_due_us(Writer *w) noexcept nogil:
-    # Return when the next sync should begin; 0: there is nothing to sync, or a sync is under way.
-    return w.oldest_us + w.interval_us // 2 if w.oldest_us and not w.syncer.oldest_us else 0
+    # Return when the next sync should begin; 0: none is wanted so far, or one is under way.
+    if not w.oldest_us or w.syncer.oldest_us:
+        return 0
+    if w.end - w.synced >= UNSYNCED_BYTES:
+        return w.oldest_us
+    return w.oldest_us + w.interval_us // 2 if w.interval_us else 0
 
 
 cdef int syncer_begin(Writer *w) noexcept nogil:

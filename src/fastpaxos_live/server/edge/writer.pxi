@@ -14,13 +14,14 @@
 #  7. No group is taken while a write that no finished sync covers is a whole interval old.
 #  8. The mark follows each sync that has succeeded, and precedes the report of its group (mark.pxi).
 #
-# Under an interval, a second thread syncs when a write is half of that old, and groups go on meanwhile (syncer.pxi).
+# Under a relaxed policy, a second thread syncs after UNSYNCED_BYTES (disk/storage.py says why), or when a write is half
+# an interval old. Groups go on meanwhile (syncer.pxi).
 #
 # If each group is synced, writes bypass the page cache (O_DIRECT): copying, dirtying and cleaning pages costs more than
 # all other work on a group. Direct writes need whole blocks. So `stage` holds the block in which the log ends, and a
 # group is written from there on. The bytes before the group are those in the file, and the bytes after it are zeros, as
 # in the file. So a torn block harms an earlier group no more than a page that is written twice. Other sync policies use
-# the page cache, which saves them the wait. They let the disk begin with each full part at once; see disk/storage.py.
+# the page cache, which saves them the wait.
 #
 # `stage` and `zeros` are huge pages where the kernel has them. A write is then one piece of physical memory instead of
 # hundreds, which saves the kernel and the device, a virtual one above all, more than the copy costs.
@@ -139,7 +140,6 @@ cdef extern from *:
     int writer_pwrite(int, const char *, size_t, uint64_t) nogil
     int writer_fallocate(int, uint64_t, uint64_t) nogil
     int writer_pread(int, char *, size_t, uint64_t) nogil
-    int sync_file_range(int, int64_t, int64_t, unsigned int) nogil
     int fdatasync(int) nogil
     int fsync(int) nogil
     int close(int) nogil
@@ -150,7 +150,7 @@ cdef extern from *:
     int snprintf(char *, size_t, const char *, ...) nogil
     int fcntl(int, int, ...) nogil
     int errno, EAGAIN, EINTR, ENOSPC, EDQUOT, EMFILE, ENFILE, EOPNOTSUPP, ENOSYS, F_DUPFD_CLOEXEC
-    int EFD_NONBLOCK, EFD_CLOEXEC, O_RDWR, O_CREAT, O_TRUNC, O_CLOEXEC, O_DIRECT, F_SETFL, SYNC_FILE_RANGE_WRITE
+    int EFD_NONBLOCK, EFD_CLOEXEC, O_RDWR, O_CREAT, O_TRUNC, O_CLOEXEC, O_DIRECT, F_SETFL
 
 cdef enum:
     SEGMENT_HEADER = 4096
@@ -246,7 +246,7 @@ cdef struct Writer:
     uint64_t usual_bytes   # of a group, smoothed
     uint64_t zeroed        # zeros were written ahead of the log up to this position
     uint64_t credit        # bytes that may still be zeroed before the waiting group
-    uint64_t oldest_us     # under an interval: when the oldest write ended that no sync covers; 0: there is none
+    uint64_t oldest_us     # when the oldest write ended that no sync covers; 0: there is none
     uint64_t retry_at_us   # nothing is prepared before this time; 0: no limit
 
 
@@ -468,10 +468,7 @@ cdef int writer_put(Writer *w, int file, const char *data, size_t size, uint64_t
     cdef size_t part, whole
     cdef int error
     if not w.open_flags & O_DIRECT:
-        error = writer_pwrite(file, data, size, at)
-        if at // WRITE_BACK_BYTES < (at + size) // WRITE_BACK_BYTES:   # the next sync reports its errors
-            sync_file_range(file, 0, (at + size) // WRITE_BACK_BYTES * WRITE_BACK_BYTES, SYNC_FILE_RANGE_WRITE)
-        return error
+        return writer_pwrite(file, data, size, at)
     if before and w.staged != position:
         error = writer_pread(file, w.stage, BLOCK_BYTES, at - before)
         if error:
@@ -532,7 +529,7 @@ cdef int writer_write(Writer *w) noexcept nogil:
             return writer_fail(w, b"write of the log", error)
     if w.sync or w.policy == SYNC_ALWAYS:
         return writer_sync(w)
-    if w.policy == SYNC_INTERVAL and w.oldest_us == 0:
+    if w.oldest_us == 0:
         w.oldest_us = writer_clock_us()
     return 0
 
@@ -578,7 +575,7 @@ cdef void *writer_main(void *argument) noexcept nogil:
             error = syncer_finish(w)
         elif syncer_due_us(w) and writer_clock_us() >= syncer_due_us(w):
             error = syncer_begin(w)
-        elif w.syncer.oldest_us and writer_clock_us() >= w.syncer.oldest_us + w.interval_us:
+        elif w.interval_us and w.syncer.oldest_us and writer_clock_us() >= w.syncer.oldest_us + w.interval_us:
             writer_sleep(&w.asleep, &w.lock, 0)  # not `blocked`, which would let a stop drop the group
         elif needed and (w.retry_at_us == 0 or writer_clock_us() >= w.retry_at_us):
             error = writer_prepare(w)
