@@ -53,7 +53,7 @@ cdef bint replica_client_wants(ReplicaState *replica, uint32_t conn) noexcept no
 cdef bint replica_client_closing(ReplicaState *replica, uint32_t conn) noexcept nogil
 cdef bint replica_client_awaits(ReplicaState *replica, uint32_t conn) noexcept nogil  # replies that a batch will bring
 cdef bint replica_client_calls(ReplicaState *replica, uint32_t conn) noexcept nogil   # drain_calls has a request of it
-# It has all rights, gets its replies, and is in no transaction.
+# It gets its replies, and is in no transaction.
 cdef bint replica_client_is_plain(ReplicaState *replica, uint32_t conn) noexcept nogil
 cdef bint replica_client_gets_pushes(ReplicaState *replica, uint32_t conn) noexcept nogil  # or causes them, by tracking
 cdef bint replica_client_is_blocked(ReplicaState *replica, uint32_t conn) noexcept nogil   # by BLPOP or the like

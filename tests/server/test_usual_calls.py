@@ -18,21 +18,62 @@ LINES = f"""
     WAIT x 0; WAITAOF 2 0 0; ACL SETUSER u on nopass +@all -client -time -wait; AUTH u p; SUBSCRIBE a
     CLIENT SETNAME d; TIME; WAIT 0 0; INFO commandstats
 """.strip().replace("\n", ";").split(";")
-VARYING = re.compile(rb"\b(id|l?addr|age|idle|usec\w*|qbuf\S*?|\w+-mem|rb.|obl|omem)=[^\s,]*|id\r\n:\d+|^[$=]\d+")
+# Each line with the beginning of its reply, if that is a part of the test. A right password is given twice, and then
+# again after each way in which it can end.
+LOGINS = f"""
+    CONFIG RESETSTAT
+    AUTH p -> -ERR; AUTH default p -> +OK; AUTH '' p -> -WRONGPASS; HELLO; CLIENT ID; CLIENT GETNAME; ACL WHOAMI
+    ACL SETUSER root on >r ~* &* +@all; ACL SETUSER u on >p >q ~* +@all -client|id -role; AUTH u p -> +OK
+    AUTH u x -> -WRONGPASS; AUTH U p -> -WRONGPASS; AUTH root p -> -WRONGPASS; AUTH u p x -> -ERR; AUTH u p -> +OK
+    ACL WHOAMI; CLIENT ID -> -NOPERM; ROLE -> -NOPERM; SUBSCRIBE a -> -NOPERM; CLIENT SETNAME a -> +OK; READONLY
+    HELLO 3 AUTH root r SETNAME b -> %; CLIENT ID -> :; CLIENT INFO; client getname; hello; HELLO 2 setname ''
+    HELLO 3 SETNAME c AUTH u x -> -WRONGPASS; HELLO 3 AUTH u p SETNAME 'a b' -> -ERR; HELLO 3 AUTH u -> -ERR
+    HELLO 3 SETNAME -> -ERR; HELLO 4 AUTH u p -> -NOPROTO; CLIENT INFO; HELLO 3 AUTH u q AUTH root r; ACL WHOAMI
+    ACL SETUSER u <p +client|id -client|setname; AUTH u p -> -WRONGPASS; HELLO 3 AUTH u p -> -WRONGPASS
+    AUTH u q -> +OK; CLIENT ID -> :; CLIENT SETNAME d -> -NOPERM; HELLO 2 SETNAME d -> *; CLIENT INFO; AUTH root r
+    ACL SETUSER u off; AUTH u q -> -WRONGPASS; ACL SETUSER u on nopass; AUTH u {"x" * 2000} -> +OK; AUTH u y -> +OK
+    ACL SETUSER u >y; CLIENT ID -> :; AUTH u z -> -WRONGPASS; AUTH root r; AUTH u y -> +OK; AUTH root r; ACL DELUSER u
+    AUTH u y -> -WRONGPASS; MULTI; AUTH default p -> -ERR; DISCARD; ACL SETUSER default >s; AUTH default p -> -WRONGPASS
+    AUTH s -> +OK; ACL WHOAMI; RESET; HELLO 3 -> -NOAUTH; HELLO 3 SETNAME e -> -NOAUTH; CLIENT ID -> -NOAUTH
+    ACL WHOAMI -> -NOAUTH; READONLY -> -NOAUTH; AUTH r -> -WRONGPASS; AUTH s -> +OK; CLIENT INFO; ACL LOG 100
+    INFO commandstats
+""".strip().replace("\n", ";").split(";")
+GREETING = (
+    "HELLO 2 SETNAME a", "HELLO 2 AUTH u p SETNAME a", "AUTH u p", "HELLO", "CLIENT SETNAME a", "CLIENT GETNAME",
+    "CLIENT SETINFO LIB-VER 1", "CLIENT ID", "CLIENT INFO", "ACL WHOAMI", "READONLY",
+)  # fmt: skip
+VARYING = re.compile(
+    rb"\b(id|l?addr|age|idle|usec\w*|qbuf\S*?|\w+-mem|rb.|obl|omem)=[^\s,]*|id\r\n:\d+|:\d{12,}|^[$=]\d+"
+    rb"|(age-seconds|client-info)\r\n\$\d+\r\n[\d.e-]*")
 
 
-def test_both_edges(tmp_path):
+def replies_of_both(tmp_path, lines):
     replies = []
     for core in ("cython", "python"):
         with Cell(tmp_path / core, 1, core) as cell, Connection(cell.ports[cell.wait_ready()]) as link:
-            link.send(encoded([*LINES, "QUIT"]))
+            link.send(encoded([*lines, "QUIT", "PING"]))
             data = b"".join(iter(lambda: link.socket.recv(1 << 16), b""))
-            *each, _ = split(data.replace(b"\n>3\r\n", b"\n*4\r\n+push\r\n"))
-            replies.append([(line, VARYING.sub(b"", reply)) for line, reply in zip(LINES, each, strict=True)])
+            *each, last = split(data.replace(b"\n>3\r\n", b"\n*4\r\n+push\r\n"))
+            assert last == b"+OK\r\n"
+            replies.append([(line, VARYING.sub(b":", reply)) for line, reply in zip(lines, each, strict=True)])
     assert replies[0] == replies[1]
-    assert [reply[:7] for _, reply in replies[0][-5:-1]] == [b"-NOPERM"] * 4
-    for counted in (b"ping:calls=3,,,rejected_calls=0", b"wait:calls=2,,,rejected_calls=1,failed_calls=1"):
-        assert b"cmdstat_" + counted in replies[0][-1][1]
+    return [reply for _, reply in replies[0]]
+
+
+def test_both_edges(tmp_path):
+    replies = replies_of_both(tmp_path, LINES)
+    assert [reply[:7] for reply in replies[-5:-1]] == [b"-NOPERM"] * 4
+    for counted in (b"ping:calls=3,:,:,rejected_calls=0", b"wait:calls=2,:,:,rejected_calls=1,failed_calls=1"):
+        assert b"cmdstat_" + counted in replies[-1]
+
+
+def test_logins_and_rights_follow_each_change_of_the_users(tmp_path):
+    lines, _, beginnings = zip(*(line.partition(" -> ") for line in LOGINS), strict=True)
+    replies = replies_of_both(tmp_path, lines)
+    for line, beginning, reply in zip(lines, beginnings, replies, strict=True):
+        assert reply.startswith(beginning.encode()) and (beginning or reply[:1] != b"-"), line
+    logged = re.findall(rb"count\r\n:(\d+)\r\n\$6\r\nreason\r\n\$4\r\nauth", replies[-2])
+    assert sum(map(int, logged)) == beginnings.count("-WRONGPASS")
 
 
 def test_only_these_calls_of_one_connection_share_a_turn(tmp_path):
@@ -40,12 +81,15 @@ def test_only_these_calls_of_one_connection_share_a_turn(tmp_path):
 
         def rounds_after(lines):
             link.send(encoded(lines))
-            assert not any(link.reply().startswith(b"-") for _ in lines)
+            link.send(encoded(["ECHO last"]))
+            assert not any(reply.startswith(b"-") for reply in iter(link.reply, b"last"))
             with urlopen(f"http://{HOST}:{cell.admin_ports[1]}/profile") as page:
                 return int(re.search(rb'"rounds": ?(\d+)', page.read())[1])
 
-        first, second, third = map(rounds_after, ([], ["CLIENT SETNAME a"] * 1000, ["CLIENT ID"] * 1000))
-    assert second - first < 1000 <= third - second
+        rounds = rounds_after(["ACL SETUSER u on >p +@connection +acl|whoami"])
+        for line in (*GREETING, "CLIENT NO-EVICT ON"):
+            before, rounds = rounds, rounds_after([line] * 200)
+            assert (rounds - before < 200) == (line in GREETING), line
 
 
 def test_role_follows_the_master_and_the_members(tmp_path):

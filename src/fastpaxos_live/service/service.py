@@ -80,6 +80,8 @@ class Shortcuts(NamedTuple):
     tools: Tools
     counters: Counters
     settings: Settings
+    access: Access | None = None
+    lines: ClientLines | None = None
 
 
 class Service:
@@ -277,8 +279,8 @@ class Service:
 
     def shortcuts(self) -> Shortcuts:
         """Return the parts with which the compiled edge answers the most frequent requests itself."""
-        replica = self._host.context.replica
-        return Shortcuts(replica, self.cell, self.clients, self.hub, self.tools, self.counters, self.settings)
+        parts = self.cell, self.clients, self.hub, self.tools, self.counters, self.settings, self.access, self.lines
+        return Shortcuts(self._host.context.replica, *parts)
 
     def poll(self) -> None:
         """Follow the members and the master. Call this soon after either may have changed."""

@@ -113,7 +113,7 @@ cdef bint replica_client_calls(ReplicaState *replica, uint32_t conn) noexcept no
 
 cdef bint replica_client_is_plain(ReplicaState *replica, uint32_t conn) noexcept nogil:
     cdef Client *c = clients_get(&replica.clients, conn)
-    return c != NULL and not c.is_guarded and c.hearing == HEARING_ALL and c.transaction == TRANSACTION_OUTSIDE
+    return c != NULL and c.hearing == HEARING_ALL and c.transaction == TRANSACTION_OUTSIDE
 
 
 cdef bint replica_client_gets_pushes(ReplicaState *replica, uint32_t conn) noexcept nogil:

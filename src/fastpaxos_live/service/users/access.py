@@ -1,10 +1,11 @@
 """The user of a connection: logging in, and the rights to the commands that Python answers."""
 
+from collections.abc import Iterable
 from contextlib import suppress
 from hmac import compare_digest
 
 from ..._api import ReplicaDriver
-from ...codec.users import Grant, demand_of
+from ...codec.users import Grant, command_of, demand_of
 from ...config.logins import hash_of, login_of
 from ...host.cluster.agent import Agent
 from ...host.runtime import Runtime
@@ -38,6 +39,21 @@ def cluster_key(agent: Agent) -> str:
     """Return the password with which the cells of this cell's cluster log in, or "" outside a cluster."""
     state = agent.applied.state()
     return state.map.key if state else ""
+
+
+def _shown(name: bytes) -> str:
+    return text(name).replace(" ", "-")
+
+
+def _is_allowed(grant: Grant, name: str) -> bool:
+    # A rule may allow or deny some arguments of a command, such as channels, but none of those of CLIENT.
+    words = name.encode().split(b"|")
+    command = command_of(words)
+    assert command is not None
+    if "no_auth" in command.flags:
+        return True
+    is_whole = command.arity == len(words) or name.startswith("client|")
+    return is_whole and denial_of(grant, [demand_of(command, words)]) is None
 
 
 class Access:
@@ -90,7 +106,24 @@ class Access:
             return True
         return client.login == spec.LOGIN_CELL and command.name == "fpl.cluster|call"
 
+    def allowed(self, login: int, names: Iterable[str]) -> frozenset[str]:
+        """Return those of these commands that a login may send with any arguments, under the table in force."""
+        if (grant := self.gate.users().grant_of(login)) is None:
+            return frozenset()
+        return frozenset(name for name in names if grant.is_free or _is_allowed(grant, name))
+
     # --- logging in
+    def logins_for(self, name: bytes | None, password: bytes) -> tuple[int, int, str] | None:
+        """Return the two logins and the user that `authenticate` would give a connection, under the table in force.
+
+        A `name` of None stands for an AUTH without one. Return None if that would do anything else, such as refuse.
+        """
+        if name == spec.CELL_USER or name is None and not self.gate.has_password():
+            return None
+        name = DEFAULT if name is None else name
+        login = self.gate.login(name, password)
+        return None if login is None else (login, self._other_login(name, password), _shown(name))
+
     async def await_password(self, request: Request, name: bytes, password: bytes) -> None:
         """Catch up with the master if a password is wrong at this replica, since it may have been set just now."""
         if name != spec.CELL_USER and self.gate.login(name, password) is None and not request.in_transaction:
@@ -112,13 +145,16 @@ class Access:
             raise CommandError(WRONG_PASSWORD)
         if login != client.login:
             request.refuse_in_transaction()
+        self.log_in(client, login, name, self._other_login(name, password))
+
+    def _other_login(self, name: bytes, password: bytes) -> int:
         user = self.gate.user(name)
-        self.log_in(client, login, name, login_of(user.id, hash_of(password) if user.nopass else b"") if user else 0)
+        return login_of(user.id, hash_of(password) if user.nopass else b"") if user else 0
 
     def log_in(self, client: Client, login: int = spec.LOGIN_ANONYMOUS, name: bytes = DEFAULT, other: int = 0) -> None:
         """Give a connection a login, and perhaps a second one, without any check."""
         client.login, client.other_login = login, other
-        client.user = text(name).replace(" ", "-")
+        client.user = _shown(name)
         with suppress(KeyError):  # the edge has closed the connection, and not yet reported that
             self._replica.set_login(client.conn, login, other=other)
 
