@@ -28,7 +28,16 @@ def list_keys(workspace: Workspace, read: bytes, resp: int, random: Random | Non
             return _read(workspace.on_copies, read, resp)
         if not workspace.seen(database):
             return _read(workspace.on_store, op_place(read, workspace.origin(database)), resp)
-        return _Merge(workspace, database, random or Random(0)).reply(read, resp)
+        return _Merge(workspace, database, random).reply(read, resp)
+    except _Failed as failed:
+        error: bytes | None = failed.args[0]
+        return error
+
+
+def merge_page(workspace: Workspace, scan: bytes, page: bytes) -> bytes | None:
+    """Do the rest of `list_keys` for a SCAN whose page of the real database has a key that the batch has named."""
+    try:
+        return _Merge(workspace, op_database(scan, 0), None).page(scan, page)
     except _Failed as failed:
         error: bytes | None = failed.args[0]
         return error
@@ -77,20 +86,26 @@ def _strings(reply: bytes) -> Iterator[bytes]:
 class _Merge:
     """One database during one read."""
 
-    def __init__(self, workspace: Workspace, database: int, random: Random) -> None:
+    def __init__(self, workspace: Workspace, database: int, random: Random | None) -> None:
         self._workspace, self._database, self._seen = workspace, database, workspace.seen(database)
         self._chance = random
 
     def reply(self, read: bytes, resp: int) -> bytes:
-        opcode, flags, arg, items = op_decode(read, 0)
+        opcode, _, arg, items = op_decode(read, 0)
         if opcode == spec.OP_DBSIZE:
             return integer(int(self._real(read)[1:]) - self._count_real(*self._seen) + int(self._copied(read)[1:]))
         if opcode == spec.OP_KEYS:
             return array([*map(bulk, self._keys(items[0][0]))])
         if opcode == spec.OP_RANDOMKEY:
             return next(map(bulk, self._random(read)), null(resp))
+        page = self._real(read)
+        is_whole = arg >> spec.SCAN_COUNT_BITS and self._seen.isdisjoint(islice(_strings(page), 1, None))
+        return page if is_whole else self.page(read, page)
+
+    def page(self, scan: bytes, real: bytes) -> bytes:
         # A key that the batch has created, or given the type, is in no real page, so it comes with the first page.
-        cursor, *keys = self._listed(self._real(read))
+        _, flags, arg, items = op_decode(scan, 0)
+        cursor, *keys = self._listed(real)
         keys = [key for key in keys if key not in self._seen or self._is_wanted(self._copied, key, flags)]
         for key in self._listed(self._copied(self._all(items[0][0]))) if not arg >> spec.SCAN_COUNT_BITS else ():
             if self._is_wanted(self._copied, key, flags) and not self._is_wanted(self._real, key, flags):
@@ -131,20 +146,21 @@ class _Merge:
         # Draws among the real keys and the copies, and again if a real key has a copy. So each has the same chance.
         size = op_encode(spec.OP_DBSIZE, 0, 0, [], self._database)
         real, copies = int(self._real(size)[1:]), int(self._copied(size)[1:])
+        chance = self._chance or Random(0)
         for _ in range(RANDOM_TRIES):
-            if self._chance.random() * (real + copies) < copies:
+            if chance.random() * (real + copies) < copies:
                 return [*_strings(self._copied(read))]
             if found := [key for key in _strings(self._real(read)) if key not in self._seen]:
                 return found
-        return self._unseen_key() or [*_strings(self._copied(read))]
+        return self._unseen_key(chance) or [*_strings(self._copied(read))]
 
-    def _unseen_key(self) -> list[bytes]:
+    def _unseen_key(self, chance: Random) -> list[bytes]:
         # Returns a real key that the batch has not named, if there is one: from a random place on, or else anywhere.
-        for cursor in self._chance.getrandbits(64 - spec.SCAN_COUNT_BITS), 0:
+        for cursor in chance.getrandbits(64 - spec.SCAN_COUNT_BITS), 0:
             while True:
                 next_cursor, *keys = self._listed(self._real(_scan(self._database, cursor, b"*", _RANDOM_PAGE)))
                 if found := [key for key in keys if key not in self._seen]:
-                    return [self._chance.choice(found)]
+                    return [chance.choice(found)]
                 if not (cursor := int(next_cursor)):
                     break
         return []

@@ -25,7 +25,7 @@ from .interface import (
     Prepared,
     Workspace,
 )
-from .listing import list_keys
+from .listing import list_keys, merge_page
 
 ERR_BESIDE = b"-ERR nothing was done: FPL.CURSOR and FPL.STOPCHANGES can't share a transaction with a script\r\n"
 _ERR_LONG = (
@@ -117,6 +117,10 @@ class Runner:
     def list_keys(self, read: bytes, resp: int) -> bytes | None:
         """Execute a read of all keys of a database."""
         return list_keys(self._workspace, read, resp, self._random)
+
+    def _merge_page(self, scan: bytes, page: bytes) -> bytes | None:
+        # Does the rest of `list_keys` after the compiled core has read a page itself.
+        return merge_page(self._workspace, scan, page)
 
     def prepared(self) -> tuple[Prepared | None, bytes | None]:
         """Return what the compiled core can run itself, and the digest of the libraries with those functions."""

@@ -9,6 +9,7 @@ from tests.kit.moves import THEIRS, Owner, map_with
 from tests.pushes.talking import Talking
 
 from fastpaxos_live.host.cluster.reign import Step, steps_encode
+from fastpaxos_live.scripts import listing
 from fastpaxos_live.spec.cluster import STEP_MAP
 from fastpaxos_live.testing import request
 
@@ -57,6 +58,34 @@ def test_a_reader_lists_a_lock_whose_renewal_is_in_flight(core, read):
     reader = sent(cell, call(read, READER))
     cell.hanging = set()
     assert bulk(b"lock") in reader.reply()
+
+
+SCANS = """
+local cursor, counts = '0', {0, 0}
+for pass = 1, 2 do
+    repeat
+        local page = redis.call('SCAN', cursor)
+        for _, key in ipairs(page[2]) do
+            counts[pass] = counts[pass] + 1
+            if tonumber(key) % 3 == 0 then redis.call('PERSIST', key) else redis.call('DEL', key) end
+        end
+        cursor = page[1]
+    until cursor == '0'
+    if #ARGV == 0 then break end
+end
+return counts
+""".replace("\n", " ")
+
+
+def test_only_the_pages_of_a_scan_with_a_written_key_are_merged(core, monkeypatch):
+    cell, merged, page = with_scripts(core), [], listing._Merge.page
+    monkeypatch.setattr(listing._Merge, "page", lambda *args: merged.append(1) or page(*args))
+    client, fill = cell.connect(cell.serving), "MSET " + " ".join(f"{key} v" for key in range(300))
+    client.send(fill, script(SCANS))
+    assert [client.reply(), client.reply()] == [OK, b"*2\r\n:300\r\n:0\r\n"] and len(merged) <= 1
+    client.send(fill, script(SCANS, "0 again"))
+    assert [client.reply(), client.reply()] == [OK, b"*2\r\n:300\r\n:100\r\n"] and len(merged) > 10
+    agree(cell)
 
 
 def test_a_monitor_sees_the_write_of_a_reader_once(core):

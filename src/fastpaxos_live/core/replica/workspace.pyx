@@ -441,6 +441,8 @@ cdef class Workspace:
             self.reader_ms, self.may_undo = 0, True
         elif self.reader_ms and CHANGES_KEYS[db_op_code(op)]:
             return self.say(<bytes>REPLY_ERR_REPLICA)
+        if db_op_code(op) == OP_SCAN and self.is_later_page(op):
+            return self.scan_on(op)
         if ON_ALL_KEYS[db_op_code(op)]:
             return self.say(self.runner.list_keys(op[:db_op_size(op)], resp))
         if not self.is_exceeded and READS[db_op_code(op)] and self.scratch.is_untouched(op):
@@ -454,6 +456,36 @@ cdef class Workspace:
         elif not READS[db_op_code(op)]:
             self.add(op)
         return True
+
+    cdef bint is_later_page(self, const char *scan) noexcept:
+        # Whether a SCAN goes on from a cursor, in a database that was neither flushed nor swapped.
+        cdef uint32_t database = db_op_database(scan)
+        return <uint64_t>db_op_arg(scan) >> SCAN_COUNT_BITS != 0 and self.scratch.origins[database] == <int>database
+
+    cdef bint scan_on(self, const char *scan) except -1:
+        # As `list_keys`. A script that scans and writes seldom meets a key again, so most pages need no merge.
+        if not self.read_store(scan, 2):
+            return False
+        if self.reply.data[0] == c'-' or not self.lists_named_key(db_op_database(scan)):
+            return True
+        return self.say(self.runner._merge_page(scan[:db_op_size(scan)], self.take_reply()))
+
+    cdef bint lists_named_key(self, uint32_t database) noexcept:
+        # Whether the page of a SCAN in `reply` has a key that the batch has named.
+        cdef const char *at = self.reply.data
+        cdef const char *end = at + buf_size(&self.reply)
+        cdef size_t size
+        cdef int _
+        for _ in range(4):   # the heads of both arrays, and the cursor
+            at = <const char *>memchr(at, c'\n', <size_t>(end - at)) + 1
+        while at < end and self.scratch.named.count:
+            size, at = 0, at + 1
+            while at[0] != c'\r':
+                size, at = 10 * size + <size_t>(at[0] - c'0'), at + 1
+            if named_find(&self.scratch.named, self.scratch.spaces[database], text_of(at + 2, size)) != NULL:
+                return True
+            at += size + 4
+        return False
 
     cdef bint run_on_copies(self, const char *op, int resp) noexcept:
         return self.scratch.prepare(op, workspace_charge, <void *>self) and self.metered(self.scratch.copies, op, resp)
