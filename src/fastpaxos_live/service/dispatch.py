@@ -9,7 +9,7 @@ from functools import partial
 from types import CoroutineType
 
 from .._api import TAPPED, ReplicaDriver
-from ..host.runtime import Runtime
+from ..host.runtime import Runtime, Task
 from ..spec.commands import COMMANDS, Command
 from ..spec.errors import ERR_SCRIPT_ARITY, ERR_SCRIPT_BARRED, ERR_SCRIPT_DENIED, ERR_SCRIPT_UNKNOWN
 from ..spec.limits import SCRIPTED
@@ -161,14 +161,10 @@ class Dispatcher:
     def _begin(self, request: Request, value: object) -> Reply | None:
         # Returns the reply if `value` is one, or a coroutine that ends without a wait.
         if isinstance(value, CoroutineType):
-            results: list[object] = []
-            take = results.append
-            task = self._scheduler.start(request.name, value, lambda result: take(result))
-            if not results:
-                take = request.answer
-                request.client.task = task
+            value = self._scheduler.begin(request.name, value, request.answer)
+            if isinstance(value, Task):
+                request.client.task = value
                 return None
-            value = results[0]
         if value is LATER:
             return None
         is_error = isinstance(value, CommandError)

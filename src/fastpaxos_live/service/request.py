@@ -4,8 +4,9 @@ A handler that may wait is a coroutine function. It runs at once until its first
 connection ends. A script can't wait, so for its requests `until` and `in_steps` return at once.
 """
 
-from collections.abc import Awaitable, Callable, Generator, Hashable, Iterator, Sequence
-from typing import TypeVar, cast
+from collections.abc import Awaitable, Callable, Coroutine, Generator, Hashable, Iterator, Sequence
+from types import coroutine
+from typing import Any, TypeVar, cast
 
 from ..host.pushes.audience import STEP_NAMES
 from ..host.runtime import Runtime, Task, sleep
@@ -27,6 +28,24 @@ def slices(items: Sequence[T], size: int = STEP_NAMES) -> Iterator[Sequence[T]]:
     return (items[at : at + size] for at in range(0, len(items), size))
 
 
+@coroutine
+def _resumed(work: Coroutine[Any, Any, T], wait: object) -> Generator[object, None, T]:
+    # Awaits a coroutine that has run until it asked for `wait`.
+    try:
+        while True:
+            try:
+                yield wait
+            except GeneratorExit:  # the garbage collector may have closed `work` first
+                work.close()
+                raise
+            except BaseException as error:
+                wait = work.throw(error)
+            else:
+                wait = work.send(None)
+    except StopIteration as end:
+        return cast(T, end.value)
+
+
 class Scheduler:
     """Runs the handlers that wait, for all requests of one replica."""
 
@@ -35,6 +54,18 @@ class Scheduler:
         self.steps = Lock()  # so that only one request at a time builds a long reply
         self._runtime = runtime
         self._failures = LogLimit("suppressed messages about failed requests", runtime.now, runtime.log)
+
+    def begin(self, name: str, work: Coroutine[Any, Any, object], then: Callable[[object], None]) -> object:
+        """Return the result of work that ends without a wait, as most does. Otherwise do as `start`."""
+        try:
+            wait = work.send(None)
+        except StopIteration as end:
+            return end.value
+        except CommandError as error:
+            return error
+        except Exception:
+            return self.failed(name)
+        return self.start(name, _resumed(work, wait), then)
 
     def start(self, name: str, work: Awaitable[object], then: Callable[[object], None]) -> Task:
         """Run work for the command `name` until its first wait. `then` gets its result, or a CommandError."""

@@ -87,6 +87,8 @@ class Shortcuts(NamedTuple):
 class Service:
     """All that a replica does for clients in Python. Each part gets only the parts that it uses."""
 
+    _followed: tuple[int, int] | None = None  # the generation and the table's revision at the last `follow_settings`
+
     def __init__(self, host: Host, config: CellConfig, system: System) -> None:
         """Build the parts for a host that has recovered its replica. This starts no timer."""
         replica = host.context.replica
@@ -174,7 +176,7 @@ class Service:
             TrackingCommands(replica, cell, clients, self.hub),
             ServerCommands(replica, system, cell, self.access, self.tools, self.counters, self.viewer, self.settings),
             ConfigCommands(
-                host, cell, self.settings, self.access, self.table, self.trials, self.follow_settings, messages
+                host, cell, self.settings, self.access, self.table, self.trials, self._follow_new_table, messages
             ),
             WaitCommands(replica, runtime, cell, self.settings, self.copies, self.syncs),
             SentinelCommands(replica, runtime, cell, self.sentinel, messages),
@@ -291,12 +293,18 @@ class Service:
     def follow_settings(self) -> None:
         """Put the settings into force that this replica has applied."""
         gate = self.access.gate
+        self._followed = self._host.data_dir.meta.generation, gate.users().revision
         if self._host.tuning is not None:
             self._host.tuning.follow()
         self.settings.take_logged(gate.settings(), self._host.data_dir.meta.generation)
         self._host.context.replica.choose_eviction(POLICIES[self.settings[POLICY]], gate.users().revision)
         self.trials.follow()
         self.syncs.follow(self.settings[FSYNC_POLICY])
+
+    def _follow_new_table(self) -> None:
+        # The notice of a table may not have come yet.
+        if self._followed != (self._host.data_dir.meta.generation, self._host.context.replica.users_revision()):
+            self.follow_settings()
 
     def _on_users(self) -> None:
         self.follow_settings()

@@ -161,8 +161,9 @@ class Settings:
                 self.values[name] = _shown(name, value)
         self.values["appendfsync"] = APPENDFSYNC[self._stored[FSYNC_POLICY].partition(":")[0]]
         self.values.update({old: self.values[name] for old, name in OLD_NAMES.items()})
-        self.logged_rows = tuple(self._row(name) for name in OF_CELL if name in self._logged)
-        self.file_rows = tuple(row for row in self.rows() if row.source == "file" and self._must_agree(row.name))
+        if not changed or any(name in OF_CELL for name in changed):  # without any, only a source has changed
+            self.logged_rows = tuple(self._row(name) for name in OF_CELL if name in self._logged)
+            self.file_rows = tuple(row for row in self.rows() if row.source == "file" and self._must_agree(row.name))
         self.trial_rows = tuple(Row(name, self._stored[name], "trial", own) for name, own in self._replaced.items())
         for names, apply in self._subscribers:
             if not names.isdisjoint(changed):

@@ -3,6 +3,7 @@
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from math import inf
+from typing import Any
 
 from ..._api import ReplicaDriver
 from ...host.runtime import Runtime
@@ -111,7 +112,7 @@ class ClientCommands:
     async def client_kill(self, request: Request) -> object:
         args = request.args
         if len(args) == 3:
-            chosen = [one for one in self._clients.by_id.values() if one.address == text(args[2])]
+            chosen = _with_fields(self._clients, {"address": text(args[2])})
             if not (self._kill(request, chosen) or await self._kill_elsewhere(request, {b"ADDR": args[2]})):
                 raise CommandError("ERR No such client")
             return OK
@@ -242,9 +243,15 @@ def clients_to_kill(clients: Clients, gate: Gate, client: Client, options: Args,
                 raise CommandError(SYNTAX)
     return [
         one
-        for one in clients.by_id.values()
-        if clients.is_subscriber(one) in wanted
-        and one.since <= born_before
-        and not (skip_me and one is client)
-        and all(getattr(one, name) == value for name, value in fields.items())
+        for one in _with_fields(clients, fields)
+        if clients.is_subscriber(one) in wanted and one.since <= born_before and not (skip_me and one is client)
     ]
+
+
+def _with_fields(clients: Clients, fields: dict[str, Any]) -> list[Client]:
+    # Returns the connections whose fields have these values.
+    by_id = clients.by_id
+    chosen = [*by_id.values()] if "id" not in fields else [by_id[id] for id in by_id.keys() & {fields["id"]}]
+    for name, value in fields.items():
+        chosen = [one for one in chosen if getattr(one, name) == value]
+    return chosen

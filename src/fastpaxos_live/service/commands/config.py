@@ -36,6 +36,7 @@ PATTERNS_MAX = 16  # in one CONFIG GET
 GLOB_BYTES = frozenset(b"*?[")  # a name of CONFIG GET with one of these is a pattern
 UNCONFIRMED = "UNKNOWN the settings have changed, but earlier writes may not be synced yet: repeat the request"
 
+_FROM_LOG = frozenset((*OF_CELL, "appendfsync", *(old for old, name in OLD_NAMES.items() if name in OF_CELL)))
 [_CONFIG_GET] = (one for one in COMMANDS["config"].subcommands if one.name == "config|get")
 
 
@@ -64,19 +65,12 @@ class ConfigCommands:
         self._messages = messages
 
     async def config_get(self, request: Request) -> object:
-        words = request.args[2:]
-        globs = [word for word in words if not GLOB_BYTES.isdisjoint(word)]
-        if len(globs) > PATTERNS_MAX:
-            raise CommandError(f"ERR at most {PATTERNS_MAX} patterns in a request")
-        patterns = [*map(matcher, globs)]
-        # A plain name comes back in the client's spelling.
-        plain = {text(word.lower()): text(word) for word in words if GLOB_BYTES.isdisjoint(word)}
         values = self._settings.values
-        names = [name for name in values if name in plain or any(match(name.encode()) for match in patterns)]
-        if any(OLD_NAMES.get(name, name) in (*OF_CELL, "appendfsync") for name in names):
+        spelled = _asked_for(request.args[2:], values)
+        if not _FROM_LOG.isdisjoint(spelled):
             await self._cell.catch_up(request)
             self._follow()
-        return {plain.get(name, name): values[name] for name in names}
+        return {word: values[name] for name, word in spelled.items()}
 
     async def config_set(self, request: Request) -> object:
         args = request.args
@@ -228,6 +222,24 @@ class ConfigCommands:
             logged.pop(HAS_MAXMEMORY, None)
         elif self._cell.level >= LEVEL_CELL_SETTINGS and (had_limit or MAXMEMORY in changed):
             logged[HAS_MAXMEMORY] = "yes"
+
+
+def _asked_for(words: Args, known: Collection[str]) -> dict[str, str]:
+    # Returns the settings that a CONFIG GET names, in the order of `known`. A plain name keeps the client's spelling.
+    plain, globs = {}, []
+    for word in words:
+        if GLOB_BYTES.isdisjoint(word):
+            plain[text(word.lower())] = text(word)
+        else:
+            globs.append(word)
+    if len(globs) > PATTERNS_MAX:
+        raise CommandError(f"ERR at most {PATTERNS_MAX} patterns in a request")
+    if len(plain) == 1 and not globs:
+        return plain if next(iter(plain)) in known else {}
+    wanted = {*plain}
+    for matches in map(matcher, globs):
+        wanted.update(name for name in known if matches(name.encode()))
+    return {name: plain.get(name, name) for name in filter(wanted.__contains__, known)}
 
 
 def _highest_level(names: Collection[str]) -> int:
