@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from fastpaxos_live.host.facts import Facts, Refused, Reign, Site, decode_facts, encode_facts
 from fastpaxos_live.host.health import outage_error
 from fastpaxos_live.host.peer_clock import PeerClock
-from fastpaxos_live.host.tolerance import Assessment, Evidence, Peer, assess, survived
+from fastpaxos_live.host.tolerance import Assessment, Evidence, Peer, assess, coarse, survived
 from fastpaxos_live.peers.seats import Seat
 from fastpaxos_live.spec.formats import LEARNER
 from fastpaxos_live.spec.limits import OUTAGE_BYTES_MAX
@@ -64,13 +64,24 @@ class Known:
             id: Peer(self.facts[id] if id in hears and is_complete else None, **{"is_linked": id in hears} | known)
             for id, known in self.peers.items() if id != own
         }  # fmt: skip
-        verdict = assess(Evidence(self.seats, self.facts[own], peers, is_complete, NOON_MS - 60_000, awaited))
+        evidence = Evidence(self.seats, self.facts[own], peers, is_complete, NOON_MS - 60_000, awaited)
+        verdict = assess(evidence)
+        assert assess(coarse(evidence)) == verdict
         assert not any(set(cause.text + cause.remedy) & set(",=\n\x1b") for cause in verdict.causes)
         return verdict
 
 
 def said(verdict: Assessment) -> list[str]:
     return [f"{cause.severity} {cause.kind}: {cause.text}" for cause in verdict.causes]
+
+
+def test_running_clocks_and_quick_syncs_leave_the_evidence_as_it_is() -> None:
+    def evidence(ms: int, sync_us: int, ahead_ms: int) -> Evidence:
+        known = Known(1).set(1, wall_ms=NOON_MS + ms, clock_ms=ms, sync_us=sync_us)
+        return coarse(Evidence(known.seats, known.facts[1], {}, time_ahead_ms=ahead_ms))
+
+    assert evidence(1, 100, -1) == evidence(999, 40_000, 1)
+    assert evidence(1, 100, 0) not in (evidence(1000, 100, 0), evidence(1, 50_000, 0), evidence(1, 100, 100))
 
 
 @pytest.mark.parametrize("size", [1, 3, 5, 9])

@@ -7,6 +7,7 @@ fresh, and fresh ones prove that the link works in both directions. Nothing here
 
 from collections.abc import Callable
 from dataclasses import dataclass
+from functools import lru_cache
 
 from .._api import Status
 from ..codec.frames import members_decode
@@ -22,7 +23,7 @@ from .peer_clock import PeerClock
 from .sickness import Sickness
 from .starvation import Starvation
 from .timekeeper import Timekeeper
-from .tolerance import PROBLEM, Assessment, Evidence, Peer, assess
+from .tolerance import PROBLEM, Assessment, Evidence, Peer, assess, coarse
 
 DRIFT_PERIODS = 5  # over which the rate of a peer's clock is measured
 STEADY_PERIODS = 2  # for which a number must hold before it is logged: an election or a restart is shorter
@@ -39,6 +40,11 @@ def outage_error(outage: str) -> bytes:
         return error
     end = b"..." + error[error.rindex(b"; ") :][-OUTAGE_BYTES_MAX // 2 :]
     return error[: OUTAGE_BYTES_MAX - 1 - len(end)] + end
+
+
+@lru_cache(maxsize=1)
+def _voters_in(members: bytes) -> tuple[int, ...]:
+    return tuple(each.replica for each in members_decode(members) if each.standing == VOTER)
 
 
 @dataclass(slots=True)
@@ -87,6 +93,7 @@ class Health:
         self._position = self._wrote_at = 0  # the end of the log, and when it last moved
         self._told: tuple[Facts, list[int]] | None = None  # the steady facts last sent, and the links then
         self._told_at = LONG_AGO
+        self._verdict: tuple[Evidence, Assessment] | None = None  # the last one, and on what it rests
         self._outage = ""
         self._logged: int | None = None  # the number that the log has last stated, in this mastership
         self._number, self._number_at = 0, 0  # the present one, and since when
@@ -168,8 +175,7 @@ class Health:
     def _facts(self, status: Status, now: int) -> Facts:
         fresh, reign = self._fresh(status, now), None
         if status["serving"]:
-            voters = tuple(each.replica for each in members_decode(self._replica.members()) if each.standing == VOTER)
-            reign = Reign(voters, tuple(status["heard"]), tuple(status["lagging"]))
+            reign = Reign(_voters_in(self._replica.members()), tuple(status["heard"]), tuple(status["lagging"]))
         return Facts(
             id=self._id, site=self.site, master=status["master"], reign=reign, hears=tuple(fresh),
             fit=tuple(id for id, facts in fresh.items() if facts.is_fit), refused=self._refused(),
@@ -243,8 +249,12 @@ class Health:
         # When the level rises, the peers get a moment to begin. Otherwise each upgrade would end with a false alarm.
         is_complete = self._level_at is not None and now >= self._level_at + self._age_us
         ahead_ms = facts.clock_ms + status["clock_offset_ms"] - facts.wall_ms if status["serving"] else None
-        return assess(Evidence(
-            seats, facts, peers, is_complete, self._started_ms, self.awaited(), ahead_ms if facts.clock_ms else None))
+        evidence = coarse(Evidence(
+            dict(seats), facts, peers, is_complete, self._started_ms, tuple(self.awaited()),
+            ahead_ms if facts.clock_ms else None))
+        if self._verdict is None or self._verdict[0] != evidence:
+            self._verdict = evidence, assess(evidence)
+        return self._verdict[1]
 
     def _publish(self, status: Status, facts: Facts, now: int) -> None:
         # Tells clients why there is no master, and at the master the log when the number changes.

@@ -13,6 +13,8 @@ from itertools import combinations
 from statistics import median_low
 from typing import NamedTuple
 
+from msgspec.structs import replace
+
 from ..peers.seats import Seat
 from .facts import Facts, Refused, Reign
 
@@ -79,6 +81,19 @@ def assess(evidence: Evidence) -> Assessment:
     causes.sort(key=lambda cause: (PROBLEM, WARNING, NOTE).index(cause.severity))
     tolerated, hosts_tolerated = judge.numbers()
     return Assessment(tolerated, (len(judge.meant) - 1) // 2, hosts_tolerated, tuple(causes), judge.outage(causes))
+
+
+def coarse(evidence: Evidence) -> Evidence:
+    """Return the evidence with its running clocks as exact as a verdict needs them. Then it seldom changes."""
+    own, ahead_ms = evidence.own, evidence.time_ahead_ms
+    sync_us = own.sync_us if _has_slow_disk(own) else 0
+    return evidence._replace(
+        own=replace(own, wall_ms=own.wall_ms - own.wall_ms % 1000, clock_ms=0, sync_us=sync_us),
+        time_ahead_ms=ahead_ms and round(ahead_ms, -2))
+
+
+def _has_slow_disk(facts: Facts) -> bool:
+    return LEASE_SYNCS * facts.sync_us > facts.lease_us > 0
 
 
 def survived(units: Collection[Collection[int]], cut: Collection[Link], quorum: int) -> int:
@@ -350,7 +365,7 @@ class _Judge:
                 "version", WARNING, ids, f"the version of {{}} is {self.facts[ids[0]].site.version} unlike the others'",
                 f"see `fastpaxos-live upgrade status {self.address or 'HOST:PORT'}`")
         for id, facts in sorted(self.facts.items()):
-            if LEASE_SYNCS * facts.sync_us > facts.lease_us > 0 and len(self.meant) > 1:  # or none could take over
+            if _has_slow_disk(facts) and len(self.meant) > 1:  # or none could take over
                 yield self._cause(
                     "slow_disk", WARNING, [id], f"the lease of {{}} is shorter than {LEASE_SYNCS} syncs of its disk",
                     f"its last syncs took {facts.sync_us / 1000:.0f} ms each: raise [lease] replica_ms to at least "

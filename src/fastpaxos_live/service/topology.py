@@ -1,6 +1,7 @@
 """A cell as a shard of a Redis Cluster, in the forms of CLUSTER. A single cell is the only shard, and has all slots."""
 
 from collections.abc import Iterator
+from functools import lru_cache
 from hashlib import sha1
 from typing import NamedTuple
 
@@ -17,7 +18,12 @@ from .reply import CommandError
 
 def shard_id(cell: CellConfig) -> str:
     """Return the id of a cell as a shard: 40 hexadecimal digits, the same at every replica of a cell."""
-    return sha1(f"{cell.id}".encode()).hexdigest()
+    return _shard_id(cell.id)
+
+
+@lru_cache(maxsize=1)  # INFO shows it
+def _shard_id(cell: int) -> str:
+    return sha1(f"{cell}".encode()).hexdigest()
 
 
 def _node_id(cell: int, replica: int) -> str:

@@ -43,7 +43,7 @@ def _cluster_checksums(view: View) -> dict[tuple[str, ...], int]:
 
 def _constants(**values: object) -> list[Field]:
     def constant(name: str) -> Field:
-        return Field(name, lambda _: values[name], CONSTANT)
+        return Field(name, lambda _: values[name], CONSTANT, is_constant=True)
 
     return [constant(name) for name in values]
 
@@ -121,10 +121,10 @@ def _seconds(view: View) -> dict[str, float]:
 def _latencystats(view: View) -> Fields:
     if (tools := view.tools) is None or not tools.is_tracking:
         return {}
+    template = ",".join([f"p{percent}=%d.000" for percent in tools.percentiles])
+    percents = tuple(map(float, tools.percentiles))
     return {
-        f"latency_percentiles_usec_{name}": ",".join(
-            f"p{percent}={timing.percentile_us(float(percent)):.3f}" for percent in tools.percentiles
-        )
+        f"latency_percentiles_usec_{name}": template % timing.percentiles_us(percents)
         for name, timing in sorted(tools.timings.items())
         if timing.histogram
     }
