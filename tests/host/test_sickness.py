@@ -4,7 +4,9 @@ import pytest
 from msgspec.structs import replace
 
 from fastpaxos_live.host.facts import Facts, Reign
+from fastpaxos_live.host.limits import HostLimits
 from fastpaxos_live.host.sickness import _successor
+from fastpaxos_live.host.starvation import Starvation
 
 THREE, FIVE = (1, 2, 3), (1, 2, 3, 4, 5)
 CASES = {  # the master's view, its fit peers, the peers that hear only the master, and the successor
@@ -24,3 +26,12 @@ def test_the_successor_has_a_fit_majority(reign, fit, apart, successor):
     peers = {id: Facts(id, hears=(1,) if id in apart else tuple({*FIVE} - {id, *apart})) for id in fit}
     peers = {id: replace(facts, is_rebuilding=bool(reign) and id not in reign.active) for id, facts in peers.items()}
     assert _successor(Facts(1, reign=reign, fit=fit), peers) == successor
+
+
+def test_a_calm_watch_has_few_timers_until_one_is_late():
+    starvation, now, waits = Starvation(HostLimits()), 0.0, []
+    for late_s in [0] * 6 + [0.1] * 6:
+        waits.append(starvation.wait_s(now, is_calm=True))
+        now += waits[-1] + late_s
+        starvation.note(now, 0)
+    assert sum(waits[:6]) > 5 and max(waits[7:]) < 0.2 and starvation.is_starved

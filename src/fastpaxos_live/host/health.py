@@ -112,7 +112,7 @@ class Health:
 
     def peer_facts(self) -> dict[int, Facts]:
         """Return the fresh facts of the peers."""
-        return self._fresh(self._replica.status(), self._context.runtime.boot_us())
+        return self._fresh(self._replica.status(), self._context.runtime.boot_us()) if self._contacts else {}
 
     def is_sick(self, id: int) -> bool:
         """Return whether a peer would make a bad master."""
@@ -133,7 +133,8 @@ class Health:
 
     async def _watch(self) -> None:
         context, dismissal = self._context, Dismissal(self._context)
-        while not await context.stopping.wait(self._starvation.wait_s(context.now())):
+        is_calm = False
+        while not await context.stopping.wait(self._starvation.wait_s(context.now(), is_calm)):
             self._starvation.note(context.now(), self.processor_s())
             status, now = self._replica.status(), context.runtime.boot_us()
             self._observe(status, now)
@@ -142,6 +143,8 @@ class Health:
             self._sickness.look(facts, fresh)
             self.on_master_login(fresh[facts.master].login if facts.master in fresh else 0)
             dismissal.look(status, facts, fresh)
+            # No peer waits for the facts of a sole member, and it has no successor.
+            is_calm = len(context.roster.seats) == 1 and status["serving"] and self._timekeeper.is_settled()
             if (news := (facts.steady(), status["linked"])) == self._told and now < self._told_at + self._period_us:
                 continue
             self._told, self._told_at = news, now

@@ -27,9 +27,11 @@ class Starvation:
         self._due_at = 0.0
         self.is_starved = False
 
-    def wait_s(self, now: float) -> float:
-        """Return how long the task should wait before it calls `note`."""
-        wait_s = next(self._periods) * self._limits.facts_check_s
+    def wait_s(self, now: float, is_calm: bool = False) -> float:
+        """Return how long the task should wait before it calls `note`. With `is_calm`, it needs no frequent turns."""
+        limits = self._limits
+        may_rest = is_calm and not (self._timers and self._timers[-1].is_late)
+        wait_s = next(self._periods) * max(limits.facts_check_s, limits.facts_s if may_rest else 0)
         self._due_at = now + wait_s
         return wait_s
 

@@ -54,6 +54,10 @@ class Timekeeper:
         clock = self._replica.cell_clock()
         return clock.base_ms + (now - clock.base_us) // 1000 if self.number else 0
 
+    def is_settled(self) -> bool:
+        """Return whether the last `look` has left nothing to do for the next one."""
+        return self.lag is None and self._off_since is None
+
     def on_facts(self, facts: Facts, now: int, round_trip_us: int) -> None:
         """Take the facts of a peer as they arrive."""
         if round_trip_us > ROUND_TRIP_US_MAX:

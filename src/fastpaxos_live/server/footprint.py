@@ -198,9 +198,14 @@ class Footprint:
         limit, own = self._limit(), self._capacity.bytes
         is_short = own < min(limit or self._memory, store + self._memory // 4)
         self._health.store_bytes_max = own if is_short else 0
-        # Followers must apply all that the master admits, so a majority must have room for it, too.
-        status = self._replica.status()
-        peers = (facts for id, facts in self._health.peer_facts().items() if id in status["heard"])
-        short = sorted(facts.store_bytes_max for facts in peers if facts.store_bytes_max)
-        needed = short[max(0, len(status["heard"]) - status["quorum"]) :]
+        needed = self._needed_by_peers()
         self._replica.limit_memory(min(filter(None, (limit, self._health.store_bytes_max, *needed)), default=0))
+
+    def _needed_by_peers(self) -> list[int]:
+        # Followers must apply all that the master admits, so a majority must have room for it, too.
+        limits = {id: facts.store_bytes_max for id, facts in self._health.peer_facts().items() if facts.store_bytes_max}
+        if not limits:
+            return []
+        status = self._replica.status()
+        short = sorted(limits[id] for id in status["heard"] if id in limits)
+        return short[max(0, len(status["heard"]) - status["quorum"]) :]
