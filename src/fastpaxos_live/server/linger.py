@@ -41,7 +41,8 @@ class Linger:
 
     def add(self, descriptor: int) -> None:
         """Take a socket that has been given its last bytes."""
-        sock = socket.socket(fileno=descriptor)
+        # With a family, Python asks the kernel nothing more about the socket. No call here depends on which it is.
+        sock = socket.SocketType(socket.AF_INET, socket.SOCK_STREAM, 0, descriptor)
         try:
             self._epoll.register(sock, select.EPOLLIN)
         except (OSError, ValueError):  # the kernel lacks memory, or `close` was called
@@ -99,7 +100,7 @@ class Linger:
 class _Socket:
     """Implements `lingering.Ending`."""
 
-    def __init__(self, sock: socket.socket, scratch: bytearray, on_close: Callable[[int], None]) -> None:
+    def __init__(self, sock: socket.SocketType, scratch: bytearray, on_close: Callable[[int], None]) -> None:
         self._sock, self._scratch, self._on_close = sock, scratch, on_close
 
     def shut(self) -> None:
@@ -144,12 +145,12 @@ def _is_delivered(sock: socket.socket) -> bool:
     return unacknowledged_bytes(sock.fileno()) <= 1  # the ACK of the FIN may be delayed
 
 
-def _shut(sock: socket.socket) -> None:
+def _shut(sock: socket.SocketType) -> None:
     with suppress(OSError):  # the next read shows that the connection is gone
         sock.shutdown(socket.SHUT_WR)
 
 
-def _discard(sock: socket.socket, scratch: bytearray) -> int | None:
+def _discard(sock: socket.SocketType, scratch: bytearray) -> int | None:
     # Returns the number of bytes; 0 at the end of the input, after which no reset can come; None if there are none yet.
     try:
         return sock.recv_into(scratch, 0, socket.MSG_DONTWAIT)

@@ -357,6 +357,7 @@ cdef void replica_answer_call(
         replica_omit(replica, c)
     if close:
         connection_finish(c)
+        buf_rest(&c.input, IDLE_BYTES)   # or the end would return its pages, which the next connection needs again
     client_touch(replica, c)
     replica_queue(replica, c)
 
