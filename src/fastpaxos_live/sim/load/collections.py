@@ -151,6 +151,7 @@ class CollectionClient(TypedClient):
         random = self.random
         self._letter = "h"  # of the type that was drawn last
         self._last_key = b""
+        piece_bytes = 8 if world.plan.memory_bytes_max else PIECE_BYTES  # such a store has no room for long values
         self._entries = deque([b"0-0"], maxlen=8)  # ids that XADD has returned
         self._words: dict[str, Callable[[], bytes]] = {
             "$k": lambda: self._key(self._letter),
@@ -159,7 +160,7 @@ class CollectionClient(TypedClient):
             "$v": self._value,
             "$n": lambda: b"%d" % random.randint(1, 4),
             "$i": lambda: b"%d" % random.randint(-6, 6),
-            "$y": lambda: b"%d" % (8 * PIECE_BYTES * random.randint(1, 5) + random.randint(-9, 9)),  # a bit
+            "$y": lambda: b"%d" % (8 * piece_bytes * random.randint(1, 5) + random.randint(-9, 9)),  # a bit
             "$f": lambda: b"%.1f" % random.uniform(-4, 4),
             "$t": lambda: b"%.3f" % random.uniform(0.001, 0.1),  # seconds to wait
             "$w": lambda: b"%d" % random.randint(1, 100),  # milliseconds to wait
