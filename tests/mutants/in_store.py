@@ -4,6 +4,14 @@ from fastpaxos_live.mutants.core_mutant import Mutant
 
 MUTANTS = (
     Mutant(
+        "keep the whole hash of a value that has gone in the sum", "reference/store/store",
+        "        self.excess -= entry.excess\n", "", "collections",
+    ),
+    Mutant(
+        "give each short entry the names of the first template", "reference/commands/streams_fields",
+        "texts_of(templates[entry[0]])", "texts_of(templates[0])", "collections",
+    ),
+    Mutant(
         "evict a key that was written since it was chosen", "reference/commands/evict",
         ' and entry.version == int.from_bytes(victim[:-1], "little"):', ":",
         "eviction",

@@ -25,7 +25,8 @@ from ..disk.tools.crc64 import extend
 from ..disk.tools.dumps._dumps import Batch, members_to_dump, records_in, to_dump, to_listpack
 from ..disk.tools.dumps.snapshot import Pieces, Single, batches_in
 from ..disk.tools.walk import time_of
-from ..reference.commands.dump_items import NAMES, _fields, items_in
+from ..reference.commands.dump_items import NAMES, items_in
+from ..reference.commands.streams_fields import expanded, templates_in, texts_of
 from ..reference.commands.streams_records import id_of
 from ..reference.store.fields import deadlines_in
 from ..scripts.catalog import _unpack, holds_libraries
@@ -98,8 +99,9 @@ def _magic(snapshots: Sequence[Readable], for_valkey: bool, for_older: bool, war
 
 def _disputed_size(stream: Pieces) -> int:
     for piece in stream.values():
-        if any(b"$%d\r\n" % size in piece for size in DISPUTED_BYTES):  # an entry's texts are stored as a reply
-            sizes = {len(text) for _, fields in records_in(piece, TREE_MAIN) for text in _fields(fields)}
+        if any(b"$%d\r\n" % size in piece for size in DISPUTED_BYTES):  # such an entry is stored as a reply
+            arrays = (fields for _, fields in records_in(piece, TREE_MAIN) if len(fields) > min(DISPUTED_BYTES))
+            sizes = {len(text) for fields in arrays for text in texts_of(fields)}
             if sizes & DISPUTED_BYTES:
                 return min(sizes & DISPUTED_BYTES)
     return 0
@@ -174,9 +176,10 @@ def _timed_hash(key: bytes, pieces: Pieces, time_ms: int, for_valkey: bool) -> I
 
 def _nodes(pieces: Pieces) -> Iterator[list[Pair]]:
     node, size = [], 0
-    for pair in pieces.records(TREE_MAIN):
-        node.append(pair)
-        size += len(pair[1])
+    templates = templates_in(pieces.records(TREE_EXTRA))
+    for id, entry in pieces.records(TREE_MAIN):
+        node.append((id, expanded(entry, templates)))
+        size += len(node[-1][1])
         if len(node) == RDB_NODE_MESSAGES or size >= RDB_NODE_BYTES:
             yield node
             node, size = [], 0
@@ -189,7 +192,7 @@ def _stream(key: bytes, pieces: Pieces, for_older: bool) -> Iterator[bytes]:
     length = first = 0
     last: list[Pair] = []
     for node in _nodes(pieces):
-        messages = [Message(id_of(id), _fields(fields)) for id, fields in node]
+        messages = [Message(id_of(id), texts_of(fields)) for id, fields in node]
         data = to_listpack(_elements(messages), not for_older)
         yield packed_string(messages[0].id.to_bytes(ID_BYTES, "big")) + packed_length(len(data)) + data
         length, first, last = length + len(node), first or messages[0].id, node[-1:]

@@ -128,3 +128,5 @@ LEVEL_LOGINS = 6
 """forwarded requests name both logins of a connection that has given a password"""
 LEVEL_PIECES = 6
 """a long string counts in the state checksum by a sum over its pieces, and in a MultiOp by the part that is read"""
+LEVEL_TEMPLATES = 6
+"""the entries of a stream share the names of their fields"""

@@ -157,6 +157,10 @@ SEARCHES_EACH = BY_WORDS | _ON_DEADLINES | {
     hashes.OP_MEMBERS_DELETE, sets.OP_SADD, sets.OP_SMISMEMBER, sorted_sets.OP_ZREM, streams.OP_XDEL, streams.OP_XACK,
     streams.OP_XDELEX, streams.OP_XACKDEL, hashes.OP_HTTL}
 PUTS_MEMBER = {_OF_TYPES[name] for name in ("OP_HSET", "OP_SADD", "OP_ZADD")}  # worth a prefetch
+# These may return the entries of streams, which take up to a template more room in a reply.
+GIVES_ENTRIES = {
+    OP_DUMP, streams.OP_XRANGE, streams.OP_XREAD, streams.OP_XREADGROUP, streams.OP_XREADGROUP_CLAIM, streams.OP_XCLAIM,
+    streams.OP_XAUTOCLAIM, streams.OP_XINFO_STREAM}
 # The keys of pending entries share their prefix, so each comparison of a search goes down to a leaf.
 ON_PENDING = {streams.OP_XACK, streams.OP_XACKDEL, streams.OP_XNACK}
 IN_TWO_ORDERS = _ON_SCORES | _ON_DEADLINES | ON_PENDING  # a member is in two trees, or has numbers to convert

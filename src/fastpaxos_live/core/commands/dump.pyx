@@ -45,6 +45,7 @@ cdef void db_dump_visible(DbCall *call, Buf *payload, Collection *c) noexcept no
 cdef bint db_affords_dump(DbCall *call, Collection *c) noexcept nogil:
     cdef uint64_t count = coll_count(c), size = coll_bytes(c, 0, count)
     if c.type == TYPE_STREAM:
+        size = stream_afforded_bytes(c, stream_span(0, count))
         count += ordered_count(c, TREE_EXTRA)
         size += ordered_bytes(c, TREE_EXTRA, 0, ordered_count(c, TREE_EXTRA))
     return db_affords(call, count, 0, size)

@@ -62,24 +62,14 @@ cdef uint8_t restore_record(DbCall *call, uint32_t at, int64_t *numbers) noexcep
 cdef uint32_t restore_messages(DbCall *call, Collection *c) noexcept nogil:
     # Return the first word that belongs to no valid message.
     cdef int64_t numbers[RESTORE_NUMBERS_MAX]
-    cdef uint32_t at = 0, _
-    cdef Text word
-    cdef Buf fields
+    cdef uint32_t at = 0
     cdef StreamId top = stream_id(0, 0)
-    memset(&fields, 0, sizeof(fields))
     while at < call.words and restore_record(call, at, numbers) == RESTORE_MESSAGE:
         if not stream_is_below(top, restore_id(numbers)) or not 0 < numbers[2] < call.words - at or numbers[2] & 1:
             break
-        buf_clear(&fields)
-        reply_array(&fields, numbers[2])
-        for _ in range(numbers[2]):
-            at += 1
-            word = db_word(call, at)
-            reply_bulk(&fields, word.at, word.size)
         top = restore_id(numbers)
-        stream_put_entry(c, top, text_of(fields.data, buf_size(&fields)))
-        at += 1
-    buf_free(&fields)
+        stream_append(call, c, top, at + 1, at + 1 + <uint32_t>numbers[2])
+        at += 1 + <uint32_t>numbers[2]
     return at
 
 
@@ -180,35 +170,28 @@ cdef void dump_raw_id(Buf *to, StreamId id) noexcept nogil:
     buf_add(to, raw, RDB_ID_BYTES)
 
 
-cdef uint64_t dump_line(Text *array) noexcept nogil:
-    # Take the line with a count or a length from the fields of a message. Even if corrupt, it ends within them.
-    cdef uint64_t number = 0, at = 1
-    while at < array.size and array.at[at] != c'\r':
-        number = 10 * number + (array.at[at] & 15)
-        at += 1
-    dump_drop(array, at + 2)
-    return u64_min(number, array.size)
-
-
-cdef inline void dump_drop(Text *array, uint64_t size) noexcept nogil:
-    size = u64_min(size, array.size)
-    array.at += size
-    array.size -= size
+cdef Text dump_array(const Collection *c, Text fields, Buf *room, StreamTemplate *last) noexcept nogil:
+    # Return the array for what a stream stores.
+    if not stream_is_short(fields):
+        return fields
+    buf_clear(room)
+    stream_add_array(room, c, fields, last)
+    return text_of(room.data, buf_size(room))
 
 
 cdef uint64_t dump_message(Buf *node, StreamId base, StreamId id, Text array) noexcept nogil:
     # Return the bytes of its fields. Without a node, only count them.
-    cdef uint64_t count = dump_line(&array), total = 0, size, _
+    cdef uint64_t count = stream_take_number(&array), total = 0, size, _
     if node != NULL:
         rdb_listpack_number(node, 0)
         rdb_listpack_number(node, <int64_t>(id.ms - base.ms))
         rdb_listpack_number(node, <int64_t>(id.seq - base.seq))
         rdb_listpack_number(node, count // 2)
     for _ in range(count):
-        size = dump_line(&array)
+        size = stream_take_number(&array)
         if node != NULL:
             rdb_listpack_text(node, array.at, size)
-        dump_drop(&array, size + 2)
+        stream_take_bytes(&array, size + 2)
         total += size
     if node != NULL:
         rdb_listpack_number(node, count + 4)   # the elements of this message
@@ -216,7 +199,8 @@ cdef uint64_t dump_message(Buf *node, StreamId base, StreamId id, Text array) no
 
 
 cdef void dump_nodes(Buf *to, Collection *c) noexcept nogil:
-    cdef Buf sizes, node
+    cdef StreamTemplate last = StreamTemplate(text_of(NULL, 0), 0)
+    cdef Buf sizes, node, room
     cdef Cursor cur
     cdef StreamId base = stream_id(0, 0)
     cdef uint64_t size = 0, at, _
@@ -224,8 +208,9 @@ cdef void dump_nodes(Buf *to, Collection *c) noexcept nogil:
     cdef bint has_more = ordered_at(c, TREE_MAIN, 0, &cur)
     memset(&sizes, 0, sizeof(sizes))
     memset(&node, 0, sizeof(node))
+    memset(&room, 0, sizeof(room))
     while has_more:   # the numbers of nodes and of their messages come first
-        size += dump_message(NULL, base, base, cur.value)
+        size += dump_message(NULL, base, base, dump_array(c, cur.value, &room, &last))
         count += 1
         has_more = cursor_next(&cur)
         if count == RDB_NODE_MESSAGES or size >= RDB_NODE_BYTES or not has_more:
@@ -240,7 +225,7 @@ cdef void dump_nodes(Buf *to, Collection *c) noexcept nogil:
         for _ in range(3):   # none is deleted, and they share no names
             rdb_listpack_number(&node, 0)
         for _ in range(count):
-            dump_message(&node, base, stream_id_of(cur.member), cur.value)
+            dump_message(&node, base, stream_id_of(cur.member), dump_array(c, cur.value, &room, &last))
             cursor_next(&cur)
         rdb_listpack_end(&node)
         rdb_put_number(to, RDB_ID_BYTES)
@@ -248,6 +233,7 @@ cdef void dump_nodes(Buf *to, Collection *c) noexcept nogil:
         rdb_put_number(to, buf_size(&node))
         buf_add(to, node.data, buf_size(&node))
     buf_free(&sizes)
+    buf_free(&room)
     buf_free(&node)
 
 

@@ -1,5 +1,6 @@
 # The entries of streams: adding, trimming, deleting, and ranges. The files streams_* have the rest.
 include "streams_records.pyx"
+include "streams_fields.pyx"
 include "streams_args.pyx"
 include "streams_lag.pyx"
 include "streams_groups.pyx"
@@ -226,30 +227,6 @@ cdef inline bint stream_wanted_id(DbCall *call, uint32_t i, StreamId *low, Strea
     return True
 
 
-cdef inline char *stream_write_head(char *to, char marker, size_t size) noexcept nogil:
-    to[0] = marker
-    to += 1 + integer_format(<int64_t>size, to + 1)
-    to[0], to[1] = c'\r', c'\n'
-    return to + 2
-
-
-cdef inline void stream_append(DbCall *call, Collection *c, StreamId id, uint32_t first) noexcept nogil:
-    # The fields and values are the words from `first` on. RESP adds at most 15 bytes to each, and to the array.
-    cdef StreamRoom room
-    cdef Text word = db_word(call, call.words - 1)
-    cdef size_t size = <size_t>(word.at + word.size - db_word(call, first).at) + 15 * <size_t>(call.words - first + 1)
-    cdef char *to = stream_write_head(stream_room(&room, size), c'*', call.words - first)
-    cdef uint32_t i
-    for i in range(first, call.words):
-        word = db_word(call, i)
-        to = stream_write_head(to, c'$', word.size)
-        bytes_copy(to, word.at, word.size)
-        to[word.size], to[word.size + 1] = c'\r', c'\n'
-        to += word.size + 2
-    stream_put_entry(c, id, text_of(room.at, <size_t>(to - room.at)))
-    stream_leave(&room)
-
-
 cdef void db_run_xadd(DbCall *call) noexcept nogil:
     cdef StreamTrim trim
     cdef StreamId low, high
@@ -280,7 +257,7 @@ cdef void db_run_xadd(DbCall *call) noexcept nogil:
         return
     head.last = low if stream_is_below(head.last, low) else stream_next_id(head.last)
     head.added = stream_one_more(head.added)
-    stream_append(call, c, head.last, trim.end + 1)
+    stream_append(call, c, head.last, trim.end + 1, call.words)
     if not c.exists:
         stream_put_head(c, &head)
     trimmed = stream_trim(call, c, &trim, &head)
@@ -397,5 +374,5 @@ cdef void db_run_xrange(DbCall *call) noexcept nogil:
     span = stream_entries(c, wanted.low, wanted.high)
     count = stream_count(stream_limited(span, wanted.count))
     span = stream_span(span.end - count, span.end) if is_reverse else stream_span(span.first, span.first + count)
-    if db_affords(call, count, 0, stream_bytes(c, TREE_MAIN, span)):
+    if db_affords(call, count, 0, stream_afforded_bytes(c, span)):
         stream_reply_entries(call.out, c, span, is_reverse)

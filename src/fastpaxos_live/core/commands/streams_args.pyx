@@ -145,15 +145,18 @@ cdef inline void stream_reply_id(Buf *out, StreamId id) noexcept nogil:
         stream_reply_name(out, stream_id_text(room, id))
 
 
-cdef void stream_reply_entry(Buf *out, StreamId id, Text fields) noexcept nogil:
+cdef void stream_reply_entry(
+    Buf *out, const Collection *c, StreamId id, Text fields, StreamTemplate *last
+) noexcept nogil:
     if out != NULL:
         reply_text(out, b"*2\r\n")
         stream_reply_id(out, id)
-        buf_add(out, fields.at, fields.size)
+        stream_add_array(out, c, fields, last)
 
 
 cdef void stream_reply_entries(Buf *out, const Collection *c, StreamSpan span, bint is_reverse) noexcept nogil:
     # Write an array of the entries of these ranks.
+    cdef StreamTemplate last = StreamTemplate(text_of(NULL, 0), 0)
     cdef Cursor cur
     cdef uint64_t i
     reply_array(out, stream_count(span))
@@ -164,7 +167,7 @@ cdef void stream_reply_entries(Buf *out, const Collection *c, StreamSpan span, b
             cursor_previous(&cur)
         else:
             cursor_next(&cur)
-        stream_reply_entry(out, stream_id_of(cur.member), cur.value)
+        stream_reply_entry(out, c, stream_id_of(cur.member), cur.value, &last)
 
 
 cdef inline uint64_t stream_bytes(const Collection *c, int t, StreamSpan span) noexcept nogil:

@@ -265,7 +265,7 @@ cdef void stream_take(
     if claim.just_ids:
         stream_reply_id(call.out, id)
     else:
-        stream_reply_entry(call.out, id, fields)
+        stream_reply_entry(call.out, c, id, fields, NULL)
         deliveries = stream_one_more(deliveries)
     pending.consumer, pending.delivered_ms = claim.consumer.number, claim.delivered_ms
     pending.deliveries = deliveries if claim.deliveries < 0 else claim.deliveries
@@ -316,7 +316,7 @@ cdef bint stream_affords_claim(DbCall *call, const Collection *c, uint32_t end, 
     for i in range(3, 3 if just_ids else end):
         stream_strict_id(call, i, &id)
         stream_entry(c, id, &fields)
-        size += fields.size
+        size += stream_array_bytes(fields)
     return db_affords(call, 0, 0, size)
 
 
@@ -388,7 +388,7 @@ cdef inline StreamSpan stream_searched(const Collection *c, const StreamClaim *c
 cdef StreamFound stream_search(
     const DbCall *call, const Collection *c, const StreamClaim *claim, StreamSpan span
 ) noexcept nogil:
-    cdef uint64_t most = stream_count(stream_limited(span, claim.count * STREAM_CLAIM_TRIES))
+    cdef uint64_t most = stream_count(stream_limited(span, claim.count * STREAM_CLAIM_TRIES)), size
     cdef StreamFound found
     cdef StreamPending pending
     cdef Text fields
@@ -397,10 +397,11 @@ cdef StreamFound stream_search(
         if not stream_entry(c, stream_pending_at(c, span.first + found.tries, claim.group.number, &pending), &fields):
             found.gone += 1
         elif stream_is_claimable(call, &pending, claim.idle_ms):
-            if found.bytes + fields.size > REPLY_BYTES_MAX and not claim.just_ids and call.all.level >= LEVEL_PAGES:
+            size = stream_array_bytes(fields)
+            if found.bytes + size > REPLY_BYTES_MAX and not claim.just_ids and call.all.level >= LEVEL_PAGES:
                 break   # the cursor leads to the rest
             found.idle += 1
-            found.bytes += fields.size
+            found.bytes += size
         found.tries += 1
     return found
 

@@ -50,7 +50,7 @@ cdef uint64_t stream_find_idle(
         stream_unpack(cur.value, &pending, sizeof(pending))
         idle.delivered_ms, idle.id = pending.delivered_ms, stream_id_of(cur.member)
         if stream_is_idle(call, &pending, idle_ms) and stream_entry(c, idle.id, &fields):
-            idle.size = fields.size + 2 * STREAM_FRAMING_BYTES
+            idle.size = stream_array_bytes(fields) + 2 * STREAM_FRAMING_BYTES
             buf_add(found, &idle, sizeof(idle))
     if not buf_size(found):
         return 0
@@ -85,11 +85,13 @@ cdef int64_t stream_longest_idle(const Collection *c, Text name, uint64_t *count
     return oldest_ms
 
 
-cdef void stream_reply_idle(Buf *out, StreamId id, Text fields, int64_t idle_ms, int64_t deliveries) noexcept nogil:
+cdef void stream_reply_idle(
+    Buf *out, const Collection *c, StreamId id, Text fields, int64_t idle_ms, int64_t deliveries
+) noexcept nogil:
     if out != NULL:
         reply_text(out, b"*4\r\n")
         stream_reply_id(out, id)
-        buf_add(out, fields.at, fields.size)
+        stream_add_array(out, c, fields, NULL)
         reply_integer(out, idle_ms)
         reply_integer(out, deliveries)
 
@@ -102,7 +104,7 @@ cdef void stream_reclaim(
     cdef Text fields
     stream_pending(c, group, id, &pending)
     stream_entry(c, id, &fields)
-    stream_reply_idle(call.out, id, fields, max(call.time_ms - pending.delivered_ms, 0), pending.deliveries)
+    stream_reply_idle(call.out, c, id, fields, max(call.time_ms - pending.delivered_ms, 0), pending.deliveries)
     pending.consumer, pending.delivered_ms = consumer.number, call.time_ms
     pending.deliveries = stream_one_more(pending.deliveries)
     stream_put_pending(c, group, id, &pending)

@@ -269,7 +269,7 @@ cdef uint64_t stream_weigh_full(const Collection *c, int64_t count, uint64_t *si
     cdef uint64_t visited = stream_count(span) + stream_row_visits(groups), owned, at, rank
     cdef StreamGroup group
     cdef StreamPending pending
-    size[0] = stream_bytes(c, TREE_MAIN, span) + stream_bytes(c, TREE_EXTRA, groups)
+    size[0] = stream_afforded_bytes(c, span) + stream_bytes(c, TREE_EXTRA, groups)
     for at in range(groups.first, groups.end):
         if visited > VISITED_MAX:
             break
@@ -335,7 +335,7 @@ cdef void stream_show_entry(DbCall *call, const char *label, const Collection *c
     cdef Cursor cur
     stream_label(call.out, label)
     if coll_at(c, rank, &cur):
-        stream_reply_entry(call.out, stream_id_of(cur.member), cur.value)
+        stream_reply_entry(call.out, c, stream_id_of(cur.member), cur.value, NULL)
     else:
         reply_null(call.out, call.resp)
 

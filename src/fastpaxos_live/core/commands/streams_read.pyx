@@ -192,10 +192,10 @@ cdef uint64_t stream_part_bytes(const StreamPart *part) noexcept nogil:
     cdef uint64_t rank, size = 0
     cdef Text fields
     if not part.is_history:
-        return stream_bytes(part.c, TREE_MAIN, part.span)
+        return stream_entry_bytes(part.c, part.span)
     for rank in range(part.span.first, part.span.end):
         stream_entry(part.c, stream_id_at(part.c, TREE_EXTRA, rank), &fields)
-        size += fields.size
+        size += stream_array_bytes(fields)
     return size
 
 
@@ -233,7 +233,7 @@ cdef void stream_deliver(
         stream_advance(&extent, &part.group, stream_id_at(part.c, TREE_MAIN, rank))
         if how.idle_ms >= 0:
             stream_entry(part.c, part.group.last, &fields)
-            stream_reply_idle(call.out, part.group.last, fields, 0, 0)
+            stream_reply_idle(call.out, part.c, part.group.last, fields, 0, 0)
         if how.tracks:
             stream_put_pending(part.c, part.group.number, part.group.last, &pending)
             consumer.active_ms = call.time_ms
@@ -250,7 +250,7 @@ cdef void stream_deliver_again(DbCall *call, const StreamPart *part) noexcept no
     for rank in range(part.span.first, part.span.end):
         id = stream_pending_at(part.c, rank, part.group.number, &pending)
         exists = stream_entry(part.c, id, &fields)
-        stream_reply_entry(call.out, id, fields)
+        stream_reply_entry(call.out, part.c, id, fields, NULL)
         if exists:
             pending.delivered_ms, pending.deliveries = call.time_ms, stream_one_more(pending.deliveries)
             stream_put_pending(part.c, part.group.number, id, &pending)

@@ -202,7 +202,7 @@ cdef Text stream_named_at(const Collection *c, uint64_t rank, size_t before, voi
 
 # Entries.
 cdef bint stream_entry(const Collection *c, StreamId id, Text *fields) noexcept nogil:
-    # Find the fields and values of an entry; they are empty if there is none.
+    # Find what is stored for an entry (streams_fields.pyx); that is empty if there is none.
     cdef char key[STREAM_KEY_BYTES]
     fields[0] = text_of(b"", 0)
     return ordered_get(c, TREE_MAIN, stream_id_key(key, 0, id), fields)

@@ -155,6 +155,8 @@ cdef uint64_t db_members_handled(Databases *all, const char *part, const Growths
     if not VISITS[db_op_code(part)]:
         return 0
     db_weigh_visits(all, part, 0, db_op_count(part), growths, &visited)
+    if GIVES_ENTRIES[db_op_code(part)] and all.level >= LEVEL_TEMPLATES:   # a template is a record, too
+        visited.bytes += visited.members * u64_min(visited.longest, STREAM_TEMPLATE_BYTES)
     if db_op_code(part) in (OP_GEOSEARCH, OP_GEOSEARCHSTORE) and all.level >= LEVEL_POLYGONS:
         visited.members *= 1 + db_op_words(part) // 2 // GEO_EDGES_EACH   # an edge has two words
     return visited.bytes + visited.members * (HANDLED_CHANGE if SLOW_VISITS[db_op_code(part)] else HANDLED_VISIT)

@@ -52,6 +52,7 @@ from .dump_items import (
 )
 from .options import Options
 from .request import Encoded, Refused, Request, option_of
+from .streams_args import afforded_bytes
 from .strings import run_set
 
 
@@ -64,8 +65,11 @@ def run_dump(call: Call) -> bytes:
     if c is None:  # the memory is corrupt
         return call.null
     c = _visible(call, c)
-    extra = c.ordered_count(TREE_EXTRA) if c.type == TYPE_STREAM else 0
-    call.afford(c.count + extra, 0, c.total_bytes if extra else c.bytes_of(0, c.count))
+    if c.type == TYPE_STREAM:
+        extra = c.ordered_count(TREE_EXTRA)
+        call.afford(c.count + extra, 0, afforded_bytes(c, range(c.count)) + c.ordered_bytes(TREE_EXTRA, 0, extra))
+    else:
+        call.afford(c.count, 0, c.bytes_of(0, c.count))
     return bulk(pack_collection(NAMES[c.type], items_of(c, call.all.shared.offset_ms, call.all.level)))
 
 

@@ -9,7 +9,6 @@ from ...codec import rdb_items as items
 from ...codec.rdb_items import ID_HALF, Item, sound_stream
 from ...codec.rdb_packed import Malformed
 from ...codec.rdb_read import DOUBLE
-from ...codec.reply import bulk
 from ...codec.times import shifted
 from ...spec.collections import (
     FIELD_DEADLINE_MAX,
@@ -33,6 +32,7 @@ from ...spec.types.dump import (
 from ..store import fields as timed_fields
 from ..store.collection import Collection
 from . import streams_records as records
+from .streams_fields import expanded, stored, templates_in, templates_of, texts_of
 
 NAMES = {
     TYPE_HASH: items.HASH, TYPE_LIST: items.LIST, TYPE_SET: items.SET, TYPE_ZSET: items.ZSET, TYPE_STREAM: items.STREAM,
@@ -146,7 +146,7 @@ def fill(c: Collection, source: Iterable[Item], level: int = LEVEL_MAX) -> None:
 def items_of(c: Collection, offset_ms: int = 0, level: int = LEVEL_MAX) -> Iterator[Item]:
     """Yield the items of a collection, with times that are so much later."""
     if c.type == TYPE_STREAM:
-        yield from (items.Message(records.id_of(key), _fields(value)) for key, value, _ in c.walk())
+        yield from (items.Message(id, texts_of(fields)) for id, fields in _messages(c))
         yield from (shifted_item(item, offset_ms) for item in _groups(c, level))
         return
     for member, value, score in c.walk():
@@ -156,12 +156,18 @@ def items_of(c: Collection, offset_ms: int = 0, level: int = LEVEL_MAX) -> Itera
             yield (member, score) if c.type == TYPE_ZSET else (member,)
 
 
+def _messages(c: Collection) -> Iterator[tuple[int, bytes]]:
+    templates = templates_of(c)
+    return ((records.id_of(key), expanded(value, templates)) for key, value, _ in c.walk())
+
+
 def items_in(kind: int, main: list[tuple[bytes, bytes]], extra: list[tuple[bytes, bytes]]) -> Iterator[Item]:
     """Yield the items of a collection in a snapshot (`disk.snapshots.Members`)."""
     deadlines = timed_fields.deadlines_in(extra)[0] if kind == TYPE_HASH else {}
+    templates = templates_in(extra) if kind == TYPE_STREAM else {}
     for member, value in main:
         if kind == TYPE_STREAM:
-            yield items.Message(records.id_of(member), _fields(value))
+            yield items.Message(records.id_of(member), texts_of(expanded(value, templates)))
         elif kind == TYPE_HASH:
             yield _item(member, value, deadlines.get(member, 0))
         else:
@@ -174,22 +180,13 @@ def items_in(kind: int, main: list[tuple[bytes, bytes]], extra: list[tuple[bytes
         yield from _groups(c, LEVEL_MAX)
 
 
-def _fields(array: bytes) -> list[bytes]:
-    fields, at = [], array.find(b"\n") + 1
-    while at < len(array):
-        start = array.index(b"\n", at) + 1
-        at = start + int(array[at + 1 : start]) + 2
-        fields.append(array[start : at - 2])
-    return fields
-
-
 def _fill_stream(c: Collection, source: Iterable[Item], level: int) -> None:
     groups: dict[bytes, int] = {}  # their numbers
     consumers: dict[Item, records.Consumer] = {}
     for item in source:
         match item:
             case items.Message(id, fields):
-                records.put_entry(c, id, b"*%d\r\n" % len(fields) + b"".join(map(bulk, fields)))
+                records.put_entry(c, id, stored(c, fields, level))
             case items.State(last, deleted, added):
                 records.put_head(c, records.Head(last, deleted, added))
             case items.Group(name, last, read):

@@ -2,7 +2,7 @@
 
 from dataclasses import dataclass
 
-from ...codec.reply import OK, array, bulk, integer, null_array
+from ...codec.reply import OK, array, integer, null_array
 from ...spec.collections import TREE_MAIN, TYPE_STREAM
 from ...spec.errors import ERR_SYNTAX
 from ...spec.events import EVENT_XADD, EVENT_XDEL, EVENT_XSETID, EVENT_XTRIM
@@ -14,7 +14,8 @@ from .collections import collection, commit, report
 from .encodings import LIMITS
 from .options import Options
 from .request import Encoded, Refused, Request, option_of
-from .streams_args import edge_id, entry_bytes, entry_replies, id_reply, limited, one_more, parse_id, strict_id
+from .streams_args import afforded_bytes, edge_id, entry_replies, id_reply, limited, one_more, parse_id, strict_id
+from .streams_fields import stored
 from .streams_records import (
     ID_MAX,
     SEQUENCES,
@@ -204,7 +205,7 @@ def run_xadd(call: Call) -> bytes:
     if trim.refs > spec.REFS_KEEP:
         call.afford(0, _plan_looks(call, c, trim, True), 0)
     head.last, head.added = max(low, head.last + 1), one_more(head.added)
-    put_entry(c, head.last, array([bulk(field) for field in fields]))
+    put_entry(c, head.last, stored(c, fields, call.all.level))
     if not c.exists:
         put_head(c, head)
     trimmed = _trim(call, c, trim, head)
@@ -299,5 +300,5 @@ def run_xrange(call: Call) -> bytes:
         return null_array(call.resp)
     step = -1 if call.flags & spec.XRANGE_REVERSE else 1
     ranks = limited(entries(c, low, high)[::step], count)[::step]
-    call.afford(len(ranks), 0, entry_bytes(c, ranks))
+    call.afford(len(ranks), 0, afforded_bytes(c, ranks))
     return array(entry_replies(c, ranks)[::step])

@@ -4,10 +4,12 @@ import re
 
 from ...codec.integer import INTEGER_MAX
 from ...codec.reply import SHOWN_BYTES_MAX, array, bulk
+from ...spec.operations import REPLY_BYTES_MAX, VISITED_MAX
 from ...spec.types.streams import ERR_STREAM_END, ERR_STREAM_ID, ERR_STREAM_START, STREAM_ID_BYTES_MAX
 from ..store.collection import Collection
 from .request import Refused
-from .streams_records import ID_MAX, SEQUENCES, id_of
+from .streams_fields import templates_of
+from .streams_records import ID_BYTES, ID_MAX, SEQUENCES, entries_at
 
 _ID = re.compile(rb"\s*\+?(\d+)(?:-\s*\+?(\d+))?")  # Redis reads the numbers with strtoull
 
@@ -62,12 +64,22 @@ def entry_reply(id: int, fields: bytes) -> bytes:
 
 def entry_replies(c: Collection, ranks: range) -> list[bytes]:
     """Return the entries of these ranks as replies."""
-    return [entry_reply(id_of(record.member), record.value) for record in c.slice(ranks.start, ranks.stop)]
+    return [entry_reply(*entry) for entry in entries_at(c, ranks)]
 
 
 def entry_bytes(c: Collection, ranks: range) -> int:
-    """Return the bytes of the entries of these ranks."""
-    return c.bytes_of(ranks.start, ranks.stop) if ranks else 0
+    """Return an upper bound for the bytes of the keys and arrays of these ranks."""
+    if not ranks:
+        return 0
+    return c.bytes_of(ranks.start, ranks.stop) + len(ranks) * max(map(len, templates_of(c).values()), default=0)
+
+
+def afforded_bytes(c: Collection, ranks: range) -> int:
+    """Return the same, but the exact number if only the bound might be too much for a reply."""
+    bound = entry_bytes(c, ranks)
+    if bound <= REPLY_BYTES_MAX or len(ranks) > VISITED_MAX or c.bytes_of(ranks.start, ranks.stop) > REPLY_BYTES_MAX:
+        return bound
+    return sum(ID_BYTES + len(fields) for _, fields in entries_at(c, ranks))
 
 
 def limited(ranks: range, count: int) -> range:

@@ -13,7 +13,7 @@ from . import streams_records as records
 from .call import Call
 from .collections import collection
 from .request import Encoded, Refused, Request
-from .streams_args import edge_id, entry_bytes, entry_replies, id_reply, limited, naming
+from .streams_args import afforded_bytes, edge_id, entry_replies, id_reply, limited, naming
 from .streams_groups import is_claimable, named_group, subcommand, subcommand_group, visible_consumer, visible_consumers
 from .streams_lag import Extent, extent_of
 from .streams_records import Group
@@ -197,7 +197,7 @@ def _full_count(call: Call) -> int:
 def _weigh_full(c: Collection, count: int) -> tuple[int, int]:
     # The visits and the bytes of FULL. It stops when the visits are too many.
     shown, groups = limited(range(c.count), count), records.groups(c)
-    visited, size = len(shown) + _ROW * len(groups), entry_bytes(c, shown) + _bytes_of(c, groups)
+    visited, size = len(shown) + _ROW * len(groups), afforded_bytes(c, shown) + _bytes_of(c, groups)
     for at in groups:
         if visited > VISITED_MAX:
             break

@@ -261,8 +261,7 @@ def _deliver_again(call: Call, c: Collection, group: Group, rank: int) -> bytes:
 
 
 def _never_idle(c: Collection, ranks: range) -> list[bytes]:
-    found = c.slice(ranks.start, ranks.stop)
-    return [array([id_reply(records.id_of(each.member)), each.value, integer(0), integer(0)]) for each in found]
+    return [array([id_reply(id), fields, integer(0), integer(0)]) for id, fields in records.entries_at(c, ranks)]
 
 
 def _serve_group(call: Call, at: int, part: _Part, options: _Options) -> list[bytes]:

@@ -1,6 +1,6 @@
 """The records of a stream.
 
-TREE_MAIN has the entries. The key is the ID, and the value is the array of fields and values as a reply has it.
+TREE_MAIN has the entries. The key is the ID, and streams_fields.py has the value.
 
 TREE_EXTRA has all else. A key is a tag and big-endian numbers, so that what belongs together is a range of ranks.
 Groups and consumers have numbers, so a pending entry takes the same room whatever their names are.
@@ -11,6 +11,7 @@ Groups and consumers have numbers, so a pending entry takes the same room whatev
     STREAM_NAME      group consumer      the consumer's name
     STREAM_PENDING   group ID            Pending
     STREAM_OWNED     group consumer ID   nothing: the consumer has that pending entry
+    STREAM_TEMPLATE  number (1 byte)     the names of short entries; it stays as long as the stream
 
 Adding an entry leaves the head's record as it is, which saves XADD a fifth of its work. So the record's last ID counts
 only if the last entry's is not higher, and in place of the entries ever added it has those that are gone. To remove
@@ -38,6 +39,7 @@ from ...spec.types.streams import (
     STREAM_PENDING,
 )
 from ..store.collection import Collection
+from .streams_fields import expanded, templates_of
 
 SEQUENCES = 1 << 64
 ID_MAX = SEQUENCES * SEQUENCES - 1
@@ -114,12 +116,19 @@ def _of_group(c: Collection, tag: int, group: int) -> range:
 
 # --- entries
 def entry(c: Collection, id: int) -> bytes | None:
-    """Return the fields and values of an entry, or None."""
-    return c.ordered_get(TREE_MAIN, id_key(id))
+    """Return the array of the fields and values of an entry, or None."""
+    found = c.ordered_get(TREE_MAIN, id_key(id))
+    return None if found is None else expanded(found, templates_of(c))
+
+
+def entries_at(c: Collection, ranks: range) -> list[tuple[int, bytes]]:
+    """Return the ID and that array for each of these ranks."""
+    templates = templates_of(c)
+    return [(id_of(key), expanded(value, templates)) for key, value, _ in c.slice(ranks.start, ranks.stop)]
 
 
 def put_entry(c: Collection, id: int, fields: bytes) -> None:
-    """Add an entry."""
+    """Add an entry, in the form in which it is stored."""
     c.ordered_put(TREE_MAIN, id_key(id), fields)
 
 

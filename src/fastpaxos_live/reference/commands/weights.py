@@ -14,7 +14,7 @@ from ...codec.integer import INTEGER_MAX
 from ...codec.ops import op_code, op_database, op_decode
 from ...codec.words import unpack_words
 from ...spec import operations as spec
-from ...spec.levels import LEVEL_POLYGONS
+from ...spec.levels import LEVEL_POLYGONS, LEVEL_TEMPLATES
 from ...spec.limits import (
     CHECKED_BYTES,
     DATABASES_MAX,
@@ -26,6 +26,7 @@ from ...spec.limits import (
 )
 from ...spec.types.geo import GEO_EDGES_EACH, OP_GEOSEARCH, OP_GEOSEARCHSTORE
 from ...spec.types.sort import SORT_BYTES_MAX, SORT_STEP_VISITS
+from ...spec.types.streams import STREAM_TEMPLATE_BYTES
 from ..store.databases import Databases
 from ..store.entry import Weight, weight
 from .call import Call
@@ -130,7 +131,9 @@ def members_handled(all: Databases, part: bytes, growths: Sequence[Pending]) -> 
     opcode = op_code(part, 0)
     if opcode not in spec.VISITS:
         return 0
-    members, size, _ = _visited(all, part, [key for key, _ in op_decode(part, 0).items], growths)
+    members, size, longest = _visited(all, part, [key for key, _ in op_decode(part, 0).items], growths)
+    if opcode in spec.GIVES_ENTRIES and all.level >= LEVEL_TEMPLATES:  # a template is a record, too
+        size += members * min(longest, STREAM_TEMPLATE_BYTES)
     if opcode in (OP_GEOSEARCH, OP_GEOSEARCHSTORE) and all.level >= LEVEL_POLYGONS:
         edges = len(unpack_words(op_decode(part, 0).items[0][1])) // 2  # each has two words
         members *= 1 + edges // GEO_EDGES_EACH

@@ -49,6 +49,15 @@ STREAM_CONSUMER = 2
 STREAM_NAME = 3
 STREAM_PENDING = 4
 STREAM_OWNED = 5
+STREAM_TEMPLATE = 6
+
+# Short entries, which have only their values and the number of a template.
+STREAM_TEMPLATES_MAX = 16  # of a stream; the numbers are below the "*" with which any other entry begins
+STREAM_TEMPLATES_FROM = 2  # entries that a stream must have for a new template: a tiny one would only grow
+STREAM_TEMPLATE_BYTES = 2048  # of one, at most
+STREAM_SHORT_BYTES = 8192  # of the reply for a short entry, at most
+STREAM_SHORT_HEAD = 3  # bytes before its values
+STREAM_LONG_VALUE = 100  # from this length on, this byte and two more give the length
 
 STREAM_OTHER_OWNER = 1 << 62  # the bit between the numbers of the consumer "" and of the owner of released entries
 

@@ -1,0 +1,199 @@
+# The fields and values of a stream's entry: an array, or a short entry with its template. The reference core's file
+# has the layout.
+
+cdef enum:
+    STREAM_EMPTY_BYTES = 6  # of an empty value in an array
+
+cdef struct StreamTemplate:  # the one that was used last
+    Text text       # valid until the stream changes; empty: none was used
+    uint8_t number
+
+
+cdef inline char *stream_write_head(char *to, char marker, size_t size) noexcept nogil:
+    to[0] = marker
+    to += 1 + integer_format(<int64_t>size, to + 1)
+    to[0], to[1] = c'\r', c'\n'
+    return to + 2
+
+
+cdef inline char *stream_write_text(char *to, Text text) noexcept nogil:
+    to = stream_write_head(to, c'$', text.size)
+    bytes_copy(to, text.at, text.size)
+    to[text.size], to[text.size + 1] = c'\r', c'\n'
+    return to + text.size + 2
+
+
+# Templates. They are the last records of TREE_EXTRA.
+cdef inline bint stream_is_template(const Cursor *cur) noexcept nogil:
+    return cur.member.size == 2 and cur.member.at[0] == STREAM_TEMPLATE
+
+
+cdef inline bint stream_last_template(const Collection *c, Cursor *cur) noexcept nogil:
+    return ordered_at(c, TREE_EXTRA, ordered_count(c, TREE_EXTRA) - 1, cur) and stream_is_template(cur)
+
+
+cdef inline bint stream_previous_template(Cursor *cur) noexcept nogil:
+    return cur.member.at[1] != 0 and cursor_previous(cur) and stream_is_template(cur)
+
+
+cdef int stream_template_number(Collection *c, Text text) noexcept nogil:
+    # Find a template, or add it. Return -1 if the stream takes no more.
+    cdef char[2] key = [STREAM_TEMPLATE, 0]
+    cdef Cursor cur
+    cdef bint more = stream_last_template(c, &cur)
+    cdef int count = <uint8_t>cur.member.at[1] + 1 if more else 0
+    while more:
+        if text_equals(cur.value, text):
+            return <uint8_t>cur.member.at[1]
+        more = stream_previous_template(&cur)
+    if count >= STREAM_TEMPLATES_MAX or coll_count(c) < STREAM_TEMPLATES_FROM:
+        return -1
+    key[1] = <char>count
+    ordered_put(c, TREE_EXTRA, text_of(key, sizeof(key)), text)
+    return count
+
+
+# Adding an entry.
+cdef char *stream_write_array(DbCall *call, uint32_t first, uint32_t end, bint has_values, char *to) noexcept nogil:
+    cdef uint32_t i
+    to = stream_write_head(to, c'*', end - first)
+    for i in range(first, end):
+        to = stream_write_text(to, db_word(call, i) if has_values or not (i - first) & 1 else text_of(b"", 0))
+    return to
+
+
+cdef char *stream_write_short(DbCall *call, Collection *c, uint32_t first, uint32_t end, char *room) noexcept nogil:
+    # Write a short entry, and return its end; NULL if these words can't make one.
+    cdef size_t size = stream_write_array(call, first, end, False, room) - room, array = size
+    cdef char *to = room + <size_t>STREAM_SHORT_HEAD
+    cdef uint32_t i
+    cdef Text value
+    cdef int number
+    for i in range(first + 1, end, 2):
+        value = db_word(call, i)
+        array += value.size + (value.size >= 10) + (value.size >= 100) + (value.size >= 1000)
+    if array > STREAM_SHORT_BYTES or size > STREAM_TEMPLATE_BYTES:
+        return NULL
+    number = stream_template_number(c, text_of(room, size))
+    if number < 0:
+        return NULL
+    room[0], room[1], room[2] = <char>number, <char>array, <char>(array >> 8)
+    for i in range(first + 1, end, 2):
+        value = db_word(call, i)
+        to[0] = <char>u64_min(value.size, STREAM_LONG_VALUE)
+        if value.size >= STREAM_LONG_VALUE:
+            to[1], to[2] = <char>value.size, <char>(value.size >> 8)
+            to += 2
+        bytes_copy(to + 1, value.at, value.size)
+        to += 1 + value.size
+    return to
+
+
+assert STREAM_SHORT_BYTES < 10000   # so the length of a value has at most four digits
+
+
+cdef void stream_append(DbCall *call, Collection *c, StreamId id, uint32_t first, uint32_t end) noexcept nogil:
+    # The fields and values are these words. RESP adds at most 15 bytes to each, and to the array.
+    cdef Text last = db_word(call, end - 1)
+    cdef size_t size = <size_t>(last.at + last.size - db_word(call, first).at)
+    cdef StreamRoom room
+    cdef char *to = NULL
+    stream_room(&room, size + 15 * <size_t>(end - first + 1))
+    if call.all.level >= LEVEL_TEMPLATES and size <= STREAM_SHORT_BYTES:
+        to = stream_write_short(call, c, first, end, room.at)
+    if to == NULL:
+        to = stream_write_array(call, first, end, True, room.at)
+    stream_put_entry(c, id, text_of(room.at, <size_t>(to - room.at)))
+    stream_leave(&room)
+
+
+# Reading an entry.
+cdef inline bint stream_is_short(Text fields) noexcept nogil:
+    return fields.size >= STREAM_SHORT_HEAD and <uint8_t>fields.at[0] < STREAM_TEMPLATES_MAX
+
+
+cdef inline size_t stream_u16(const char *at) noexcept nogil:
+    return <uint8_t>at[0] | <size_t><uint8_t>at[1] << 8
+
+
+cdef inline size_t stream_array_bytes(Text fields) noexcept nogil:
+    return stream_u16(fields.at + 1) if stream_is_short(fields) else fields.size
+
+
+cdef inline Text stream_take_bytes(Text *rest, size_t size) noexcept nogil:
+    # Even in corrupt memory, they end within the text.
+    cdef Text taken = text_of(rest.at, u64_min(size, rest.size))
+    rest.at += taken.size
+    rest.size -= taken.size
+    return taken
+
+
+cdef inline size_t stream_take_number(Text *rest) noexcept nogil:
+    # Take the line with a count or a length from an array.
+    cdef size_t number = 0, at = 1
+    while at < rest.size and rest.at[at] != c'\r':
+        number = 10 * number + (rest.at[at] & 15)
+        at += 1
+    stream_take_bytes(rest, at + 2)
+    return u64_min(number, rest.size)
+
+
+cdef inline Text stream_take_value(Text *rest) noexcept nogil:
+    # Take the next value of a short entry.
+    cdef size_t size = <uint8_t>stream_take_bytes(rest, 1).at[0] if rest.size else 0
+    if size == STREAM_LONG_VALUE and rest.size >= 2:
+        size = stream_u16(stream_take_bytes(rest, 2).at)
+    return stream_take_bytes(rest, size)
+
+
+cdef void stream_add_array(Buf *out, const Collection *c, Text fields, StreamTemplate *last) noexcept nogil:
+    # Add the array for what a stream stores. `last` may be NULL.
+    cdef char[2] key = [STREAM_TEMPLATE, 0]
+    cdef Text names = text_of(b"", 0)
+    cdef const char *copied
+    cdef char *to
+    if not stream_is_short(fields):
+        buf_add(out, fields.at, fields.size)
+        return
+    key[1] = stream_take_bytes(&fields, STREAM_SHORT_HEAD).at[0]
+    if last != NULL and last.text.size and last.number == key[1]:
+        names = last.text
+    elif ordered_get(c, TREE_EXTRA, text_of(key, sizeof(key)), &names) and last != NULL:
+        last.text, last.number = names, key[1]
+    buf_reserve(out, 3 * names.size + fields.size)   # more than a template adds, so that no corrupt one overflows it
+    to, copied = out.data + out.end, names.at
+    stream_take_number(&names)
+    while names.size >= 2 * STREAM_EMPTY_BYTES:
+        stream_take_bytes(&names, stream_take_number(&names) + 2)
+        bytes_copy(to, copied, names.at - copied)
+        to = stream_write_text(to + (names.at - copied), stream_take_value(&fields))
+        stream_take_bytes(&names, STREAM_EMPTY_BYTES)
+        copied = names.at
+    out.end = to - out.data
+
+
+# Bounds.
+cdef uint64_t stream_entry_bytes(const Collection *c, StreamSpan span) noexcept nogil:
+    # Return an upper bound for the bytes of the keys and arrays of these ranks.
+    cdef uint64_t longest = 0
+    cdef Cursor cur
+    cdef bint more = stream_count(span) > 0 and stream_last_template(c, &cur)
+    while more:
+        longest = u64_max(longest, cur.value.size)
+        more = stream_previous_template(&cur)
+    return stream_bytes(c, TREE_MAIN, span) + stream_count(span) * longest
+
+
+cdef uint64_t stream_afforded_bytes(const Collection *c, StreamSpan span) noexcept nogil:
+    # The same, but the exact number if only the bound might be too much for a reply.
+    cdef uint64_t bound = stream_entry_bytes(c, span), size = 0, _
+    cdef Cursor cur
+    if bound <= REPLY_BYTES_MAX or stream_count(span) > VISITED_MAX:
+        return bound
+    if stream_bytes(c, TREE_MAIN, span) > REPLY_BYTES_MAX:
+        return bound
+    coll_at(c, span.first, &cur)
+    for _ in range(stream_count(span)):
+        size += STREAM_ID_BYTES + stream_array_bytes(cur.value)
+        cursor_next(&cur)
+    return size
