@@ -393,10 +393,13 @@ cdef uint64_t cost_digits(const char *number, size_t size) noexcept nogil:
 # Changes in place.
 cdef bint db_open_string(DbCall *call, const Item *item, size_t size, Opened *opened) noexcept nogil:
     # Run db_open. Return False after the error for a key of another type.
-    if db_open(call.store, item, size, opened):
-        return True
-    reply_text(call.out, REPLY_ERR_WRONGTYPE)
-    return False
+    if not db_open(call.store, item, size, opened):
+        reply_text(call.out, REPLY_ERR_WRONGTYPE)
+        return False
+    # New zeros have no pages yet, and a fault for each would cost more than ten changes. Scratch copies use only a few.
+    if opened.entry.value_size - opened.value_before >= HUGE_BYTES_MIN and call.all.beneath == NULL:
+        pages_prefer_huge(opened.entry, entry_size(opened.entry))
+    return True
 
 
 cdef int resp_append(const RespRequest *q, const RespCommand *row) noexcept nogil:
