@@ -87,7 +87,8 @@ def test_a_value_that_stays_does_not_count_as_new_memory() -> None:
     assert cell.replicas[1].status()["instance_applied"] == first + 1
 
 
-@pytest.mark.parametrize("text", ["BITCOUNT k 9 99", "BITPOS k 1 -99 -1 BIT", "FPL.VERSION k"])
+@pytest.mark.parametrize(
+    "text", ["BITCOUNT k 9 99", "BITPOS k 1 -99 -1 BIT", "FPL.VERSION k", "DELEX k IFEQ v", "SET k v IFEQ w"])
 def test_a_read_counts_by_its_part(text: str) -> None:
     for probe in pair(1, 8 << 20):
         probe.feed(b"SETRANGE k 999999 x\r\n", T)

@@ -216,11 +216,11 @@ cdef uint64_t db_handled(
     db_lengths(all, part, growths, &lengths)
     if db_handled_of[opcode] != NULL:
         return db_handled_of[opcode](part, &lengths, read)
-    if db_returns_values(part):
-        return lengths.sum + members
-    if (ON_RANGE[opcode] or ON_PREFIX[opcode]) and all.level >= LEVEL_PIECES:
+    if all.level >= LEVEL_PIECES and db_reads_part(part):
         read[0] = u64_min(db_part_read(part, &lengths), lengths.sum)
         return 0
+    if db_returns_values(part):
+        return lengths.sum + members
     made = db_made_bytes(part)
     read[0] = u64_max(made, lengths.sum) + (0 if READS[opcode] else lengths.sum)   # a write verifies the old value
     if changes != NULL and IN_PLACE[opcode]:
@@ -228,10 +228,18 @@ cdef uint64_t db_handled(
     return made - lengths.sum if made > lengths.sum else 0
 
 
+cdef inline bint db_reads_part(const char *part) noexcept nogil:
+    # Whether it reads only a range of a long value, or only as much as it compares with its item.
+    cdef uint8_t opcode = db_op_code(part)
+    if opcode == OP_DELEX or opcode == OP_SET_IF:
+        return not db_op_flags(part) & (IF_DIGEST | IF_UNKNOWN | FLAG_GET)
+    return ON_RANGE[opcode] or ON_PREFIX[opcode]
+
+
 cdef uint64_t db_part_read(const char *part, const Lengths *lengths) noexcept nogil:
     # Return an upper bound for the bytes that this reads and checks, of a value of any length.
     cdef uint64_t unit = 8 if db_op_flags(part) & BITS_UNIT else 1
-    if ON_PREFIX[db_op_code(part)]:
+    if not ON_RANGE[db_op_code(part)]:
         return <uint64_t>EDITED_BYTES + lengths.item.value_size
     return CHECKED_BYTES + db_span_bound(&lengths.item, unit * lengths.sum) // unit
 

@@ -40,7 +40,7 @@ cdef int db_holds(DbCall *call, Entry *entry, const char *operand, size_t size) 
     cdef char text[DIGEST_BYTES]
     cdef bint is_equal = True
     cdef int i
-    db_verify_long(call.store, entry)
+    db_verify_part(call.store, entry, 0, entry.value_size if call.flags & IF_DIGEST or entry.value_size == size else 0)
     if not call.flags & IF_DIGEST:
         is_equal = entry.value_size == size and memcmp(db_value(entry), operand, size) == 0
     elif size != DIGEST_BYTES:

@@ -165,10 +165,10 @@ def _handled(
     if op.opcode in _HANDLED:
         return _HANDLED[op.opcode](op, lengths)
     total, made = sum(lengths), made_bytes(part)
+    if all.level >= LEVEL_PIECES and _reads_part(op):
+        return Handled(0, min(_part_read(op, total), total))
     if _returns_values(part):
         return Handled(total + members)
-    if op.opcode in spec.ON_RANGE | spec.ON_PREFIX and all.level >= LEVEL_PIECES:
-        return Handled(0, min(_part_read(op, total), total))
     before = 0 if is_read(op.opcode) else total  # a write reads the old value for its checksum
     read = max(made, total) + before
     if changes is not None and op.opcode in spec.IN_PLACE:
@@ -176,10 +176,17 @@ def _handled(
     return Handled(max(made - total, 0), read)
 
 
+def _reads_part(op: Operation) -> bool:
+    # Returns whether it reads only a range of a long value, or only as much as it compares with its item.
+    if op.opcode in (spec.OP_DELEX, spec.OP_SET_IF):
+        return not op.flags & (spec.IF_DIGEST | spec.IF_UNKNOWN | spec.FLAG_GET)
+    return op.opcode in spec.ON_RANGE or op.opcode in spec.ON_PREFIX
+
+
 def _part_read(op: Operation, size: int) -> int:
     # Returns an upper bound for the bytes that this reads and checks, of a value of any length.
     item, unit = op.items[0][1], 8 if op.flags & spec.BITS_UNIT else 1
-    if op.opcode in spec.ON_PREFIX:
+    if op.opcode not in spec.ON_RANGE:
         return spec.EDITED_BYTES + len(item)
     return CHECKED_BYTES + span_bound(item, unit * size) // unit
 
