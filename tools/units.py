@@ -35,6 +35,7 @@ INCLUDE = re.compile(r"""include +["'](.+?)["']""")
 COMMENT_OR_STRING = re.compile(r"#.*|(\"\"\"|''')(?:\\[\s\S]|[^\\])*?\1|([\"'])(?:\\[\s\S]|[^\\\n])*?\2")
 WORD = re.compile(r"(?<![\w.])[A-Za-z_]\w*")
 NOT_CALLED = re.compile(r"(?<![\w.])[A-Za-z_]\w*\b(?! *\()")
+NUMBER = re.compile(r" +\w+ = (-?\d+)")
 TYPE = re.compile(r"c(?:type)?def +(?:packed +)?(struct|union|enum)\b *(\w*)")
 POINTER_TO_FUNCTION = re.compile(r"[^(]*\( *\*[* ]*(\w+)")
 UNSUPPORTED = re.compile(r"(DEF|IF|cpdef +enum|ctypedef +fused|cdef +(public|api))\b|cdef *:|from .* cimport +\*")
@@ -136,7 +137,7 @@ def _read(path: Path, unit: str = MODULE) -> Iterator[Item]:
             places = [f"{path}:{first + n}" for text, _, first in lines for n in range(text.count("\n") + 1)]
             item, lines = Item("\n".join(texts), "\n".join(codes), places, unit), []
             if not (include := INCLUDE.match(item.text)):
-                yield _classified(item)
+                yield from map(_classified, _constants(item))
             elif (included := path.parent / include[1]).is_file():
                 yield from _read(Path(os.path.normpath(included)), unit)
             else:
@@ -145,6 +146,22 @@ def _read(path: Path, unit: str = MODULE) -> Iterator[Item]:
         if code.strip():
             lines.append((line[: len(code)], code, number))
         at, number = at + len(blanked) + 1, number + line.count("\n") + 1
+
+
+def _constants(item: Item) -> Iterator[Item]:
+    """Yield the item, or the parts of a table of numbers, so that a new value concerns only the units that use it.
+
+    Each number that is an `int` in any enum stands alone. The others stay together, since they decide their type.
+    """
+    head, *lines = item.text.split("\n")
+    numbers = [NUMBER.fullmatch(line) for line in lines]
+    if head != "cdef enum:" or not all(numbers):
+        yield item
+        return
+    alone = [at for at, number in enumerate(numbers) if 0 <= int(number[1]) < 1 << 31]
+    for group in filter(None, [*([at] for at in alone), [at for at in range(len(lines)) if at not in alone]]):
+        text = "\n".join([head, *(lines[at] for at in group)])
+        yield Item(text, text, [item.places[0], *(item.places[at + 1] for at in group)], item.unit)
 
 
 def _parts(code: str, start: int = 0) -> Iterator[tuple[int, int, int]]:
