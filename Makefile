@@ -102,11 +102,11 @@ test: $(if $(ARGS),build,checkers)
 ifdef ARGS
 	$(BIN)/python -m pytest $(ARGS)
 else
-	$(BIN)/python -m pytest --durations=10 --numprocesses $$(($$(nproc) + 1)) --dist worksteal
+	$(BIN)/python -m pytest -m 'not long and not rest' --durations=10 --numprocesses $$(($$(nproc) + 1)) --dist worksteal
 endif
 
-# The long tests: packages built from scratch, every scope and mutant of the model check, sanitizers, many inputs, a
-# thousand connections, real pauses. tests/long.py has the parts; PART=asan runs one.
+# The long tests: those of tests/rest.txt, packages built from scratch, every scope and mutant of the model check,
+# sanitizers, many inputs, a thousand connections, real pauses. tests/long.py has the parts; PART=asan runs one.
 test-long: checkers
 	MAKEFLAGS= ARGS= $(BIN)/python -m tests.long $(PART) $(ARGS)
 

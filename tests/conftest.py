@@ -1,7 +1,7 @@
 """Settings for all tests: with FPL_REQUIRE_REDIS=1, a test that would be skipped for lack of Redis's tools fails.
 
-The mark `long` divides the tests between `make test` and `make test-long`. Generated inputs follow from FPL_SIM_SEED,
-which is fixed unless the environment has it, as in `make test-long`.
+The marks `long` and `rest` divide the tests between `make test` and `make test-long`. Generated inputs follow from
+FPL_SIM_SEED, which is fixed unless the environment has it, as in `make test-long`.
 """
 
 import gc
@@ -14,6 +14,7 @@ from pathlib import Path
 from random import Random
 
 import pytest
+from tests.kit import rest
 from tests.kit.ledger import Ledger
 from tests.kit.sampling import ALL_CASES, is_repeated, repeats, spread
 from tests.kit.sharing import once_in
@@ -67,7 +68,7 @@ def pytest_collection() -> Generator[None, object, object]:
 
 @pytest.hookimpl(tryfirst=True)  # before `-m` selects
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    """Leave the mark `long` on exactly the cases that `make test` leaves out, and mark those that SEED decides."""
+    """Leave `long` on exactly the cases that CI leaves out. Mark those of `rest`, and those that SEED decides."""
     if not (ALL_CASES or config.option.keyword):
         left_out = {
             cases[case] for test, cases, count in _limited(items, "only")
@@ -89,6 +90,9 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
                 node.own_markers[:] = [mark for mark in node.own_markers if mark.name != "long"]
             if case not in quick:
                 item.add_marker(pytest.mark.long)
+    short = _by_test(item for item in items if not item.get_closest_marker("long"))
+    for test, case in rest.left_out({test: [*cases] for test, cases in short.items()}, rest.read()):
+        short[test][case].add_marker(pytest.mark.rest)
     for item in items:
         if "fresh_seed" in item.fixturenames or hasattr(item.function, "hypothesis"):
             item.add_marker(pytest.mark.seeded)

@@ -50,9 +50,9 @@ class Part:
     kind: Kind = Kind.WAITS
 
 
-def _tests(kind: Kind, *directories: str, by_file: bool = False) -> Part:
+def _tests(kind: Kind, *directories: str, by_file: bool = False, marks: str = "") -> Part:
     workers = {Kind.WAITS: PROCESSORS + 1, Kind.COMPUTES: PROCESSORS, Kind.TIMED: (PROCESSORS + 1) // 2}[kind]
-    marks = "timed" if kind is Kind.TIMED else f"({SELECTED}) and not timed"
+    marks = marks or ("timed" if kind is Kind.TIMED else f"({SELECTED}) and not timed")
     return Part([
         sys.executable, "-m", "pytest", "--durations=10", "-m", marks, "--reference=some", f"--numprocesses={workers}",
         f"--dist={'loadfile' if by_file else 'worksteal'}", *(f"tests/{name}" for name in directories),
@@ -60,6 +60,7 @@ def _tests(kind: Kind, *directories: str, by_file: bool = False) -> Part:
 
 
 PARTS = {
+    "rest": _tests(Kind.WAITS, marks="rest"),
     "releases": _tests(Kind.WAITS, "compat", by_file=True),
     "former": _tests(Kind.WAITS, "compat/former_suites.py"),
     "cell": _tests(Kind.WAITS, "access", "tls", "pushes", "cell", "disk", "host", "server", "cli", "client", "lint"),

@@ -8,7 +8,7 @@ import tomllib
 
 import pytest
 from tests import long
-from tests.kit import ROOT
+from tests.kit import ROOT, rest
 from tests.kit.sampling import is_compiled, spread
 
 PYTEST = [sys.executable, "-m", "pytest", "--disable-plugin-autoload", "-p", "tests.conftest"]
@@ -98,6 +98,15 @@ def test_ctrl_c_ends_the_running_part_and_keeps_the_finished_ones(tmp_path, caps
 def test_the_quick_cases_have_the_compiled_core(count: int) -> None:
     for quick in spread(CASES, count), spread(CASES[::-1], count):
         assert len(quick) == min(count, len(CASES)) and any(map(is_compiled, quick))
+
+
+def test_the_rest_has_the_slowest_cases_and_each_file_keeps_one():
+    times = {"a::quick": [0.01] * 10, "a::many": [0.125] * 20, "a::slow": [3], "b::slow": [4, 4], "b::slower": [5]}
+    kept = rest.divide(times, 1)
+    assert kept == {"a::quick": 10, "a::many": 4, "a::slow": 0, "b::slow": 1, "b::slower": 0}
+    cases = {"a::quick": ["1"], "a::slow": [""], "a::new": ["1", "2"], "b::slow": ["python", "cython"]}
+    assert rest.left_out(cases, kept) == [("a::slow", ""), ("b::slow", "python")]
+    assert rest.left_out({"b::slower": ["1", "2"]}, kept) == [("b::slower", "2")]  # the one that it kept is gone
 
 
 def test_the_quick_cases_are_always_the_same_and_the_long_tests_have_the_others(tmp_path):
