@@ -597,7 +597,7 @@ cdef class Edge:
                 for call in <list>calls:
                     conn, arguments = (<tuple>call)[0], (<tuple>call)[1]
                     if self.usual is not None and (usual := self.usual.answer(conn, arguments)) is not None:
-                        self.replica.answer(conn, usual)
+                        self.replica.answer(conn, usual, self.usual.is_last)
                         replica_client_go_on(self.state, conn)   # not after the others, which may each take long
                     elif (reply := self.hooks.handle_call(conn, arguments)) is not None:
                         self.replica.answer(conn, *reply)

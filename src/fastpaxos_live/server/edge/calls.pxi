@@ -18,8 +18,8 @@ cdef enum:
     LOGINS_MAX = 1024  # that are kept: any password fits a user with `nopass`
 
 cdef dict CONTAINERS = {name: name.partition("|")[0] for name in (   # by usual call
-    "acl|whoami auth client|getname client|id client|info client|setinfo client|setname hello ping readonly role "
-    "subscribe unsubscribe").split()}
+    "acl|whoami auth client|getname client|id client|info client|setinfo client|setname hello ping quit readonly "
+    "role subscribe unsubscribe").split()}
 
 cdef bytes OK = b"+OK\r\n", PONG = b"*2\r\n$4\r\npong\r\n$%d\r\n%b\r\n"
 
@@ -37,6 +37,7 @@ cdef class UsualCalls:
     cdef bint is_standalone
     cdef dict greetings   # by what else they depend on: the bytes before the connection's id, and after it
     cdef bint must_report
+    cdef bint is_last     # the connection ends after the reply that `answer` has returned
     cdef object revision  # of the table of users, when the next two were made
     cdef dict rights      # by login: as `Access.allowed`
     cdef dict logins      # by a user's name and the hash of a right password: as `Access.logins_for`
@@ -71,6 +72,7 @@ cdef class UsualCalls:
         begun_ns = 0 if calls % TIMED_EVERY else profile_ns()
         reply = self.execute(conn, client, name, args)
         if reply is not None:
+            self.is_last = name == "quit"
             client.last, client.container, self.counted[name] = name, CONTAINERS[name], calls + 1
             if begun_ns:
                 took_us = (profile_ns() - begun_ns) // 1000
@@ -88,6 +90,8 @@ cdef class UsualCalls:
             return None if conn in self.listeners else self.hello(client, args)
         if name == "auth":
             return None if conn in self.listeners else self.auth(client, args)
+        if name == "quit":
+            return None if conn in self.listeners else OK
         if not self.allows(client, name):
             return None
         if name == "subscribe" or name == "unsubscribe":
@@ -225,6 +229,8 @@ cdef str usual_name(list args):
         return "hello"
     if 1 < len(args) <= 3 and is_word(args[0], b"auth"):
         return "auth"
+    if len(args) == 1 and is_word(args[0], b"quit"):
+        return "quit"
     if len(args) == 1 and is_word(args[0], b"readonly"):
         return "readonly"
     if len(args) == 2 and is_word(args[0], b"acl") and is_word(args[1], b"whoami"):
