@@ -7,10 +7,13 @@ import pytest
 from tests.core.replica.test_resuming import FATES, NOT_DONE, Failover
 from tests.kit import pipelines
 from tests.kit.hand import CLIENT, Cell
+from tests.kit.solo import Solo
 
+from fastpaxos_live._core import bytes_handled
 from fastpaxos_live.spec.formats import STREAM_DATA, STREAM_REPLIES
 from fastpaxos_live.spec.levels import LEVEL_ECHOES
 from fastpaxos_live.spec.limits import PAUSE_ALL, PAUSE_NONE
+from fastpaxos_live.testing import request
 
 ENTRIES_MAX = 4
 END = b"$3\r\nend\r\n"
@@ -223,3 +226,13 @@ def test_a_script_sees_all_of_a_string_of_which_it_has_copied_pieces(cell, fresh
         expected = b"*%d\r\n" % len(lines) + together(cell, master, lines)[0]
         together(cell, master, fill)
         assert together(cell, master, [as_script(lines)])[0] == expected
+
+
+def test_the_long_replies_of_a_pipeline_are_copied_once():
+    solo, size = Solo("cython"), 100_000
+    solo.ask(f"SET k {'v' * size}")
+    gets = request(b"GET", b"k") * 10
+    solo.send(gets)  # leaves spare blocks, into which a growing buffer is copied
+    _, before = bytes_handled()
+    assert len(solo.send(gets)) > 10 * size
+    assert bytes_handled()[1] - before < 12 * size

@@ -7,6 +7,9 @@
 # A request is answered at once only if no earlier one is outstanding. Otherwise its reply is a hook in the batch of the
 # outstanding ones.
 
+cdef enum:
+    LONG_REPLY_BYTES = 16 << 10
+
 cdef const char *ERR_NOT_HERE = b"-ERR this command is not forwarded\r\n"
 
 
@@ -30,9 +33,12 @@ cdef void replica_run(ReplicaState *replica, Client *c) noexcept nogil:
             connection_busy(c)
             replica_queue(replica, c)
             break
-        if client_unread_bytes(c) > OUTPUT_BYTES_MAX and c.waiter == NULL:   # a waiter holds up its lines
-            connection_untaken(c)
-            break
+        if db_unlikely(client_unread_bytes(c) > LONG_REPLY_BYTES):
+            if client_unread_bytes(c) > OUTPUT_BYTES_MAX and c.waiter == NULL:   # a waiter holds up its lines
+                connection_untaken(c)
+                break
+            if buf_size(&c.output) > <size_t>LONG_REPLY_BYTES * c.replies:
+                client_expect_replies(c)
         client_look_ahead(c, &replica.dbs, &ahead)
         fresh = c.request.kind == RESP_NOTHING
         if not fresh:
@@ -93,6 +99,13 @@ cdef inline uint64_t replica_charge_request(ReplicaState *replica, Client *c, si
     replica_charge(replica, work)
     replica.heaviest = u64_max(replica.heaviest, work)
     return work
+
+
+cdef void client_expect_replies(Client *c) noexcept nogil:
+    # Make room for the rest of a pipeline of long replies. A buffer that doubles would copy each of them again.
+    cdef uint64_t size = buf_size(&c.output), left = buf_size(&c.input)
+    if size < OUTPUT_BYTES_MAX and c.pipeline_bytes > left:
+        buf_reserve(&c.output, u64_min(size * left // (c.pipeline_bytes - left), OUTPUT_BYTES_MAX - size))
 
 
 cdef inline void replica_end_input(ReplicaState *replica, Client *c) noexcept nogil:

@@ -268,8 +268,9 @@ cdef inline uint64_t replica_spare_bytes(const ReplicaState *replica) noexcept n
 
 
 cdef void replica_tidy_inputs(ReplicaState *replica) noexcept nogil:
-    # A long argument gets its space early, perhaps in a spare block with all its pages, which no limit counts. A slow
-    # client would keep these. So visit each client as often as spares are returned, and as many bytes in a turn.
+    # Long arguments and replies get their space early, perhaps in a spare block with all its pages, which no limit
+    # counts. A slow client would keep these. So visit each client as often as spares are returned, and as many bytes in
+    # a turn.
     cdef size_t freed = 0
     cdef Client *c
     if replica.now < replica.tidy_at:
@@ -279,7 +280,7 @@ cdef void replica_tidy_inputs(ReplicaState *replica) noexcept nogil:
         replica.tidied += 1
         if c != NULL:
             expect(c.input.end <= c.input.capacity, b"only pages of the input buffer may be returned")
-            freed += buf_tidy(&c.input)
+            freed += buf_tidy(&c.input) + buf_tidy(&c.output)
     if replica.tidied >= replica.clients.capacity:
         replica.tidied = 0
         replica.tidy_at = replica.now + SPARE_US
