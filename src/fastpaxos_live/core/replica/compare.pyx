@@ -13,6 +13,9 @@ cdef struct KnownState:
 cdef struct Comparing:
     Scrubber scrubber                  # of this replica's entries
     uint64_t scrub_at                  # when it goes on
+    uint64_t served                    # operations and reads, at its last step
+    uint64_t served_at                 # when that number last changed
+    uint64_t rests_until               # an idle replica's next sweep begins then
     KnownState known[STATES_COMPARED]  # by instance modulo STATES_COMPARED
     uint64_t equal                     # heartbeats of a master with the same state
     uint64_t shown_at                  # when a heartbeat of this process first had its hash; 0: none did
@@ -156,11 +159,33 @@ cdef void compare_count(ReplicaState *replica, uint32_t peer, uint32_t hash) noe
 
 
 cdef void replica_scrub(ReplicaState *replica) noexcept nogil:
-    # Check some entries, now and then; more often during a state divergence.
+    # Check some entries, now and then; more often during a state divergence. An idle replica rests after each sweep.
     cdef Comparing *c = &replica.comparing
-    cdef uint64_t steps
+    cdef uint64_t steps, sweeps
     if c.diverged and replica.now > c.differed_at + 2 * replica.settings.log.lease_us:
         c.diverged = 0   # nothing differs any more
-    if replica.now >= c.scrub_at:
-        steps = u64_max(1, db_scrub(&replica.dbs, &c.scrubber) // SCRUB_BYTES)
-        c.scrub_at = replica.now + steps * (SCRUB_HASTE_US if c.diverged else SCRUB_US)
+    if replica.now < c.scrub_at or replica_rests(replica):
+        return
+    if c.diverged or not c.served_at or c.served != replica.operations + replica.reads:
+        c.served, c.served_at, c.rests_until = replica.operations + replica.reads, replica.now, 0
+    sweeps = c.scrubber.sweeps
+    steps = u64_max(1, db_scrub(&replica.dbs, &c.scrubber) // SCRUB_BYTES)
+    c.scrub_at = replica.now + steps * (SCRUB_HASTE_US if c.diverged else SCRUB_US)
+    if c.scrubber.sweeps != sweeps and replica.now >= c.served_at + SCRUB_IDLE_US:
+        c.rests_until = replica.now + u64_min(replica.now - c.served_at, SCRUB_REST_US_MAX)
+
+
+cdef inline bint replica_rests(const ReplicaState *replica) noexcept nogil:
+    # Whether the replica is idle, and between two sweeps.
+    cdef const Comparing *c = &replica.comparing
+    return replica.now < c.rests_until and c.served == replica.operations + replica.reads and not c.diverged
+
+
+cdef uint64_t replica_doze_us(ReplicaState *replica) noexcept nogil:
+    # Return how late the log's next tick may be, at a replica that rests. Without peers, heartbeats only keep its own
+    # lease, and give it the turns in which keys expire.
+    cdef const Settings *s = &replica.settings
+    cdef uint64_t period_us = u64_max(s.log.lease_master_us // 2, s.log.beat_us), due = db_next_deadline(&replica.dbs)
+    if not replica_serving(replica) or log_replicas(&replica.log) > 1:
+        return 0
+    return 0 if 0 < due <= replica_master_ms(replica) + period_us // 1000 else period_us - s.log.beat_us

@@ -231,7 +231,10 @@ cdef uint64_t replica_wakeup(ReplicaState *replica) noexcept nogil:
     cdef uint64_t at
     if buf_size(&replica.ready) or tap_is_due(replica) or replica.waiters.wants_turn:
         return replica.now
-    at = u64_min(u64_min(log_wakeup(&replica.log), replica.timeouts_at), watchers_wakeup(replica))
+    at = log_wakeup(&replica.log)
+    if db_unlikely(replica_rests(replica)) and at > replica.now:
+        at += replica_doze_us(replica)
+    at = u64_min(u64_min(at, replica.timeouts_at), watchers_wakeup(replica))
     at = u64_min(at, long_steps_wakeup(replica))
     if buf_size(&replica.forwarded_touched) or buf_size(&replica.blocked) or db_wants_turn(&replica.dbs):
         at = u64_min(at, replica.now + RETRY_US)

@@ -8,13 +8,22 @@ entry.
 """
 
 from collections import Counter
+from collections.abc import Callable
 from struct import Struct
 
 from xxhash import xxh64_intdigest
 
 from ...codec.frames import Frame
 from ...spec.formats import COMPARE, FAULT_START, FAULT_STATE
-from ...spec.limits import REPLICAS_MAX, SCRUB_BYTES, SCRUB_HASTE_US, SCRUB_US, STATES_COMPARED
+from ...spec.limits import (
+    REPLICAS_MAX,
+    SCRUB_BYTES,
+    SCRUB_HASTE_US,
+    SCRUB_IDLE_US,
+    SCRUB_REST_US_MAX,
+    SCRUB_US,
+    STATES_COMPARED,
+)
 from ..log.paxos import PaxosLog
 from ..store.databases import Databases
 from ..store.scrub import Scrubber
@@ -30,6 +39,9 @@ class Comparing:
         self.config, self.clock, self.log, self.dbs = config, clock, log, dbs
         self.scrubber = Scrubber(dbs)
         self.scrub_at = 0
+        self.count_served: Callable[[], int] = int  # returns the operations and reads so far
+        self._served = self._served_at = 0  # that number at the scrubber's last step, and when it last changed
+        self._rests_until = 0  # an idle replica's next sweep begins then
         self.known: dict[int, tuple[int, int]] = {}  # by instance modulo STATES_COMPARED: the instance, the hash after
         self.equal = 0  # heartbeats of a master with the same state
         self.shown_at = 0  # when a heartbeat of this process first had its hash; 0: none did
@@ -138,10 +150,31 @@ class Comparing:
         }
 
     def scrub(self) -> None:
-        """Check some entries, now and then; more often during a state divergence."""
+        """Check some entries, now and then; more often during a state divergence. While idle, rest after a sweep."""
         now = self.clock.now
         if self.diverged and now > self.differed_at + 2 * self.config["lease_us"]:
             self.diverged = 0  # nothing differs any more
-        if now >= self.scrub_at:
-            steps = max(1, self.scrubber.step() // SCRUB_BYTES)
-            self.scrub_at = now + steps * (SCRUB_HASTE_US if self.diverged else SCRUB_US)
+        if now < self.scrub_at or self.rests():
+            return
+        if self.diverged or not self._served_at or self._served != self.count_served():
+            self._served, self._served_at, self._rests_until = self.count_served(), now, 0
+        sweeps = self.scrubber.sweeps
+        steps = max(1, self.scrubber.step() // SCRUB_BYTES)
+        self.scrub_at = now + steps * (SCRUB_HASTE_US if self.diverged else SCRUB_US)
+        if self.scrubber.sweeps != sweeps and now >= self._served_at + SCRUB_IDLE_US:
+            self._rests_until = now + min(now - self._served_at, SCRUB_REST_US_MAX)
+
+    def rests(self) -> bool:
+        """Return whether the replica is idle, and between two sweeps."""
+        return self.clock.now < self._rests_until and self._served == self.count_served() and not self.diverged
+
+    def doze_us(self) -> int:
+        """Return how late the log's next tick may be, at a replica that rests.
+
+        Without peers, heartbeats only keep its own lease, and give it the turns in which keys expire.
+        """
+        beat_us = self.config["beat_us"]
+        period_us = max(self.config["lease_master_us"] // 2, beat_us)
+        if not self.log.serving() or len(self.log.ids()) > 1:
+            return 0
+        return 0 if 0 < self.dbs.next_deadline <= self.clock.master_ms() + period_us // 1000 else period_us - beat_us

@@ -93,6 +93,7 @@ class ReplicaState:
         self.gap_value, self.epoch_value = batches.gap_value, batches.epoch_value
         self.show_state, self.hear_state = self.comparing.heartbeat_hash, self.comparing.on_heartbeat
         self.confirm_state = self.comparing.on_confirmed
+        self.comparing.count_served = lambda: batches.operations + counts.reads
         self.loaded = 0  # the instance of the snapshot that the store was loaded from; 0: none
         self._wall_ms = 0  # as the driver has read it
         self.last_master = 0
@@ -153,7 +154,10 @@ class ReplicaState:
         now = self.times.now
         if self.scheduler.ready or self.tap.is_due() or self.waiters._wants_turn:
             return now
-        at = min(self.log.wakeup(), self.timeouts_at, self.watchers.wakeup(), self.scripts._long_steps.wakeup())
+        at = self.log.wakeup()
+        if self.comparing.rests() and at > now:
+            at += self.comparing.doze_us()
+        at = min(at, self.timeouts_at, self.watchers.wakeup(), self.scripts._long_steps.wakeup())
         if self.clients.forwarded_touched or self.forwarding.blocked or self.dbs.is_untidy():
             at = min(at, now + RETRY_US)
         if self.waiters.all:
