@@ -4,17 +4,21 @@ import json
 import os
 import shutil
 import subprocess
+import time
 from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager
 from functools import partial
 from http.client import HTTPConnection
-from itertools import count
+from itertools import count, cycle
 from pathlib import Path
+from random import Random
+from threading import Thread
 from typing import Any
 
 import pytest
 import redis
 from tests.compat.checked_load import SESSION, Load
+from tests.compat.redis_server.witness import redis_server
 from tests.kit.programs import assert_one_line, command, run
 from tests.kit.releases import release_env
 
@@ -25,7 +29,7 @@ from fastpaxos_live.ops.health.survey import look
 from fastpaxos_live.ops.remote.query import Asker, Survey
 from fastpaxos_live.ops.upgrade import finish, release_of
 from fastpaxos_live.spec.levels import LEVEL_MAX, RELEASES
-from fastpaxos_live.testing import HOST, WAIT_S, Cell, listens, wait_until
+from fastpaxos_live.testing import HOST, WAIT_S, Cell, connect, listens, wait_until
 
 pytestmark = pytest.mark.long
 
@@ -34,6 +38,7 @@ LOWER = [version for version in COMMITS if release_of(version) < release_of(RELE
 NEW = __version__
 SMALL = {"segment_bytes": 1 << 16, "snapshot_log_bytes": 1 << 18}  # so that the logs are compacted all the time
 PROGRESS = 20  # acknowledged requests that show that a client is served
+BITS = 16 << 20  # of a large bitmap
 
 
 class MixedCell(Cell):
@@ -370,3 +375,77 @@ def the_old_version_is_refused(cell: MixedCell, tmp_path: Path) -> None:
     backup(cell, tmp_path / "after")
     assert_one_line(cell.run_old("restore", tmp_path / "after", "--data", tmp_path / "refused"), 1, "format version")
     assert not list((tmp_path / "refused").glob("r*/*"))
+
+
+class LargeValues(Thread):
+    """Changes long strings and streams in the cell and in a Redis, with writes that may be repeated."""
+
+    def __init__(self, cell: MixedCell, mirror: redis.Redis) -> None:
+        super().__init__(daemon=True)
+        self.cell, self.mirror, self.rounds, self.is_wanted = cell, mirror, 0, True
+        self.start()
+
+    def run(self) -> None:
+        random = Random(1)
+        while self.is_wanted:
+            id, offset = self.rounds + 1, random.randrange(BITS)
+            names = [f"field{number}" for number in range(random.choice((1, 20)))]
+            self._write("SETBIT", f"bits{id % 2}", offset, 1)
+            self._write("SETRANGE", "text", offset // 80, f"round {id}")
+            self._write("PEXPIREAT", "text", 4_000_000_000_000 + id)
+            self._write("XADD", f"events{id % 2}", id, *(word for name in names for word in (name, id)))
+            self._write("XTRIM", "events0", "MAXLEN", 500)
+            self._write("SET", f"long{id % 3}", random.randbytes(13_000 if id % 50 == 0 else 9))
+            self.rounds += 1
+
+    def _write(self, *words: object) -> None:
+        self.mirror.execute_command(*words)
+        for port in cycle(self.cell.ports.values()):
+            try:
+                with connect(port) as client:
+                    client.execute_command(*words)
+                return
+            except redis.RedisError as error:
+                if "equal or smaller" in str(error):  # an earlier try has added it
+                    return
+                time.sleep(0.01)
+
+    def wait_more(self) -> None:
+        """Wait for more writes, and then until each follower has found its state equal to the master's."""
+        cell, before = self.cell, self.rounds
+        cell.until(lambda: self.rounds >= before + PROGRESS, "writes to the large values")
+        compared = {i: cell.info(i)["states_compared"] for i in cell.ids}
+        cell.until(lambda: sum(cell.info(i)["states_compared"] > compared[i] for i in cell.ids) >= 2, "equal states")
+        assert [cell.info(i)["state_diverged_instance"] for i in cell.ids] == [0, 0, 0]
+
+
+def test_large_bitmaps_and_streams_are_upgraded_under_writes(tmp_path: Path) -> None:
+    """Level 6 changes how long strings count in the state checksum, and how entries are stored."""
+    with redis_server(tmp_path) as port, MixedCell(tmp_path / "cell", "0.5.0") as cell:
+        for client in connect(port), cell.client(cell.master()):
+            client.setbit("bits0", BITS, 1)
+            client.set("still", b"x" * 100_000)  # no write follows
+        with cell.under_load():
+            writer = LargeValues(cell, connect(port))
+            writer.wait_more()
+            for _ in cell.ids:
+                cell.upgrade_next()
+                writer.wait_more()
+            backup(cell, tmp_path / "before")
+            assert cell.upgrade("finish")["level"] == LEVEL_MAX
+            writer.wait_more()
+            cell.wipe(cell.master())
+            for i in cell.ids:
+                cell.survive(i)
+                writer.wait_more()
+            writer.is_wanted = False
+            writer.join(WAIT_S)
+        backup(cell, tmp_path / "after")
+        for name in "before", "after":
+            assert (done := run("verify", tmp_path / name)).returncode == 0, done
+        assert_one_line(cell.run_old("export", tmp_path / "after"), 1)
+        with (tmp_path / "dump.rdb").open("wb") as dump:
+            subprocess.run(command("export", tmp_path / "after", "--format", "rdb"), stdout=dump, check=True)
+        for ours in cell.addresses(), tmp_path / "after", tmp_path / "dump.rdb":
+            matches = [word for key in ("bits*", "text", "events*", "long*", "still") for word in ("--match", key)]
+            assert (done := run("compare", f"redis://{HOST}:{port}", ours, *matches)).returncode == 0, done
