@@ -21,6 +21,7 @@ from ..runs import collections as collections_run
 from ..runs import commands as commands_run
 from ..runs import failover as failover_run
 from ..runs import failover_beside, saturation, workloads
+from ..runs import growth as growth_run
 from ..runs import outage as outage_run
 from ..runs import peers as peers_run
 from ..runs import scripts as scripts_run
@@ -154,19 +155,27 @@ def commands(
     ] = False,
     keys: Annotated[int | None, typer.Option(min=1000, help="With --saturated; by default 5 million.")] = None,
     io_threads: Annotated[int | None, typer.Option(min=1, max=128, help="With --saturated; by default 2.")] = None,
+    growth: Annotated[
+        bool, typer.Option("--growth", help="Instead, list the small requests that cost more on a huge value.")
+    ] = False,
 ) -> None:
     """Compare the processor time of a cell and of Redis for each command, and for what applications send."""
     if words if saturated else keys or io_threads:
         fail("--saturated takes no words" if saturated else "--keys and --io-threads need --saturated", 2)
+    if saturated and growth:
+        fail("give either --saturated or --growth", 2)
     if saturated:
         run(
             lambda console: saturation.run(keys or saturation.KEYS, io_threads or 2, rounds or 3, redis, console),
             saturation.show, as_json, out, ())
         return
     try:
-        wanted = commands_run.chosen(words or [])
+        texts, wanted = (growth_run.chosen(words or []), []) if growth else ([], commands_run.chosen(words or []))
     except ValueError as error:
         fail(str(error), 2)
+    if growth:
+        run(lambda console: growth_run.run(texts, rounds or 3, redis, console), growth_run.show, as_json, out, ())
+        return
     run(
         lambda console: commands_run.run(wanted, rounds or 3, redis, out, console), commands_run.show, as_json, out, ())
 

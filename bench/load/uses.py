@@ -29,6 +29,7 @@ LIBRARY = (
 )
 WORDS = {
     "$value": VALUE, "$task": VALUE * 10, "$long": VALUE * 1000, "$source": UNLOCK,
+    "$bit": "return redis.call('setbit', KEYS[1], ARGV[1], 1 - redis.call('getbit', KEYS[1], ARGV[1]))",
     "$s": str(FUTURE_S), "$ms": str(1000 * FUTURE_S),
     **{f"${name}": sha1(source.encode(), usedforsecurity=False).hexdigest() for name, source in SCRIPTS.items()},
 }  # fmt: skip

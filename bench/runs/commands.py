@@ -66,7 +66,9 @@ class Server:
             self._words = {word: text.encode() for word, text in uses.WORDS.items()} | {"$dump": client.dump("dumped")}
         self._made: dict[tuple[str, int, int], list[bytes]] = {}
 
-    def _pipelines(self, text: str, count: int = 1, depth: int = FILL_DEPTH) -> list[bytes]:
+    def pipelines(self, text: str, count: int = 1, depth: int = FILL_DEPTH) -> list[bytes]:
+        """Return so many repetitions of a text in pipelines, each of which ends with a PING."""
+
         def encoded(i: int) -> Iterable[bytes]:
             for line in filter(None, text.format(i=i, r=i * 7919 % count + 1).split(";")):
                 yield request(*(self._words.get(word) or word.encode() for word in line.split()))
@@ -77,44 +79,46 @@ class Server:
                 b"".join([*each[at : at + depth], request(b"PING", END)]) for at in range(0, count, depth)]
         return self._made[text, count, depth]
 
-    def _send(self, link: socket.socket, text: str, count: int = 1) -> socket.socket:
-        for pipeline in self._pipelines(text, count):
+    def send(self, link: socket.socket, text: str, count: int = 1) -> socket.socket:
+        """Send them, read the replies, and return the connection. Raises LoadError."""
+        for pipeline in self.pipelines(text, count):
             link.sendall(pipeline)
             receive(link)
         return link
 
-    def _connect(self) -> socket.socket:
+    def link(self) -> socket.socket:
+        """Return a new connection."""
         link = socket.create_connection((HOST, self.port), WAIT_S)
         link.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         return link
 
     def _fill(self, link: socket.socket, use: Use) -> None:
         link.sendall(request(b"CONFIG", b"SET", b"notify-keyspace-events", b""))
-        self._send(link, "FLUSHALL SYNC")
+        self.send(link, "FLUSHALL SYNC")
         for word in dict.fromkeys(f"{use.text} {use.first}".replace(";", " ").split()):
             for text, count in uses.FILLS.get(word, {}).items():
-                self._send(link, text, count or use.count)
-        self._send(link, use.first)
+                self.send(link, text, count or use.count)
+        self.send(link, use.first)
 
     def cost_us(self, use: Use) -> float:
         """Return the processor time of one repetition. Raises LoadError."""
-        pipelines, [wait] = self._pipelines(use.text, use.count, use.depth), self._pipelines(use.wait)
+        pipelines, [wait] = self.pipelines(use.text, use.count, use.depth), self.pipelines(use.wait)
         with ExitStack() as stack:
-            link = stack.enter_context(self._connect())
+            link = stack.enter_context(self.link())
             self._fill(link, use)
-            others = [self._send(stack.enter_context(self._connect()), use.listen) for _ in range(use.listeners)]
+            others = [self.send(stack.enter_context(self.link()), use.listen) for _ in range(use.listeners)]
             used_ns, begun_ns = processor_ns(self.pid), time.monotonic_ns()
             for pipeline in pipelines:
                 if use.reconnects:
                     link.close()
-                    link = stack.enter_context(self._connect())
+                    link = stack.enter_context(self.link())
                 sends = [*((other, wait) for other in others if use.wait), (link, pipeline)]
                 for one, data in sends:
                     one.sendall(data)
                 for one, _ in sends:
                     receive(one)
             for other in others:
-                self._send(other, "")
+                self.send(other, "")
             spent_ns = processor_ns(self.pid) - used_ns - self.idle * (time.monotonic_ns() - begun_ns)
         return max(spent_ns, 1) / 1000 / use.count
 
@@ -132,18 +136,23 @@ def chosen(words: Sequence[str]) -> list[Use]:
     return [use for use in every if not words or any(use in some for some in found.values())]
 
 
-def run(wanted: Sequence[Use], rounds: int, redis: str, out: Path, console: Console) -> dict[str, Any]:
-    """Measure both servers in turns, with progress on `console`, and draw into `out`. Raises LoadError."""
+def servers(stack: ExitStack, directory: Path, redis: str) -> tuple[Server, Server, str]:
+    """Start a cell of one and a Redis, which end with the stack; also return the name of that. Raises LoadError."""
     if (program := programs.find("Redis", "redis-server", redis)) is None:
         raise LoadError("redis-server is not installed (Debian: apt install redis)")
+    cell = distance.new_cell(stack, directory / "cell", 0, replicas=1, fsync="never", limits=SHIPPED)
+    cell.start()
+    distance.wait_started(cell)
+    options = "--appendfsync", "no", "--auto-aof-rewrite-percentage", "0"
+    port = stack.enter_context(redis_server(directory / "redis", *options, program=program.path))
+    return Server(master_port(cell)), Server(port), str(program)
+
+
+def run(wanted: Sequence[Use], rounds: int, redis: str, out: Path, console: Console) -> dict[str, Any]:
+    """Measure both servers in turns, with progress on `console`, and draw into `out`. Raises LoadError."""
     with results.workspace() as (directory, facts), ExitStack() as stack, Steps(1 + len(wanted), console) as step:
         step("idle")
-        cell = distance.new_cell(stack, directory / "cell", 0, replicas=1, fsync="never", limits=SHIPPED)
-        cell.start()
-        distance.wait_started(cell)
-        options = "--appendfsync", "no", "--auto-aof-rewrite-percentage", "0"
-        port = stack.enter_context(redis_server(directory / "redis", *options, program=program.path))
-        ours, theirs = Server(master_port(cell)), Server(port)
+        ours, theirs, program = servers(stack, directory, redis)
         _measure_idle([ours, theirs])
         rows = []
         for use in wanted:
@@ -152,9 +161,9 @@ def run(wanted: Sequence[Use], rounds: int, redis: str, out: Path, console: Cons
     rows.sort(key=lambda row: row["ratio"] or 0)
     compared = [row for row in rows if row["ratio"]]
     return results.result(
-        "commands", facts, {"rounds": rounds, "redis": str(program), "is_all": [*wanted] == chosen(())}, rows,
+        "commands", facts, {"rounds": rounds, "redis": program, "is_all": [*wanted] == chosen(())}, rows,
         mean=geometric_mean(row["ratio"] for row in compared) if compared else None,
-        idle={"cell": ours.idle, "redis": theirs.idle}, pictures=_draw(compared, str(program), out))
+        idle={"cell": ours.idle, "redis": theirs.idle}, pictures=_draw(compared, program, out))
 
 
 def _measure_idle(servers: Sequence[Server]) -> None:
