@@ -161,3 +161,18 @@ def test_a_full_batch_leaves_at_once_unless_the_window_is_fixed(core, window, fl
         cell.feed_client(master, b"SET k v")
         cell.step(STEP_US)
     assert cell.replicas[master].highest() == before + flying
+
+
+@pytest.mark.long(but=1)
+def test_a_burst_of_large_writes_does_not_depose_the_master_of_a_thin_link(core):
+    cell = Cell(core, window=0)
+    master = cell.newest().master()
+    for _ in range(600):
+        cell.step(STEP_US)
+    epoch, count = cell.replicas[master].status()["epoch"], 24
+    cell.slow = {(master, other): 50_000 for other in cell.others(master)}  # 5 MB/s
+    cell.replies[master] = b""
+    cell.feed_client(master, request(b"SET", b"k", bytes(500_000)) * count)
+    for _ in range(300):
+        cell.step(10_000)
+    assert (cell.replies[master], cell.replicas[master].status()["epoch"]) == (b"+OK\r\n" * count, epoch)

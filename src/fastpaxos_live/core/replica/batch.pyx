@@ -126,6 +126,7 @@ cdef bint replica_seal(ReplicaState *replica) noexcept nogil:
     cdef uint64_t size
     cdef uint64_t instance, opens_at
     cdef uint32_t flying
+    cdef bint is_sparing
     cdef size_t steps = clustering_due_bytes(replica, b)
     replica.seal_at = 0
     if not log_may_propose(&replica.log) or not (b.count or b.force or steps or log_wants_value(&replica.log)):
@@ -135,8 +136,10 @@ cdef bint replica_seal(ReplicaState *replica) noexcept nogil:
     flying = log_in_flight(&replica.log, &size)
     if flying and size + buf_size(&b.body) + steps > FLIGHT_BYTES_MAX:
         return False
+    # Heartbeats queue behind entries, and a near link may be thin. So many bytes get the pace that spares scripts.
+    is_sparing = replica.now < replica.spares_until or size >= FLIGHT_BYTES_MAX // 16
     opens_at = log_window_opens_at(
-        &replica.log, replica.settings.window, replica.now < replica.spares_until, batch_is_full(b, &replica.settings))
+        &replica.log, replica.settings.window, is_sparing, batch_is_full(b, &replica.settings))
     if replica.now < opens_at:
         replica.seal_at = opens_at
         return False

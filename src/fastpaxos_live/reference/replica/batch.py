@@ -73,8 +73,9 @@ class Batches:
         flying, size = log.in_flight()
         if flying and size + VALUE_BYTES + len(batch.body) + steps > FLIGHT_BYTES_MAX:
             return False
-        spares_scripts = clock.now < self._spares_until
-        opens_at = log.window_opens_at(self.config["window"], spares_scripts, batch.is_full(self.config))
+        # Heartbeats queue behind entries, and a near link may be thin. So many bytes get the pace that spares scripts.
+        is_sparing = clock.now < self._spares_until or size >= FLIGHT_BYTES_MAX // 16
+        opens_at = log.window_opens_at(self.config["window"], is_sparing, batch.is_full(self.config))
         if opens_at is None or clock.now < opens_at:
             self.seal_at = opens_at or 0
             return False
