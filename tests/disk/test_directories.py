@@ -230,7 +230,7 @@ def test_btrfs_is_asked_to_write_in_place(tmp_path, monkeypatch):
     data_dir = open_data_dir(OsDirectory(tmp_path), ME, new=True, fsync="always", disk_id=9, segment_bytes=SEGMENT)
     Storage(data_dir.directory, data_dir.segment_header(), fresh=True).close()
     data_dir.close()
-    for path in (tmp_path, tmp_path / "meta.json", tmp_path / "log.00000000"):
+    for path in (tmp_path, tmp_path / "meta.json", tmp_path / "log.00000000", tmp_path / "lock"):
         assert flags[path.stat().st_ino] == files.FS_NOCOW_FL | 0x20
     with capture_logs() as lines:
         warn_of_copy_on_write(str(tmp_path))

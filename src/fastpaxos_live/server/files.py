@@ -140,6 +140,7 @@ class OsDirectory:
         """See `Directory`."""
         self._lock = self._open(name, os.O_CREAT)
         fcntl.flock(self._lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        _write_in_place(self._lock)  # it holds the log's mark, and is older than the directory's flag
 
     def names(self) -> list[str]:
         """See `Directory`."""
