@@ -1,10 +1,13 @@
 """The mark of how far a log was synced: zeroes before it are a loss, and nothing else ever makes it stop a replica."""
 
+import asyncio
 import errno
 import select
 import shutil
 from contextlib import closing
 from random import Random
+from types import SimpleNamespace
+from unittest.mock import AsyncMock
 
 import pytest
 from bench.systems.disks import FOREVER_MS, LOGS, Call, Disks, Fault
@@ -15,6 +18,7 @@ from tests.kit.programs import run
 from fastpaxos_live.disk.datadir import FORMAT, Meta, read_meta
 from fastpaxos_live.disk.log_mark import MARK_BLOCK_BYTES, begin_mark, read_mark
 from fastpaxos_live.disk.names import LOCK
+from fastpaxos_live.host.log_mark import keep_mark
 from fastpaxos_live.server.files import ReadOnlyDirectory
 from fastpaxos_live.sim.cell.disk import Died, Disk
 from fastpaxos_live.spec.formats import GROUP_MAGIC
@@ -95,6 +99,16 @@ def test_a_full_disk_costs_only_the_mark_unless_it_must_be_synced(disk):
     disk.trouble = lambda operation: Died()
     with pytest.raises(Died):
         mark.write(256)
+
+
+@pytest.mark.parametrize(("syncs_each", "syncs"), [(False, 1), (True, 0)])
+def test_no_other_thread_takes_the_error_of_a_writer_that_syncs_the_mark(disk, syncs_each, syncs):
+    mark = begin_mark(disk, META, FIRST, 0)
+    mark.syncs_each = syncs_each
+    stopping = SimpleNamespace(wait=AsyncMock(side_effect=[False, False, True]))
+    context = SimpleNamespace(stopping=stopping, limits=SimpleNamespace(mark_s=1), run=AsyncMock())
+    asyncio.run(keep_mark(context, mark, lambda: 64))
+    assert context.run.await_count == syncs
 
 
 def mark_of(cell):

@@ -11,6 +11,8 @@ async def keep_mark(context: Context, mark: LogMark, synced_position: Callable[[
     """Sync the mark now and then, if the log has been synced further."""
     kept = mark.position
     while not await context.stopping.wait(context.limits.mark_s):
+        if mark.syncs_each:  # Linux reports a failed write once for each open file, and the writer must get it
+            continue
         if (position := synced_position()) > kept:
             with suppress(OSError, RuntimeError):  # an older mark is still true
                 await context.run(mark.sync)
