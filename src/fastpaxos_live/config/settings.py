@@ -161,9 +161,10 @@ class Limits(Struct, frozen=True):
         "a session each count as one. With 1, writes are not batched. With 0, only `batch_bytes` limits a batch."),
         _tuning("batch_requests", level=LEVEL_TRIALS, logged_level=LEVEL_TRIALS)] = 0
     sync_mark: Annotated[bool, Meta(
-        description="If true, a replica also syncs "
-        "[the mark of its log](../start/guarantees.md#faults-that-are-handled) before it acknowledges a write. It then "
-        "notices zeroes in its last writes even after a loss of power. Each write waits for two syncs instead of one."),
+        description="If true, each sync of a replica's log is followed by one of "
+        "[its mark](../start/guarantees.md#faults-that-are-handled). It then notices zeroes in its last synced writes "
+        'even after a loss of power. Under `fsync = "always"`, each write waits for two syncs instead of one. A '
+        "replica that can't write the mark exits."),
         Use("sync-mark", level=6, parse=values.flag, may_be_tried=True)] = False
 
     @property

@@ -390,7 +390,6 @@ class Log:
             on_error.callback(started.storage.close)
             links = self._start(host, started, on_error)
             on_error.pop_all()
-        self._edge.sync_marks(self._config.limits.sync_mark)
         self._edge.start()
         links.start()
         with self._lock:
