@@ -302,6 +302,24 @@ def test_a_cell_is_rolled_back_and_upgraded_while_it_is_down(old, tmp_path):
         cell.wait_equal()
 
 
+def test_a_cell_under_load_changes_its_version_only_by_kills(tmp_path: Path) -> None:
+    """0.5.0 leaves the mark of the log as it finds it, and no clean stop says where a log ends."""
+    with MixedCell(tmp_path / "cell", "0.5.0") as cell, cell.under_load():
+        rebuilds = {i: cell.log(i).read_text().count("rebuilds") for i in cell.ids}
+        for version in NEW, cell.old, NEW:
+            for i in cell.ids:
+                cell.switch(i, version, is_clean=False)
+        for version in cell.old, NEW:
+            cell.kill()
+            cell.envs.update(dict.fromkeys(cell.ids, cell.old_env if version == cell.old else {}))
+            cell.start()
+            cell.wait_healthy()
+            cell.wait_served()
+            assert {cell.info(i)["fastpaxos_version"] for i in cell.ids} == {version}
+        assert {i: cell.log(i).read_text().count("rebuilds") for i in cell.ids} == rebuilds
+        assert list(cell.directory.glob("r*/lost.*")) == []
+
+
 def test_wait_and_config_set_work_between_the_versions(tmp_path: Path) -> None:
     def use_each_replica() -> None:
         for i in cell.ids:
