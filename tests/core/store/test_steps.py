@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
-from tests.core.store.probes import MIB, PROBES, SEED, T, apply, pair, set_operation, tidy
+from tests.core.store.probes import KINDS, MIB, PROBES, SEED, T, apply, pair, set_operation, tidy
 from tests.core.store.test_block import PLAIN_ALLOCATOR
 from tests.kit.allocator import mallinfo
 from xxhash import xxh64_intdigest
@@ -376,3 +376,15 @@ def test_the_removal_of_expired_keys_stays_within_a_level(make: Any, level: int)
         apply(probe, time_ms, [set_operation(b"new %d" % number, b"v", T + 9) for number in range(5)])
         seen.append(probe.state()[2])
     assert xxh64_intdigest(repr(seen).encode()) == sums[level]
+
+
+def test_the_last_blocks_of_a_large_heap_are_freed_a_few_in_each_turn() -> None:
+    """Each of them joins two long gaps, and glibc may take 80 us to file the new one."""
+    probe, turns = KINDS["compiled"](SEED, limits.VALUE_BYTES_MAX, 2), 0
+    probe.feed(b"".join(b"SETRANGE large%d %d x\r\n" % (number, 7 * MIB) for number in range(10)), T)
+    apply(probe, T, [set_operation(b"%d" % number) for number in range(5000)])
+    tidy(probe)
+    apply(probe, T, [FLUSH])
+    while probe.tidy():
+        turns += 1
+    assert 5000 // 100 < turns < 5000 // 10

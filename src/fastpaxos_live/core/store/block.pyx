@@ -5,6 +5,10 @@
 #
 # Entries and tables get, resize and free their blocks only here. Each allocation reuses a deferred block, or first
 # releases twice its size of them. So they can't pile up, however many log entries are applied in one turn.
+#
+# In a *sparse* heap few blocks are left between long gaps, as after FLUSHALL. Freeing one joins two gaps, and the next
+# allocation files the new gap among thousands of sizes, which takes glibc up to 80 us. So there a turn frees only a few
+# more small blocks than it allocates, and the others wait.
 
 cdef enum:
     LARGE_BYTES = 256 << 10
@@ -13,6 +17,10 @@ cdef enum:
     TRIMMED_BYTES = 256 << 10  # trimmed at once, as one block that the allocator makes of small free ones
     UNTRIMMED_BYTES = 4 << 20  # trimming begins when the small free blocks have this many bytes together
     TIDIED_BYTES = 2 << 20     # freed in one turn, of smaller blocks
+    SPARSE_HEAP = 64 << 20     # bytes: a smaller heap has too few gaps to be sparse
+    SPARSE_GAP = 2 << 10       # bytes of a sparse heap for each block, at least
+    SPARSE_FREED = 48          # small blocks that a turn frees there
+    SPARSE_SHARE = 16          # of the heap, the blocks that wait take at most this part
 
 # From this size on most of a block consists of whole pages.
 cdef size_t paged_bytes = u64_min(4 * page_bytes, LARGE_BYTES)
@@ -34,6 +42,12 @@ cdef struct Blocks:
     Deferred *trimmed   # large blocks without pages, made of the others
     size_t heap_end     # when the trim began
     size_t unsearched   # bytes that it may still find below that; 0: there are none, or it does not look
+    size_t peak         # the most bytes that the stores have needed
+    bint is_sparse      # as of the last turn
+    int64_t freed       # small blocks in this turn if so, less the allocations
+    Deferred *waiting   # small blocks that a later turn frees
+    size_t waiting_count
+    size_t waiting_bytes
 
 
 cdef inline size_t blocks_room(size_t size) noexcept nogil:
@@ -64,12 +78,40 @@ cdef inline void blocks_free(Blocks *b, void *block, size_t size) noexcept nogil
     cdef Deferred *head = <Deferred *>block
     if size < paged_bytes:
         b.untrimmed += size
-        free(block)
+        if not b.is_sparse or not blocks_make_wait(b, head, size):
+            free(block)
         return
     head.next = b.deferred
     head.size = size
     b.deferred = head
     b.bytes += size
+
+
+cdef bint blocks_make_wait(Blocks *b, Deferred *block, size_t size) noexcept nogil:
+    # Return whether a small block of a sparse heap is left to a later turn.
+    b.freed += 1
+    if block == NULL or b.freed <= SPARSE_FREED or b.waiting_bytes > b.peak // SPARSE_SHARE:
+        return False
+    block.next, block.size = b.waiting, size
+    b.waiting, b.waiting_count, b.waiting_bytes = block, b.waiting_count + 1, b.waiting_bytes + size
+    return True
+
+
+cdef void blocks_free_waiting(Blocks *b, size_t count) noexcept nogil:
+    cdef Deferred *block
+    while b.waiting != NULL and count:
+        block, count = b.waiting, count - 1
+        b.waiting, b.waiting_count, b.waiting_bytes = block.next, b.waiting_count - 1, b.waiting_bytes - block.size
+        free(block)
+
+
+cdef void blocks_begin_turn(Blocks *b, size_t count) noexcept nogil:
+    # The heap is not small, and about so many of its blocks are in use.
+    b.is_sparse, b.freed = b.peak // SPARSE_GAP > count + b.waiting_count, 0
+    if b.waiting == NULL:
+        return
+    blocks_free_waiting(b, <size_t>SPARSE_FREED if b.is_sparse else <size_t>TIDIED_SLOTS)
+    free(<void *>xx_opaque(<size_t>memory_try(NULL, 2 * SPARSE_GAP)))   # this turn files their gaps, not a later one
 
 
 # The blocks of a cleared table are many, small, and neighbours. The allocator would keep their pages, or return all of
@@ -146,6 +188,7 @@ cdef inline void blocks_need(Blocks *b, size_t size, size_t more) noexcept nogil
         blocks_repay(b, more)
     if size < paged_bytes:
         b.untrimmed -= u64_min(b.untrimmed, more)
+        b.freed -= 1
 
 
 cdef void *blocks_reuse(Blocks *b, size_t size) noexcept nogil:

@@ -185,7 +185,7 @@ cdef void db_swap(Databases *all, uint32_t one, uint32_t other) noexcept nogil:
 
 
 cdef inline bint db_has_garbage(Shared *shared) noexcept nogil:
-    return shared.garbage != NULL or forest_has_garbage(&shared.forest)
+    return shared.garbage != NULL or forest_has_garbage(&shared.forest) or shared.blocks.waiting != NULL
 
 
 cdef bint db_untidy(Databases *all) noexcept nogil:
@@ -193,7 +193,7 @@ cdef bint db_untidy(Databases *all) noexcept nogil:
     for i in range(STORES_MAX):
         if snapshot_is_over(&all.stores[i]):
             return True
-    return db_wants_turn(all) or forest_has_garbage(&all.shared.forest) or blocks_need_trim(&all.shared.blocks)
+    return db_wants_turn(all) or db_has_garbage(&all.shared) or blocks_need_trim(&all.shared.blocks)
 
 
 cdef bint db_wants_turn(Databases *all) noexcept nogil:
@@ -207,9 +207,16 @@ cdef bint db_wants_turn(Databases *all) noexcept nogil:
             return True
     if forest_has_garbage(&all.shared.forest) and all.shared.forest.held >= UNTRIMMED_BYTES:
         return True
-    if all.shared.blocks.bytes >= LARGE_BYTES:
+    if all.shared.blocks.bytes >= LARGE_BYTES or all.shared.blocks.waiting_count > SPARSE_FREED:
         return True
     return all.shared.garbage != NULL or blocks_trim_much(&all.shared.blocks)
+
+
+cdef size_t db_blocks(Databases *all) noexcept nogil:
+    # Return about how many blocks are in use. Each second slot of a cleared table has one.
+    cdef const Shared *shared = &all.shared
+    cdef size_t cleared = shared.garbage.left // 2 if shared.garbage != NULL else 0
+    return db_entries(all) + cleared + shared.forest.held // LEAF_BYTES_MAX
 
 
 cdef void db_tidy(Databases *all) noexcept nogil:
@@ -217,6 +224,9 @@ cdef void db_tidy(Databases *all) noexcept nogil:
     cdef size_t slots = TIDIED_SLOTS, copies = TIDIED_SLOTS
     cdef uint32_t left = all.used
     cdef Store *s
+    all.shared.blocks.peak = u64_max(all.shared.blocks.peak, all.shared.memory)
+    if all.shared.blocks.peak >= SPARSE_HEAP:
+        blocks_begin_turn(&all.shared.blocks, db_blocks(all))
     if all.shared.garbage != NULL:
         db_sweep(&all.shared, TIDIED_SLOTS, TIDIED_BYTES)
     if forest_has_garbage(&all.shared.forest):

@@ -262,6 +262,7 @@ cdef void db_give_back(Shared *shared) noexcept nogil:
     db_sweep(shared, <size_t>-1, <size_t>-1)
     while forest_has_garbage(&shared.forest):
         forest_sweep(&shared.forest, TIDIED_BYTES)
+    blocks_free_waiting(&shared.blocks, <size_t>-1)
     blocks_release(&shared.blocks, <size_t>-1)
     while blocks_need_trim(&shared.blocks):
         blocks_trim(&shared.blocks, False)
