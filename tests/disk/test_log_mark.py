@@ -154,6 +154,30 @@ def test_zeroes_in_an_acknowledged_write_are_noticed_after_a_kill(tmp_path, core
 
 
 @pytest.mark.long
+def test_a_restore_voids_the_mark_that_it_finds(tmp_path):
+    with single(tmp_path / "cell", "cython") as cell:
+        cell.client(1).set("k", "v")
+        assert run("backup", cell.addresses(), tmp_path / "backup").returncode == 0
+        cell.kill()
+        for path in cell.data(1).iterdir():
+            if path.name != LOCK:
+                path.unlink()
+        done = run("restore", tmp_path / "backup", "--config", cell.config_of(1), "--name", cell.name_of(1))
+        assert (done.returncode, (cell.data(1) / LOCK).read_bytes()) == (0, b""), done
+
+
+@pytest.mark.long
+def test_a_replica_without_room_for_its_mark_serves_and_does_not_promise_a_synced_one(tmp_path):
+    disks = Disks(tmp_path, 1)
+    disks.strike(Fault(LOCK, Call.WRITE, errno.ENOSPC))
+    with single(tmp_path / "cell", "cython", env=disks.env) as cell, Connection(cell.ports[1]) as client:
+        assert b"no space for the mark" in client.ask(b"CONFIG", b"SET", b"sync-mark", b"yes")
+        disks.release()
+        assert [client.ask(b"SET", b"k", b"v") for _ in range(2)] == [b"+OK"] * 2
+        assert client.ask(b"CONFIG", b"SET", b"sync-mark", b"yes") == b"+OK"
+
+
+@pytest.mark.long
 def test_a_copy_of_a_running_directory_is_recovered(tmp_path):
     with single(tmp_path / "cell", "cython") as cell:
         cell.client(1).set("before", 1)

@@ -95,6 +95,17 @@ def begin_mark(directory: Directory, meta: Meta, run: tuple[int, int], position:
     return LogMark(file, seed, position, kept)
 
 
+def void_mark(directory: Directory) -> None:
+    """Empty the file of a locked directory, whose next log may repeat the runs of an earlier one. Raises OSError."""
+    with closing(directory.create(LOCK)) as file:
+        file.sync()
+
+
+def has_room(directory: Directory) -> bool:
+    """Return whether the file has both its blocks, so that a full disk can't fail a write of the mark."""
+    return LOCK in directory.names() and directory.size(LOCK) > MARK_BLOCK_BYTES
+
+
 def _seed(meta: Meta, run: tuple[int, int]) -> int:
     return xxh64_intdigest(struct.pack("<3Q", meta.disk_id, *run), meta.cell_id)
 

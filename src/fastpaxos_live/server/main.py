@@ -29,6 +29,7 @@ from ..config.secret import cell_secret
 from ..disk.compaction import Retention
 from ..disk.datadir import Identity, LevelTooHigh, NoSpaceToStart
 from ..disk.files import EXHAUSTED, TRANSIENT, LostState
+from ..disk.log_mark import has_room
 from ..disk.segments import relief_bytes
 from ..disk.snapshots import load_snapshot
 from ..disk.startup import REFUSALS, Started
@@ -447,6 +448,7 @@ class Process:
             raise (_NoSpaceToBegin(str(verdict)) if error.errno in EXHAUSTED else verdict) from None
         self.service.start()
         settings = self.service.settings
+        settings.restrict("sync-mark", self._check_sync_mark)
         settings.subscribe(lambda: self.edge.sync_marks(settings["sync-mark"] == "yes"), "sync-mark")
         self.edge.start()
         settings.subscribe(lambda: self._threads.choose(settings.number("io-threads")), "io-threads")
@@ -458,6 +460,10 @@ class Process:
             listener.start()
             for file in listener._files():
                 self.edge.yield_to(file)
+
+    def _check_sync_mark(self, value: str) -> None:
+        if value == "yes" and not has_room(self.host.data_dir.directory):
+            raise ValueError("the disk has had no space for the mark of the log")
 
     def _poll_losses(self) -> None:
         if self._drain is None:

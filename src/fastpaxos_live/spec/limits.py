@@ -5,6 +5,7 @@ WINDOW_MAX = 64  # instances in flight; more adds latency, not throughput
 MEMBER_TEXT_BYTES_MAX = 1024  # name and addresses of a replica in the log, so that all of them fit into meta.json
 PACED_ENTRIES = 16  # in a round trip, at most, if the window follows it: a write waits for a sixteenth of one
 PACED_IN_SYNC = 8  # entries during one sync, at most: the disks gather them, so more would only cost processor time
+PACED_BYTES_MAX = 1 << 20  # in flight, from which on they leave a sync apart: heartbeats queue behind them
 SCRIPTS_PACE_US = 1_000_000  # after a script has waited for entries in flight, for this long they leave a sync apart
 PACE_US_MIN = 400  # between two of them: each entry costs all replicas system calls
 SLOTS = 128  # log entries cached by instance: two windows, so that a short lag needs no disk

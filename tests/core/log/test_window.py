@@ -54,10 +54,10 @@ class Delayed(Cell):
         return [self.answers.popleft() - at for at in sent]
 
 
-def delayed(core, round_trip_us, **more):
+def delayed(core, round_trip_us, is_newest=False, **more):
     cell = Delayed(core, **more)
     cell.delays = dict.fromkeys(cell.ids, round_trip_us // 2)
-    master = cell.start().master()
+    master = (cell.newest() if is_newest else cell.start()).master()
     for _ in range(600):  # two heartbeats, with steps that are short enough to measure them
         cell.step(STEP_US)
     return cell, master
@@ -71,8 +71,9 @@ def test_over_a_distance_a_write_waits_for_one_round_trip(core, window, round_tr
     assert len({sent.frame.instance for sent in cell.sent(ACCEPT)}) <= PACED_ENTRIES * 300 * STEP_US / 20_000 + 2
 
 
-def test_a_near_majority_takes_entries_at_the_shortest_interval(core):
-    cell, master = delayed(core, 0, window=0)
+@pytest.mark.parametrize("is_newest", [True, False])
+def test_a_near_majority_takes_entries_at_the_shortest_interval_if_they_keep_their_order(core, is_newest):
+    cell, master = delayed(core, 0, is_newest, window=0)
     near, far = cell.others(master)
     cell.delays[far] = 10_000
     cell.held = {near}
@@ -80,7 +81,7 @@ def test_a_near_majority_takes_entries_at_the_shortest_interval(core):
     for _ in range(20):
         cell.feed_client(master, b"SET k v")
         cell.step(STEP_US)
-    assert cell.replicas[master].highest() == before + 20 * STEP_US // PACE_US_MIN
+    assert cell.replicas[master].highest() == before + (20 * STEP_US // PACE_US_MIN if is_newest else 1)
 
 
 def test_a_paced_batch_needs_no_other_event_to_leave(core):
@@ -153,7 +154,7 @@ def test_entries_leave_during_a_sync_unless_a_script_has_just_waited(core):
 
 @pytest.mark.parametrize(("window", "flying"), [(0, WINDOW_MAX), (2, 2)])
 def test_a_full_batch_leaves_at_once_unless_the_window_is_fixed(core, window, flying):
-    cell, master = delayed(core, 0, window=window)
+    cell, master = delayed(core, 0, True, window=window)
     cell.replicas[master].limit_batches(1 << 20, window, 1)
     cell.held = set(cell.ids)
     before = cell.replicas[master].highest()

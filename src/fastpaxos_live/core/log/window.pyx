@@ -5,8 +5,10 @@
 # into its next group. They leave at even intervals: a fixed number in flight would leave in bursts, and requests that
 # miss a burst would wait as before. Shorter intervals would only cost processor time.
 #
-# A script waits until all entries are applied, so a deeper pipeline delays it. While scripts come, entries leave no
-# more often than a disk syncs, and one at a time unless a round trip takes longer.
+# A deep pipeline has a price in three cases. A script waits until all entries are applied. Heartbeats queue behind many
+# bytes, and a near link may be thin. And at a level without primary order, a change of master may keep an entry and
+# drop the one before it. The pace is then *sparing*: entries leave no more often than a disk syncs, and one at a time
+# unless a round trip takes longer.
 
 cdef uint64_t WINDOW_CLOSED = <uint64_t>-1
 
@@ -26,7 +28,7 @@ cdef uint64_t window_round_trip(Log *log) noexcept nogil:
     return times[log.members.quorum - 2] if 2 <= log.members.quorum <= count + 1 else 0
 
 
-cdef uint64_t log_window_opens_at(Log *log, uint32_t fixed, bint spares_scripts, bint is_full) noexcept nogil:
+cdef uint64_t log_window_opens_at(Log *log, uint32_t fixed, bint is_sparing, bint is_full) noexcept nogil:
     # Return from when on the next entry may be proposed; WINDOW_CLOSED: not before one is chosen. `fixed` is the number
     # of entries in flight, or 0 to choose by the round trip. `is_full`: waiting would not enlarge the entry.
     cdef uint64_t proposed = log.machines.reign.proposed, chosen = log.machines.acceptor.chosen, round_trip, interval
@@ -36,11 +38,11 @@ cdef uint64_t log_window_opens_at(Log *log, uint32_t fixed, bint spares_scripts,
         return 0 if proposed - chosen < fixed else WINDOW_CLOSED
     if proposed - chosen >= WINDOW_MAX:
         return WINDOW_CLOSED
-    if is_full and not spares_scripts:
+    if is_full and not is_sparing:
         return 0
     round_trip = window_round_trip(log)
-    interval = log.disk.sync_us if spares_scripts else log.disk.sync_us // PACED_IN_SYNC
+    interval = log.disk.sync_us if is_sparing else log.disk.sync_us // PACED_IN_SYNC
     interval = u64_max(u64_max(PACE_US_MIN, interval), round_trip // PACED_ENTRIES)
-    if spares_scripts and round_trip <= interval:
+    if is_sparing and round_trip <= interval:
         return WINDOW_CLOSED
     return entries_get(log, proposed).sent + interval

@@ -136,8 +136,8 @@ cdef bint replica_seal(ReplicaState *replica) noexcept nogil:
     flying = log_in_flight(&replica.log, &size)
     if flying and size + buf_size(&b.body) + steps > FLIGHT_BYTES_MAX:
         return False
-    # Heartbeats queue behind entries, and a near link may be thin. So many bytes get the pace that spares scripts.
-    is_sparing = replica.now < replica.spares_until or size >= FLIGHT_BYTES_MAX // 16
+    is_sparing = replica.now < replica.spares_until or size >= PACED_BYTES_MAX
+    is_sparing = is_sparing or log_level(&replica.log) < LEVEL_PRIMARY_ORDER
     opens_at = log_window_opens_at(
         &replica.log, replica.settings.window, is_sparing, batch_is_full(b, &replica.settings))
     if replica.now < opens_at:

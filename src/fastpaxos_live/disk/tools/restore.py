@@ -22,6 +22,7 @@ from ..compaction import Beginning
 from ..datadir import DataDirError, Identity, Meta, check_owner, format_of, lock, read_fields, read_meta, write_meta
 from ..files import UNFINISHED, Directory, File, LostState, Readable
 from ..groups import learned_group, members_value
+from ..log_mark import void_mark
 from ..names import MEMBERS
 from ..removal import log_sets, remove_members, remove_unfinished, set_aside
 from ..snapshots import OF_DATABASES, Handle, cell_of, check_snapshot, snapshot_name
@@ -219,6 +220,7 @@ def fill(
     if log_sets(directory)[""]:
         set_aside(directory)
     remove_members(directory)
+    void_mark(directory)
     directory.rename(name + UNFINISHED, name)
     level = value_level(handle.members)
     meta = Meta(

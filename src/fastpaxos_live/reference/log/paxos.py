@@ -379,9 +379,9 @@ class PaxosLog:
         """Return the number of entries proposed and not known as chosen, and their size."""
         return self.entries.in_flight()
 
-    def window_opens_at(self, fixed: int, spares_scripts: bool = False, is_full: bool = False) -> int | None:
+    def window_opens_at(self, fixed: int, is_sparing: bool = False, is_full: bool = False) -> int | None:
         """See `Window.opens_at`."""
-        return self.window.opens_at(fixed, spares_scripts, is_full)
+        return self.window.opens_at(fixed, is_sparing, is_full)
 
     def value(self, instance: int) -> bytes:
         """Return a value that this master has proposed and not applied yet."""

@@ -5,8 +5,10 @@ time in which threads wake each other. So entries leave early, and each disk gat
 into its next group. They leave at even intervals: a fixed number in flight would leave in bursts, and requests that
 miss a burst would wait as before. Shorter intervals would only cost processor time.
 
-A script waits until all entries are applied, so a deeper pipeline delays it. While scripts come, entries leave no more
-often than a disk syncs, and one at a time unless a round trip takes longer.
+A deep pipeline has a price in three cases. A script waits until all entries are applied. Heartbeats queue behind many
+bytes, and a near link may be thin. And at a level without primary order, a change of master may keep an entry and drop
+the one before it. The pace is then *sparing*: entries leave no more often than a disk syncs, and one at a time unless a
+round trip takes longer.
 """
 
 from dataclasses import dataclass
@@ -35,7 +37,7 @@ class Window:
         times = sorted(peer.round_trip_us for peer in voters if peer.round_trip_us)
         return times[members.quorum - 2] if 2 <= members.quorum <= len(times) + 1 else 0
 
-    def opens_at(self, fixed: int, spares_scripts: bool = False, is_full: bool = False) -> int | None:
+    def opens_at(self, fixed: int, is_sparing: bool = False, is_full: bool = False) -> int | None:
         """Return from when on the next entry may be proposed; None: not before one is chosen.
 
         `fixed` is the number of entries in flight, or 0 to choose by the round trip. `is_full`: waiting would not
@@ -47,11 +49,11 @@ class Window:
             return 0 if flying < max(fixed, 1) else None
         if flying >= WINDOW_MAX:
             return None
-        if is_full and not spares_scripts:
+        if is_full and not is_sparing:
             return 0
         round_trip = self.round_trip()
-        interval = self.disk.sync_us if spares_scripts else self.disk.sync_us // PACED_IN_SYNC
+        interval = self.disk.sync_us if is_sparing else self.disk.sync_us // PACED_IN_SYNC
         interval = max(PACE_US_MIN, interval, round_trip // PACED_ENTRIES)
-        if spares_scripts and round_trip <= interval:
+        if is_sparing and round_trip <= interval:
             return None
         return self.entries.get(reign.proposed).sent + interval

@@ -6,7 +6,7 @@ from ...codec.frames import value_encode, value_header
 from ...codec.ops import op_encode, op_size
 from ...spec.formats import EPOCH, FEATURE_VERSIONS, FEATURES, MEMBERS, NOOP, OPERATIONS, VALUE_BYTES
 from ...spec.levels import LEVEL_LAG, LEVEL_PRIMARY_ORDER, LEVEL_WATCHES
-from ...spec.limits import FLIGHT_BYTES_MAX, LEFT_BY_WRITES, SCRIPTS_PACE_US, SHOWN_AHEAD_MS
+from ...spec.limits import FLIGHT_BYTES_MAX, LEFT_BY_WRITES, PACED_BYTES_MAX, SCRIPTS_PACE_US, SHOWN_AHEAD_MS
 from ...spec.operations import CLOCK_LAG, OP_CLOCK
 from ...spec.pushes import MARK_TRACKED
 from ..commands.apply import EPOCH_BYTES, epoch_fields, reads_expired, run
@@ -73,8 +73,7 @@ class Batches:
         flying, size = log.in_flight()
         if flying and size + VALUE_BYTES + len(batch.body) + steps > FLIGHT_BYTES_MAX:
             return False
-        # Heartbeats queue behind entries, and a near link may be thin. So many bytes get the pace that spares scripts.
-        is_sparing = clock.now < self._spares_until or size >= FLIGHT_BYTES_MAX // 16
+        is_sparing = clock.now < self._spares_until or size >= PACED_BYTES_MAX or log.level() < LEVEL_PRIMARY_ORDER
         opens_at = log.window_opens_at(self.config["window"], is_sparing, batch.is_full(self.config))
         if opens_at is None or clock.now < opens_at:
             self.seal_at = opens_at or 0

@@ -5,7 +5,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 from ...disk.storage import NoSpace, StorageError
-from ...spec.limits import COURTESY_SYNCS, SECTOR_BYTES
+from ...spec.limits import COURTESY_SYNCS, SECTOR_BYTES, UNSYNCED_BYTES
 from ..checks import trace as t
 from ..checks.invariants import Violation
 from .disk import Died
@@ -161,6 +161,8 @@ class Writer:
         if not self.syncing and (interval_ms := self.fsync.partition(":")[2]):
             self.syncing = True
             self.world.after(1000 * int(interval_ms), self._sync, boots)
+        if position - self._synced < UNSYNCED_BYTES <= end - self._synced:
+            self.world.after(self._disk_takes(), self._sync, boots)
 
     def _prepare(self, number: int) -> bool:
         # Makes the log's files up to that number. False: the disk is full for now, or it failed.
