@@ -8,7 +8,7 @@ from collections.abc import Iterator
 SIZES = ".small", ".huge"
 SMALL = 200  # members of a small collection, and the highest `{r}`
 HUGE = 100_000  # members
-HUGE_BYTES = 8 << 20
+HUGE_BYTES = 15 << 20
 
 _EACH = 100  # members in a request that fills a huge collection
 _MEMBERS = {"HSET h@": "{0} 1", "SADD t@": "{0}", "RPUSH l@": "{0}", "ZADD z@": "{1} {0}", "ZADD lex@": "0 {0}"}

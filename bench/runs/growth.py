@@ -12,6 +12,8 @@ from typing import Any, NamedTuple
 
 from rich.console import Console
 
+from fastpaxos_live.testing import connect, wait_until
+
 from ..load import sized
 from ..load.measuring import Steps
 from ..load.process_counts import processor_ns
@@ -70,9 +72,11 @@ def run(texts: Sequence[str], rounds: int, redis: str, console: Console) -> dict
         for server, link in links.items():
             for text, count in sized.fills():
                 server.send(link, text, count)
-        rows = []
+        rows, client = [], stack.enter_context(connect(ours.port))
         for text in texts:
             step(text.partition(" ")[0])
+            # A snapshot's work would hide that of a trickle.
+            wait_until(lambda: not client.info("persistence")["rdb_bgsave_in_progress"], "the end of a snapshot")
             rows += [_row(text, pace, rounds, links) for pace in PACES]
     return results.result("growth", facts, {"rounds": rounds, "redis": program}, rows)
 
