@@ -151,14 +151,14 @@ def _read(path: Path, unit: str = MODULE) -> Iterator[Item]:
 def _constants(item: Item) -> Iterator[Item]:
     """Yield the item, or the parts of a table of numbers, so that a new value concerns only the units that use it.
 
-    Each number that is an `int` in any enum stands alone. The others stay together, since they decide their type.
+    A table with a number beyond an `int` stays whole: since GCC 13, that number decides the type of all.
     """
     head, *lines = item.text.split("\n")
     numbers = [NUMBER.fullmatch(line) for line in lines]
-    if head != "cdef enum:" or not all(numbers):
+    if head != "cdef enum:" or not all(number and abs(int(number[1])) < 1 << 31 for number in numbers):
         yield item
         return
-    alone = [at for at, number in enumerate(numbers) if 0 <= int(number[1]) < 1 << 31]
+    alone = [at for at, number in enumerate(numbers) if int(number[1]) >= 0]
     for group in filter(None, [*([at] for at in alone), [at for at in range(len(lines)) if at not in alone]]):
         text = "\n".join([head, *(lines[at] for at in group)])
         yield Item(text, text, [item.places[0], *(item.places[at + 1] for at in group)], item.unit)

@@ -12,7 +12,7 @@ from .smc.emit_docs import emit_docs
 from .smc.emit_python import emit_python
 from .smc.emit_steps import emit_steps
 from .smc.ir import SpecError, Unit
-from .smc.tables import Table, emit_tables
+from .smc.tables import Table, emit_enums, emit_tables
 from .spec import CONNECTION, MOVE, SPECS, TABLES, errors, events, operations, powers, types
 from .spec.absent import REFUSED
 from .spec.commands import COMMANDS, HINTS, twins_in
@@ -87,8 +87,8 @@ def _errors() -> str:
 def _types(tables: list[Table]) -> str:
     # Without what the modules have imported.
     known = {name for table in tables for name in table.constants()} | {"ALONE"}
-    own = [f"    {name} = {value}" for name, value in types.DEFINED.items() if type(value) is int and name not in known]
-    return "\n".join(["# Made by the build from spec/types/.", *(["cdef enum:", *own] if own else [])]) + "\n"
+    own = {name: value for name, value in types.DEFINED.items() if type(value) is int and name not in known}
+    return "\n".join(["# Made by the build from spec/types/.", *emit_enums(own)]) + "\n"
 
 
 def _strings(texts: dict[str, str]) -> list[str]:

@@ -69,10 +69,22 @@ def _texts(body: list[ast.stmt]) -> Iterator[tuple[str, str]]:
             yield ast.unparse(target), " ".join(str(ast.literal_eval(after.value)).split())
 
 
+def emit_enums(constants: dict[str, int]) -> list[str]:
+    """Return the lines that declare these numbers for Cython.
+
+    The small ones have an enum of their own, so that they are an `int` for each compiler: since GCC 13, one wider
+    member gives its type to all.
+    """
+    small = {name: value for name, value in constants.items() if 0 <= value < 1 << 31}
+    lines = []
+    for group in filter(None, [small, {name: value for name, value in constants.items() if name not in small}]):
+        lines += ["cdef enum:", *(f"    {name} = {value}" for name, value in group.items())]
+    return lines
+
+
 def emit_tables(table: Table) -> str:
     """Return the declarations for Cython."""
-    lines = [f"# Made by the build from spec/{table.file.name}, which has the reasons.", "cdef enum:"]
-    lines += [f"    {name} = {value}" for name, value in table.constants().items()]
+    lines = [f"# Made by the build from spec/{table.file.name}, which has the reasons.", *emit_enums(table.constants())]
     sets = table.sets()
     if sets:
         lines += ["", "cdef extern from *:", '    """']

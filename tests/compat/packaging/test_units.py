@@ -6,6 +6,8 @@ import pytest
 from tests.kit import ROOT
 from tools.units import MODULE, UnitError, divide
 
+from fastpaxos_live.smc.tables import emit_enums
+
 SOURCE = """\
 cdef struct Pair:
     int left   # a comment with a quote: "
@@ -76,7 +78,7 @@ def test_an_edit_changes_the_units_that_use_it(old: str, new: str, changed: set[
 
 
 def test_a_new_value_of_a_constant_concerns_only_the_units_that_use_it() -> None:
-    table = "# Unit: limits\ncdef enum:\n    FEW = 2\n    MANY = 3\n    HUGE = 4294967296\n    BELOW = -1\n"
+    table = "\n".join(["# Unit: limits", *emit_enums({"FEW": 2, "HUGE": 1 << 32, "MANY": 3, "BELOW": -1}), ""])
     source = table + "".join(
         f"# Unit: {name.lower()}\ncdef long get_{name}() noexcept nogil:\n    return {name}\n"
         for name in ("FEW", "MANY", "HUGE")
@@ -84,6 +86,11 @@ def test_a_new_value_of_a_constant_concerns_only_the_units_that_use_it() -> None
     before, after = texts(source), texts(source.replace("FEW = 2", "FEW = 1"))
     assert {name for name in before if before[name] != after[name]} == {"limits", "few"}
     assert "HUGE = 4294967296\n    BELOW = -1" in before["huge"]
+
+
+def test_a_constant_keeps_the_neighbours_that_decide_its_type() -> None:
+    table = "cdef enum:\n    FEW = 2\n    HUGE = 4294967296\n"
+    assert table in texts(table + "# Unit: few\ncdef int few() noexcept nogil:\n    return FEW\n")["few"]
 
 
 def test_an_inline_function_has_one_address() -> None:
