@@ -30,7 +30,8 @@ C_FLAGS = (
 )
 PLAIN_C_FLAGS = ("-DPyMODINIT_FUNC=static PyObject *",)  # so the compiler drops the set-up, which nothing calls
 
-HEADING = re.compile(r"# Unit: ([a-z_]+)\b")
+HEADING = re.compile(r"# Unit: ([a-z_][a-z_0-9]*)\b")
+DIRECTIVES = re.compile(r"^#\s*cython\s*:\s*([\w.]+\s*=.*)", re.M)  # in the comments before the first statement
 INCLUDE = re.compile(r"""include +["'](.+?)["']""")
 COMMENT_OR_STRING = re.compile(r"#.*|(\"\"\"|''')(?:\\[\s\S]|[^\\])*?\1|([\"'])(?:\\[\s\S]|[^\\\n])*?\2")
 WORD = re.compile(r"(?<![\w.])[A-Za-z_]\w*")
@@ -45,6 +46,11 @@ C_DEFINITION = re.compile(
     r"# *define +(\w+)|\b(?:static|typedef)\b[^;={(\[]*?(\w+) *[;=(\[]|\} *(\w+);|\b[A-Z]\w*\((\w+_\w+)"
 )
 C_STATIC = re.compile(r"\bstatic\b([^;={(\[]*)([;=\[]|\( *\*)")
+# Brackets in the type of a variable, which would make it look like a function.
+C_IN_TYPE = re.compile(
+    r"\b(?:_Alignas|alignas|_Atomic|typeof|__typeof__) *\((?:[^()]|\([^()]*\))*\)"
+    r"|\b(?:struct|union|enum)\b[\w\s]*\{(?:[^{}]|\{[^{}]*\})*\}"
+)
 C_ASIDE = re.compile(r"__attribute__ *\(\((?:[^()]|\([^()]*\))*\)\)|/\*[\s\S]*?\*/|//.*")
 
 
@@ -290,11 +296,11 @@ class _Division:
         return found
 
     def _check_shared(self, item: Item) -> None:
-        for before, after in C_STATIC.findall(item.verbatim):
+        for before, after in C_STATIC.findall(C_IN_TYPE.sub(" ", item.verbatim)):
             if not re.search(r"\bconst\b" if after == "[" else r"\bconst\b[^*]*$", before) or after[0] == "(":
                 units = ", ".join(unit for unit, items in self.reached.items() if item in items)
                 raise item.error(
-                    f"the units {units} would each have their own `static {before.strip()}`. "
+                    f"the units {units} would each have their own `static {' '.join(before.split())}`. "
                     "Make it a `cdef` variable, or use it only in functions that are not inline"
                 )
         if item.kind is Kind.FUNCTION and not item.is_copied and "=" in item.code[: item.body]:
@@ -355,6 +361,7 @@ def _linked(item: Item, linkage: str, suffix: str = "") -> str:
 def divide(source: Path) -> list[Unit]:
     """Return the units of a module: MODULE, and then the longest first. Raises UnitError."""
     division = _Division(source)
-    directives = " ".join(re.findall(r"\A# cython:.*", source.read_text(encoding="utf-8")))
+    comments = re.match(r"(\s*#.*)*", source.read_text(encoding="utf-8-sig"))[0]
+    directives = f"# cython: {', '.join(found)}" if (found := DIRECTIVES.findall(comments)) else ""
     units = [division.unit(name, directives) for name in division.reached]
     return sorted(units, key=lambda unit: (unit.name != MODULE, -len(unit.text)))

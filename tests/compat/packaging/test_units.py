@@ -118,6 +118,17 @@ def test_what_cannot_be_divided_is_named_with_its_place(source: str, message: st
     assert str(error.value).startswith(message)
 
 
+@pytest.mark.parametrize("kind", ["_Alignas(64) int", "_Atomic(int)", "struct { int n; }"])
+def test_a_static_variable_of_any_type_is_not_copied(kind: str) -> None:
+    with pytest.raises(UnitError, match="would each have their own `static .*count`"):
+        texts(COUNTER.replace("static int", f"static {kind}"))
+
+
+def test_each_unit_has_all_directives() -> None:
+    units = texts("# A title.\n# cython: boundscheck=False\n\n#cython: cdivision=True\n" + SOURCE + "# cython: a=b\n")
+    assert {text.partition("\n")[0] for text in units.values()} == {"# cython: boundscheck=False, cdivision=True"}
+
+
 def test_one_unit_may_have_a_static_variable() -> None:
     assert [name for name, text in texts("# Unit: one\n" + COUNTER).items() if "static int" in text] == ["one"]
 
