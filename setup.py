@@ -199,11 +199,18 @@ class BuildExtensions(build_ext):
         except (OSError, subprocess.CalledProcessError):  # compiling will say what is wrong
             return ""
 
+    def _processor(self, flags: list[str]) -> list[str]:
+        """Return what `native` stands for in these flags, if they have it: a cache may move to another machine."""
+        command = [*self.compiler.compiler_so, *flags]
+        if not any(flag.endswith("=native") for flag in command):
+            return []
+        return [subprocess.run([*command, "-E", "-dM", "-xc", os.devnull], capture_output=True, text=True).stdout]
+
     def _cached(self, name: str, inputs: list[object], make: Callable[[Path], object]) -> Path:
         """Return the file that `make` writes for these inputs. It gets its name in the CACHE when it is complete."""
         stem, _, suffix = name.rpartition(".")
         path = CACHE / f"{stem}-{hashlib.sha256(repr(inputs).encode()).hexdigest()[:32]}.{suffix}"
-        if self.force or not path.exists():
+        if self.force or not path.exists() or not path.stat().st_size:  # a crash of the machine may leave it empty
             with tempfile.TemporaryDirectory(dir=CACHE) as directory:
                 make(Path(directory, name))
                 os.replace(Path(directory, name), path)
@@ -225,6 +232,7 @@ class BuildExtensions(build_ext):
             inputs = [part.text, part.module, str(part.source), CYTHON_OPTIONS, Cython.__version__]
             c_file = self._cached(f"{part.name}.c", inputs, partial(translate, part))
             tools = [self.compiler.compiler_so, self._compiler_version, sys.version, sys.base_prefix, sys.abiflags]
+            tools += self._processor(flags)
             return str(self._cached(f"{part.name}.o", [c_file.name, flags, ext.define_macros, tools], compile_c))
         except BaseException:
             self.has_failed = True
@@ -240,6 +248,12 @@ def included(source: Path) -> list[str]:
     return [text, *(one for file in files if file.exists() for one in included(file))]
 
 
+def interface(module: str) -> list[str]:
+    """Return the text of a module's .pxd file, if it has one."""
+    path = Path("src", *module.split(".")).with_suffix(".pxd")
+    return [path.read_text(encoding="utf-8")] if path.exists() else []
+
+
 def parts_of_core(ext: Extension) -> list[Part]:
     """Write the units of the core to build/units, and return them; the first one is the module."""
     units = runpy.run_path("tools/units.py")
@@ -253,7 +267,7 @@ def parts_of_core(ext: Extension) -> list[Part]:
         path.parent.mkdir(parents=True, exist_ok=True)
         path.write_text(unit.text, encoding="utf-8")
         if unit.name == units["MODULE"]:
-            texts = [unit.text, *(one.read_text(encoding="utf-8") for one in source.parent.glob(f"{source.stem}.pxd"))]
+            texts = [unit.text, *interface(ext.name)]
             parts.append(Part(f"_core.{unit.name}", path, ext.name, texts, [*units["C_FLAGS"]], unit))
         else:
             flags = [*units["C_FLAGS"], *units["PLAIN_C_FLAGS"]]
@@ -278,7 +292,7 @@ def translate(part: Part, target: Path) -> None:
         raise CompileError(f"{part.name} does not compile")
     if part.unit and (trouble := part.unit.trouble(made.read_text(encoding="utf-8"))):
         raise CompileError(trouble)
-    if not part.unit and included(part.source) != part.text:
+    if ([part.unit.text, *interface(part.module)] if part.unit else included(part.source)) != part.text:
         raise CompileError(f"a source of {part.name} was saved while Cython read it: build again")
     shutil.copy(made, target)
 

@@ -104,6 +104,22 @@ def test_the_right_library_is_in_place_after_an_interruption_and_after_a_quick_b
 
 
 @pytest.mark.long
+def test_the_cache_serves_no_other_processor_and_no_empty_file(checkout):
+    (checkout.root / "compiler").write_text('exec gcc "-DPROCESSOR=$PROCESSOR" "$@"')
+
+    def compiles(processor):
+        variables = {"FPL_EXTENSIONS": "pushes", "FPL_NATIVE": "1", "FPL_QUICK": "1", "CC": "sh compiler"}
+        done = checkout.build(PROCESSOR=processor, **variables)
+        assert done.returncode == 0, done.stderr
+        return "compiling host.pushes" in done.stderr
+
+    assert [compiles(processor) for processor in "112"] == [True, False, True]
+    for path in checkout.root.glob("build/cache/*.o"):
+        path.write_bytes(b"")
+    assert compiles("2")
+
+
+@pytest.mark.long
 def test_an_edit_compiles_the_units_that_use_it(checkout):
     assert checkout.rebuilt() == ({"module", "low", "high", "apart"}, "6 5 11")
     assert builds.kind(checkout.package) == builds.IN_UNITS
