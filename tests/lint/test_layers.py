@@ -85,6 +85,7 @@ C_ONLY = {
     "replica/invariants",  # of debugging builds
     "store/block", "store/edit",  # Python manages its own memory
     "store/tree", "store/tree_change", "store/tree_check", "store/tree_node", "store/tree_pack",  # and has no tree
+    "store/bulk",  # the reference adds members one by one
     "api/collection_probe",
     "store/field_expiry", "store/moved",  # as store/typed, parts of store.py there
 }  # fmt: skip
