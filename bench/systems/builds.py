@@ -33,10 +33,25 @@ def kind(package: Path = PACKAGE) -> str:
     return IN_UNITS if library.exists() and UNITS_SYMBOL in library.read_bytes() else ONE_UNIT
 
 
+def doubts(root: Path = PACKAGE.parents[1]) -> list[str]:
+    """Return why the libraries of a checkout may differ from a commit's in other ways than its sources do."""
+    stamp, variant, package = root / ".venv/extensions", root / ".venv/variant", root / "src/fastpaxos_live"
+    if not (stamp.exists() and variant.exists()):  # make has not built it
+        return []
+    sources = [*package.rglob("*.p[xy][dix]"), *package.glob("spec/**/*.py")]
+    compiled = (path for path in sources if path.suffix != ".pyi" and "generated" not in path.parts)
+    edited = [path.name for path in compiled if path.stat().st_mtime > stamp.stat().st_mtime]
+    flags = sorted({"FPL_DEBUG", "FPL_NATIVE"}.intersection(variant.read_text().split()))
+    found = [f"{name} has changed since the last `make build`, so that edit is not measured" for name in edited[:1]]
+    return found + [f"this checkout is built with {flag}, and the commit is not" for flag in flags]
+
+
 @contextmanager
 def alike(commit: str, note: Callable[[str], None]) -> Iterator[tuple[Path, Path]]:
     """Yield the directories of this package and of a commit's, in builds of the same kind. Raises CommitError."""
     in_units = kind() == IN_UNITS
+    for doubt in doubts():
+        note(f"warning: {doubt}")
     note(f"building {commit[:12]}, unless it is cached")
     that = commits.built(commit, in_units=in_units).resolve()
     if in_units and not commits.has_units(commit):

@@ -1,5 +1,6 @@
 """`python -m bench against`: its verdicts, how it builds another commit, and a short run with real cells."""
 
+import os
 import shutil
 import subprocess
 from pathlib import Path
@@ -9,7 +10,7 @@ import pytest
 from bench.load.redis_benchmark import LoadError, Shape
 from bench.runs import against
 from bench.runs.against import asked, interval, row, slower
-from bench.systems import commits
+from bench.systems import builds, commits
 from rich.console import Console
 from tests.kit import ROOT
 
@@ -105,6 +106,19 @@ class Repository:
 def repository(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Repository:
     monkeypatch.setenv("FPL_DEBUG", "1")
     return Repository(tmp_path)
+
+
+def test_a_forgotten_build_and_other_flags_are_named(tmp_path: Path) -> None:
+    assert builds.doubts(tmp_path) == []
+    for at, name in enumerate(["src/fastpaxos_live/core/log/disk.pyx", ".venv/variant", ".venv/extensions"]):
+        (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
+        (tmp_path / name).touch()
+        os.utime(tmp_path / name, (at, at))
+    assert builds.doubts(tmp_path) == []
+    (tmp_path / "src/fastpaxos_live/core/log/disk.pyx").touch()
+    (tmp_path / ".venv/variant").write_text("FPL_SYMBOLS FPL_NATIVE")
+    edit, flag = builds.doubts(tmp_path)
+    assert edit.startswith("disk.pyx has changed") and "FPL_NATIVE" in flag
 
 
 def test_built(repository: Repository) -> None:

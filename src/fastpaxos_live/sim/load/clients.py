@@ -262,7 +262,8 @@ class Client:
             self.world.after(self._think(), self.start)
 
     def _think(self) -> int:
-        return int(self.world.random.expovariate(1 / self.world.plan.think_us))
+        pause_us = int(self.world.random.expovariate(1 / self.world.plan.think_us))
+        return min(pause_us, max(1_000_000, self.world.load_until - self.world.now))  # the run's end waits for it
 
     def _answered(self, request: Request, reply: object) -> None:
         world = self.world
