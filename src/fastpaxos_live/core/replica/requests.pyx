@@ -86,7 +86,7 @@ cdef inline uint64_t replica_scanned_bytes(ReplicaState *replica, Client *c) noe
     # Return the work for values that a read did not reply with.
     if not request_looks_up(c) or not db_takes_long(request_op(c)):
         return 0
-    return db_reply_bound(&replica.dbs, request_op(c), &NO_GROWTHS)
+    return db_read_work(&replica.dbs, request_op(c))
 
 
 cdef inline uint64_t replica_charge_request(ReplicaState *replica, Client *c, size_t replied) noexcept nogil:

@@ -19,7 +19,7 @@ from ...spec.limits import OUTPUT_BYTES_MAX, WORK_ARGUMENT, WORK_CALL, WORK_HEAV
 from ...spec.operations import PUBLISHES, SCRIPTS
 from ..commands.dispatch import COMMANDS, encode
 from ..commands.parse import BROKEN, MORE, TOO_LARGE
-from ..commands.reply_bounds import reply_bound, takes_long
+from ..commands.reply_bounds import read_work, takes_long
 from ..commands.request import ALIEN, CALL, NOTHING, READ, REPLY, SELECT, UNWATCH, WATCH, WRITE
 from ..log.paxos import PaxosLog
 from ..store.databases import Databases
@@ -110,7 +110,7 @@ class Requests:
                 machine.connection_stuck(client)
                 break
             scans = _looks_up(client) and takes_long(client.data)  # values that are not in its reply
-            handled = len(client.output) - replied + (reply_bound(self.dbs, client.data) if scans else 0)
+            handled = len(client.output) - replied + (read_work(self.dbs, client.data) if scans else 0)
             self.tap.take(client, self._charge(client, handled), replied, fresh)
             client.kind = NOTHING
             client.waiting_since = client.reply_bound = 0
