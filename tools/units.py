@@ -46,10 +46,11 @@ C_DEFINITION = re.compile(
     r"# *define +(\w+)|\b(?:static|typedef)\b[^;={(\[]*?(\w+) *[;=(\[]|\} *(\w+);|\b[A-Z]\w*\((\w+_\w+)"
 )
 C_STATIC = re.compile(r"\bstatic\b([^;={(\[]*)([;=\[]|\( *\*)")
-# Brackets in the type of a variable, which would make it look like a function.
+# Brackets in the type of a variable, which would make it look like a function; and a macro that is only specifiers.
 C_IN_TYPE = re.compile(
     r"\b(?:_Alignas|alignas|_Atomic|typeof|__typeof__) *\((?:[^()]|\([^()]*\))*\)"
     r"|\b(?:struct|union|enum)\b[\w\s]*\{(?:[^{}]|\{[^{}]*\})*\}"
+    r"|# *define +\w+ +static\b[\w ]*\n"
 )
 C_ASIDE = re.compile(r"__attribute__ *\(\((?:[^()]|\([^()]*\))*\)\)|/\*[\s\S]*?\*/|//.*")
 

@@ -124,6 +124,11 @@ def test_a_static_variable_of_any_type_is_not_copied(kind: str) -> None:
         texts(COUNTER.replace("static int", f"static {kind}"))
 
 
+def test_a_macro_for_static_functions_is_no_variable() -> None:
+    source = COUNTER.replace("static int count;", "#define QUICK static inline\n    enum { count };")
+    assert "QUICK" in texts(source + "# Unit: two\ncdef int other() noexcept nogil:\n    return take()\n")["two"]
+
+
 def test_each_unit_has_all_directives() -> None:
     units = texts("# A title.\n# cython: boundscheck=False\n\n#cython: cdivision=True\n" + SOURCE + "# cython: a=b\n")
     assert {text.partition("\n")[0] for text in units.values()} == {"# cython: boundscheck=False, cdivision=True"}
