@@ -136,7 +136,8 @@ class Driver:
         clients = workload.shape.clients
         if clients < len(parts):
             raise _SetupError(f"the keys are in {len(parts)} cells, so the load needs at least that many clients")
-        raise_file_limit(2 * clients, warns=False)  # a connection that is lost stays open until it is replaced
+        # A connection that is lost stays open until it is replaced.
+        raise_file_limit(2 * clients, len(os.listdir("/proc/self/fd")), warns=False)
         counts = 1 + np.diff(np.rint(np.cumsum([0, *shares / shares.sum()]) * (clients - len(parts)))).astype(int)
         for (server, kinds, share), count in zip(parts, counts, strict=True):
             sockets = self._sockets[server]

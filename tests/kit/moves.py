@@ -98,7 +98,9 @@ class Owner(Watched):
 
     def is_intact(self) -> bool:
         """Return whether its memory is as it should be, and a snapshot of it gives the same state."""
-        sums = {one.status()["state_sum"] for one in (self.replica, _loaded(self.make(config(1, 1)), *self.snapshot()))}
+        copy, (handle, *steps) = self.make(config(1, 1)), self.snapshot()
+        copy.begin_log(0, handle.instance, 0, self.replica.members())  # the sum depends on the level
+        sums = {one.status()["state_sum"] for one in (self.replica, _loaded(copy, handle, *steps))}
         return self.replica.fault() is None and len(set(self.replica.weighed())) == len(sums) == 1
 
     # --- steps

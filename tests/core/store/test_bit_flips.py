@@ -479,7 +479,7 @@ def test_the_scrubber_finds_what_no_client_asks_for(core: str) -> None:
     cell = cell_of(core)
     for me in cell.ids:
         cell.replicas[me].flip(0, 1 << 63, 5)
-    cell.until(lambda: len(found(cell)) == 3, LEASE_US)
+    cell.until(lambda: len(found(cell)) == 3, 3 * LEASE_US)  # it has been idle for two, and may rest for as long
 
 
 def test_a_snapshot_of_a_wrong_sum_is_given_up(core: str) -> None:
