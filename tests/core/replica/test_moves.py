@@ -65,8 +65,8 @@ def _pair(core, **more):
 
 # --- a whole copy
 @cache
-def _copied(source_core, target_core):
-    source, target = Owner(source_core), Owner(target_core, AWAITED)
+def _copied(source_core, target_core, **more):
+    source, target = Owner(source_core, **more), Owner(target_core, AWAITED, **more)
     _succeed(
         source, *_filled("{m}S", 8, 3), *_filled("{m}L", 140, 1100), "SET {m}n 5", f"SETRANGE {{m}}long 200000 {VALUE}",
         "PFADD {m}hll a b", "XGROUP CREATE {m}empty g $ MKSTREAM", "SET stays 1", "SELECT 15", "SET {m}n far EX 999",
@@ -105,7 +105,7 @@ def test_all_types_arrive_with_the_writes_during_their_copy(source, target):
 
 def test_the_effect_of_the_steps_stays():
     # The steps are in the log, so replicas of all releases with level 3 must agree on this.
-    state_sum, _, *versions = _copied("cython", "cython")
+    state_sum, _, *versions = _copied("cython", "cython", level_max=5)  # level 6 has other digests
     assert (state_sum, versions) == (16607860542066485829, [263, 438])
 
 
