@@ -143,7 +143,8 @@ class Owner(Watched):
         return self._part(spec.STEP_WRITES, self.replica._take_writes(bytes_max))
 
     def _part(self, *content: Any) -> Step:
-        return Step(*content, level=LEVEL_MAX, least_stamp=self.state.stamp, epoch=self.state.epoch)
+        level = self.replica.levels().current
+        return Step(*content, level=level, least_stamp=self.state.stamp, epoch=self.state.epoch)
 
     # --- as the target
     def load(self, *parts: Step) -> None:

@@ -105,7 +105,7 @@ def test_all_types_arrive_with_the_writes_during_their_copy(source, target):
 
 def test_the_effect_of_the_steps_stays():
     # The steps are in the log, so replicas of all releases with level 3 must agree on this.
-    state_sum, _, *versions = _copied("cython", "cython", level_max=5)  # level 6 has other digests
+    state_sum, _, *versions = _copied("cython", "cython", level_max=5, level_stored=5)  # level 6 has other digests
     assert (state_sum, versions) == (16607860542066485829, [263, 438])
 
 
