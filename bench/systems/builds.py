@@ -42,7 +42,7 @@ def doubts(root: Path = PACKAGE.parents[1]) -> list[str]:
     compiled = (path for path in sources if path.suffix != ".pyi" and "generated" not in path.parts)
     edited = [path.name for path in compiled if path.stat().st_mtime > stamp.stat().st_mtime]
     flags = sorted({"FPL_DEBUG", "FPL_NATIVE"}.intersection(variant.read_text().split()))
-    found = [f"{name} has changed since the last `make build`, so that edit is not measured" for name in edited[:1]]
+    found = [f"{name} has changed since the checkout was built, so that edit is not measured" for name in edited[:1]]
     return found + [f"this checkout is built with {flag}, and the commit is not" for flag in flags]
 
 
