@@ -43,7 +43,7 @@ MUTANTS = (
         "write the mark after a failed sync", "disk/storage",
         "                self._failed = error\n",
         "                self._failed = error\n                self.mark and self.mark.write(self._written)\n",
-        "zeroes",
+        "torn_tail",
     ),
     Mutant(
         "begin a run without the mark of what it has found", "host/host",
