@@ -13,6 +13,10 @@ from typing import Any
 MOVED = {
     "_aliases": "_compat.aliases",
     "_former": "_compat.former",
+    "_former_handlers": "_compat.handlers",
+    "_former_import": "_compat.keyspace",
+    "_former_service": "_compat.service",
+    "_former_sim": "_compat.sim",
     "_probe": "_core",
     "_routing": "client.routing",
     "check._mutants": "mutants._explore",
