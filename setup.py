@@ -360,7 +360,7 @@ def extension(name: str) -> Extension:
         flags += [*sanitizers, "-O1", "-g1", "-fno-omit-frame-pointer", "-DFPL_DEBUG"]
     elif is_set("FPL_DEBUG"):
         flags += ["-O0", "-g3", "-DFPL_DEBUG"]
-    elif is_set("FPL_QUICK"):
+    elif is_set("FPL_QUICK") or is_set("FPL_TRACE"):  # with a call in each line, optimising takes very long
         flags += ["-O0", "-g" if is_set("FPL_SYMBOLS") else "-g0"]
     else:
         flags += ["-O3", "-g" if is_set("FPL_SYMBOLS") else "-g0"]
