@@ -3,6 +3,7 @@
 from random import Random
 from typing import Any
 
+import pytest
 from tests.core.store.probes import KINDS, MIB, PROBES, T
 
 from fastpaxos_live.spec.levels import LEVEL_TEMPLATES
@@ -80,3 +81,14 @@ def test_the_limit_of_a_reply_counts_the_names_that_it_has() -> None:
     assert probe.feed(sent("XRANGE", "x", "-", "+"), T).startswith(b"*34003\r\n")
     probe.feed(long * 34_000, T)
     assert probe.feed(sent("XRANGE", "x", "-", "+"), T).startswith(b"-ERR")
+
+
+@pytest.mark.parametrize("kind", ["compiled", pytest.param("reference", marks=pytest.mark.long)])
+def test_a_read_is_not_cut_for_names_that_its_entries_lack(kind: str) -> None:
+    probe = at_level(KINDS[kind], LEVEL_TEMPLATES)
+    for key, count in ("x", 30_000), ("y", 34_000):
+        probe.feed(sent("XADD", key, "*", "n" * 2000, "") * 3 + sent("XADD", key, "*", "n", "") * (count - 3), T)
+        probe.feed(sent("XGROUP", "CREATE", key, "g", 0), T)
+    for words in ("XREAD", "STREAMS", "x", "y", 0, 0), ("XREADGROUP", "GROUP", "g", "c", "STREAMS", "x", "y", ">", ">"):
+        reply = probe.feed(sent(*words), T)
+        assert b"x\r\n*30000\r\n" in reply and b"y\r\n*34000\r\n" in reply

@@ -186,11 +186,15 @@ cdef uint64_t stream_entry_bytes(const Collection *c, StreamSpan span) noexcept 
 
 cdef uint64_t stream_afforded_bytes(const Collection *c, StreamSpan span) noexcept nogil:
     # The same, but the exact number if only the bound might be too much for a reply.
-    cdef uint64_t bound = stream_entry_bytes(c, span), size = 0, _
+    cdef uint64_t bound = stream_entry_bytes(c, span)
+    return bound if bound <= REPLY_BYTES_MAX else stream_exact_bytes(c, span)
+
+
+cdef uint64_t stream_exact_bytes(const Collection *c, StreamSpan span) noexcept nogil:
+    # Return the exact number, or the bound if these entries are too much for a reply anyway.
+    cdef uint64_t bound = stream_entry_bytes(c, span), stored = stream_bytes(c, TREE_MAIN, span), size = 0, _
     cdef Cursor cur
-    if bound <= REPLY_BYTES_MAX or stream_count(span) > VISITED_MAX:
-        return bound
-    if stream_bytes(c, TREE_MAIN, span) > REPLY_BYTES_MAX:
+    if bound == stored or stored > REPLY_BYTES_MAX or stream_count(span) > VISITED_MAX:
         return bound
     coll_at(c, span.first, &cur)
     for _ in range(stream_count(span)):

@@ -139,7 +139,7 @@ cdef bint stream_part(DbCall *call, uint32_t i, const StreamReading *how, Stream
 cdef void stream_weigh_part(
     const DbCall *call, const StreamReading *how, StreamPart *part, uint64_t *taken, uint64_t *size
 ) noexcept nogil:
-    # Add its entries and their bytes. Pending entries are not looked up if they are too many anyway.
+    # Add its entries and their bytes. They are not looked at if they are too many anyway.
     cdef bint must_fit = how.is_group and how.count <= 0 and call.all.level >= LEVEL_BACKLOGS
     cdef uint64_t most = CHANGED_MAX // 2 if how.is_group else VISITED_MAX, own = 0, used
     buf_clear(&part.claims)
@@ -148,7 +148,9 @@ cdef void stream_weigh_part(
     # Nothing follows a cut, so that the entries that are looked up stay within a few times the limit.
     most = 0 if part.is_cut else most - u64_min(most, taken[0])
     if not must_fit:
-        if not part.is_history or (not part.is_cut and taken[0] + stream_count(part.span) <= CHANGED_MAX):
+        if not part.is_history and stream_count(part.span) > most:
+            own = stream_entry_bytes(part.c, part.span)
+        elif not part.is_history or (not part.is_cut and taken[0] + stream_count(part.span) <= CHANGED_MAX):
             own = stream_part_bytes(part)
         must_fit = call.all.level >= LEVEL_PAGES and (stream_count(part.span) > most or size[0] + own > REPLY_BYTES_MAX)
     if must_fit:
@@ -192,7 +194,7 @@ cdef uint64_t stream_part_bytes(const StreamPart *part) noexcept nogil:
     cdef uint64_t rank, size = 0
     cdef Text fields
     if not part.is_history:
-        return stream_entry_bytes(part.c, part.span)
+        return stream_exact_bytes(part.c, part.span)
     for rank in range(part.span.first, part.span.end):
         stream_entry(part.c, stream_id_at(part.c, TREE_EXTRA, rank), &fields)
         size += stream_array_bytes(fields)

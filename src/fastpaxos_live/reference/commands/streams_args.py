@@ -77,8 +77,13 @@ def entry_bytes(c: Collection, ranks: range) -> int:
 def afforded_bytes(c: Collection, ranks: range) -> int:
     """Return the same, but the exact number if only the bound might be too much for a reply."""
     bound = entry_bytes(c, ranks)
-    if bound <= REPLY_BYTES_MAX or len(ranks) > VISITED_MAX or c.bytes_of(ranks.start, ranks.stop) > REPLY_BYTES_MAX:
-        return bound
+    return bound if bound <= REPLY_BYTES_MAX else exact_bytes(c, ranks)
+
+
+def exact_bytes(c: Collection, ranks: range) -> int:
+    """Return the exact number, or the bound if these entries are too much for a reply anyway."""
+    if not ranks or len(ranks) > VISITED_MAX or c.bytes_of(ranks.start, ranks.stop) > REPLY_BYTES_MAX:
+        return entry_bytes(c, ranks)
     return sum(ID_BYTES + len(fields) for _, fields in entries_at(c, ranks))
 
 

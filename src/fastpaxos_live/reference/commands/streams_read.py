@@ -22,6 +22,7 @@ from .streams_args import (
     entry_bytes,
     entry_replies,
     entry_reply,
+    exact_bytes,
     id_reply,
     id_text,
     limited,
@@ -198,6 +199,8 @@ def _weigh_ranks(call: Call, at: int, options: _Options, part: _Part, taken: int
     # Nothing follows a cut, so that the entries that are looked up stay within a few times the limit.
     most = 0 if is_cut else (CHANGED_MAX // 2 if is_group else VISITED_MAX) - taken
     if not (is_group and options.most <= 0 and call.all.level >= LEVEL_BACKLOGS):
+        if not part.is_history and len(part.ranks) <= most:
+            part = part._replace(size=exact_bytes(c, part.ranks))
         if part.is_history and not is_cut and taken + len(part.ranks) <= CHANGED_MAX:
             part = part._replace(size=_bytes_of(c, part.ranks, True))
         if call.all.level < LEVEL_PAGES or len(part.ranks) <= most and size + part.size <= REPLY_BYTES_MAX:
@@ -218,7 +221,7 @@ def _fitted(c: Collection, part: _Part, most: int, room: int) -> _Part:
 def _bytes_of(c: Collection, ranks: range, is_history: bool) -> int:
     if is_history:
         return sum(len(records.entry(c, records.pending_id(c, rank)) or b"") for rank in ranks)
-    return entry_bytes(c, ranks)
+    return exact_bytes(c, ranks)
 
 
 def _looks(call: Call, at: int, options: _Options) -> int:
