@@ -201,6 +201,7 @@ CHANGED_KEYS = 8  # long values that can be changed alternately and count as has
 SCRUB_US = 10_000  # between two steps of the scrubber. A step takes less than a hundredth of this time
 SCRUB_SLOTS = 512  # that a step visits
 SCRUB_BYTES = 128 << 10  # of values, after which a step ends. After a longer value the scrubber sleeps longer
+SCRUB_LATE_MAX = 15  # steps within large values that a turn makes up for, since an idle replica takes few turns
 SCRUB_HASTE_US = 1000  # in place of SCRUB_US during a state divergence that no majority has resolved
 SCRUB_IDLE_US = 1_000_000  # a replica that has been idle for so long rests after each sweep, for as long again
 SCRUB_REST_US_MAX = 50_000_000  # the longest such rest

@@ -4,7 +4,7 @@ import pytest
 from tests.kit.cells import Cell
 from tests.kit.solo import Solo
 
-from fastpaxos_live.spec.limits import SCRUB_REST_US_MAX
+from fastpaxos_live.spec.limits import SCRUB_BYTES, SCRUB_REST_US_MAX, SCRUB_US
 
 
 def idle(solo: Solo, us: int) -> int:
@@ -46,6 +46,17 @@ def test_a_flipped_bit_is_found_after_the_longest_rest(core):
     assert solo.replica.flip(0, 0, 0)
     idle(solo, SCRUB_REST_US_MAX + 200_000)
     assert solo.replica.fault() is not None
+
+
+def test_long_values_are_checked_at_their_pace_however_few_the_turns(core):
+    solo, steps = Solo(core), 64
+    for key in "ab":
+        solo.ask(f"SETRANGE {key} {steps // 2 * SCRUB_BYTES - 1} x")
+    sweeps = solo.replica.checks()["sweeps"]
+    for _ in range(steps // 8):
+        solo.now += 10 * SCRUB_US
+        solo.turn()
+    assert solo.replica.checks()["sweeps"] == sweeps + 1
 
 
 def test_a_master_with_peers_keeps_its_heartbeats(core):

@@ -215,6 +215,16 @@ def test_a_long_key_that_changed_is_not_listed(use: str) -> None:
     assert probe.fault()[0] == FAULT_KEY
 
 
+@PLAIN_ALLOCATOR
+@pytest.mark.parametrize("value_bytes", [5, 20_000])
+def test_the_scrubber_finds_a_long_key_that_changed(value_bytes: int) -> None:
+    probe = _core.Probe(3, 1 << 20, 2)
+    probe.put([key_of(7, 5000)], bytes(value_bytes))
+    assert flip_in_heap(key_of(7, 5000), 77)
+    USES_OF_A_KEY["scrub"](probe)
+    assert probe.fault() is not None
+
+
 def filled(core: str, keys: int, value_bytes: int, databases: int = 1) -> Any:
     """Return a probe with many keys; every third one has a deadline, and some of these are expired and not removed."""
     random = Random(keys)

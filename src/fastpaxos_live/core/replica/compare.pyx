@@ -161,7 +161,7 @@ cdef void compare_count(ReplicaState *replica, uint32_t peer, uint32_t hash) noe
 cdef void replica_scrub(ReplicaState *replica) noexcept nogil:
     # Check some entries, now and then; more often during a state divergence. An idle replica rests after each sweep.
     cdef Comparing *c = &replica.comparing
-    cdef uint64_t steps, sweeps
+    cdef uint64_t late, work, sweeps
     if c.diverged and replica.now > c.differed_at + 2 * replica.settings.log.lease_us:
         c.diverged = 0   # nothing differs any more
     if replica.now < c.scrub_at or replica_rests(replica):
@@ -169,8 +169,12 @@ cdef void replica_scrub(ReplicaState *replica) noexcept nogil:
     if c.diverged or not c.served_at or c.served != replica.operations + replica.reads:
         c.served, c.served_at, c.rests_until = replica.operations + replica.reads, replica.now, 0
     sweeps = c.scrubber.sweeps
-    steps = u64_max(1, db_scrub(&replica.dbs, &c.scrubber) // SCRUB_BYTES)
-    c.scrub_at = replica.now + steps * (SCRUB_HASTE_US if c.diverged else SCRUB_US)
+    late = u64_min((replica.now - c.scrub_at) // SCRUB_US, SCRUB_LATE_MAX)
+    work = db_scrub(&replica.dbs, &c.scrubber)
+    while late and c.scrubber.position:
+        work = db_scrub(&replica.dbs, &c.scrubber)
+        late -= 1
+    c.scrub_at = replica.now + u64_max(1, work // SCRUB_BYTES) * (SCRUB_HASTE_US if c.diverged else SCRUB_US)
     if c.scrubber.sweeps != sweeps and replica.now >= c.served_at + SCRUB_IDLE_US:
         c.rests_until = replica.now + u64_min(replica.now - c.served_at, SCRUB_REST_US_MAX)
 

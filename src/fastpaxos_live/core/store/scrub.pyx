@@ -211,6 +211,8 @@ cdef uint64_t scrub_entry(Store *s, const Found *found, uint64_t *position, uint
     first = u64_min(position[0] * PIECE_BYTES, entry.value_size)
     end = u64_min(first + pieces_in(room) * PIECE_BYTES, entry.value_size)
     position[0] = end // PIECE_BYTES if end < entry.value_size else 0
+    if not first and db_hash(s, db_key(entry), db_key_size(entry)) != db_hash_of(s, entry):   # kept for a long key
+        db_blame_entry(s, entry)
     db_verify_part(s, entry, first, end)
     db_verify_deadline(s, entry, bits_reversed(found.reversed))
     return end - first

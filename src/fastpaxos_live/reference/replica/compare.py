@@ -20,6 +20,7 @@ from ...spec.limits import (
     SCRUB_BYTES,
     SCRUB_HASTE_US,
     SCRUB_IDLE_US,
+    SCRUB_LATE_MAX,
     SCRUB_REST_US_MAX,
     SCRUB_US,
     STATES_COMPARED,
@@ -159,8 +160,12 @@ class Comparing:
         if self.diverged or not self._served_at or self._served != self.count_served():
             self._served, self._served_at, self._rests_until = self.count_served(), now, 0
         sweeps = self.scrubber.sweeps
-        steps = max(1, self.scrubber.step() // SCRUB_BYTES)
-        self.scrub_at = now + steps * (SCRUB_HASTE_US if self.diverged else SCRUB_US)
+        late = min((now - self.scrub_at) // SCRUB_US, SCRUB_LATE_MAX)
+        work = self.scrubber.step()
+        while late and self.scrubber.is_within_value():
+            work = self.scrubber.step()
+            late -= 1
+        self.scrub_at = now + max(1, work // SCRUB_BYTES) * (SCRUB_HASTE_US if self.diverged else SCRUB_US)
         if self.scrubber.sweeps != sweeps and now >= self._served_at + SCRUB_IDLE_US:
             self._rests_until = now + min(now - self._served_at, SCRUB_REST_US_MAX)
 

@@ -58,6 +58,10 @@ class Scrubber:
         self._place = Place(database, next_) if next_ else self._next(database)
         return size
 
+    def is_within_value(self) -> bool:
+        """Return whether the last step has ended within a long value or a large collection."""
+        return self._place.position != 0
+
     def _next(self, database: int) -> Place:
         for number in range(database + 1, STORES_MAX):
             if self._all.has_keys(number):
