@@ -238,7 +238,12 @@ def _families(calls: Sequence[Call], allowed: Collection[str]) -> dict[tuple[str
     for call in calls:
         for key in call.keys() if call.type else ():
             of_key[key] = "counter" if of_key.get(key) == "counter" and call.type == "string" else call.type
+    # A short capture sees many counters only as they are set or read. Their pattern shows what they are.
+    counting = {patterns[key] for key, kind in of_key.items() if kind == "counter"}
+    texts = {key for call in calls if call.type == "string" and not _suits_counter(call) for key in call.keys()}
     for key, kind in of_key.items():
+        if kind == "string" and patterns[key] in counting and key not in texts:
+            of_key[key] = kind = "counter"
         of_pattern[patterns[key]][kind] += 1
     families: dict[tuple[str, str], Family] = {}
     found, named = {}, set()
@@ -257,6 +262,11 @@ def _families(calls: Sequence[Call], allowed: Collection[str]) -> dict[tuple[str
         if keys := call.keys():
             _note_contents(call, found[call.name, keys[0]], keys[0])
     return found
+
+
+def _suits_counter(call: Call) -> bool:
+    values = (word.text for word, meaning in zip(call.words, call.meanings, strict=True) if meaning.name in _DATA)
+    return call.name in _ON_COUNTERS and all(re.fullmatch(r"-?[0-9]{1,18}", text) for text in values)
 
 
 def _note_contents(call: Call, family: Family, key: str) -> None:

@@ -143,6 +143,14 @@ def test_a_cells_traffic_is_replayed_without_errors_and_without_its_secrets(tmp_
         assert found.counts.sum(axis=1).all() and all(key.startswith(b"capture:") for key in {*client.keys()} - before)
 
 
+def test_counters_that_are_only_set_or_read_stay_with_the_others(capture):
+    commands = [("SET", f"views:{key}", "1", "NX") for key in range(30)] + [("GET", "views:30"), ("INCR", "views:0")]
+    _, _, workload = capture([line(*words) for words in commands])
+    assert len(workload.keyspaces) == 1 and len(workload.requests) == 3
+    _, _, workload = capture([line(*words) for words in [*commands, ("SET", "views:31", "no number")]])
+    assert len(workload.requests) == 4
+
+
 def test_the_mix_the_sizes_the_skew_and_the_rate_are_those_of_the_traffic(capture):
     random, shares = np.random.default_rng(1), np.arange(1, 501) ** -0.9
     lines = []
