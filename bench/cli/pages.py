@@ -65,7 +65,7 @@ def tables(
 
 def docs(
     context: typer.Context,
-    only: Annotated[list[str] | None, typer.Option(help="Run only these commands, such as peers,stages.")] = None,
+    only: Annotated[list[str] | None, typer.Option(help="Run these commands, such as peers,stages, or all.")] = None,
     out: Annotated[Path, typer.Option(help="Directory for the results.")] = OUT / "docs",
     pages: Annotated[Path | None, typer.Option(help="Another checkout, whose pages get the tables.")] = None,
     allow_busy: _AllowBusy = False,

@@ -160,7 +160,8 @@ def _loads(load: str | None, clients: int | None, depth: int | None, asked: Work
 def _words(commands: Sequence[str] | None, **options: str | float | None) -> list[str]:
     """Return the options of a workload as they are typed."""
     pairs = [*(("command", one) for one in commands or ()), *options.items()]
-    return [word for name, value in pairs if value is not None for word in (f"--{name}", str(value))]
+    texts = ((name, f"{value:.12g}" if isinstance(value, float) else value) for name, value in pairs)
+    return [word for name, text in texts if text is not None for word in (f"--{name}", str(text))]
 
 
 def _usual(grid: sweep.Grid, asked: Workload | None, has_own_shape: bool) -> sweep.Grid:

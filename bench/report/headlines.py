@@ -1,52 +1,91 @@
-"""The README's table: the cell's rate as a multiple of that of others, also where it loses."""
+"""The README's table: the cell's rate as a multiple of that of others, on average and where it does worst."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from statistics import geometric_mean
+from typing import NamedTuple
 
+from . import paper
 from .kinds import Result
 
-COLUMNS = ("beside", "load", "ratio", "range of the rounds")
-# By the names of systems in `peers`, of which the faster counts: how they run, and the loads that are shown.
+CLOUD_SYNC_MS, CLOUD_DELAY_MS = 1, 1  # the emulation that stands for network disks in three zones
+COLUMNS = ("beside", "loads", "mean", "worst", "the worst load")
+# How the systems of `peers` run, by their names. Of several, the faster one counts under each load.
 PEERS = {
-    ("etcd",): ("three members", ("SET 50 x 1, 100 B", "GET 50 x 1, 100 B")),
-    ("redis alone", "valkey alone"): (
-        "without replicas",
-        ("SET 1 x 1, 5 B", "SET 50 x 1, 100 B", "SET 50 x 16, 100 B", "GET 50 x 1, 100 B", "BullMQ jobs 50 x 1"),
-    ),
+    ("etcd",): "three members",
+    ("valkey WAITAOF",): "two replicas and WAITAOF",
+    ("redis alone", "valkey alone"): "without replicas",
 }
 
-Line = tuple[str, str, float, float, float]  # the first two columns, the ratio, and its lowest and highest value
+Line = tuple[str, str, float, float, float]  # the other system, the loads, the ratio, and its lowest and highest value
+
+
+class Ratio(NamedTuple):
+    """The cell's rate as a multiple of another one, and the lowest and highest such ratio of a round."""
+
+    load: str
+    value: float
+    low: float
+    high: float
+
+
+class Comparison(NamedTuple):
+    """All loads that the cell and another system were measured with."""
+
+    beside: str
+    ratios: Sequence[Ratio]
+
+    @property
+    def mean(self) -> Ratio:
+        """The geometric mean of the loads, between that of their lowest and that of their highest rounds."""
+        _, *figures = zip(*self.ratios, strict=True)
+        return Ratio(f"mean of {len(self.ratios)} loads", *map(geometric_mean, figures))
+
+    @property
+    def worst(self) -> Ratio:
+        """The load with the lowest ratio."""
+        return min(self.ratios, key=lambda ratio: ratio.value)
+
+
+def comparisons(table1: Result, peers: Result, saturation: Result, cloud: Result | None = None) -> list[Comparison]:
+    """Return the rows for the results of these three commands. `cloud` is one of `peers` on emulated hardware."""
+    emulated = _of_peers(cloud, "emulated cloud: ") if cloud else ()
+    return [*_of_peers(peers), *emulated, _of_threads(saturation), *_of_paper(table1)]
 
 
 def lines(table1: Result, peers: Result, saturation: Result) -> list[Line]:
-    """Return the rows for the results of these three commands."""
-    return [*_of_paper(table1), *_of_peers(peers), *_of_threads(saturation)]
+    """Return the mean and the worst load of each comparison."""
+    return [(one.beside, *ratio) for one in comparisons(table1, peers, saturation) for ratio in (one.mean, one.worst)]
 
 
-def _of_paper(run: Result) -> Iterator[Line]:
+def _ratio(load: str, value: float, of_rounds: Sequence[float]) -> Ratio:
+    return Ratio(load, value, min(of_rounds), max(of_rounds))
+
+
+def _of_paper(run: Result) -> Iterator[Comparison]:
     rows = [row for row in run["rows"] if row["replicas"] == 5]
-    ours, python = max(zip(rows[::2], rows[1::2], strict=True), key=lambda pair: pair[0]["workers"])
-    load = f"{ours['workers']} writers, five replicas"
-    rates = ours["rps_of_rounds"]
-    each = [rate / other for rate, other in zip(rates, python["rps_of_rounds"], strict=False)]
-    yield "its Python reference", load, ours["figure"] / python["figure"], min(each), max(each)
-    paper = ours["paper_figure"]
-    yield "the paper's machines of 2006", load, ours["figure"] / paper, min(rates) / paper, max(rates) / paper
+    to_python, to_paper = [], []
+    for ours, python in zip(rows[::2], rows[1::2], strict=True):
+        load, rates = f"SET {paper.label(ours['workers'], ours['value_bytes'])}", ours["rps_of_rounds"]
+        each = [rate / other for rate, other in zip(rates, python["rps_of_rounds"], strict=False)]
+        to_python.append(_ratio(load, ours["rps"] / python["rps"], each))
+        to_paper.append(_ratio(load, ours["rps"] / ours["paper_rps"], [rate / ours["paper_rps"] for rate in rates]))
+    yield Comparison("its Python reference, five replicas", to_python)
+    yield Comparison("the paper's published figures, five replicas", to_paper)
 
 
-def _of_peers(run: Result) -> Iterator[Line]:
-    for names, (how, loads) in PEERS.items():
+def _of_peers(run: Result, prefix: str = "") -> Iterator[Comparison]:
+    versions = run["settings"]["versions"]
+    for names, how in PEERS.items():
+        ratios, titles = [], {}
         for row in run["rows"]:
-            if row["load"] in loads and (measured := [name for name in names if name in row["ranges"]]):
+            if measured := [name for name in names if name in row["ranges"]]:
                 faster = min(measured, key=row["ratios"].get)
-                low, high = row["ranges"][faster]
-                title = " or ".join(run["settings"]["versions"][name] for name in measured)
-                yield f"{title}, {how}", row["load"].partition(",")[0], row["ratios"][faster], low, high
+                ratios.append(Ratio(row["load"], row["ratios"][faster], *row["ranges"][faster]))
+                titles |= {name: versions[name.removesuffix(" WAITAOF")] for name in measured}
+        if ratios:
+            yield Comparison(f"{prefix}{' or '.join(titles.values())}, {how}", ratios)
 
 
-def _of_threads(run: Result) -> Iterator[Line]:
-    rows, title = run["rows"], f"{run['settings']['redis']}, both with I/O threads (derived)"
-    worst = max(rows, key=lambda row: row["ratio"])
-    for name, some in (f"mean of {len(rows)} loads", rows), (f"worst of {len(rows)}: {worst['name']}", [worst]):
-        each = [1 / geometric_mean(of) for of in zip(*(row["ratio_of_rounds"] for row in some), strict=True)]
-        yield title, name, 1 / geometric_mean(row["ratio"] for row in some), min(each), max(each)
+def _of_threads(run: Result) -> Comparison:
+    ratios = [_ratio(row["name"], 1 / row["ratio"], [1 / one for one in row["ratio_of_rounds"]]) for row in run["rows"]]
+    return Comparison(f"derived: {run['settings']['redis']}, both with I/O threads", ratios)

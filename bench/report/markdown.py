@@ -8,16 +8,17 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from itertools import takewhile
 from pathlib import Path
+from textwrap import fill
 
 from . import headlines, overviews
 from .figures import Axis, Bars, Dots, to_png
 from .kinds import TITLES as TITLES
-from .kinds import Result, _failover_lines, peer_title, peer_versus, rounded_text
+from .kinds import Result, _failover_lines, advice_table, peer_title, peer_versus, rounded_text
 from .machine import _busy_remark, build, emulation
 from .printed import Show as Show
 from .printed import printed
 from .report import ReportError, need, read
-from .tables import Table, parts_of
+from .tables import PROSE_COLUMNS, Table, parts_of
 from .timeline import ABOUT, FILE, draw
 
 OURS = "compiled"
@@ -41,7 +42,9 @@ _PICTURES = {  # below these tables
     "outage": [f"![{ABOUT}]({FILE})"],
     "sweep": ["![Throughput and p99 by the size of batches, by load and by offered rate](sweep.png)"],
 }
-_PICTURED = ("outage", "headline", "throughput", "sweep", "table1", "sentinels")  # their figures are also in a picture
+# The figures of these are also in a picture.
+_PICTURED = ("outage", "headline", "throughput", "sweep", "advice", "table1", "sentinels")
+_RATES = ("others", "throughput")  # the tables of `peers` that the manual also has for an emulated cloud
 _BUSY = re.compile(r"^\*While this was measured, (.*)\.\*$", re.M)  # as `_marked` writes it
 _NAMED_MAX = 3  # rows or columns in a message
 
@@ -60,10 +63,11 @@ def make(
     need("matplotlib")
     runs = sorted(read(paths), key=lambda run: str(run.get("date")))
     runs = [run for run in runs if "incomplete" not in run]
-    # The manual describes the real hardware, but waits in commits are always measured on emulated one.
+    cloud = next(filter(_is_cloud, reversed(runs)), None)
+    # The other tables describe the real hardware, but waits in commits are always measured on emulated one.
     runs = [run for run in runs if not emulation(run) or run["kind"] == "commits"]
     try:
-        tables = _tables(runs, shows) | _ratios(runs)
+        tables = _tables(runs, shows) | _ratios(runs, cloud) | (_cloud(cloud) if cloud else {})
         tables |= {name: tables[today] for name, today in FORMER.items() if today in tables}
         if not tables:
             raise ReportError(f"no current result of peers, sweep, latency or failover in {', '.join(map(str, paths))}")
@@ -168,12 +172,13 @@ def _tables(runs: Sequence[Result], shows: Mapping[str, Show] | None = None) -> 
         own: dict[str, list[str]] = {}
         for part in printed(shows[run["kind"]], run) if run["kind"] in (shows or {}) else parts_of(run):
             if isinstance(part, Table) and part.rows and not (part.folded or part.prose):
-                columns, *rows = part.lines()
-                own.setdefault(part.name or run["kind"], []).append(f"*{part.title}*\n\n{_table(columns, rows)}")
+                own.setdefault(part.name or run["kind"], []).append(_titled(part))
         own = {name: [*texts, *_PICTURES.get(name, ())] for name, texts in own.items()}
         tables |= _marked([run], {name: "\n\n".join(texts) for name, texts in own.items()})
     if run := _newest(runs, "peers", _has_rivals):
         tables |= _marked([run], {"machine": _machine(run)})
+    if (run := _newest(runs, "sweep", _has_intervals)) and (advice := advice_table(run)):
+        tables |= _marked([run], {"advice": _advice(advice)})
     if run := _newest(runs, "table1", _has_five):
         tables |= _marked([run], {"paper-picture": "![The paper's table 1, with both cores](table1.png)"})
     empty = [run for run in runs if run["kind"] == "failover" and not run["settings"].get("fill_mib")]
@@ -186,15 +191,37 @@ def _tables(runs: Sequence[Result], shows: Mapping[str, Show] | None = None) -> 
     return tables
 
 
-def _ratios(runs: Sequence[Result]) -> dict[str, str]:
+def _ratios(runs: Sequence[Result], cloud: Result | None = None) -> dict[str, str]:
     table1, peers = _newest(runs, "table1", _has_five), _newest(runs, "peers", lambda run: "ranges" in run["rows"][0])
     saturation = _newest(runs, "saturation", lambda run: "ratio_of_rounds" in run["rows"][0])
     if not (table1 and peers and saturation):
         return {}
     rows = (
-        [other, load, f"**{rounded_text(ratio)}**", f"{rounded_text(low)} to {rounded_text(high)}"]
-        for other, load, ratio, low, high in headlines.lines(table1, peers, saturation))
-    return _marked([table1, peers, saturation], {"ratios": _table(headlines.COLUMNS, rows)})
+        [one.beside, str(len(one.ratios)), _with_range(one.mean), _with_range(one.worst), one.worst.load]
+        for one in headlines.comparisons(table1, peers, saturation, cloud))
+    return _marked(filter(None, [table1, peers, saturation, cloud]), {"ratios": _table(headlines.COLUMNS, rows)})
+
+
+def _with_range(ratio: headlines.Ratio) -> str:
+    return f"**{rounded_text(ratio.value)}** ({rounded_text(ratio.low)} to {rounded_text(ratio.high)})"
+
+
+def _is_cloud(run: Result) -> bool:
+    """Return whether this is a run of `peers` on the hardware that the README describes."""
+    emulated = run["machine"].get("emulated_sync_ms"), run["settings"].get("delay_ms")
+    return run["kind"] == "peers" and emulated == (headlines.CLOUD_SYNC_MS, headlines.CLOUD_DELAY_MS)
+
+
+def _cloud(run: Result) -> dict[str, str]:
+    rates = [part for part in parts_of(run) if isinstance(part, Table) and part.rows and part.name in _RATES]
+    return _marked([run], {"cloud": "\n\n".join(map(_titled, rates))}) if rates else {}
+
+
+def _advice(advice: Table) -> str:
+    """Return the advice of a sweep as its command prints it."""
+    items = (fill(row[-1], PROSE_COLUMNS, initial_indent="* ", subsequent_indent="  ") for row in advice.rows)
+    lines = [f"{advice.title} {advice.columns[-1]}", *items, *["", advice.code] * bool(advice.code)]
+    return "\n".join(["```text", *lines, "```"])
 
 
 def _newest(runs: Sequence[Result], kind: str, fits: Callable[[Result], bool]) -> Result | None:
@@ -216,6 +243,11 @@ def _has_five(run: Result) -> bool:
 
 def _has_intervals(run: Result) -> bool:
     return "rps_low" in run["rows"][0]
+
+
+def _titled(table: Table) -> str:
+    columns, *rows = table.lines()
+    return f"*{table.title}*\n\n{_table(columns, rows)}"
 
 
 def _table(columns: Sequence[str], rows: Iterable[Sequence[str]]) -> str:

@@ -221,6 +221,7 @@ def tables(result: dict[str, Any]) -> Parts:
     yield table
     if result["mean"]:
         yield f"geometric mean of the speed-ups: {1 / result['mean']:.2f}"
+    yield "speed-up: Redis's time / the cell's, each without the time that it takes while idle"
     yield f"idle: {idle['cell']:.1%} of a processor, Redis {idle['redis']:.1%}"
     yield f"rounds: {settings['rounds']}, of which the median counts. Both write a log without syncs"
     yield "pictures: " + (", ".join(result["pictures"]) or "none, they need matplotlib and a ratio")

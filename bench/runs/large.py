@@ -145,6 +145,7 @@ def tables(result: dict[str, Any]) -> Parts:
         f"Random members of 14 bytes. A step of the fill has {FEW} requests, and so many follow each step of the "
         "snapshot. COPY includes later changes, and DEL all steps that free memory"
     )
+    yield "Times are processor time. The values of a hash have 5 bytes, and counted bytes are the store's own count"
 
 
 show = Printer(tables)

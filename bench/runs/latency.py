@@ -235,13 +235,21 @@ def tables(result: dict[str, Any]) -> Parts:
     for row in result["rows"]:
         table.add_row(row["name"], f"{row['value']:,.{2 if row['value'] < 100 else 0}f}")
     yield table
+    yield (
+        f"{BESIDE}: {READERS.rate:g} GETs a second on the keys that these write. A cell answers them while its log is "
+        "being synced, but Redis with appendfsync always makes them wait"
+    )
     if "distance" in result:
         yield from distance.lines(result)
         return
     yield (
         f"a SET of {settings['value_bytes']} bytes adds {settings['log_bytes_of_a_set']} bytes to the log; "
         f"at half of the peak values have {settings['value_bytes_at_half_of_the_peak']} bytes, and latency counts "
-        "from when a request was due"
+        "from when a request was due. So on busy processors the p99 shows the pauses of the machine, for Redis as well"
+    )
+    yield (
+        "a SET needs at least one sync and two round trips, which are timed apart; a sync with two others competes "
+        "with two processes that sync without a break"
     )
 
 

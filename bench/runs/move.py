@@ -206,11 +206,23 @@ def tables(result: dict[str, Any]) -> Parts:
     yield table
     moves = [{"data": row["data"], **move} for row in result["rows"] for move in row["moves"]]
     yield from kinds.plain_tables({"rows": moves}, "each move", folded=True)
+    yield (
+        f"1/{PARTS} of the slots move to and fro between two cells of three replicas, while one client writes to them "
+        "without a break and follows -MOVED"
+    )
+    yield (
+        "strings: it overwrites one key at a time; list: it sends LPUSH and RPOP in turns; overwritten: it overwrites "
+        "several large values at a time, to fill the source's budget"
+    )
     yield "pause: from sending the write that is redirected until the new owner has answered it"
     yield "longest wait: of any write while `cluster move` runs"
     yield f"without a move: in as long a time afterwards, but at most {CONTROL_S_MAX:g} s"
     yield "extra: the peak of the resident memory of the source's master, above that before the move"
-    yield from (f"{row['data']}: without automatic snapshots" for row in result["rows"] if not row["has_snapshots"])
+    yield from (
+        f"{row['data']}: without automatic snapshots, whose memory would count too"
+        for row in result["rows"]
+        if not row["has_snapshots"]
+    )
 
 
 def _both(row: Row, key: str, unit: int) -> str:

@@ -156,6 +156,10 @@ def tables(result: dict[str, Any]) -> Parts:
         table.add_row(row["what"], f"{row['value']:,.{0 if row['value'] >= 100 else 1}f}", row["unit"])
     yield table
     yield f"single runs with a cell of one, values of {VALUE_BYTES} bytes, and an archive in a directory"
+    yield (
+        f"the archiver runs under SET {LOAD}, and deletions searches a log of single SETs; undo follows a FLUSHALL, "
+        "and its time includes its start and its replay"
+    )
     yield f"the bucket is in memory on loopback, and answers each request after {restoring.DELAY_S * 1000:g} ms"
 
 

@@ -130,6 +130,7 @@ def tables(result: dict[str, Any]) -> Parts:
     yield table
     yield from (f"failed: {row['error']}" for row in result["rows"] if "error" in row)
     yield f"{settings['load']}; start: {settings['start']}; keys: {settings['keys']}"
+    yield "each axis varies one thing; the snapshot and the start are timed at one replica, without load"
     yield settings["where"]
 
 

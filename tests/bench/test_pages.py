@@ -7,15 +7,21 @@ import pytest
 import typer
 from bench.__main__ import app
 from bench.cli.options import parse_sizes
+from bench.cli.settings import _words
+from bench.load.redis_benchmark import Shape
 from bench.report import kinds, machine, markdown, paper, results
 from bench.report.report import machine_line
 from bench.report.tables import Table, print_parts
-from bench.runs import commits, docs
+from bench.runs import commits, docs, peers
 from bench.systems import builds
+from bench.systems.contestants import Workload
 from rich.console import Console
 from tests.kit import ROOT
 
 from fastpaxos_live import _busy
+from fastpaxos_live.ops.profile.labels import stage_label
+from fastpaxos_live.server.admin.work import KINDS
+from fastpaxos_live.server.edge.stages import DOES
 
 pytest.importorskip("matplotlib")
 
@@ -99,27 +105,80 @@ def test_the_page_quotes_the_commands_that_make_its_tables():
     assert quoted - typed <= {*docs.COMMANDS}
 
 
+def test_a_sweep_repeats_its_options_as_people_type_them():
+    assert _words(None, rate=8000.0, zipf=0.99, keys=None) == ["--rate", "8000", "--zipf", "0.99"]
+
+
 def test_a_length_may_have_a_unit():
     context = typer.main.get_command(app).commands["sweep"].make_context("sweep", ["--seconds", "250ms"])
     assert context.params["seconds"] == 0.25
 
 
+def kinds_of(*only):
+    return [docs.kind_of(line) for line in docs.chosen(only)]
+
+
 def test_docs_finds_the_result_of_a_command_whose_option_chooses_the_kind():
-    kinds = {docs.kind_of(line) for line in docs.chosen([])}
-    assert kinds >= {"commits", "saturation", "past", "peers"}
+    assert {*kinds_of("all")} >= {"commits", "saturation", "past", "peers"}
 
 
-def test_the_ratios_of_the_readme_say_where_the_cell_loses():
-    five = {"replicas": 5, "workers": 20, "paper_figure": 500}
-    cores = [five | {"figure": rate, "rps_of_rounds": [rate, 2000]} for rate in (5000, 1000)]
-    load = {"load": "SET 1 x 1, 5 B", "ratios": {"redis alone": 0.5}, "ranges": {"redis alone": [0.4, 0.6]}}
+def test_docs_runs_what_the_manual_shows_and_the_rest_by_name():
+    assert [" ".join(line) for line in docs.chosen([])] == [*docs.COMMANDS]
+    assert not {"latency", "commands", "past", "move", "stages"} & {*kinds_of()}
+    assert kinds_of("stages,saturation") == ["saturation", "stages"]
+    assert {*kinds_of("latency")} == {"commits", "latency"}
+
+
+def peers_result(rates, sync_ms=0, delay_ms=0):
+    """Return a result in which the cell has these rates in its two loads, and each other system 1,000."""
+    others = {"redis alone": "Redis 8.8.0", "valkey WAITAOF": "Valkey 9.1.0", "etcd": "etcd 3.5.30"}
+    rows = []
+    for depth, rate in zip((1, 16), rates, strict=True):
+        found = {"compiled": (rate / 2, rate, 2 * rate)} | dict.fromkeys(others, (1000, 1000, 1000))
+        rounds = {name: [{"rps": one, "p50_ms": 1, "p99_ms": 2} for one in each] for name, each in found.items()}
+        rows.append(peers.row(Workload("SET", Shape(50, depth), 100), rounds))
+    settings = {
+        "replicas": 3, "rounds": 3, "seconds": 1, "delay_ms": delay_ms, "skipped": {}, "skipped_loads": {},
+        "versions": {name.removesuffix(" WAITAOF"): text for name, text in others.items()},
+        "guarantees": dict.fromkeys(found), "load": dict.fromkeys(found),
+    }  # fmt: skip
+    known = {"processors": 2, "processor": "", "file_system": "", "fdatasync_us_p50": 1, "emulated_sync_ms": sync_ms}
+    return results.result("peers", results.Facts(known, "", f"2026-01-01T0{sync_ms}"), settings, rows)
+
+
+def test_the_ratios_of_the_readme_are_means_and_worst_loads():
+    five = {"replicas": 5, "workers": 20, "value_bytes": 5, "paper_rps": 500}
+    cores = [five | {"rps": rate, "rps_of_rounds": [rate, 2000]} for rate in (5000, 1000)]
     times = [{"name": name, "ratio": ratio, "ratio_of_rounds": [ratio]} for name, ratio in (("GET", 2), ("SET", 0.5))]
-    common = {"machine": {}, "settings": {"versions": {"redis alone": "Redis 8"}, "redis": "Redis 8"}}
-    kinds = {"table1": cores, "peers": [load], "saturation": times}
-    table = markdown._ratios([common | {"kind": kind, "rows": rows} for kind, rows in kinds.items()])["ratios"]
-    assert re.findall(r"\*\*(.*)\*\*", table) == ["5.00", "10.0", "0.50", "1.00", "0.50"]
-    assert "worst of 2: GET" in table and "| 1.00 to 5.00 |" in table
-    assert markdown._lost(table, table.replace(": GET", ": HGET")) == ""
+    common = {"machine": {}, "settings": {"redis": "Redis 8.8.0"}}
+    runs = [common | {"kind": kind, "rows": rows} for kind, rows in {"table1": cores, "saturation": times}.items()]
+    table = markdown._ratios([*runs, peers_result((8000, 500))], peers_result((1000, 9000), 1, 1))["ratios"]
+    assert "| 2 | **2.00** (1.00 to 4.00) | **0.50** (0.25 to 1.00) | SET 50 x 16, 100 B |" in table
+    assert "| emulated cloud: etcd 3.5.30, three members | 2 | **3.00** (1.50 to 6.00) | **1.00** (" in table
+    assert "I/O threads | 2 | **1.00** (1.00 to 1.00) | **0.50** (0.50 to 0.50) | GET |" in table
+    assert re.findall(r"five replicas \| 1 \| \*\*(.*?)\*", table) == ["5.00", "10.0"]
+    assert markdown._lost(table, table.replace("| GET |", "| HGET |")) == ""
+
+
+def test_only_the_emulation_that_the_manual_describes_is_its_cloud(tmp_path):
+    for rate, sync_ms in (3000, 0), (4000, 1), (5000, 2):
+        results.save(peers_result((rate, rate), sync_ms, sync_ms), tmp_path)
+    made = markdown.make([tmp_path], tmp_path)
+    assert made["cloud"].count("| 4,000 ") == 4 and "| 3,000 " in made["others"]
+    assert "5,000" not in "".join(made.values())
+
+
+def test_the_manual_has_the_advice_of_a_sweep_as_it_is_printed():
+    advice = Table("Advice", ["for the core"], [["word " * 30 + "end."], ["Short."]], prose=True, code="config set")
+    console = Console(file=io.StringIO(), width=200)
+    print_parts([advice], console)
+    assert markdown._advice(advice) == f"```text\n{console.file.getvalue().strip()}\n```"
+
+
+def test_the_page_on_profiles_has_the_words_of_a_profile():
+    page = (ROOT / "docs/measure/profile.md").read_text()
+    stages = {stage_label(name): text for name, text in DOES.items() if not text.startswith("of that")}
+    assert dict(re.findall(r"^\| `([a-z_ ]+)` \| (.*) \|$", page, re.M)) == KINDS | stages
 
 
 def test_a_result_names_the_kind_of_build_with_its_machine(tmp_path):
