@@ -1,8 +1,11 @@
 """No step of the store takes long, however many keys there are, and no client can see that work is done in parts."""
 
+import ctypes
 import os
+import re
 from collections.abc import Iterator
 from importlib import import_module
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -388,3 +391,23 @@ def test_the_last_blocks_of_a_large_heap_are_freed_a_few_in_each_turn() -> None:
     while probe.tidy():
         turns += 1
     assert 5000 // 100 < turns < 5000 // 10
+
+
+@PLAIN_ALLOCATOR
+def test_the_gaps_of_a_sweep_do_not_wait_for_a_later_allocation(tmp_path: Path) -> None:
+    """That would file up to 10,000 of them at once, in tens of milliseconds."""
+    mallinfo()  # skips the test without glibc
+    libc, path = ctypes.CDLL(None), tmp_path / "heap"
+    libc.fopen.restype = ctypes.c_void_p
+    file, report = ctypes.c_void_p(libc.fopen(bytes(path), b"w")), libc.malloc_info
+    libc.fputs(b" ", file)  # allocates the buffer now
+    probe = KINDS["compiled"](SEED, limits.VALUE_BYTES_MAX, 2)
+    probe.feed(b"".join(b"SETRANGE large%d %d x\r\n" % (number, 7 * MIB) for number in range(10)), T)
+    apply(probe, T, [set_operation(b"%d" % number, bytes(150)) for number in range(100_000)])  # too long for fastbins
+    tidy(probe)
+    apply(probe, T, [FLUSH])
+    for _ in range(30):
+        probe.tidy()
+    report(0, file)
+    libc.fclose(file)
+    assert sum(map(int, re.findall(r'<unsorted [^>]*count="(\d+)"', path.read_text()))) < 2 * limits.TIDIED_SLOTS

@@ -105,13 +105,15 @@ cdef void blocks_free_waiting(Blocks *b, size_t count) noexcept nogil:
         free(block)
 
 
-cdef void blocks_begin_turn(Blocks *b, size_t count) noexcept nogil:
-    # The heap is not small, and about so many of its blocks are in use.
+cdef void blocks_begin_turn(Blocks *b, size_t count, bint has_garbage) noexcept nogil:
+    # The heap is not small, and about so many of its blocks are in use. Those that wait are garbage, too.
     b.is_sparse, b.freed = b.peak // SPARSE_GAP > count + b.waiting_count, 0
-    if b.waiting == NULL:
+    if not has_garbage:
         return
     blocks_free_waiting(b, <size_t>SPARSE_FREED if b.is_sparse else <size_t>TIDIED_SLOTS)
-    free(<void *>xx_opaque(<size_t>memory_try(NULL, 2 * SPARSE_GAP)))   # this turn files their gaps, not a later one
+    # The gaps are filed now, or those of many turns would wait for one allocation. That stops at a gap of just its own
+    # size, so this one is far longer than most gaps.
+    free(<void *>xx_opaque(<size_t>memory_try(NULL, 30 * SPARSE_GAP)))
 
 
 # The blocks of a cleared table are many, small, and neighbours. The allocator would keep their pages, or return all of

@@ -226,7 +226,7 @@ cdef void db_tidy(Databases *all) noexcept nogil:
     cdef Store *s
     all.shared.blocks.peak = u64_max(all.shared.blocks.peak, all.shared.memory)
     if all.shared.blocks.peak >= SPARSE_HEAP:
-        blocks_begin_turn(&all.shared.blocks, db_blocks(all))
+        blocks_begin_turn(&all.shared.blocks, db_blocks(all), db_has_garbage(&all.shared))
     if all.shared.garbage != NULL:
         db_sweep(&all.shared, TIDIED_SLOTS, TIDIED_BYTES)
     if forest_has_garbage(&all.shared.forest):
