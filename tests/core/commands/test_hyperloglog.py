@@ -11,6 +11,12 @@ from fastpaxos_live.testing import request
 
 ONES = HEAD + b"\x83\x83\x81\x00\x83\x80\x87\x87\x84\x00\x87\x01" * 100 + (0x4000 + 16384 - 3200 - 1).to_bytes(2)
 DIVIDED_OTHERWISE = [HEAD + b"\x80\x80\x7f\xfd", HEAD + b"\x00\x7f\xfe", HEAD + b"\x40\x00\x80\x7f\xfd"]
+# The same at each place of a block, which a search takes at once.
+DIVIDED_OTHERWISE += [
+    HEAD + b"\x87" * before + runs + b"\x87" * 40 + (0x4000 + 16384 - 4 * (before + 40) - 2 - 1).to_bytes(2)
+    for before in range(18)
+    for runs in (b"\x80\x80", b"\x00\x00")
+]
 
 
 @pytest.mark.parametrize(

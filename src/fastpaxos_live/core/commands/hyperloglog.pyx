@@ -26,8 +26,9 @@ cdef struct HllPlace:  # of a register in a sparse value
     uint32_t skipped   # registers of its run that precede it
 
 cdef enum:
-    HLL_SPLIT_BYTES = 8  # more than a sparse value grows by one element
-    HLL_FULL_RUN = 255   # in place of a rank
+    HLL_SPLIT_BYTES = 8   # more than a sparse value grows by one element
+    HLL_BLOCK_BYTES = 16  # of a sparse value, which a search takes at once
+    HLL_FULL_RUN = 255    # in place of a rank
 
 # By the first byte of a run: its registers if that is all of it, its rank, and the rank that it would have taken in.
 cdef uint8_t hll_lengths[256]
@@ -62,12 +63,31 @@ cdef void hll_fill_tables() noexcept nogil:
 hll_fill_tables()
 
 
+cdef inline uint32_t hll_block_length(const uint8_t *block) noexcept nogil:
+    # Return the registers of a block of runs that follows a run of one byte. Return 0 if any run has two bytes, or
+    # would have joined the one before it. Without branches, this loop becomes a few vector instructions.
+    cdef uint16_t length = 0
+    cdef uint8_t code, last, is_odd = 0
+    cdef int i
+    for i in range(HLL_BLOCK_BYTES):
+        code, last = block[i], block[i - 1]
+        length += <uint8_t>((code & (3 if code & 0x80 else 63)) + 1)
+        is_odd |= (code & 0xC0 == 0x40) | (<uint8_t>(code | last) < 0x80)   # two bytes, or zeros after zeros
+        is_odd |= (<uint8_t>(code ^ last) < 4) & (last & 3 != 3)            # the rank of a run that is not full
+    return 0 if is_odd else length
+
+
 cdef bint hll_locate(const uint8_t *value, size_t size, uint32_t index, HllPlace *place) noexcept nogil:
     # Find a register. Return False unless the runs are just as sketch_write_sparse makes them.
-    cdef size_t at = HLL_HEAD_BYTES, before = at, after
+    cdef size_t at = HLL_HEAD_BYTES, before = at, after, block_end = 0
     cdef uint32_t rest = index, length
     cdef uint8_t joins = HLL_FULL_RUN
     while at < size:
+        if at >= block_end and at == before + 1 and at + HLL_BLOCK_BYTES <= size:
+            length, block_end = hll_block_length(value + at), at + HLL_BLOCK_BYTES
+            if 0 < length <= rest:
+                rest, joins, before, at = rest - length, hll_joins[value[block_end - 1]], block_end - 1, block_end
+                continue
         length, after = hll_lengths[value[at]], at + 1
         if db_unlikely(not length):
             length, after = hll_run(value, at, size).length, at + 2
