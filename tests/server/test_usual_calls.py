@@ -38,9 +38,16 @@ LOGINS = f"""
     ACL WHOAMI -> -NOAUTH; READONLY -> -NOAUTH; AUTH r -> -WRONGPASS; AUTH s -> +OK; CLIENT INFO; ACL LOG 100
     INFO commandstats
 """.strip().replace("\n", ";").split(";")
+SETTINGS = f"""
+    CONFIG RESETSTAT; CONFIG GET hz; config get HZ; CONFIG SET hz 20; CONFIG GET hz; CONFIG GET h?; CONFIG GET none
+    CONFIG GET ''; CONFIG GET é; CONFIG GET {"x" * 5000}; CONFIG SET maxmemory 1gb; CONFIG GET MaxMemory; HELLO 3
+    CONFIG GET maxmemory; CONFIG GET requirepass; CONFIG SET hash-max-listpack-value 9
+    CONFIG GET hash-max-ziplist-value; MULTI; CONFIG GET hz; EXEC; ACL SETUSER u on nopass +@all -config|get
+    AUTH u p; CONFIG GET hz; INFO commandstats
+""".strip().replace("\n", ";").split(";")
 GREETING = (
-    "HELLO 2 SETNAME a", "HELLO 2 AUTH u p SETNAME a", "AUTH u p", "HELLO", "CLIENT SETNAME a", "CLIENT GETNAME",
-    "CLIENT SETINFO LIB-VER 1", "CLIENT ID", "CLIENT INFO", "ACL WHOAMI", "READONLY",
+    "CONFIG GET maxmemory", "HELLO 2 SETNAME a", "HELLO 2 AUTH u p SETNAME a", "AUTH u p", "HELLO", "CLIENT SETNAME a",
+    "CLIENT GETNAME", "CLIENT SETINFO LIB-VER 1", "CLIENT ID", "CLIENT INFO", "ACL WHOAMI", "READONLY",
 )  # fmt: skip
 VARYING = re.compile(
     rb"\b(id|l?addr|age|idle|usec\w*|qbuf\S*?|\w+-mem|rb.|obl|omem)=[^\s,]*|id\r\n:\d+|:\d{12,}|^[$=]\d+"
@@ -74,6 +81,11 @@ def test_logins_and_rights_follow_each_change_of_the_users(tmp_path):
         assert reply.startswith(beginning.encode()) and (beginning or reply[:1] != b"-"), line
     logged = re.findall(rb"count\r\n:(\d+)\r\n\$6\r\nreason\r\n\$4\r\nauth", replies[-2])
     assert sum(map(int, logged)) == beginnings.count("-WRONGPASS")
+
+
+def test_a_setting_is_shown_as_it_is_now(tmp_path):
+    replies = replies_of_both(tmp_path, SETTINGS)
+    assert replies[4].endswith(b"\r\n20\r\n") and replies[-2].startswith(b"-NOPERM")
 
 
 def test_only_these_calls_of_one_connection_share_a_turn(tmp_path):

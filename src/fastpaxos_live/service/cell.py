@@ -45,12 +45,16 @@ class Cell:
             return ERR_LEVEL[1:-2].decode()
         return "TRYAGAIN This replica is catching up" if status["master"] else "CLUSTERDOWN The cell has no master"
 
+    def is_current(self) -> bool:
+        """Return whether this replica knows that it has applied all acknowledged writes, as a master does."""
+        return self._replica.glance().serving
+
     async def catch_up(self, request: Request) -> None:
         """Wait until this replica has applied the writes before the request, as far as a heartbeat can show that.
 
         The next heartbeat is too old only if it took longer than the client's last reply and this request together.
         """
-        if self._replica.glance().serving:
+        if self.is_current():
             return
         status = self._replica.status()
         if status["master"]:

@@ -6,6 +6,7 @@ host.start(host.store(service.saving, ...), ...)
 service.start()                           # then the driver calls `handle`, `poll` and the `on_` methods
 """
 
+from collections.abc import Callable
 from typing import NamedTuple
 
 from .._api import ReplicaDriver
@@ -82,6 +83,7 @@ class Shortcuts(NamedTuple):
     settings: Settings
     access: Access | None = None
     lines: ClientLines | None = None
+    setting: Callable[[bytes], str | None] | None = None  # as `ConfigCommands.value_now`
 
 
 class Service:
@@ -168,6 +170,9 @@ class Service:
         cell = self.cell
         clients = self.clients
         messages = LogLimit("suppressed DEBUG LOG messages", runtime.now, runtime.log)
+        self._config_commands = ConfigCommands(
+            host, cell, self.settings, self.access, self.table, self.trials, self._follow_new_table, messages
+        )
         return [
             self.pubsub,
             self.tunnels,
@@ -175,9 +180,7 @@ class Service:
             ClientCommands(replica, runtime, clients, self.access.gate, self.lines, self.lists, self.control),
             TrackingCommands(replica, cell, clients, self.hub),
             ServerCommands(replica, system, cell, self.access, self.tools, self.counters, self.viewer, self.settings),
-            ConfigCommands(
-                host, cell, self.settings, self.access, self.table, self.trials, self._follow_new_table, messages
-            ),
+            self._config_commands,
             WaitCommands(replica, runtime, cell, self.settings, self.copies, self.syncs),
             SentinelCommands(replica, runtime, cell, self.sentinel, messages),
             UserCommands(runtime, system, cell, self.access, self.table),
@@ -282,7 +285,7 @@ class Service:
     def shortcuts(self) -> Shortcuts:
         """Return the parts with which the compiled edge answers the most frequent requests itself."""
         parts = self.cell, self.clients, self.hub, self.tools, self.counters, self.settings, self.access, self.lines
-        return Shortcuts(self._host.context.replica, *parts)
+        return Shortcuts(self._host.context.replica, *parts, self._config_commands.value_now)
 
     def poll(self) -> None:
         """Follow the members and the master. Call this soon after either may have changed."""

@@ -17,6 +17,8 @@ from .reply import CommandError
 BUFFERS = "client-output-buffer-limit"
 IS_IMMUTABLE = "can't set immutable config"
 
+_RENAMED = frozenset(OLD_NAMES.values())
+
 
 def _described(config: CellConfig, me: ReplicaConfig) -> dict[str, str]:
     # Returns the values of CONFIG GET that only describe the replica.
@@ -160,7 +162,8 @@ class Settings:
             if name not in BY_NAME or not BY_NAME[name].use.is_for_operators:
                 self.values[name] = _shown(name, value)
         self.values["appendfsync"] = APPENDFSYNC[self._stored[FSYNC_POLICY].partition(":")[0]]
-        self.values.update({old: self.values[name] for old, name in OLD_NAMES.items()})
+        if not _RENAMED.isdisjoint(changed):
+            self.values.update({old: self.values[name] for old, name in OLD_NAMES.items()})
         if not changed or any(name in OF_CELL for name in changed):  # without any, only a source has changed
             self.logged_rows = tuple(self._row(name) for name in OF_CELL if name in self._logged)
             self.file_rows = tuple(row for row in self.rows() if row.source == "file" and self._must_agree(row.name))

@@ -1,6 +1,6 @@
 # The calls that applications make all the time, without Python's interpreter: a new connection's greeting and login, a
-# subscriber's PING, ROLE, and the master's subscriptions to one channel. This does what service/ does for a
-# connection that no tool watches, and leaves every other call and each error to that.
+# subscriber's PING, ROLE, CONFIG GET of one setting, and the master's subscriptions to one channel. This does what
+# service/ does for a connection that no tool watches, and leaves every other call and each error to that.
 #
 # The service decides on passwords and rights. Its answers are kept until the replica has another table of users.
 
@@ -18,8 +18,8 @@ cdef enum:
     LOGINS_MAX = 1024  # that are kept: any password fits a user with `nopass`
 
 cdef dict CONTAINERS = {name: name.partition("|")[0] for name in (   # by usual call
-    "acl|whoami auth client|getname client|id client|info client|setinfo client|setname hello ping quit readonly "
-    "role subscribe unsubscribe").split()}
+    "acl|whoami auth client|getname client|id client|info client|setinfo client|setname config|get hello ping "
+    "quit readonly role subscribe unsubscribe").split()}
 
 cdef bytes OK = b"+OK\r\n", PONG = b"*2\r\n$4\r\npong\r\n$%d\r\n%b\r\n"
 
@@ -29,7 +29,7 @@ cdef bytes CONNECTED = b"$9\r\nconnected\r\n", CONNECT = b"$7\r\nconnect\r\n"
 @cython.final
 cdef class UsualCalls:
     cdef ReplicaState *state
-    cdef object replica, cell, hub, tools, change, access, lines
+    cdef object replica, cell, hub, tools, change, access, lines, setting
     cdef dict clients, listeners, counted, settings
     cdef set monitors
     cdef object config    # of the cell, when the next two were made
@@ -50,6 +50,7 @@ cdef class UsualCalls:
         self.tools = parts.tools
         self.access = parts.access
         self.lines = parts.lines
+        self.setting = parts.setting
         self.change = parts.hub.compiled.change
         self.clients = parts.clients.by_conn
         self.listeners = parts.hub.outlets.listeners
@@ -109,6 +110,8 @@ cdef class UsualCalls:
             return self.readonly(client)
         if name == "acl|whoami":
             return bulk_of(client.user)
+        if name == "config|get":
+            return self.config_get(client, args[2])
         if name == "client|id":
             return b":%d\r\n" % client.id
         if name == "client|getname":
@@ -173,6 +176,11 @@ cdef class UsualCalls:
         self.replica.set_client(client.conn, resp, client.redirect, client.readonly)
         return (b"%d" % client.id).join(parts)
 
+    cdef bytes config_get(self, client, bytes word):
+        if (value := self.setting(word)) is None:
+            return None
+        return b"%b\r\n$%d\r\n%b\r\n%b" % (b"%1" if client.resp == 3 else b"*2", len(word), word, bulk_of(value))
+
     cdef bytes readonly(self, client):
         if self.cell.config.is_standalone:
             return None
@@ -235,6 +243,8 @@ cdef str usual_name(list args):
         return "readonly"
     if len(args) == 2 and is_word(args[0], b"acl") and is_word(args[1], b"whoami"):
         return "acl|whoami"
+    if len(args) == 3 and is_word(args[0], b"config") and is_word(args[1], b"get"):
+        return "config|get"
     if 0 < len(args) <= 2 and is_word(args[0], b"ping"):
         return "ping"
     return client_name(args[1], len(args)) if len(args) > 1 and is_word(args[0], b"client") else None

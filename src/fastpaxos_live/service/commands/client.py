@@ -252,6 +252,8 @@ def _with_fields(clients: Clients, fields: dict[str, Any]) -> list[Client]:
     # Returns the connections whose fields have these values.
     by_id = clients.by_id
     chosen = [*by_id.values()] if "id" not in fields else [by_id[id] for id in by_id.keys() & {fields["id"]}]
+    if (address := fields.get("address")) is not None:  # the usual field, in half the time of `getattr`
+        chosen = [one for one in chosen if one.address == address]
     for name, value in fields.items():
         chosen = [one for one in chosen if getattr(one, name) == value]
     return chosen

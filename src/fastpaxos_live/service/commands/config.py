@@ -72,6 +72,14 @@ class ConfigCommands:
             self._follow()
         return {word: values[name] for name, word in spelled.items()}
 
+    def value_now(self, word: bytes) -> str | None:
+        """Return the value that a CONFIG GET of one setting shows; None if `word` names none, or that has to wait."""
+        if (name := text(word.lower())) in _FROM_LOG:
+            if not self._cell.is_current():
+                return None
+            self._follow()
+        return self._settings.values.get(name)
+
     async def config_set(self, request: Request) -> object:
         args = request.args
         if len(args) % 2:
@@ -86,9 +94,10 @@ class ConfigCommands:
         """Carry out a CONFIG SET whose values `Settings.parse_all` has returned."""
         if policy := changed.pop("appendfsync", None):
             changed |= self._policy_for(request, policy)
+        logged = {}
         if level := _highest_level(changed):
             await self._cell.await_level_for_settings(request, level)
-        logged = self._logged_part(changed)
+            logged = self._logged_part(changed)
         own = {name: value for name, value in changed.items() if name not in logged}
         if logged:
             await request.shield(self._change(request.client.login, logged, (), own))
@@ -244,7 +253,7 @@ def _asked_for(words: Args, known: Collection[str]) -> dict[str, str]:
 
 def _highest_level(names: Collection[str]) -> int:
     # Returns the level that logs all settings of the cell among these, or 0 if there are none.
-    return max((BY_NAME[name].logged_level for name in names if name in OF_CELL), default=0)
+    return max([0, *[BY_NAME[name].logged_level for name in names if name in OF_CELL]])
 
 
 def _names(words: Args, name_of: Callable[[str], str]) -> list[str]:
