@@ -85,12 +85,9 @@ WHOLE = """
 
 MOVES_VALUE = "RENAME s@ longer@; RENAME longer@ s@"
 _MAY_COPY = "it counts by the string's length, since a snapshot needs a copy of that; so few share a log entry"
-_MAY_VISIT = "its bound counts all members of the collection, so few share a log entry"
 EXPLAINED = {
-    MOVES_VALUE: "a string follows its key in memory, so a key of another length moves it",
+    MOVES_VALUE: "a string follows its key in memory, so a key of another length moves it, or a snapshot copies it",
     "RENAME s@ S@; RENAME S@ s@": _MAY_COPY,
     "MOVE s@ 1; SELECT 1; MOVE s@ 0; SELECT 0": _MAY_COPY,
-    "MULTI; BITFIELD s@ INCRBY u8 800 1; EXPIRE s@ 9999; EXEC": _MAY_COPY,
-    "LINSERT l@ BEFORE m5 new; LREM l@ 1 new": _MAY_VISIT,
-    **{text: _MAY_VISIT for text in TEXTS if "STORE into" in text and not text.startswith("ZRANGESTORE")},
+    "LINSERT l@ BEFORE m5 new; LREM l@ 1 new": "its bound counts all members of the list, so few share a log entry",
 }

@@ -79,6 +79,30 @@ def test_several_long_values_share_log_entries() -> None:
     assert entries("cython", LEVEL_PIECES, before, text) == 1
 
 
+@pytest.mark.parametrize("core", ["cython", "python"])
+def test_transactions_that_change_a_long_value_share_log_entries(core: str) -> None:
+    before = "1 SETRANGE k 8388607 x"
+    assert entries(core, LEVEL_PIECES, before, "6 MULTI, SETBIT k {n} 1, EXPIRE k 100, EXEC") == 1
+    assert entries(core, LEVEL_PIECES, before, "3 MULTI, SETBIT k {n} 1, GETRANGE k 0 999999, EXEC") == 3
+
+
+@pytest.mark.parametrize("core", ["cython", "python"])
+def test_results_for_the_same_key_share_log_entries(core: str) -> None:
+    before = "1 SADD few 1; 40 SADD large " + " ".join(f"{{n}}.{n}" for n in range(200))
+    assert entries(core, LEVEL_PIECES, before, "20 SINTERSTORE into few large") == 1
+    assert entries(core, LEVEL_PIECES, before, "3 SUNIONSTORE few large, SINTERSTORE into few large") > 1
+
+
+@pytest.mark.parametrize("core", ["cython", "python"])
+def test_a_long_value_that_stays_in_its_place_is_little_work(core: str) -> None:
+    cell = single(core, LEVEL_PIECES)
+    cell.ask(1, b"SETRANGE a 999999 x")
+    for text, is_moved in (b"RENAME a b", False), (b"RENAME b cc", True), (b"MOVE cc 1", False):
+        before = cell.replicas[1].status()["apply_work"]
+        assert cell.ask(1, text) in (b"+OK\r\n", b":1\r\n")
+        assert (cell.replicas[1].status()["apply_work"] - before > 100_000) == is_moved
+
+
 def test_a_value_that_stays_does_not_count_as_new_memory() -> None:
     cell, sent = single("cython", LEVEL_PIECES, memory_bytes_max=200 << 20), lines(f"200 SETBIT k {FAR} 0")
     pipeline(cell, 1, *lines(LONG), replies=1)

@@ -421,13 +421,13 @@ def test_a_request_that_waits_is_not_measured_in_each_turn(monkeypatch: pytest.M
     me = cell.begin()
     cell.fill_window(me)
     cell.replicas[me].feed_client(15, request(b"GETEX", b"k", b"PERSIST"))
-    weighed, bound = [], admission.reply_bound
+    weighed, bound = [], admission.giving_bound
 
     def weigh(*args: Any) -> int:
         weighed.append(args)
         return bound(*args)
 
-    monkeypatch.setattr(admission, "reply_bound", weigh)
+    monkeypatch.setattr(admission, "giving_bound", weigh)
     send(cell, me, LARGE_MULTIOP)
     cell.run(50_000)
     assert 1 <= len(weighed) <= 2

@@ -209,7 +209,7 @@ cdef uint64_t db_handled(
     read[0] = 0
     if not db_returns_values(part) and not TAKES_LONG[opcode]:
         return 0
-    members = db_members_handled(all, part, growths)
+    members = db_members_handled(all, part, 0, growths)
     if ON_MEMBERS[opcode]:
         memset(&lengths, 0, sizeof(lengths))
         return members + (db_handled_of[opcode](part, &lengths, read) if db_handled_of[opcode] != NULL else 0)

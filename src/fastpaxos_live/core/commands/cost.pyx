@@ -134,7 +134,7 @@ cdef uint64_t cost_of_part(Databases *all, const char *part, Costing *costing) n
     if not db_part_keys(part):
         return cost
     if not costing.is_metered:
-        cost += COST_COPIED_KIB * u64_min(db_members_handled(all, part, &costing.before), REPLY_BYTES_MAX) >> 10
+        cost += COST_COPIED_KIB * u64_min(db_members_handled(all, part, 0, &costing.before), REPLY_BYTES_MAX) >> 10
     if opcode == OP_XCLAIM:
         return cost + <uint64_t>COST_CLAIM * db_op_words(part)
     if ON_MEMBERS[opcode]:

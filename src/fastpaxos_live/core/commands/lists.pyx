@@ -307,6 +307,8 @@ cdef int64_t db_list_find(DbCall *call, Collection *c, Text element, ListSearch 
     while goes_on:
         visited += 1
         compared += element.size if cur.member.size == element.size else 0
+        if db_call_opcode(call) == OP_LPOS:
+            call.all.searched = HANDLED_VISIT * visited + compared // LIST_COMPARED_SHARE
         if not db_affords(call, visited, 0, compared // LIST_COMPARED_SHARE):
             return -1
         if text_equals(cur.member, element):
@@ -396,6 +398,7 @@ cdef void db_run_lpos(DbCall *call) noexcept nogil:
     cdef int64_t found, i
     cdef Collection *c
     cdef Buf ranks
+    call.all.searched = 0
     if not db_lpos_options(call, &search, &is_counted):
         return
     c = db_collection(call, 0, TYPE_LIST)

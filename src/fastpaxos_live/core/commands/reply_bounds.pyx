@@ -66,6 +66,35 @@ cdef uint64_t db_reply_bound(Databases *all, const char *op, const Growths *grow
     return bound + read
 
 
+cdef uint64_t db_giving_bound(Databases *all, const char *op, const Growths *growths, uint64_t *reply) noexcept nogil:
+    # db_reply_bound for a write that db_gives_value, with a bound for the reply alone in `reply`. What a result
+    # replaces is not visited, so it does not matter whether pending writes store other results there.
+    cdef uint64_t work
+    if STORES_FIRST[db_op_code(op)]:
+        work = REPLY_SHORT + <uint64_t>LOOKUP_BYTES * db_op_count(op) + db_members_handled(all, op, 1, growths)
+    else:
+        work = db_reply_bound(all, op, growths)
+    reply[0] = db_short_parts_bound(op) or work
+    return work
+
+
+cdef uint64_t db_short_parts_bound(const char *op) noexcept nogil:
+    # Return a bound for the reply to a MultiOp that handles values only by changes in place; else 0.
+    cdef uint64_t bound = REPLY_SHORT + db_op_size(op)
+    cdef Parts parts
+    cdef const char *part
+    if db_op_code(op) != OP_MULTIOP:
+        return 0
+    db_parts(op, &parts)
+    part = db_next_part(&parts)
+    while part != NULL:
+        if db_returns_values(part) or (TAKES_LONG[db_op_code(part)] and not IN_PLACE[db_op_code(part)]):
+            return 0
+        bound += REPLY_SHORT + <uint64_t>LOOKUP_BYTES * db_op_count(part)
+        part = db_next_part(&parts)
+    return bound
+
+
 cdef uint64_t db_change_bound(Databases *all, const char *op, const Growths *growths, Changes *changes) noexcept nogil:
     # db_reply_bound for a change in place that follows `changes`, and is noted there. From LEVEL_PIECES on, the first
     # change of a value hashes no more than any other. But a replica that takes a snapshot may copy the value, once.
@@ -78,8 +107,8 @@ cdef uint64_t db_change_bound(Databases *all, const char *op, const Growths *gro
 
 cdef uint64_t db_read_work(Databases *all, const char *op) noexcept nogil:
     # Return the work of a read that has just run, and for which db_takes_long.
-    if db_op_code(op) == OP_BITPOS:   # it ends at the first such bit
-        return REPLY_SHORT + LOOKUP_BYTES + all.searched
+    if db_op_code(op) in (OP_BITPOS, OP_LPOS, OP_SINTERCARD):   # they end when they have found enough
+        return REPLY_SHORT + <uint64_t>LOOKUP_BYTES * db_op_count(op) + all.searched
     return db_reply_bound(all, op, &NO_GROWTHS)
 
 
@@ -91,8 +120,24 @@ cdef inline void db_note_work(Databases *all, const char *op) noexcept nogil:
     if db_unlikely(TAKES_LONG[opcode] or GIVES_VALUE[opcode] or db_gives_value(op)) and not CONTAINERS[opcode]:
         if IN_PLACE[opcode]:
             all.handled += db_work_in_place(all, op)
+        elif opcode == OP_RENAME or opcode == OP_MOVE:
+            all.handled += db_work_of_renaming(all, op)
         elif not ON_MEMBERS[opcode]:   # these count their own work
             all.handled += db_reply_bound(all, op, &NO_GROWTHS)
+
+
+cdef uint64_t db_work_of_renaming(Databases *all, const char *op) noexcept nogil:
+    # A long value stays where it is (db_relink), unless its key gets another length or a snapshot needs a copy.
+    cdef uint64_t work = db_reply_bound(all, op, &NO_GROWTHS)
+    cdef const char *at = op + OP_BYTES
+    cdef Item item, to
+    cdef uint32_t _
+    db_item(at, &item)
+    for _ in range(db_op_count(op)):
+        at = db_item(at, &to)
+    if all.level < LEVEL_PIECES or all.taking or item.key_size != to.key_size:
+        return work
+    return u64_min(work, CHANGE_BYTES)
 
 
 cdef uint64_t db_work_in_place(Databases *all, const char *op) noexcept nogil:

@@ -180,6 +180,8 @@ cdef int64_t sets_filter(DbCall *call, SetSources *sets, int64_t limit, Buf *fou
         if passes and found != NULL:
             buf_add(found, &cur.member, sizeof(Text))
         more = cursor_next(&cur)
+    if db_call_opcode(call) == OP_SINTERCARD:
+        call.all.searched = HANDLED_VISIT * visited + bytes
     return count if db_affords(call, visited, 0, bytes) else -1
 
 
@@ -280,6 +282,7 @@ cdef int resp_sintercard(const RespRequest *q, const RespCommand *row) noexcept 
 cdef void db_run_sintercard(DbCall *call) noexcept nogil:
     cdef SetSources sets
     cdef int64_t count
+    call.all.searched = 0
     if call.out == NULL or not sets_open(call, 0, &sets):
         return
     count = sets_filter(call, &sets, call.arg, NULL)

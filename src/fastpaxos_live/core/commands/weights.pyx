@@ -149,12 +149,14 @@ cdef void db_weigh_visits(
     visited.bytes = u64_min(count * sum.weight.longest, whole)
 
 
-cdef uint64_t db_members_handled(Databases *all, const char *part, const Growths *growths) noexcept nogil:
-    # Return what db_handled counts for the members.
+cdef uint64_t db_members_handled(
+    Databases *all, const char *part, uint32_t first, const Growths *growths
+) noexcept nogil:
+    # Return the bytes that count as handled for the members under its keys, from the one at `first` on.
     cdef Weight visited
     if not VISITS[db_op_code(part)]:
         return 0
-    db_weigh_visits(all, part, 0, db_op_count(part), growths, &visited)
+    db_weigh_visits(all, part, first, db_op_count(part), growths, &visited)
     if GIVES_ENTRIES[db_op_code(part)] and all.level >= LEVEL_TEMPLATES:   # a template is a record, too
         visited.bytes += visited.members * u64_min(visited.longest, STREAM_TEMPLATE_BYTES)
     if db_op_code(part) in (OP_GEOSEARCH, OP_GEOSEARCHSTORE) and all.level >= LEVEL_POLYGONS:

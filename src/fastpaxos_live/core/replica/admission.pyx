@@ -200,7 +200,7 @@ cdef inline WriteVerdict judge_bounds(
     cdef const char *op = request_op(c)
     cdef uint64_t work = 0, reply = 0
     if db_gives_value(op):
-        work = reply = replica_reply_bound(replica, c)
+        work = replica_giving_bound(replica, c, &reply)
     elif db_takes_long(op) or db_op_count(op) > COST_FREE_KEYS:
         work = replica_work_bound(replica, c)
         if db_op_code(op) == OP_BITFIELD and not db_op_flags(op) & FIELD_ALONE:
@@ -424,6 +424,13 @@ cdef uint64_t replica_reply_bound(ReplicaState *replica, const Client *c) noexce
     cdef Growths growths
     replica_growths(replica, &growths)
     return db_reply_bound(&replica.dbs, request_op(c), &growths)
+
+
+cdef uint64_t replica_giving_bound(ReplicaState *replica, const Client *c, uint64_t *reply) noexcept nogil:
+    # The same for a write, as db_giving_bound.
+    cdef Growths growths
+    replica_growths(replica, &growths)
+    return db_giving_bound(&replica.dbs, request_op(c), &growths, reply)
 
 
 cdef uint64_t replica_work_bound(ReplicaState *replica, const Client *c) noexcept nogil:

@@ -157,7 +157,7 @@ cdef struct Databases:
     uint64_t cost                   # of the members that were afforded since the meter last reset this
     uint64_t cost_max               # up to which the meter lets the present command go on; 0: there is no meter
     uint64_t handled                # bytes of stored values that applied writes have read or made (db_note_work)
-    uint64_t searched               # bytes that the last BITPOS has read
+    uint64_t searched               # work of the last BITPOS, LPOS or SINTERCARD, in bytes
     uint64_t changed[CHANGED_KEYS]  # hashes of the last keys whose long values changed in place
     bint has_new_users              # a write has replaced their table since the replica read it
     int64_t (*publish)(void *, const char *) noexcept nogil  # sends a message; NULL: another replica does

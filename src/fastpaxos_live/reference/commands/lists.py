@@ -8,7 +8,7 @@ from ...codec.reply import OK, array, bulk, integer, null_array
 from ...spec import events
 from ...spec.collections import TYPE_LIST
 from ...spec.errors import ERR_COUNT, ERR_NO_KEY, ERR_NUMKEYS, ERR_POSITIVE, ERR_SYNTAX
-from ...spec.operations import CHANGED_MAX, FLAG_BLOCKS, VISITED_MAX
+from ...spec.operations import CHANGED_MAX, FLAG_BLOCKS, HANDLED_VISIT, VISITED_MAX
 from ...spec.types import lists as spec
 from ..store.collection import Collection
 from .blocking import is_woken, nothing
@@ -225,6 +225,8 @@ def _find(call: Call, c: Collection, element: bytes, search: _Search) -> list[in
     for record in islice(records, min(search.visited, VISITED_MAX + 1)):
         visited += 1
         compared += len(element) if len(record.member) == len(element) else 0
+        if call.opcode == spec.OP_LPOS:
+            call.all.searched = HANDLED_VISIT * visited + compared // spec.LIST_COMPARED_SHARE
         call.afford(visited, 0, compared // spec.LIST_COMPARED_SHARE)
         matches += record.member == element
         if matches > search.skipped + len(ranks):
@@ -281,6 +283,7 @@ def _lpos_options(call: Call) -> tuple[_Search, bool]:
 
 
 def run_lpos(call: Call) -> bytes:
+    call.all.searched = 0
     search, is_counted = _lpos_options(call)
     found = [integer(rank) for rank in _find(call, collection(call, 0, TYPE_LIST), call.words[0], search)]
     if is_counted:

@@ -12,11 +12,14 @@ from ...codec.ops import Operation, gives_value, op_code, op_count, op_database,
 from ...spec import operations as spec
 from ...spec.levels import LEVEL_PIECES
 from ...spec.limits import CHECKED_BYTES, LOOKUP_BYTES, SESSION_REPLY_BYTES_MAX, SESSIONS_AT
+from ...spec.types.lists import OP_LPOS
+from ...spec.types.sets import OP_SINTERCARD
 from ..store.databases import Databases
 from ..store.store import Store
-from .bounds import Grown, Growth, _handled, _place, handled_bytes, longest, made_bytes
+from .bounds import Grown, Growth, _handled, _place, _returns_values, handled_bytes, longest, made_bytes
 from .groups import functions
 from .rehash import Changes
+from .weights import members_handled
 
 REPLY_SHORT = 64  # bytes of a reply without values, or around the values of another one
 
@@ -57,6 +60,30 @@ def reply_bound(all: Databases, operation: bytes, growths: Sequence[Growth] = ()
     return bound + sum(_handled(all, operation, op, growths))
 
 
+def giving_bound(all: Databases, operation: bytes, growths: Sequence[Growth]) -> tuple[int, int]:
+    """Return `reply_bound` for a write that `gives_value`, and a bound for the reply alone.
+
+    What a result replaces is not visited, so it does not matter whether pending writes store other results there.
+    """
+    if op_code(operation, 0) in spec.STORES_FIRST:
+        work = REPLY_SHORT + LOOKUP_BYTES * op_count(operation) + members_handled(all, operation, growths, 1)
+    else:
+        work = reply_bound(all, operation, growths)
+    return work, _short_parts_bound(operation) or work
+
+
+def _short_parts_bound(operation: bytes) -> int:
+    # Returns a bound for the reply to a MultiOp that handles values only by changes in place; else 0.
+    if op_code(operation, 0) != spec.OP_MULTIOP:
+        return 0
+    bound = REPLY_SHORT + op_size(operation, 0)
+    for part in op_parts(operation):
+        if _returns_values(part) or op_code(part, 0) in spec.TAKES_LONG and op_code(part, 0) not in spec.IN_PLACE:
+            return 0
+        bound += REPLY_SHORT + LOOKUP_BYTES * op_count(part)
+    return bound
+
+
 def change_bound(all: Databases, operation: bytes, growths: Sequence[Growth], changes: Changes) -> int:
     """Return `reply_bound` for a change in place that follows `changes`, and note it there.
 
@@ -71,8 +98,8 @@ def change_bound(all: Databases, operation: bytes, growths: Sequence[Growth], ch
 
 def read_work(all: Databases, operation: bytes) -> int:
     """Return the work of a read that has just run, and that `takes_long`."""
-    if op_code(operation, 0) == spec.OP_BITPOS:  # it ends at the first such bit
-        return REPLY_SHORT + LOOKUP_BYTES + all.searched
+    if op_code(operation, 0) in (spec.OP_BITPOS, OP_LPOS, OP_SINTERCARD):  # they end when they have found enough
+        return REPLY_SHORT + LOOKUP_BYTES * op_count(operation) + all.searched
     return reply_bound(all, operation)
 
 
@@ -83,8 +110,20 @@ def note_work(all: Databases, operation: bytes) -> None:
     opcode = op_code(operation, 0)
     on_values = opcode in spec.TAKES_LONG or opcode in spec.GIVES_VALUE or gives_value(operation)
     if on_values and opcode not in spec.CONTAINERS and opcode not in spec.ON_MEMBERS:  # these count their own work
-        in_place = opcode in spec.IN_PLACE
-        all.handled += _in_place(all, operation) if in_place else reply_bound(all, operation)
+        if opcode in spec.IN_PLACE:
+            all.handled += _in_place(all, operation)
+        elif opcode in (spec.OP_RENAME, spec.OP_MOVE):
+            all.handled += _renaming(all, operation)
+        else:
+            all.handled += reply_bound(all, operation)
+
+
+def _renaming(all: Databases, operation: bytes) -> int:
+    # A long value stays where it is, unless its key gets another length or a snapshot needs a copy.
+    work, items = reply_bound(all, operation), op_decode(operation, 0).items
+    if all.level < LEVEL_PIECES or all.shared.snapshot is not None or len(items[0][0]) != len(items[-1][0]):
+        return work
+    return min(work, spec.CHANGE_BYTES)
 
 
 def _in_place(all: Databases, operation: bytes) -> int:

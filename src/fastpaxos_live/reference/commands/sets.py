@@ -13,9 +13,9 @@ from ...spec.events import (
     EVENT_SUNIONSTORE,
 )
 from ...spec.levels import LEVEL_UNIONS
-from ...spec.operations import CHANGED_MAX, LOOKUP_VISITS, REPLY_BYTES_MAX, UNION_APART_MIN, VISITED_MAX
+from ...spec.operations import CHANGED_MAX, HANDLED_VISIT, LOOKUP_VISITS, REPLY_BYTES_MAX, UNION_APART_MIN, VISITED_MAX
 from ...spec.types.hashes import SHOWS_MEMBERS
-from ...spec.types.sets import ERR_SETS_LIMIT, ERR_SETS_NUMKEYS, SETS_DIFF, SETS_INTER, SETS_UNION
+from ...spec.types.sets import ERR_SETS_LIMIT, ERR_SETS_NUMKEYS, OP_SINTERCARD, SETS_DIFF, SETS_INTER, SETS_UNION
 from ..store.collection import Collection
 from .call import Call
 from .collections import collection, commit, new_collection, store, type_at
@@ -133,6 +133,8 @@ def _filtered(call: Call, sets: list[Collection], limit: int = 0) -> list[bytes]
             found.append(member)
         if visited > VISITED_MAX or size > REPLY_BYTES_MAX or 0 < limit == len(found):
             break
+    if call.opcode == OP_SINTERCARD:
+        call.all.searched = HANDLED_VISIT * visited + size
     call.afford(visited, 0, size)
     return found
 
@@ -186,6 +188,7 @@ def encode_sintercard(request: Request) -> Encoded:
 
 
 def run_sintercard(call: Call) -> bytes:
+    call.all.searched = 0
     return integer(len(_filtered(call, _sources(call, 0), call.arg)))
 
 

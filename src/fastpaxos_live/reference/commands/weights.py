@@ -126,12 +126,12 @@ def _visited(all: Databases, part: bytes, keys: Sequence[bytes], growths: Sequen
     return Weight(count, min(count * longest, whole), longest)
 
 
-def members_handled(all: Databases, part: bytes, growths: Sequence[Pending]) -> int:
-    """Return the bytes that count as handled for the members that an operation returns or visits."""
+def members_handled(all: Databases, part: bytes, growths: Sequence[Pending], first: int = 0) -> int:
+    """Return the bytes that count as handled for the members under its keys, from the one at `first` on."""
     opcode = op_code(part, 0)
     if opcode not in spec.VISITS:
         return 0
-    members, size, longest = _visited(all, part, [key for key, _ in op_decode(part, 0).items], growths)
+    members, size, longest = _visited(all, part, [key for key, _ in op_decode(part, 0).items[first:]], growths)
     if opcode in spec.GIVES_ENTRIES and all.level >= LEVEL_TEMPLATES:  # a template is a record, too
         size += members * min(longest, STREAM_TEMPLATE_BYTES)
     if opcode in (OP_GEOSEARCH, OP_GEOSEARCHSTORE) and all.level >= LEVEL_POLYGONS:

@@ -68,7 +68,7 @@ from ...spec.pushes import MARK_LISTENS
 from ..commands.bounds import Growth, handled_bytes, made_bytes
 from ..commands.cost import cost, is_cheap
 from ..commands.follow import is_replica
-from ..commands.reply_bounds import change_bound, reply_bound, takes_long
+from ..commands.reply_bounds import change_bound, giving_bound, reply_bound, takes_long
 from ..commands.request import READ, WRITE
 from ..commands.sessions import is_settled
 from ..commands.weights import has_long_outlier
@@ -280,7 +280,7 @@ class Admission:
         """Compute the bounds of a write, which are 0 for a plain SET, and judge it by them."""
         operation, work, reply = client.data, 0, 0
         if gives_value(operation):
-            work = reply = self._reply_bound(operation)
+            work, reply = giving_bound(self.dbs, operation, self.batches.growths())
         elif takes_long(operation) or op_count(operation) > COST_FREE_KEYS:
             work = self._work_bound(operation)
             if op_code(operation, 0) == OP_BITFIELD and not operation[17] & FIELD_ALONE:

@@ -57,7 +57,7 @@ class Databases:
         self._cost = 0  # of the members that were afforded since the meter last reset this
         self._cost_max = 0  # up to which the meter lets the present command go on; 0: there is no meter
         self.handled = 0  # bytes of stored values that applied writes have read or made (`note_work`)
-        self.searched = 0  # bytes that the last BITPOS has read
+        self.searched = 0  # work of the last BITPOS, LPOS or SINTERCARD, in bytes
         self.changed: deque[int] = deque(maxlen=CHANGED_KEYS)  # hashes of keys whose long values changed in place
         self.applies = False  # the present operation is a write, or a part of one
         self.has_new_users = False  # a write has replaced their table since the replica read it
