@@ -7,6 +7,7 @@ from tests.core.commands.test_costs import FAR, LONG, lines
 from tests.core.replica.test_transactions import pipeline
 from tests.core.store.probes import T, pair
 from tests.kit.hand import Cell
+from tests.kit.solo import Solo
 
 from fastpaxos_live.spec.errors import ERR_HANDLED
 from fastpaxos_live.spec.levels import LEVEL_PIECES
@@ -120,6 +121,22 @@ def test_a_read_counts_by_its_part(text: str) -> None:
         assert probe.bound(operation) > 1_000_000
         probe.set_level(LEVEL_PIECES)
         assert probe.bound(operation) < 13_000
+
+
+@pytest.mark.parametrize("core", ["cython", "python"])
+@pytest.mark.parametrize("fill, early, late", [
+    ("SETRANGE k 3999999 x", "BITPOS k 0", "BITPOS k 1"),
+    ("RPUSH k {members}", "LPOS k 0", "LPOS k 4999"),
+    ("SADD k {members}", "SINTERCARD 1 k LIMIT 1", "SINTERCARD 2 k k"),
+])  # fmt: skip
+def test_a_search_ends_the_turn_only_if_it_goes_far(core: str, fill: str, early: str, late: str) -> None:
+    solo, answered = Solo(core), []
+    solo.ask(fill.format(members=" ".join(map(str, range(5000)))))
+    for text in early, late:
+        solo.replica.feed_client(1, request(*text.encode().split()) * 20)
+        solo.turn()
+        answered.append(solo.replica.drain_client(1).count(b":"))
+    assert answered[0] == 20 > answered[1]
 
 
 def test_both_cores_make_the_same_entries() -> None:
