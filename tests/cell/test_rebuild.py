@@ -238,6 +238,7 @@ def test_a_crash_that_left_no_entry(tmp_path: Path) -> None:
         stop_sound(up, tmp_path)
         for id in (1, 2, 3):
             edit_meta(tmp_path / f"r{id}", clean=False, end=0, boot_id="another")
+            os.truncate(tmp_path / f"r{id}" / "lock", 0)  # its mark: nothing was synced
             for file in (tmp_path / f"r{id}").glob("log.*"):
                 size = file.stat().st_size
                 os.truncate(file, SEGMENT_HEADER_BYTES)

@@ -31,8 +31,9 @@ TOYS = {
             ("reference/commands/strings.py", "def run_set(", f"{FUNCTION}\n\ndef run_set("),
         ),
         """
+from fastpaxos_live.spec.levels import LEVEL_MAX
 from tests.kit.hand import Cell
-cell = Cell("python", level_stored=5).start()
+cell = Cell("python", level_stored=LEVEL_MAX).start()
 master = cell.master()
 assert cell.ask(master, b"SET k abc") == b"+OK\\r\\n"
 assert cell.ask(master, b"STRLEN2 k") == b":5\\r\\n"
