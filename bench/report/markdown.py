@@ -25,7 +25,7 @@ OURS = "compiled"
 ONE = "compiled alone"
 ALONE = ("redis alone", "valkey alone")
 FASTER = "redis or valkey"
-# The loads in the picture of the ratios.
+# The loads in the picture of the ratios, if a run has more loads than these.
 _MAIN_LOADS = (
     "SET 1 x 1, 5 B", "SET 50 x 1, 100 B", "SET 50 x 16, 100 B", "GET 50 x 1, 100 B", "GET 50 x 16, 100 B",
     "SET 16 x 1, 64 KiB", "HSET 50 x 1", "ZADD 50 x 16", "script of a GET 50 x 1", "script of 2 writes 50 x 16",
@@ -258,7 +258,8 @@ def _table(columns: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
 # --- peers
 def _ratios_picture(run: Result) -> Bars:
     rows = [row for row in run["rows"] if row["faster"]]
-    rows = [row for row in rows if row["load"] in _MAIN_LOADS] or rows
+    if len(rows) > len(_MAIN_LOADS):
+        rows = [row for row in rows if row["load"] in _MAIN_LOADS] or rows
     rivals = " and ".join(peer_title(run, name) for name in ALONE if name in run["settings"]["guarantees"])
     shown = {f"{row['load']}: {cell}": row[key] for cell, key in peer_versus(run).items() for row in rows}
     title = f"Cells against the faster of {rivals}, each alone. Every write is synced."

@@ -137,6 +137,17 @@ def test_only_marked_tables_of_a_page_change(tmp_path: Path) -> None:
         markdown.put(page, {})
 
 
+@pytest.mark.parametrize(("others", "shown"), [(1, 2), (30, 1)])
+def test_the_picture_of_ratios_leaves_out_loads_only_if_there_are_many(others: int, shown: int) -> None:
+    loads = ["HSET 50 x 1", *(f"script {number}" for number in range(others))]
+    settings = {
+        "replicas": 3, "rounds": 3, "guarantees": dict.fromkeys(sets_row()["results"]),
+        "versions": {"redis alone": "Redis 8.8.0", "valkey alone": "Valkey 9.1.0"},
+    }  # fmt: skip
+    picture = markdown._ratios_picture({"settings": settings, "rows": [sets_row() | {"load": one} for one in loads]})
+    assert {label.partition(":")[0] for label in picture.labels} == set(loads[:shown])
+
+
 @pytest.mark.long
 def test_the_table_and_the_picture_of_the_readme(tmp_path: Path) -> None:
     machine = {"processors": 2, "processor": "a fast one", "file_system": "ext4", "fdatasync_us_p50": 130}
