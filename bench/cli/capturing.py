@@ -119,7 +119,10 @@ def _write(model: Model, traffic: Traffic, seconds: float, out: Path) -> dict[st
     found = text.summary(model, traffic, seconds)
     if not model.kinds:
         names = ", ".join(name for of in found["left_out"].values() for name in of)
-        raise LoadError(f"none of the {traffic.commands:,} commands can be replayed, so no file was written: {names}")
+        raise LoadError(
+            f"none of the {traffic.commands:,} commands can be replayed, so no file was written: {names}. If the "
+            "server is a follower, listen to the master, which sees the requests of all clients"
+        )
     written = text.file_text(model, found)
     try:
         workload_file.parse(written, str(out))

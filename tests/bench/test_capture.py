@@ -295,7 +295,7 @@ def test_a_resaved_output_gives_the_same_file(capture, saved):
 def test_a_file_that_is_no_such_output_is_refused_without_quoting_it(capture, tmp_path, capsys):
     wrapped = ["OK\n", *(f"{one[:40]}\n{MARK}{one[40:]}" for one in SAVED[1:])]
     assert "line 3: expected the lines of" in capture(wrapped)
-    assert "can be replayed" in capture([line("PING")])
+    assert "can be replayed" in (refusal := capture([line("PING")])) and "listen to the master" in refusal
     capture(SAVED)
     assert app(["capture", str(tmp_path / "lines.txt"), "--out", str(tmp_path)], standalone_mode=False) == 2
     assert "may have been edited" in capsys.readouterr().err
