@@ -31,7 +31,10 @@ def _evidence(row: Row, p99_ms: float) -> str:
         return "the master changed while it was measured"
     text = f"it answered {found['rps']:,.0f} a second with a p99 of {p99_text(found)}"
     text += f" in a window of {found['seconds']:.3g} s" if found is not row else ""
-    return text + ", so it misses both" * (found["rps"] < SHORTFALL * row["rate"] and found["p99_ms"] > p99_ms)
+    text += ", so it misses both" * (found["rps"] < SHORTFALL * row["rate"] and found["p99_ms"] > p99_ms)
+    if found is row and "samples" in row and not has_samples(99, row["samples"]):  # the table shows no p99 then
+        text += f", but that is from only {row['samples']:,.0f} requests, so use more --rounds or --seconds"
+    return text
 
 
 def about_rates(result: dict[str, Any]) -> Iterator[str]:

@@ -100,6 +100,7 @@ def test_the_advice_quotes_the_row_that_it_names():
     [
         ({"is_kept": True, "long_window": {"rps": 900, "p99_ms": 4, "seconds": 4}}, "Yes: .* 4 ms in a window of 4 s"),
         ({"is_kept": False, "rps": 500, "p99_ms": 300}, "No: .* 500 a second with a p99 of 300 ms, so it misses both"),
+        ({"is_kept": False, "rps": 900, "p99_ms": 30, "samples": 53}, "No: .* 30 ms, but that is from only 53 req"),
         ({"is_kept": None}, "Unknown: .* too few samples"),
     ],
 )
