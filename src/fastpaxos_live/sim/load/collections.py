@@ -65,8 +65,9 @@ COMMANDS = {
     "a": """
         MSETEX 2 $a $n $a $n PX $w; MSETEX 1 $a $n KEEPTTL; SET $a $n IFEQ $n; SET $a $n IFNE $n PX $w;
         DELEX $a IFEQ $n; DIGEST $a; INCREX $a BYINT $i PX $w; INCREX $a BYFLOAT $f; BITOP DIFF $a $a $a""",
+    # A field of 54 bits is the widest that a number of Lua holds exactly.
     "b": """
-        SETBIT $b $y 1; SETBIT $b $y 1; SETBIT $b $y 0; BITFIELD $b INCRBY i64 $y $i GET u8 $y; BITCOUNT $b $i $y BIT;
+        SETBIT $b $y 1; SETBIT $b $y 1; SETBIT $b $y 0; BITFIELD $b INCRBY i54 $y $i GET u8 $y; BITCOUNT $b $i $y BIT;
         BITPOS $b 1 $y -1 BIT; GETBIT $b $y; BITOP XOR $b $b $b""",
 }
 ON_ANY = "COPY $k $o REPLACE; COPY $k $o; RENAME $k $o; TYPE $k"  # a key of the type that was drawn, and another one
