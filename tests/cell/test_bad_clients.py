@@ -188,10 +188,9 @@ UNREAD = "it does not read its replies"
 
 
 def pipeline_without_reading(connection: Connection, requests: bytes) -> int:
-    """Send repeatedly until the other side accepts no more, or closes; return the number of bytes that it accepted."""
+    """Send repeatedly until the other side closes; return the number of bytes that it accepted."""
     taken = 0
-    connection.socket.settimeout(1.0)
-    with contextlib.suppress(TimeoutError, ConnectionError):
+    with contextlib.suppress(ConnectionError):
         while taken < TAKEN_MAX:
             taken += connection.socket.send(requests)
     return taken
