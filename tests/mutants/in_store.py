@@ -4,10 +4,6 @@ from fastpaxos_live.mutants.core_mutant import Mutant
 
 MUTANTS = (
     Mutant(
-        "keep the whole hash of a value that has gone in the sum", "reference/store/store",
-        "        self.excess -= entry.excess\n", "", "collections",
-    ),
-    Mutant(
         "give each short entry the names of the first template", "reference/commands/streams_fields",
         "texts_of(templates[entry[0]])", "texts_of(templates[0])", "collections",
     ),

@@ -9,6 +9,7 @@ from tests.cell import test_cluster_identity as identity
 from tests.cell import test_failover as failover
 from tests.cell import test_scrub as scrub
 from tests.cell import test_settings as settings
+from tests.core.commands import test_changes as changes
 from tests.core.log import test_tokens as tokens
 from tests.core.replica import test_blocking as blocking
 from tests.core.replica import test_boost as boost
@@ -146,6 +147,9 @@ MISTAKES = {
     "a message overtakes the change of users before it": (
         "reference/replica/pushes", "if not self._held and revision <= self._users_revision():", "if True:",
         lambda core: pushes.test_a_message_waits_for_the_users_that_its_master_had(pushes.with_clients(core))),
+    "the whole hash of a value that has gone stays in the sum": (
+        "reference/store/store", "        self.excess -= entry.excess\n", "",
+        changes.test_a_long_value_that_has_gone_leaves_nothing_in_the_sum),
     "a stream outlives a gift": (
         STEPS, "shared.cluster.break_export()", "pass",
         lambda core: moves.test_an_export_ends_with_a_change_that_its_writes_do_not_show(core, "gift")),

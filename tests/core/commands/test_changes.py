@@ -139,6 +139,17 @@ def test_a_search_ends_the_turn_only_if_it_goes_far(core: str, fill: str, early:
     assert answered[0] == 20 > answered[1]
 
 
+@pytest.mark.parametrize("core", ["cython", "python"])
+def test_a_long_value_that_has_gone_leaves_nothing_in_the_sum(core: str) -> None:
+    sums = set()
+    for size in 5, 99999:
+        cell = single(core, LEVEL_PIECES - 1)
+        for text in b"SET other v", b"SETRANGE k %d x" % size, b"DEL k":
+            cell.ask(1, text)
+        sums.add(cell.replicas[1].status()["state_sum"])
+    assert len(sums) == 1
+
+
 def test_both_cores_make_the_same_entries() -> None:
     text = "12 SETBIT k 1 1, APPEND k x, BITFIELD k INCRBY u8 0 1, SETRANGE j 999999 x, DEL j"
     assert entries("cython", 2, "1 SETRANGE k 1048575 x", text) == entries("python", 2, "1 SETRANGE k 1048575 x", text)
