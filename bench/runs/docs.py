@@ -10,7 +10,7 @@ from ..report.tables import Printer, parts_of
 
 _PEERS = "peers --alone --beside valkey --beside etcd --seconds 0.7"
 _SETS = "SET:1x1:5,SET:50x1,SET:50x16"
-COMMANDS = (
+OF_MANUAL = (
     f"{_PEERS} --load {_SETS},GET:50x1,GET:50x16,SET:16x1:64K,HSET:50x1,ZADD:50x16,scripts,bullmq",
     f"{_PEERS} --sync {CLOUD_SYNC_MS}ms --delay {CLOUD_DELAY_MS}ms --load {_SETS}",
     "sweep --quick", "failover --times 10 --beside valkey", "outage",
@@ -18,13 +18,16 @@ COMMANDS = (
     "latency --commits", "commands --saturated", "recovery", "table1 --quick", "hotpath --seconds 0.05",
     "cost --seconds 3 --loads SET:50x1,SET:50x64,GET:50x16,HSET:50x16",
 )  # fmt: skip
-# The manual has no tables of these, so they run only by name. The report has their tables and their methods.
-ON_REQUEST = (
+# The manual has no tables of the further ones. The report has their tables and their methods.
+COMMANDS = (
+    *OF_MANUAL,
     "stages", *(f"latency --rounds 3 --seconds 1{more}" for more in ("", " --delay 1", " --delay 10", " --sync 1")),
     "commands", "collections", "tls", "reads", "recovery --past", "large", "scale --cells 1,2,8,32",
-    "move --times 7 --mib 32", "snapshot --pairs 5 --seconds 4", "catchup --seconds 5", "scale --rounds 1 --seconds 1",
+    "move --times 7 --mib 32",
 )  # fmt: skip
-ALL = "all"
+# A small machine gives these no figures worth printing, so they run only by name.
+ON_REQUEST = ("snapshot --pairs 5 --seconds 4", "catchup --seconds 5", "scale --rounds 1 --seconds 1")
+ALL, MANUAL = "all", "manual"
 _KINDS = {"--cells": "cells", "--commits": "commits", "--saturated": "saturation", "--past": "past"}
 
 
@@ -44,14 +47,15 @@ REPORTED = SHOWS | {"commands": Printer(parts_of)}
 def chosen(only: Sequence[str]) -> list[list[str]]:
     """Return the arguments of the commands with these names, or without names, of COMMANDS. Raises ValueError.
 
-    A name is that of a command, the kind of a result, or ALL. Commas separate names.
+    A name is that of a command, the kind of a result, MANUAL or ALL. Commas separate names.
     """
     only = [name.strip() for text in only for name in text.split(",")]
     lines = [line.split() for line in ((*COMMANDS, *ON_REQUEST) if only else COMMANDS)]
-    names = dict.fromkeys([*(line[0] for line in lines), *_KINDS.values(), ALL])
+    names = dict.fromkeys([*(line[0] for line in lines), *_KINDS.values(), MANUAL, ALL])
     if unknown := [name for name in only if name not in names]:
         raise ValueError(f"{unknown[0]!r}: expected one of {', '.join(names)}")
-    return [line for line in lines if not only or {line[0], kind_of(line), ALL} & {*only}]
+    shown = [line.split() for line in OF_MANUAL if MANUAL in only]
+    return [line for line in lines if not only or line in shown or {line[0], kind_of(line), ALL} & {*only}]
 
 
 def run(lines: Sequence[list[str]], execute: Callable[[list[str]], bool], console: Console) -> list[str]:

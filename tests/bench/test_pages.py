@@ -122,9 +122,10 @@ def test_docs_finds_the_result_of_a_command_whose_option_chooses_the_kind():
     assert {*kinds_of("all")} >= {"commits", "saturation", "past", "peers"}
 
 
-def test_docs_runs_what_the_manual_shows_and_the_rest_by_name():
+def test_docs_can_run_only_what_the_manual_shows():
     assert [" ".join(line) for line in docs.chosen([])] == [*docs.COMMANDS]
-    assert not {"latency", "commands", "past", "move", "stages"} & {*kinds_of()}
+    further = {"latency", "commands", "past", "move", "stages"}
+    assert further <= {*kinds_of()} and not further & {*kinds_of("manual")} and "peers" in kinds_of("manual")
     assert kinds_of("stages,saturation") == ["saturation", "stages"]
     assert {*kinds_of("latency")} == {"commits", "latency"}
 
