@@ -306,6 +306,15 @@ def test_a_flipped_bit_is_found(core: str, kind: str, finder: str) -> None:
 
 
 @CORES
+def test_a_fault_that_is_planted_twice_in_an_empty_stream_is_gone(core: str) -> None:
+    """The simulator takes a fault back in this way."""
+    probe = new(core)
+    assert ask(probe, "XGROUP CREATE k group $ MKSTREAM") == b"+OK\r\n"
+    assert probe.flip(0, 0, 201) == probe.flip(0, 0, 201) == (b"k", 0)
+    assert ask(probe, "XRANGE k - +") == b"*0\r\n" and probe.fault() is None
+
+
+@CORES
 @pytest.mark.parametrize("kind", TYPES)
 @pytest.mark.parametrize("is_flushed", [False, True])
 def test_a_planted_fault_in_a_member_spares_the_copies_of_its_key(core: str, kind: str, is_flushed: bool) -> None:

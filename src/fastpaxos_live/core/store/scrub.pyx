@@ -321,13 +321,13 @@ cdef Entry *db_flip(Store *s, uint64_t place, uint64_t bit) noexcept nogil:
     cdef uint64_t bits
     cdef char *at
     cdef Collection c
-    if entry != NULL and entry.meta & ENTRY_TREES and bit & 1 and db_open_collection(s, entry, &c):
-        bits = coll_count(&c)
+    cdef const Trees *trees = entry_trees(entry) if entry != NULL else NULL
+    # An empty stream is not opened: that would find the bit in its head which this call is to change back.
+    cdef bint has_members = trees != NULL and trees.roots[TREE_MAIN].sum.count > 0
+    if has_members and bit & 1 and db_open_collection(s, entry, &c):
         coll_flip(&c, bit >> 1)
         coll_close(&c)
-        if bits:
-            return entry
-    if entry != NULL:
+    elif entry != NULL:
         bits = 8 * <uint64_t>entry.value_size
         bit %= bits + 64
         at = db_value(entry) if bit < bits else <char *>entry   # where `check` is
