@@ -311,6 +311,31 @@ def test_a_master_stays_when_all_disks_hang(core: str) -> None:
     assert cell.serving() == [1]
 
 
+def test_a_master_stays_when_the_other_disks_hang_a_little_later(core: str) -> None:
+    """So they do under an interval, which each disk reaches at its own time."""
+    cell = founded(core, long=())
+    cell.held = {1}
+    assert cell.ask(1, b"SET key value") == b"+OK\r\n"
+    cell.held = {1, 2, 3}
+    cell.feed_client(1, b"SET key other")
+    cell.run(3 * STALL_US)
+    assert cell.serving() == [1] and stalled(cell, 1)
+    cell.held = {1}
+    cell.master(2, 3)
+    assert cell.rows(1, "reign.disk_stalled") == 1
+
+
+def test_a_master_whose_disk_hangs_gives_up_while_writes_are_always_in_flight(core: str) -> None:
+    cell = founded(core, long=())
+    cell.held = {1}
+    began_us = cell.now_us
+    while cell.serving() == [1]:
+        assert cell.now_us < began_us + STALL_US + LEASE_US
+        cell.feed_client(1, b"SET key value")
+        cell.step()
+    assert cell.rows(1, "reign.disk_stalled") == 1
+
+
 def test_a_replica_whose_disk_hangs_promises_nobody_and_refuses_nobody(core: str) -> None:
     cell = founded(core, long=())
     cell.held = {2}

@@ -53,6 +53,14 @@ cdef void timers_watch_disk(Log *log) noexcept nogil:
         return
     for peer in range(1, log.replicas + 1):
         moved += peer != log.me and log_is_voter(log, peer) and r.acked[peer] > log.peers[peer].acked_before_write
-    if moved >= log_quorum(log):
+    if moved >= log_quorum(log) and not timers_are_others_stuck(log):
         paxos_raise(log, M_STALLED)
         paxos_apply_chosen(log)   # notify the clients that wait for the master
+
+
+cdef bint timers_are_others_stuck(Log *log) noexcept nogil:
+    # Whether an entry has found no majority for more than half of the time that this master's write has taken.
+    cdef uint64_t oldest = log.machines.acceptor.chosen + 1
+    cdef const LogEntry *e = &log.entries.slots[oldest % SLOTS]
+    return oldest <= log.machines.reign.proposed and e.instance == oldest and (
+        2 * e.sent < log.disk.writing_since + log.now)

@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from ...spec.formats import VOTER
 from . import machines as M
 from .disk import LogDisk
+from .entries import Entries
 from .events import Events
 from .members import Members
 from .peer import Peer
@@ -19,6 +20,7 @@ class Timers:
     clock: Clock
     machines: M.Machines
     disk: LogDisk
+    entries: Entries
     peers: list[Peer]
     members: Members
     space: Space
@@ -72,6 +74,12 @@ class Timers:
             return
         others = (id for id in members.ids if id != members.me and members.records[id].standing == VOTER)
         moved = sum(reign.acked[id] > self.peers[id].acked_before_write for id in others)
-        if moved >= members.quorum:
+        if moved >= members.quorum and not self._are_others_stuck():
             self.events.raise_event(M.M_STALLED)
             self.events.apply_chosen()  # clients that wait for the master get their replies now
+
+    def _are_others_stuck(self) -> bool:
+        # Whether an entry has found no majority for more than half of the time that this master's write has taken.
+        oldest = self.machines.acceptor.chosen + 1
+        entry = self.entries.find(oldest) if oldest <= self.machines.reign.proposed else None
+        return entry is not None and 2 * entry.sent < self.disk.writing_since + self.clock.now
