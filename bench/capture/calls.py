@@ -64,6 +64,7 @@ class Seen:
     calls: list[Call]
     weight: float
     script: str = ""  # "source" or "calls": the first if the script's source was seen, and it may be one again
+    is_repeat: bool = False  # as in `Sampled`
 
 
 def seen_in(traffic: Traffic, left_out: Counter[tuple[str, str]]) -> Iterator[Seen]:
@@ -73,19 +74,19 @@ def seen_in(traffic: Traffic, left_out: Counter[tuple[str, str]]) -> Iterator[Se
         if not stratum.sample:
             left_out.update({(name.strip(), TOO_MANY): stratum.count * sort.count(name) for name in sort})
         weight = stratum.count / max(1, len(stratum.sample))
-        for lines in stratum.sample:
+        for lines, is_repeat in stratum.sample:
             calls, script, reasons = _request(sort, lines, sources)
             for name, why in reasons:
                 left_out[name, why] += weight  # type: ignore[assignment]
             if calls:
-                yield Seen(calls, weight, script)
+                yield Seen(calls, weight, script, is_repeat)
 
 
 def _digests(traffic: Traffic) -> set[str]:
     # Returns the SHA-1 of each script that was loaded, or sent with its source.
     found = set()
     for sort, at in (("script",), 2), *((sort, 1) for sort in traffic.strata if sort[0] in ("eval", "eval_ro")):
-        for lines in traffic.strata[sort].sample if sort in traffic.strata else ():
+        for lines, _ in traffic.strata[sort].sample if sort in traffic.strata else ():
             if (words := words_of(lines[0])) and len(words) > at:
                 found.add(words[at].digest or sha1(words[at].text.encode("latin-1")).hexdigest())
     return found

@@ -62,7 +62,7 @@ class Family:
 
     pattern: str
     type: str
-    uses: Counter[str] = field(default_factory=Counter)
+    uses: Counter[str] = field(default_factory=Counter)  # how often a client chose each key, so without repeats
     members: Counter[tuple[str, str]] = field(default_factory=Counter)  # by key and member
     sizes: list[int] = field(default_factory=list)  # of the values that were written
     commands: set[str] = field(default_factory=set)
@@ -122,7 +122,7 @@ class Model:
         self.keys_seen: dict[str, int] = {}  # by keyspace
         self.is_shrunk = False  # it has fewer keys than it should, for FILL_BYTES_MAX
         seen = list(seen_in(traffic, self.left_out))
-        self._families = _families([call for one in seen for call in one.calls], allowed)
+        self._families = _families(seen, allowed)
         self.kinds = self._kinds(seen)
         self._add_keyspaces()
 
@@ -184,7 +184,8 @@ class Model:
         spaces = {}
         for group in {id(group): [*group] for group in groups.values()}.values():
             uses = max((_drawn(family) for family in group), key=len)
-            keys, zipf = fitted(uses.values()) if uses else (BACKLOG if group[0].type in ("list", "stream") else 1, 0)
+            counts = [max(1, count) for count in uses.values()]  # the sample may have only the repeat of a key
+            keys, zipf = fitted(counts) if uses else (BACKLOG if group[0].type in ("list", "stream") else 1, 0)
             fill = tuple(words for family in group for words in self._fill(family))
             if uses or fill:
                 name = _name(group[0], self.keyspaces)
@@ -230,8 +231,9 @@ class Model:
                 self.keyspaces[name] = Keyspace(name, max(1, one.keys * FILL_BYTES_MAX // total), one.zipf, one.fill)
 
 
-def _families(calls: Sequence[Call], allowed: Collection[str]) -> dict[tuple[str, str], Family]:
+def _families(seen: Sequence[Seen], allowed: Collection[str]) -> dict[tuple[str, str], Family]:
     """Return the family of each key, by the name of a command that has it, and the key."""
+    calls = [call for one in seen for call in one.calls]
     patterns = Patterns((key for call in calls for key in call.keys()), allowed).of
     of_key: dict[str, str] = {}
     of_pattern: dict[str, Counter[str]] = defaultdict(Counter)
@@ -247,7 +249,7 @@ def _families(calls: Sequence[Call], allowed: Collection[str]) -> dict[tuple[str
         of_pattern[patterns[key]][kind] += 1
     families: dict[tuple[str, str], Family] = {}
     found, named = {}, set()
-    for call in calls:
+    for call, is_repeat in ((call, one.is_repeat) for one in seen for call in one.calls):
         for key in call.keys():
             pattern, types = patterns[key], of_pattern[patterns[key]]
             kind = call.type or of_key.get(key) or max(types, key=types.__getitem__, default="string")
@@ -257,7 +259,7 @@ def _families(calls: Sequence[Call], allowed: Collection[str]) -> dict[tuple[str
                 families[pattern, kind] = Family(pattern, kind, suffix=f":{kind}" * (pattern in named))
                 named.add(pattern)
             found[call.name, key] = family = families[pattern, kind]
-            family.uses[key] += 1
+            family.uses[key] += not is_repeat
             family.commands.add(call.name)
         if keys := call.keys():
             _note_contents(call, found[call.name, keys[0]], keys[0])

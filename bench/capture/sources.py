@@ -1,6 +1,7 @@
 """Where the lines of MONITOR come from: a server, or a file. No message quotes them."""
 
 import os
+import re
 import select
 import signal
 import socket
@@ -57,6 +58,11 @@ def listen(address: Place, login: Login, seconds: float, say: Say, progress: Say
     traffic = Traffic()
     with closing(_connect(address, login)) as sock:
         try:
+            if _is_follower(sock):
+                say(
+                    f"{address} is not the master of its cell, so it shows only the requests of its own clients. For "
+                    "those of all, give --config, or the addresses of all replicas with commas between them"
+                )
             _begin(sock, address)
         except OSError as error:
             raise driver.failure(address, error) from None
@@ -75,6 +81,16 @@ def _connect(address: Place, login: Login) -> socket.socket:
         sock.connect(str(address))
         driver.log_in(sock, address, login)
     return sock
+
+
+def _is_follower(sock: socket.socket) -> bool:
+    # Other servers have no such section, and the user may have no right to INFO.
+    sock.settimeout(REPLY_S)
+    sock.sendall(request(b"INFO", b"replica"))
+    with sock.makefile("rb") as replies:
+        size = re.fullmatch(rb"\$(\d{1,6})\r\n", replies.readline(1000))
+        text = replies.read(int(size[1]) + 2) if size else b""
+    return re.search(rb"^replica_role:(?!master)", text, re.M) is not None
 
 
 def _begin(sock: socket.socket, address: Place) -> None:

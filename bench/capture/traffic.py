@@ -21,6 +21,7 @@ SORTS_MAX = 2000
 OPEN_MAX = 1000  # transactions that have not ended
 OPEN_BYTES_MAX = 16 << 20
 CLIENTS_MAX = 10_000
+REPEATS_MAX = 3  # of a key by a client, in a row; if it stays with that key for longer, it is taken to choose it again
 PAUSE_MAX_S = 60.0  # a longer one, or a step back, is taken for the joint between two recordings
 
 OTHER = "other"  # any name that is not known: it may be the secret one of a renamed command
@@ -29,6 +30,7 @@ TOO_LONG, TOO_MANY, INCOMPLETE = "too long", "too rare", "seen without their beg
 
 _HEAD = re.compile(rb'(\d{1,12}\.\d{1,9}) \[\d+ (.{1,200}?)\] (?="([^"]{0,40}))')
 _HEAD_BYTES = 400
+_FIRST_ARGUMENT = re.compile(rb'"\w{1,40}" "([^"]{0,400})"')
 _WORD = re.compile(rb'"((?:[^"\\]++|\\x[0-9a-fA-F]{2}|\\[\\"nrtab])*+)"(?: |\Z)')
 _CUT = re.compile(rb"\.\.\. \((\d{1,10}) more bytes\)\Z")  # as a cell ends a long argument
 _MODULE = re.compile(rb"(?:json|ft|bf|cf|ts|cms|topk|tdigest|graph)\.[a-z]{2,16}")
@@ -64,13 +66,20 @@ def words_of(line: Line) -> list[Word] | None:
     return words if len(words) <= REQUEST_WORDS_MAX else None
 
 
+class Sampled(NamedTuple):
+    """A request of the sample."""
+
+    lines: list[Line]
+    is_repeat: bool  # it goes on with the key of its client's last request, as the SET after a GET does
+
+
 @dataclass
 class Stratum:
     """The requests of one sort. Each has the same chance to be in the sample."""
 
     count: int = 0
     chance: float = 1.0
-    sample: list[list[Line]] = field(default_factory=list)
+    sample: list[Sampled] = field(default_factory=list)
     size: int = 0
 
 
@@ -97,6 +106,7 @@ class Traffic:
         self._random = Random(0)
         self._size = self._open_size = 0
         self._transactions: dict[bytes, _Open] = {}
+        self._last_keys: dict[bytes, tuple[bytes, int]] = {}  # by client, with the number of repeats
         self._script: _Open | None = None  # gets the calls that follow
         self._is_alone = False  # that script is in no transaction
 
@@ -128,7 +138,7 @@ class Traffic:
         elif name in ("exec", "discard"):
             self.skipped[name, INCOMPLETE] += 1
         else:
-            self._add((name,), [body])
+            self._add((name,), [body], self._is_repeat(client, body))
         return True
 
     def end(self) -> None:
@@ -136,6 +146,15 @@ class Traffic:
         self._end_script()
         for client in list(self._transactions):
             self._drop(self._close(self._transactions.pop(client)), INCOMPLETE)
+
+    def _is_repeat(self, client: bytes, body: bytes | None) -> bool:
+        # The first argument stands for the key, since a split into words would take too long.
+        if client not in self.clients or not (found := _FIRST_ARGUMENT.match(body or b"")):
+            return False
+        last, repeats = self._last_keys.get(client, (None, 0))
+        repeats = repeats + 1 if found[1] == last and repeats < REPEATS_MAX else 0
+        self._last_keys[client] = found[1], repeats
+        return repeats > 0
 
     def _add_call(self, name: str, body: bytes | None) -> None:
         if self._script is None:
@@ -181,7 +200,7 @@ class Traffic:
     def _drop(self, request: _Open, why: str) -> None:
         self.skipped.update((name.strip(), why) for name in request.names)
 
-    def _add(self, sort: Sort, lines: list[Line]) -> None:
+    def _add(self, sort: Sort, lines: list[Line], is_repeat: bool = False) -> None:
         if (stratum := self.strata.get(sort)) is None:
             if len(self.strata) >= SORTS_MAX and len(sort) > 1:
                 self._drop(_Open([*sort]), TOO_MANY)
@@ -189,7 +208,7 @@ class Traffic:
             stratum = self.strata[sort] = Stratum()
         stratum.count += 1
         if stratum.chance == 1 or self._random.random() < stratum.chance:
-            stratum.sample.append(lines := [*map(_compact, lines)])
+            stratum.sample.append(Sampled(lines := [*map(_compact, lines)], is_repeat))
             stratum.size += (size := _cost(lines))
             self._size += size
             while self._size > SAMPLE_BYTES_MAX:
@@ -198,8 +217,8 @@ class Traffic:
     def _halve(self, stratum: Stratum) -> None:
         self._size -= stratum.size
         stratum.chance /= 2
-        stratum.sample = [lines for lines in stratum.sample if self._random.random() < 0.5]
-        stratum.size = sum(map(_cost, stratum.sample))
+        stratum.sample = [one for one in stratum.sample if self._random.random() < 0.5]
+        stratum.size = sum(_cost(one.lines) for one in stratum.sample)
         self._size += stratum.size
 
 

@@ -166,6 +166,25 @@ def test_the_mix_the_sizes_the_skew_and_the_rate_are_those_of_the_traffic(captur
     assert (space.keys, space.zipf) == (pytest.approx(500, rel=0.2), pytest.approx(0.9, abs=0.1))
 
 
+@pytest.mark.parametrize(("keys", "zipf"), [(5000, 0), (10_000, 1)])
+def test_a_key_that_is_read_and_then_written_counts_as_drawn_once(capture, keys, zipf):
+    shares = np.arange(1.0, keys + 1) ** -zipf
+    drawn = np.random.default_rng(0).choice(keys, (300, 10), p=shares / shares.sum())
+    lines = [
+        line(name, f"page:{key}", *value, client=f"[::1]:{client}")
+        for some in drawn
+        for name, *value in (["GET"], ["SET", "x"], ["GET"])
+        for client, key in enumerate(some)
+    ]
+    [space] = capture(lines)[2].keyspaces
+    assert (space.keys, space.zipf) == (pytest.approx(keys, rel=0.35), pytest.approx(zipf, abs=0.25))
+
+
+def test_clients_that_each_stay_with_one_key_have_no_other_keys(capture):
+    lines = [line("GET", f"session:{client}", client=f"[::1]:{client}") for _ in range(40) for client in range(50)]
+    assert [space.keys for space in capture(lines)[2].keyspaces] == [50]
+
+
 @pytest.mark.parametrize(("keys", "zipf", "uses"), [(50, 0, 5000), (5000, 0, 3000), (20_000, 1.1, 20_000)])
 def test_the_number_of_keys_is_found_although_many_were_not_seen(keys, zipf, uses):
     shares = np.arange(1.0, keys + 1) ** -zipf
@@ -320,13 +339,15 @@ def test_memory_has_a_bound_and_the_counts_stay_exact(monkeypatch):
 
 
 @contextmanager
-def monitor(send, path=None):
-    """Run a server that takes one request and calls `send`; yield its address, and an event for the end."""
-    ended = threading.Event()
+def monitor(send, path=None, got=None):
+    """Run a server that calls `send` after MONITOR; yield its address, and an event for the end."""
+    ended, got = threading.Event(), [] if got is None else got
 
     def serve():
         with listener.accept()[0] as client, suppress(ConnectionError):
-            client.recv(100)
+            while (asked := client.recv(100)) and asked != request(b"MONITOR"):
+                client.sendall(b"-NOPERM\r\n" if asked == request(b"INFO", b"replica") else b"+OK\r\n")
+                got.append(asked)
             client.sendall(b"+OK\r\n")
             send(client)
             client.recv(1)
@@ -338,20 +359,28 @@ def monitor(send, path=None):
 
 
 @pytest.mark.parametrize("scheme", ["redis", "unix"])
-def test_a_capture_logs_in_and_sends_nothing_but_monitor(tmp_path, capsys, scheme):
+def test_a_capture_logs_in_and_sends_nothing_but_info_and_monitor(tmp_path, capsys, scheme):
     def send(client):
-        got.append(client.recv(100))
-        client.sendall(f"+OK\r\n+{line('AUTH', MARK)}+{line('GET', 'k')}".encode())
+        client.sendall(f"+{line('AUTH', MARK)}+{line('GET', 'k')}".encode())
         client.shutdown(socket.SHUT_WR)
         got.append(client.recv(100))
 
     got = []
-    with monitor(send, str(tmp_path / "s") if scheme == "unix" else None) as (address, ended):
+    with monitor(send, str(tmp_path / "s") if scheme == "unix" else None, got) as (address, ended):
         code = app(["capture", f"{scheme}://:{MARK}@{address}", "--out", str(tmp_path)], standalone_mode=False)
-        assert not code and ended.wait(WAIT_S) and got == [request(b"MONITOR"), b""]
+        assert not code and ended.wait(WAIT_S)
+    assert got == [request(b"AUTH", b"default", MARK.encode()), request(b"INFO", b"replica"), b""]
     said = capsys.readouterr()
     assert said.err.startswith("listening to") and MARK not in said.out + said.err
     assert "GET 50%" in (tmp_path / "capture.toml").read_text()
+
+
+def test_a_capture_at_a_follower_says_that_it_is_partial(tmp_path):
+    with Cell(tmp_path, lease=LONG_LEASE, fsync="never") as cell:
+        master = cell.master()
+        for id, port in cell.ports.items():
+            sources.listen(Address(HOST, port), Login(), 0.05, (said := []).append, lambda text: None)
+            assert any("is not the master of its cell" in one for one in said) == (id != master)
 
 
 def test_a_server_without_auth_does_not_get_the_password_into_a_message():
