@@ -70,9 +70,9 @@ OTHERWISE_AFTER = set("""
     cluster|info cluster|keyslot cluster|myid cluster|myshardid cluster|nodes hexpire hexpireat hpexpire hpexpireat
     psubscribe ssubscribe subscribe
 """.split())
-# ... and most options of later versions.
+# ... and most options of later versions, some of which only Valkey has.
 MORE_OPTIONS = set("""
-    bitop delex geosearch geosearchstore set xadd xreadgroup xtrim zinter zinterstore zscan zunion zunionstore
+    bitop delex geosearch geosearchstore hsetex set xadd xreadgroup xtrim zinter zinterstore zscan zunion zunionstore
 """.split())
 CORRECTED_LATER = {"hpttl", "httl"}  # the model lacks the tip that their replies vary
 UNDESCRIBED = {"replconf"}  # Redis lists no arguments for it
