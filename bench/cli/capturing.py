@@ -25,7 +25,7 @@ from ..load import workload_file
 from ..load.errors import LoadError
 from ..load.measuring import Steps
 from ..places import PROGRAM
-from ..runs.load import servers_of
+from ..runs.load import master_among
 from . import targets
 from .running import _check_writable, fail, warn
 
@@ -109,7 +109,7 @@ def _server(
         named, login = reach(source, config, password_file, tls_dir)
         addresses = login.addresses(named)
     if len(addresses) > 1:  # a master also sees what its followers get
-        return servers_of(addresses, login)[0].address, login
+        return master_among(addresses, login), login
     return addresses[0], login
 
 

@@ -4,7 +4,7 @@ from collections.abc import Callable, Sequence
 from contextlib import closing
 from dataclasses import replace
 from functools import partial
-from typing import Any
+from typing import Any, NamedTuple
 
 import redis
 from rich.console import Console
@@ -67,29 +67,50 @@ def run_workload(
 
 def servers_of(addresses: Sequence[Address], login: Login) -> list[Server]:
     """Return the master among several addresses, or else the first that answers; in a cluster, all masters."""
-    answers: dict[Address, list[Shard]] = {}
-    failures = []
+    answers = _answers(addresses, login)
+    if len(owners := [shard for shard in answers[0].shards if shard.slots]) > 1:
+        return [Server(parse_address(shard.master), shard.slots) for shard in owners]
+    return [Server(_master(answers), others=tuple(addresses))]
+
+
+def master_among(addresses: Sequence[Address], login: Login) -> Address:
+    """Return the first master among these addresses, also in a cluster, or else the first that answers."""
+    return _master(_answers(addresses, login))
+
+
+class _Answer(NamedTuple):
+    address: Address
+    shards: list[Shard]
+    is_master: bool
+
+
+def _master(answers: Sequence[_Answer]) -> Address:
+    return next((one for one in answers if one.is_master), answers[0]).address
+
+
+def _answers(addresses: Sequence[Address], login: Login) -> list[_Answer]:
+    answers, failures = [], []
     for address in addresses:
         try:
             with closing(login.connect(address, socket_timeout=CONNECT_S, socket_connect_timeout=CONNECT_S)) as client:
-                answers[address] = _shards(client)
+                shards = shards_of(_text(client, "CLUSTER", "NODES"))
+                # A cell that looks like one server has no CLUSTER, and each of its replicas has the `role` of a master.
+                is_master = any(str(address) == shard.master for shard in shards if shard.slots) or (
+                    len(addresses) > 1 and "replica_role:master" in _text(client, "INFO", "replica"))
+                answers.append(_Answer(address, shards, is_master))
         except (redis.RedisError, OSError, UnicodeError) as error:
             failures.append(failure(address, error))
     if not answers:
         raise failures[0]
-    first, shards = next(iter(answers.items()))
-    if len(owners := [shard for shard in shards if shard.slots]) > 1:
-        return [Server(parse_address(shard.master), shard.slots) for shard in owners]
-    masters = [address for address in answers if owners and str(address) == owners[0].master]
-    return [Server(masters[0] if masters else first, others=tuple(addresses))]
+    return answers
 
 
-def _shards(client: Any) -> list[Shard]:
-    client.set_response_callback("CLUSTER", lambda reply, **_: reply.decode(errors="replace"))
+def _text(client: Any, *command: str) -> str:
+    client.set_response_callback(command[0], lambda reply, **_: reply.decode(errors="replace"))
     try:
-        return shards_of(client.execute_command("CLUSTER", "NODES"))
-    except redis.ResponseError:  # a server without a cluster, or a user without that right
-        return []
+        return str(client.execute_command(*command))
+    except redis.ResponseError:  # a server without that command, or a user without that right
+        return ""
 
 
 def _run(

@@ -24,6 +24,7 @@ from bench.capture import sources, text, traffic
 from bench.capture.calls import _UNFIT, UNFIT
 from bench.capture.model import Model
 from bench.capture.patterns import ID, Patterns, fitted
+from bench.cli.capturing import _server
 from bench.load import driver, uses, workload_file
 from bench.load.arguments import meanings
 from bench.load.driver import Driver, Server
@@ -375,9 +376,12 @@ def test_a_capture_logs_in_and_sends_nothing_but_info_and_monitor(tmp_path, caps
     assert "GET 50%" in (tmp_path / "capture.toml").read_text()
 
 
-def test_a_capture_at_a_follower_says_that_it_is_partial(tmp_path):
-    with Cell(tmp_path, lease=LONG_LEASE, fsync="never") as cell:
+@pytest.mark.parametrize("redirect", ["auto", "standalone"])
+def test_a_capture_finds_the_master_and_says_that_a_follower_is_partial(tmp_path, redirect):
+    with Cell(tmp_path, lease=LONG_LEASE, fsync="never", settings={"redirect": redirect}) as cell:
         master = cell.master()
+        all_ = ",".join(f"{HOST}:{cell.ports[id]}" for id in sorted(cell.ports, key=master.__eq__))
+        assert _server(all_, None, None, None)[0].port == cell.ports[master]
         for id, port in cell.ports.items():
             sources.listen(Address(HOST, port), Login(), 0.05, (said := []).append, lambda text: None)
             assert any("is not the master of its cell" in one for one in said) == (id != master)
