@@ -81,7 +81,8 @@ class Checkout:
 
 
 @pytest.fixture
-def checkout(tmp_path: Path) -> Checkout:
+def checkout(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Checkout:
+    monkeypatch.delenv("FPL_CACHE", raising=False)  # tests look into the checkout's own cache
     return Checkout(tmp_path)
 
 
