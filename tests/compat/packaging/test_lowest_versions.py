@@ -21,13 +21,13 @@ TESTS = (
 
 def test_the_oldest_dependencies(tmp_path):
     project = tomllib.loads((ROOT / "pyproject.toml").read_text())
-    bounds = [*project["build-system"]["requires"], *project["project"]["dependencies"]]
+    extras = project["project"]["optional-dependencies"]
+    bounds = [*project["build-system"]["requires"], *project["project"]["dependencies"], *extras["archive"]]
     assert all(">=" in bound for bound in bounds)
     tree, python = tmp_path / "tree", tmp_path / "venv/bin/python"
     shutil.copytree(ROOT, tree, ignore=shutil.ignore_patterns(".*", "build", "generated", "*.so", "__pycache__"))
     run(sys.executable, "-m", "venv", tmp_path / "venv")
     oldest = [bound.replace(">=", "==") for bound in bounds]
-    extras = project["project"]["optional-dependencies"]
     run(python, "-m", "pip", "install", "--quiet", "--no-compile", *oldest, "pytest", *extras["bench"])
     run("env", "FPL_QUICK=1", python, "-m", "pip", "install", "-q", "--no-build-isolation", "--no-deps", "-e", tree)
     done = subprocess.run([python, "-m", "pytest", *TESTS], cwd=tree, env=clean(), capture_output=True, text=True)
