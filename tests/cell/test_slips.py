@@ -91,7 +91,7 @@ def test_a_copy_does_not_start_beside_its_original(tmp_path):
     with Cell(tmp_path / "live") as live:
         changed(live)
         live.pause(1)
-        shutil.copytree(tmp_path / "live", tmp_path / "copy")
+        shutil.copytree(tmp_path / "live", tmp_path / "copy", ignore=shutil.ignore_patterns("r2", "r3"))  # these run
         live.resume(1)
         old = move_in_file(live)
         live.ports = old
