@@ -325,6 +325,21 @@ def test_a_master_stays_when_the_other_disks_hang_a_little_later(core: str) -> N
     assert cell.rows(1, "reign.disk_stalled") == 1
 
 
+@pytest.mark.parametrize("lead", [0.1, 0.3, 0.5, 0.7, 0.9])
+def test_a_master_stays_when_all_disks_are_slow_by_turns(core: str, lead: float) -> None:
+    """Under an interval, each takes writes for a moment, and then blocks for a whole sync."""
+    cell = founded(core, long=())
+    sync_us, began_us = STALL_US * 6 // 5, cell.now_us
+    cell.held = {1, 2, 3}
+    while cell.now_us < began_us + sync_us:
+        is_open = 0 <= cell.now_us - began_us - lead * sync_us < BEAT_US
+        cell.held = {1} if is_open else {1, 2, 3}
+        if is_open or cell.now_us == began_us:
+            cell.feed_client(1, b"SET key value")
+        cell.step()
+    assert cell.serving() == [1] and stalled(cell, 1)
+
+
 def test_a_master_whose_disk_hangs_gives_up_while_writes_are_always_in_flight(core: str) -> None:
     cell = founded(core, long=())
     cell.held = {1}

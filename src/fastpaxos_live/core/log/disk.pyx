@@ -29,6 +29,7 @@ cdef struct LogDisk:
     uint64_t writing           # index of the group being written; 0: none
     uint64_t writing_end       # position at which that group ends
     uint64_t writing_since     # when the last group was handed to the disk
+    uint64_t excused_until     # a master stays despite this write until then, since the other disks are slow, too
     uint64_t slow_us           # the longest of the last writes; each further sync halves it
     uint64_t slow_at           # when `slow_us` was last set
     uint64_t promise_us        # how long a promise takes to become durable
@@ -95,6 +96,12 @@ cdef inline bint log_is_late(Log *log) noexcept nogil:
 cdef inline bint disk_is_stalled(LogDisk *d, uint64_t now) noexcept nogil:
     # Whether a write hangs without an error. On a disk that is merely slow, it does not.
     return disk_is_busy(d) and now > d.writing_since + u64_max(d.stall_us, 2 * d.slow_us)
+
+
+cdef inline void disk_excuse(LogDisk *d, uint64_t sent, uint64_t now) noexcept nogil:
+    # Note that an entry has found its majority, and how long it has waited for that during this write.
+    cdef uint64_t waited_us = now - u64_min(now, u64_max(sent, d.writing_since))
+    d.excused_until = u64_max(d.excused_until, d.writing_since + u64_min(4 * waited_us, 2 * SYNC_US_MAX))
 
 
 cdef inline uint64_t disk_open_end(LogDisk *d) noexcept nogil:
@@ -202,7 +209,7 @@ cdef size_t log_drain(Log *log, uint64_t *position, const char **data, bint *syn
     expect(a.chosen <= log.entries.highest, b"the commit index must be within the log")
     size = disk_drain(&log.disk, a.promised, a.chosen, position, data, sync)
     if size:
-        log.disk.writing_since = log.now
+        log.disk.writing_since, log.disk.excused_until = log.now, 0
         for id in range(1, log.replicas + 1):
             log.peers[id].acked_before_write = log.machines.reign.acked[id]
     return size

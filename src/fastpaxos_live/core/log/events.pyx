@@ -168,6 +168,7 @@ cdef void paxos_apply_chosen(Log *log) noexcept nogil:
             buf_add(&log.entries.index, &place, sizeof(Place))
             if log.machines.reign.state != REIGN_IDLE:
                 log.commit_us, log.committed_at = log.now - e.sent, log.now
+                disk_excuse(&log.disk, e.sent, log.now)
             log.host.deliver(log.host.self, log.entries.applied, value, size)
             if v.kind == MEMBERS:
                 members_apply(log, value, size)

@@ -49,18 +49,18 @@ cdef void timers_watch_disk(Log *log) noexcept nogil:
     # peer would notice.
     cdef Reign *r = &log.machines.reign
     cdef uint32_t peer, moved = 0
-    if r.state == REIGN_IDLE or not disk_is_stalled(&log.disk, log.now):
+    if r.state == REIGN_IDLE or not disk_is_stalled(&log.disk, log.now) or timers_are_others_slow(log):
         return
     for peer in range(1, log.replicas + 1):
         moved += peer != log.me and log_is_voter(log, peer) and r.acked[peer] > log.peers[peer].acked_before_write
-    if moved >= log_quorum(log) and not timers_are_others_stuck(log):
+    if moved >= log_quorum(log):
         paxos_raise(log, M_STALLED)
         paxos_apply_chosen(log)   # notify the clients that wait for the master
 
 
-cdef bint timers_are_others_stuck(Log *log) noexcept nogil:
-    # Whether an entry has found no majority for more than half of the time that this master's write has taken.
+cdef bint timers_are_others_slow(Log *log) noexcept nogil:
+    # Whether a chosen entry has waited for a quarter of this master's write, or an open one has waited for half of it.
     cdef uint64_t oldest = log.machines.acceptor.chosen + 1
     cdef const LogEntry *e = &log.entries.slots[oldest % SLOTS]
-    return oldest <= log.machines.reign.proposed and e.instance == oldest and (
-        2 * e.sent < log.disk.writing_since + log.now)
+    cdef bint is_open = oldest <= log.machines.reign.proposed and e.instance == oldest
+    return log.now < log.disk.excused_until or (is_open and 2 * e.sent < log.disk.writing_since + log.now)

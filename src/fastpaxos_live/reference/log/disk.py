@@ -57,6 +57,7 @@ class LogDisk:
     is_syncing: bool = False  # the driver syncs the group being written
     slow_at: int = 0  # when `slow_us` was last set
     promise_us: int = 0  # how long a promise takes to become durable
+    excused_until: int = 0  # a master stays despite this write until then, since the other disks are slow, too
 
     def _note_start(self) -> None:
         if not self.starts or self.starts[-1] // self.segment != self.base // self.segment:
@@ -115,6 +116,11 @@ class LogDisk:
         if awaits and not self.is_busy():
             self.writing_since = now  # a stall counts from here
         self.awaits_policy = awaits
+
+    def excuse(self, sent: int, now: int) -> None:
+        """Note that an entry has found its majority, and how long it has waited for that during this write."""
+        waited_us = max(0, now - max(sent, self.writing_since))
+        self.excused_until = max(self.excused_until, self.writing_since + min(4 * waited_us, 2 * SYNC_US_MAX))
 
     def is_stalled(self, now: int) -> bool:
         """Return whether a write hangs without an error. On a disk that is merely slow, it does not."""

@@ -188,6 +188,7 @@ class Events:
                 entries.note_applied(entry, header.checksum)
                 if self.machines.reign.state != M.REIGN_IDLE:
                     self.questions.commit_us, self.questions.committed_at = self.clock.now - entry.sent, self.clock.now
+                    self.disk.excuse(entry.sent, self.clock.now)
                 self.host.deliver(entry.instance, entry.value)
                 if header.kind == MEMBERS:
                     self.members.apply(entry.instance, entry.value)

@@ -598,7 +598,7 @@ class PaxosLog:
         """Return the next write group for the disk."""
         write = self.disk.drain(self.acceptor.promised, self.acceptor.chosen)
         if write is not None:
-            self.disk.writing_since = self.time.now
+            self.disk.writing_since, self.disk.excused_until = self.time.now, 0
             for peer, acked in zip(self.peers, self.reign.acked, strict=False):
                 peer.acked_before_write = acked
         return write

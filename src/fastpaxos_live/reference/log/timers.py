@@ -70,16 +70,16 @@ class Timers:
         Heartbeats need no disk, so no peer would notice.
         """
         reign, members = self.machines.reign, self.members
-        if reign.state == M.REIGN_IDLE or not self.disk.is_stalled(self.clock.now):
+        if reign.state == M.REIGN_IDLE or not self.disk.is_stalled(self.clock.now) or self._are_others_slow():
             return
         others = (id for id in members.ids if id != members.me and members.records[id].standing == VOTER)
         moved = sum(reign.acked[id] > self.peers[id].acked_before_write for id in others)
-        if moved >= members.quorum and not self._are_others_stuck():
+        if moved >= members.quorum:
             self.events.raise_event(M.M_STALLED)
             self.events.apply_chosen()  # clients that wait for the master get their replies now
 
-    def _are_others_stuck(self) -> bool:
-        # Whether an entry has found no majority for more than half of the time that this master's write has taken.
-        oldest = self.machines.acceptor.chosen + 1
+    def _are_others_slow(self) -> bool:
+        # Whether a chosen entry has waited for a quarter of this master's write, or an open one for half of it.
+        oldest, now = self.machines.acceptor.chosen + 1, self.clock.now
         entry = self.entries.find(oldest) if oldest <= self.machines.reign.proposed else None
-        return entry is not None and 2 * entry.sent < self.disk.writing_since + self.clock.now
+        return now < self.disk.excused_until or entry is not None and 2 * entry.sent < self.disk.writing_since + now
