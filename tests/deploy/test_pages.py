@@ -152,7 +152,7 @@ def test_a_backup_by_cron_and_its_restore_on_all_three(site: Site) -> None:
     lose_disk(site, "db3")
     site.services["db3"].start()
     db1.run(f"install -m 600 -o {USER} {BACKUPS}/{new} {HOME}/backup.fpl")
-    generations = re.findall(r"generation (\d+)", follow(site, "operate/backup.md", "Restore"))
+    generations = re.findall(r"is generation (\d+)", follow(site, "operate/backup.md", "Restore"))
     assert len(generations) == 3 and len(set(generations)) == 1
     site.check_written()
     assert site.ask("db3", "DBSIZE") == 1

@@ -82,8 +82,8 @@ MISTAKES = {
         WORKSPACE, "        self.is_long = False\n", "",
         budgets.test_after_a_long_step_a_script_shares_the_entry_of_a_write_again),
     "a master begins its clock by the offset from before the entries that it inherits": (
-        "reference/replica/state", "self.times.begin(walls, quorum)",
-        "self.times.wall = self._wall_ms - self.dbs.shared.offset_ms; self.times.begin([self.times.wall], 1)",
+        "reference/replica/state", "self.times.begin(walls, quorum,",
+        "self.times.wall = self._wall_ms - self.dbs.shared.offset_ms; self.times.begin([self.times.wall], 1,",
         clock_offset.test_a_master_that_only_inherits_the_new_offset_keeps_a_lock),
     "moved slots wait for a clock that has jumped": (
         "host/cluster/target", "min(answer.time_ms + shift_ms, latest_ms)", "answer.time_ms + shift_ms",
@@ -192,6 +192,11 @@ IN_PROGRAMS = {
         "config/logged", "HAS_MAXMEMORY in logged or evicts(logged)", "evicts(logged)",
         settings.test_the_memory_limit_of_a_follower_is_that_of_the_cell),
 }  # fmt: skip
+
+
+def test_every_mistake_can_be_planted():
+    for module, right, wrong, _ in (MISTAKES | IN_PROGRAMS).values():
+        compile(changed_source(PACKAGE / f"{module}.py", right, wrong), module, "exec")
 
 
 @pytest.mark.long(but=2)
