@@ -99,7 +99,8 @@ def test_ctrl_c_keeps_the_rows_and_nothing_else(command, early, tmp_path):
     pipes = {"stdout": subprocess.PIPE, "stderr": subprocess.PIPE, "text": True}
     with subprocess.Popen(line, cwd=ROOT, process_group=0, **pipes) as process:
         try:
-            progress = next(said for said in process.stderr if not any(word in said for word in early))
+            skipped = *early, "a run that was killed"  # by another test
+            progress = next(said for said in process.stderr if not any(word in said for word in skipped))
             assert progress.startswith("step ")
             replicas = children(process.pid)
             words = Path(f"/proc/{replicas[0]}/cmdline").read_text().split("\0")
