@@ -135,19 +135,30 @@ def advise(rows: Sequence[Row], default: Limits, where: str = "", fsync: str = "
     lines += [f"io_threads = {chosen.io_threads}"] * (chosen.io_threads != default[3])
     return {
         "core": rows[0]["core"], **chosen._asdict(), "faster_fsync": faster,
-        "result": _about_result(evidence, chosen), "command": _command(chosen, Candidate(fsync, *default), where),
+        "result": _about_result(evidence, chosen), "command": _command(chosen, limits, where),
+        "changes": _changes(chosen, Candidate(fsync, *default), where),
         "sentences": list(filter(None, sentences)), "toml": "\n".join(lines),
     }  # fmt: skip
 
 
-def _command(chosen: Candidate, present: Candidate, where: str) -> str:
-    # It has only what changes, since a setting that is set once outranks the cell's file from then on.
+def _command(chosen: Candidate, limits: Sequence[Candidate], where: str) -> str:
+    # It has all advised settings, so a program can always run it.
+    compared = [name for name in ("window", "batch_requests") if any(getattr(one, name) for one in limits)]
+    return _config_set(chosen, ["fsync", "batch_bytes", *compared], where)
+
+
+def _changes(chosen: Candidate, present: Candidate, where: str) -> str:
+    # People get only what changes, since a setting that is set once outranks the cell's file from then on.
+    names = ["fsync"] * (fsync_of(chosen.fsync) != fsync_of(present.fsync))
+    for name in "batch_bytes", "window", "batch_requests":
+        names += [name] * (getattr(chosen, name) != getattr(present, name))
+    return _config_set(chosen, names, where) if names else ""
+
+
+def _config_set(chosen: Candidate, names: Sequence[str], where: str) -> str:
     size = short_size(chosen.batch_bytes).replace("K", "KiB").replace("M", "MiB")
-    words = [f"fsync={chosen.fsync}"] * (fsync_of(chosen.fsync) != fsync_of(present.fsync))
-    words += [f"batch_bytes={size}"] * (chosen.batch_bytes != present.batch_bytes)
-    for name in "window", "batch_requests":
-        words += [f"{name}={getattr(chosen, name)}"] * (getattr(chosen, name) != getattr(present, name))
-    return " ".join(filter(None, ["fastpaxos-live config set", where, *words])) if words else ""
+    values = chosen._asdict() | {"batch_bytes": size}
+    return " ".join(filter(None, ["fastpaxos-live config set", where, *(f"{name}={values[name]}" for name in names)]))
 
 
 def _about_result(evidence: Evidence, chosen: Candidate) -> str:

@@ -289,7 +289,7 @@ def advice_table(result: Result) -> Table | None:
         return None
     where = " on the emulated hardware" if "machine" in result and emulation(result) else ""
     heading = f"for the {inner(result, 'advice', 'core')} core{where}"
-    code = str(result["advice"].get("command", f"# cell.toml\n{lines}"))
+    code = str(result["advice"].get("changes", result["advice"].get("command", f"# cell.toml\n{lines}")))
     return Table("Advice", [heading], [[one] for one in advice_sentences(result)], prose=True, code=code)
 
 

@@ -135,7 +135,7 @@ def test_a_sweep_without_the_safe_policy_warns():
 def test_the_report_has_the_lines_to_copy():
     result = {"advice": advised(curve(50_000), 0, BULK), "rows": []}
     table = kinds.advice_table(result)
-    assert f"{escape(result['advice']['command'])}</pre>" in "".join(report._table(table))
+    assert f"{escape(result['advice']['changes'])}</pre>" in "".join(report._table(table))
 
 
 def test_a_better_window_is_advised():
@@ -206,9 +206,11 @@ def test_the_advice_ends_with_a_command_for_what_changes_and_nothing_else():
 
     rows = [point.row() for point in points(rate, 0, sweep.QUICK, noise=0.01)]
     found = advice.advise(rows, (M, 0), "db1:7001")
-    assert found["command"] == "fastpaxos-live config set db1:7001 batch_requests=100"
-    assert advised(curve(300), 0)["command"] == ""
-    assert advice.advise(rows, (M, 0, 100), fsync="never")["command"] == "fastpaxos-live config set fsync=always"
+    assert found["changes"] == "fastpaxos-live config set db1:7001 batch_requests=100"
+    assert found["command"] == "fastpaxos-live config set db1:7001 fsync=always batch_bytes=1MiB batch_requests=100"
+    kept = advised(curve(300), 0)
+    assert (kept["changes"], kept["command"]) == ("", "fastpaxos-live config set fsync=always batch_bytes=1MiB")
+    assert advice.advise(rows, (M, 0, 100), fsync="never")["changes"] == "fastpaxos-live config set fsync=always"
     assert "a p99 of" in found["result"]
 
 

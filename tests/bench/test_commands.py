@@ -21,6 +21,7 @@ from bench.runs.failover import Acknowledged
 from bench.systems import etcd
 from bench.systems.contestants import Workload
 from rich.console import Console
+from tests.bench.killed import command_to_kill
 from tests.compat.queues.test_queues import installed
 from tests.compat.recorded import lost_keys
 from tests.kit import ROOT
@@ -363,6 +364,7 @@ def test_the_logs_of_a_failed_run_go_to_a_file(tmp_path, capsys):
 
 
 @pytest.mark.long
+@pytest.mark.timed  # the reference core has a minute to write all keys
 @pytest.mark.usefixtures("redis_tools")
 def test_quick(tmp_path: Path) -> None:
     result = result_of(tmp_path, "quick", "--rounds", "1", "--seconds", "0.1")
@@ -533,7 +535,7 @@ def children(pid: int) -> list[int]:
 @pytest.mark.usefixtures("redis_tools")
 def test_a_signal_ends_all_children(tmp_path: Path, how: signal.Signals) -> None:
     process = subprocess.Popen(
-        [sys.executable, "-m", "bench", "recovery", "--out", str(tmp_path)], cwd=ROOT, stdout=subprocess.DEVNULL,
+        [*command_to_kill(tmp_path), "recovery", "--out", str(tmp_path)], cwd=ROOT, stdout=subprocess.DEVNULL,
         stderr=subprocess.DEVNULL, start_new_session=True,
     )  # fmt: skip
     try:

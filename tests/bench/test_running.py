@@ -18,6 +18,7 @@ from bench.report.kinds import advice_sentences
 from bench.runs import rates
 from bench.systems import swept
 from bench.systems.guest import RunningCell, Visit
+from tests.bench.killed import command_to_kill
 from tests.kit import ROOT
 
 from fastpaxos_live.client.login import Login
@@ -83,8 +84,7 @@ def test_a_sweep_stays_below_its_prefix_and_with_the_policy(client, sweep):
     assert [row["fsync"] for row in result["rows"]] == ["always"]
     sizes = {row["batch_requests"]: row["batch_operations"] for row in result["batch_rows"]}
     assert sizes[1] <= 1 < result["rows"][0]["batch_operations"]
-    command = result["advice"]["command"]
-    assert not command or command.startswith("fastpaxos-live config set 127.0.0.1:")
+    assert result["advice"]["command"].startswith("fastpaxos-live config set 127.0.0.1:")
     assert is_untouched(client) and client.get("key:000000000000") == b"theirs"
 
 
@@ -140,7 +140,7 @@ def test_the_settings_return_after_the_sweep_is_killed(tmp_path):
             "--rate",
             "50",
         )
-        with subprocess.Popen([sys.executable, "-m", "bench", *line, "--out", tmp_path], cwd=ROOT) as process:
+        with subprocess.Popen([*command_to_kill(tmp_path), *line, "--out", tmp_path], cwd=ROOT) as process:
             try:
                 wait_until(lambda: cell.info(1)["fsync"] == "never", "the trial")
             finally:
