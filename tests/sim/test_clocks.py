@@ -9,7 +9,6 @@ import pytest
 from fastpaxos_live._select import load_core
 from fastpaxos_live.mutants.core_mutant import load_mutant
 from fastpaxos_live.sim.cell.plan import Plan, drift_bound_ppm
-from fastpaxos_live.sim.runs.case import Case
 from fastpaxos_live.sim.runs.plans import LEASES, PLANS
 from fastpaxos_live.sim.runs.simulation import Simulation
 
@@ -71,9 +70,26 @@ def test_a_clock_that_changes_its_rate_does_not_jump() -> None:
     assert world.drift_ppm_max >= 100_000
 
 
+def after_a_start_with_a_slow_clock(seed: int) -> str | None:
+    """Return the violation of a run without writes: a long stop, a clock that is corrected late, and elections."""
+
+    def draw(random: Random) -> Plan:
+        return replace(PLANS["blackout"](random), readers=2, faults={"isolate_master": 500_000})
+
+    world = Simulation(seed, load_core("cython"), 16.0, draw=draw, takes=lambda name: world.now > 7_000_000)
+    _, slow, right, absent = world.nodes
+    for node in slow, right, absent:
+        world.at(1_500_000, node.crash)
+    world.at(2_000_000, slow._clock.set_wall, -86_400_000)
+    for node in slow, right:
+        world.at(4_500_000, node.start)
+    world.at(6_000_000, slow._clock.set_wall, 0)
+    return world.run().violation
+
+
 @pytest.mark.long
 def test_a_clock_may_make_up_its_lag_between_two_elections() -> None:
-    case = Case(910402, seconds=10.0)
-    assert case.world().run().violation is None
     with load_mutant("clock_ms + jump_ms", "clock_ms", "sim/checks/sick").around():
-        assert case.world().run().violation, "this seed has drifted"
+        seed = next((seed for seed in range(10) if "ms early" in str(after_a_start_with_a_slow_clock(seed))), None)
+    assert seed is not None, "no run needs the allowance for a clock that catches up"
+    assert after_a_start_with_a_slow_clock(seed) is None

@@ -1,11 +1,13 @@
 """The simulator's bound on the work of a turn."""
 
 import pytest
+from tests.kit import CORES
+from tests.kit.solo import Solo
 
-from fastpaxos_live.mutants.core_mutant import load_mutant
 from fastpaxos_live.sim.cell.effort import Effort
 from fastpaxos_live.sim.checks.invariants import Violation
-from fastpaxos_live.sim.runs.case import Case
+from fastpaxos_live.spec.limits import WORK_TAP, WORK_TRY
+from fastpaxos_live.testing import request
 
 MOST = 100_000
 
@@ -26,9 +28,14 @@ def test_a_turn_has_one_budget_for_each_source_of_work(has_scripts, budgets):
         Effort(1, MOST, has_scripts).end_turn((budgets + 1) * MOST, 0)
 
 
-@pytest.mark.long
-def test_a_blocking_request_may_begin_at_the_end_of_the_budget():
-    case = Case(910477, seconds=10.0)
-    assert case.world().run().violation is None
-    with load_mutant("2 * heaviest", "heaviest", "sim/cell/effort").around():
-        assert case.world().run().violation, "this seed has drifted"
+@pytest.mark.parametrize("core", CORES)
+def test_a_blocking_request_may_begin_at_the_end_of_the_budget(core):
+    """Its operation counts twice, which the bound must allow."""
+    replica = Solo(core).replica
+    before = replica.effort().total
+    replica.feed_client(1, data := request(b"BLPOP", *(b"key%d" % n for n in range(200)), b"0"))
+    total, heaviest = replica.effort()
+    assert total - before > len(data) + WORK_TRY + WORK_TAP + heaviest
+    effort = Effort(1, 0)
+    effort.feed(len(data))
+    effort._end_feeds(total - before, heaviest)
