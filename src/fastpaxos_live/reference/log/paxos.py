@@ -138,7 +138,7 @@ class PaxosLog:
             s, host, clock, machines, peers, self.progress, members, space, pending, divergence, self.catchup,
             self.server, events, dropped, self.lag, self.pause)
         self.replayer = Replay(s, host, machines, disk, entries, members, pending, events)
-        self.timers = Timers(clock, machines, disk, entries, peers, members, space, events)
+        self.timers = Timers(clock, machines, disk, peers, members, space, events)
         self._gone = 0, 0  # the number and the lease of a Gone for the next tick; 0: there is none
 
     def _settings(self) -> LogSettings:

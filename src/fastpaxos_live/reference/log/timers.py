@@ -5,7 +5,6 @@ from dataclasses import dataclass
 from ...spec.formats import VOTER
 from . import machines as M
 from .disk import LogDisk
-from .entries import Entries
 from .events import Events
 from .members import Members
 from .peer import Peer
@@ -20,7 +19,6 @@ class Timers:
     clock: Clock
     machines: M.Machines
     disk: LogDisk
-    entries: Entries
     peers: list[Peer]
     members: Members
     space: Space
@@ -81,5 +79,5 @@ class Timers:
     def _are_others_slow(self) -> bool:
         # Whether a chosen entry has waited for a quarter of this master's write, or an open one for half of it.
         oldest, now = self.machines.acceptor.chosen + 1, self.clock.now
-        entry = self.entries.find(oldest) if oldest <= self.machines.reign.proposed else None
+        entry = self.events.entries.find(oldest) if oldest <= self.machines.reign.proposed else None
         return now < self.disk.excused_until or entry is not None and 2 * entry.sent < self.disk.writing_since + now
