@@ -26,7 +26,7 @@ from fastpaxos_live.mutants.core_mutant import SPEC, Mutant
 
 # The plan that shows each of the specification's known mistakes soon; "failover" shows the others.
 PLAN_OF = {
-    "the first value reported wins": "targeted",
+    "the first value reported wins": "stale_value",
     "accepted below the promise": "lossy",
     "a promise counts without all its entries": "lossy",
     "entries of two promises make one": "targeted",

@@ -197,6 +197,28 @@ def stale_master(ctx: FaultContext) -> str | None:
     return f"{master.id} is cut off first"
 
 
+def stale_value(ctx: FaultContext) -> str | None:
+    """Elect a former master whose open entries a successor has replaced.
+
+    The master is cut off with its proposals. Its successor is cut off as soon as it serves, so the third replica does
+    not hear that the successor's entry is chosen. Then only the first master runs for election.
+    """
+    cell = _cell_of_three(ctx)
+    if cell is None:
+        return None
+    master, nodes = cell[0].id, ctx.world.nodes
+    off = master
+
+    def trap(sender: int, receiver: int, fields: Fields, frame: bytes) -> bool:
+        nonlocal off
+        if off == master != sender and nodes[sender].serving:
+            off = sender
+        return off in (sender, receiver) or fields[0] == PREVOTE and master not in (off, sender)
+
+    _set(ctx, trap, ctx.leases(7, 9))
+    return f"of {master}"
+
+
 class _LateLearner:
     """The trap of `learn_late`, and the frames that it keeps."""
 
@@ -310,4 +332,4 @@ def power_in_takeover(ctx: FaultContext) -> str | None:
 
 
 KINDS: tuple[Fault, ...] = (
-    withhold_entry, late_ack, late_nack, master_returns, stale_master, learn_late, power_in_takeover)
+    withhold_entry, late_ack, late_nack, master_returns, stale_master, learn_late, power_in_takeover, stale_value)

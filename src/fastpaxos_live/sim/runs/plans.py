@@ -34,7 +34,7 @@ NOT_IN_SWARM = frozenset((
     "zero_end", "upgrade", "downgrade", "finish", "first_start", "wipe_majority", "change_members", "disturb_change",
     "oversleep", "removed_returns", "cut_followers", "hang_follower", "stall_holder", "hidden_rollback", "late_nack",
     "walls_set", "throttle", "retune", "power_retuned", "blackout", "kill_client", "trial", "zero_tail",
-    "zero_after_power",
+    "zero_after_power", "stale_value",
 ))  # fmt: skip
 NOT_IN_BASIC = frozenset(("disk_hang", "wall_wrong"))
 DRAWN = tuple(kind for kind in FAULTS if kind not in NOT_IN_SWARM)
@@ -444,6 +444,11 @@ def targeted_plan(random: Random) -> Plan:
 def late_nack_plan(random: Random) -> Plan:
     """Draw a plan like `targeted`, in which old requests for an entry are all that a master hears."""
     return replace(targeted_plan(random), faults={"late_nack": 600_000})
+
+
+def stale_value_plan(random: Random) -> Plan:
+    """Draw a plan like `targeted`, in which a candidate's own open entries are outdated."""
+    return replace(targeted_plan(random), faults={"stale_value": 600_000})
 
 
 def disk_plan(random: Random) -> Plan:
@@ -1049,7 +1054,7 @@ PLANS.update((draw.__name__.removesuffix("_plan"), draw) for draw in (
     torn_tail_plan, snapshots_plan, compaction_plan, memory_plan, divergence_plan, memory_full_plan, sessions_plan,
     watches_plan, steady_plan, small_disk_plan, distant_plan, runbook_plan, upgrade_plan, heavy_plan, bootstrap_plan,
     members_plan, changes_plan, sub_leases_plan, masked_plan, lost_snapshot_plan, outdated_plan, scripts_plan,
-    pushes_plan, feed_plan, collections_plan, queues_plan, slips_plan, late_nack_plan,
+    pushes_plan, feed_plan, collections_plan, queues_plan, slips_plan, late_nack_plan, stale_value_plan,
     long_steps_plan, troubled_long_steps_plan, script_reads_plan, eviction_plan, cluster_plan, moves_plan,
     stepping_plan, troubled_moves_plan, uncopied_clocks_plan, repairs_plan, settings_plan, blackout_plan,
     remedies_plan, service_plan, trials_plan, syncs_plan, tight_cache_plan, zeroes_plan,
