@@ -21,13 +21,13 @@ from fastpaxos_live.ops.archive import verifying
 from fastpaxos_live.ops.archive.bases import expire
 from fastpaxos_live.ops.archive.reading import chosen, histories_at
 from fastpaxos_live.ops.archive.restoring import _map_in
+from fastpaxos_live.ops.archive.service import Service
 from fastpaxos_live.ops.archive.store import StoreFailed, open_store
-from fastpaxos_live.ops.migrate.write.target import Target
 from fastpaxos_live.ops.words import time_text
 from fastpaxos_live.peers.lineage import RANDOM_BITS
 from fastpaxos_live.spec.cluster import PHASE_READY
 from fastpaxos_live.testing import HOST, Cell, free_ports, wait_until
-from fastpaxos_live.text import InputError, parse_address
+from fastpaxos_live.text import InputError
 
 
 @pytest.fixture
@@ -360,7 +360,8 @@ def test_a_line_break_in_a_key_is_named(monkeypatch):
 
 
 @pytest.mark.long
-def test_retention_frees_a_full_store(tmp_path, monkeypatch):
+@pytest.mark.parametrize("is_full_at_start", [False, True])
+def test_retention_frees_a_full_store(tmp_path, monkeypatch, is_full_at_start):
     store, stop = open_store(str(url := tmp_path / "archive")), Event()
     with Cell(tmp_path / "cell", 1) as cell, ThreadPoolExecutor(1) as pool:
         with Archiver(cell, url) as archiver:
@@ -368,19 +369,24 @@ def test_retention_frees_a_full_store(tmp_path, monkeypatch):
             cell.client(1).save()
             wait_until(lambda: len(objects_in(url, "note")) == 2, "the second base")
         cell.client(1).set("k", "waits")
-        create, oldest = store.create, objects_in(url, "note")[0]
+        create, oldest, created = store.create, objects_in(url, "note")[0], []
 
         def create_if_freed(name, data):
-            if oldest.exists():
+            if oldest.exists() and (is_full_at_start or not name.startswith("probe")):
                 raise StoreFailed("No space left on device")
+            created.append(name)
             return create(name, data)
 
         monkeypatch.setattr(store, "create", create_if_freed)
-        pool.submit(archiving.Archiver(Target(parse_address(cell.addresses())), store, archiving.Options(1), stop).run)
+        if is_full_at_start:
+            with pytest.raises(StoreFailed):  # without --keep, nothing could free it
+                Service(cell.addresses(), store, archiving.Options())
+        pool.submit(Service(cell.addresses(), store, archiving.Options(1)).run, stop)
         try:
             wait_until(lambda: not oldest.exists() and value_at(url, b"k") == b"waits", "the entry")
         finally:
             stop.set()
+    assert [name.startswith("probe") for name in created] == [True] * 2 + [False] * (len(created) - 2)
 
 
 @pytest.mark.long

@@ -60,6 +60,24 @@ def test_each_request_survives_a_fault(bucket, monkeypatch, fault):
     assert bucket.objects == {"shop/c/g/base/1": b"a base"}
 
 
+@pytest.mark.parametrize("status, code, is_full", [
+    (507, "XMinioStorageFull", True), (403, "QuotaExceeded", True), (403, "AccessDenied", False),
+])  # fmt: skip
+def test_a_full_bucket_is_told_from_other_refusals(bucket, monkeypatch, status, code, is_full):
+    monkeypatch.setattr(buckets, "RETRY_S", 0)
+    bucket.fault = in_turn(*[refusal(status, code)] * 30)
+    with pytest.raises(StoreFailed) as failure:
+        check_store(open_store(URL, is_patient=False))
+    assert failure.value.is_full == is_full
+
+
+def test_a_check_that_fails_midway_leaves_no_object(bucket):
+    bucket.fault = in_turn(None, refusal(403, "QuotaExceeded"))
+    with pytest.raises(StoreFailed):
+        check_store(open_store(URL, is_patient=False))
+    assert not bucket.objects
+
+
 def test_a_reader_outlasts_many_failures_and_says_so(bucket, warnings, monkeypatch):
     bucket.objects["shop/a"], bucket.fault = b"data", in_turn(*[SLOW_DOWN] * 30)
     monkeypatch.setattr(buckets, "RETRY_S", 0)

@@ -3,7 +3,7 @@
 import secrets
 import socket
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import Future
 from contextlib import ExitStack, suppress
 from threading import Event, Thread
@@ -44,11 +44,34 @@ COUNTERS = {
 def check_store(store: Store) -> None:
     """Fail unless the store refuses to create an object twice, on which the order of the log rests."""
     name = f"probe.{secrets.token_hex(8)}"
-    is_safe = store.create(name, b"first") and not store.create(name, b"second") and store.read(name) == b"first"
-    with suppress(StoreFailed):  # the archiver may lack the right to delete
-        store.remove(name)
+    is_created = store.create(name, b"first")
+    try:
+        is_safe = is_created and not store.create(name, b"second") and store.read(name) == b"first"
+    finally:
+        with suppress(StoreFailed):  # the archiver may lack the right to delete
+            store.remove(name)
     if not is_safe:
         raise CommandFailed(f"{store.url} has replaced an object: an archive needs a store with conditional writes")
+
+
+class _Unchecked:
+    """A store that was too full for `check_store`. Retention can free it, and it gets the check before any object."""
+
+    def __init__(self, store: Store) -> None:
+        self._store, self._is_checked, self.url = store, False, store.url
+        self.folders, self.names, self.read, self.remove = store.folders, store.names, store.read, store.remove
+
+    def _checked(self) -> Store:
+        if not self._is_checked:
+            check_store(self._store)
+            self._is_checked = True
+        return self._store
+
+    def create(self, name: str, data: bytes) -> bool:
+        return self._checked().create(name, data)
+
+    def upload(self, name: str, parts: Iterable[bytes], size: int) -> None:
+        self._checked().upload(name, parts, size)
 
 
 class _Running:
@@ -90,7 +113,12 @@ class Service:
         self._cells: dict[int, _Running] = {}
         self._awaited: dict[int, tuple[str, float]] = {}  # cells that don't answer yet: the name, and since when
         self._named = Target(answering(address))
-        check_store(store)
+        try:
+            check_store(store)
+        except StoreFailed as error:
+            if not (error.is_full and options.keep_s):
+                raise
+            self._store = _Unchecked(store)
 
     @property
     def is_stuck(self) -> bool:
