@@ -37,7 +37,7 @@ def test_a_pause_of_the_master_is_seen(tmp_path: Path, in_phase: bool) -> None:
     def pause() -> None:
         with run.phase("paused") if in_phase else nullcontext():
             run.cell.pause(run.master)
-            time.sleep(2.0)
+            time.sleep(1.5 * run.heard.most_s)  # well beyond the longest gap allowed, and within the lease
             run.cell.resume(run.master)
 
     run.parts = [pause]
