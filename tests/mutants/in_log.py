@@ -37,7 +37,11 @@ MUTANTS = (
     ),
     Mutant(
         "leave the mastership though no other replica can write", "reference/log/timers",
-        "if moved >= members.quorum:", "if moved >= 0:",
+        "        reign, members = self.machines.reign, self.members\n",
+        "        reign, members = self.machines.reign, self.members\n"
+        "        if reign.state != M.REIGN_IDLE and self.disk.is_stalled(self.clock.now):\n"
+        "            self.events.raise_event(M.M_STALLED)\n"
+        "            return self.events.apply_chosen()\n",
         "hang",
     ),
     Mutant(

@@ -10,6 +10,7 @@ from tests.cell import test_failover as failover
 from tests.cell import test_scrub as scrub
 from tests.cell import test_settings as settings
 from tests.core.commands import test_changes as changes
+from tests.core.log import test_protocol as protocol
 from tests.core.log import test_tokens as tokens
 from tests.core.replica import test_blocking as blocking
 from tests.core.replica import test_boost as boost
@@ -91,6 +92,12 @@ MISTAKES = {
     "a master boosts without trying the disks": (
         "reference/log/questions", "self.clock.now > self.committed_at + 2 * self.settings.beat_us", "False",
         boost.test_an_idle_master_does_not_boost_into_hanging_disks),
+    "a master leaves before another disk has written": (
+        "reference/log/timers", "if moved >= members.quorum:", "if True:",
+        protocol.test_a_master_stays_until_other_disks_have_written_during_its_write),
+    "a master leaves though the other disks are as slow": (
+        "reference/log/timers", " or self._are_others_slow():", ":",
+        protocol.test_a_master_stays_when_the_other_disks_hang_a_little_later),
     "an epoch outlasts a batch of another one": (
         BATCH, "elif dbs.level >= LEVEL_PRIMARY_ORDER:", "elif False:",
         primary_order.test_a_write_has_no_effect_without_the_one_before_it),

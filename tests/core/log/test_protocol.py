@@ -311,6 +311,22 @@ def test_a_master_stays_when_all_disks_hang(core: str) -> None:
     assert cell.serving() == [1]
 
 
+def test_a_master_stays_until_other_disks_have_written_during_its_write(core: str) -> None:
+    """They had the entry before its own disk began with it, so nothing shows that they still work."""
+    cell = founded(core, long=())
+    cell.held = {1}
+    for _ in range(2):
+        assert cell.ask(1, b"SET key value") == b"+OK\r\n"
+    cell.held = set()
+    cell.finish_disk(1)
+    cell.held = {1, 2, 3}
+    cell.run(3 * STALL_US)
+    assert cell.serving() == [1] and stalled(cell, 1)
+    cell.held = {1}
+    cell.feed_client(1, b"SET key other")
+    cell.master(2, 3)
+
+
 def test_a_master_stays_when_the_other_disks_hang_a_little_later(core: str) -> None:
     """So they do under an interval, which each disk reaches at its own time."""
     cell = founded(core, long=())
