@@ -93,3 +93,18 @@ def test_a_clock_may_make_up_its_lag_between_two_elections() -> None:
         seed = next((seed for seed in range(10) if "ms early" in str(after_a_start_with_a_slow_clock(seed))), None)
     assert seed is not None, "no run needs the allowance for a clock that catches up"
     assert after_a_start_with_a_slow_clock(seed) is None
+
+
+@pytest.mark.long
+def test_deadlines_in_a_cluster_may_move_with_the_offset_of_a_drifting_clock(monkeypatch: pytest.MonkeyPatch) -> None:
+    def draw(random: Random) -> Plan:
+        plan = PLANS["moves"](random)
+        return replace(plan, drift_ppm=(-plan.drift_bound_ppm,), think_us=300_000)
+
+    def run(seed: int) -> str | None:
+        return Simulation(seed, load_core("cython"), 20.0, draw=draw).run().violation
+
+    with monkeypatch.context() as patch:
+        patch.setattr("fastpaxos_live.sim.cluster.clients.offset_step_ms", lambda *_: 0)
+        seed = next(seed for seed in range(100) if "changed without a write" in (run(seed) or ""))
+    assert run(seed) is None

@@ -9,11 +9,11 @@ from random import Random
 from ...codec.ops import is_read, op_code
 from ...host.runtime import sleep
 from ...reference.commands.dispatch import encode
-from ...reference.replica.clock import CLOCK_BOUND_MS
 from ...spec.cluster import PHASE_READY
 from ..cell.link import Error
 from ..checks.invariants import Violation
 from ..checks.requests import FOREVER
+from ..checks.times import offset_step_ms
 from ..load.collections import FILLED, FILLS, FORMS, KEYS, MEMBERS, WHOLE
 from .cells import SLOTS, TAGS, Cell, Cells
 from .router import Expired, Router, Words, has_failed
@@ -99,11 +99,6 @@ class Counter(Client):
         count.seen, count.version = max(count.seen, value), max(count.version, version or 0)
 
 
-def _has_wrong_clocks(cell: Cell) -> bool:
-    plan = cell.plan
-    return any(kind.startswith("wall") for kind in plan.faults) or max(map(abs, plan.wall_offset_ms)) > CLOCK_BOUND_MS
-
-
 def _without_time(reply: object) -> object:
     """Reduce deadlines to whether there is one."""
     return [*map(_without_time, reply)] if isinstance(reply, list) else min(reply, 0) if type(reply) is int else reply
@@ -118,6 +113,7 @@ class Collector(Client):
         self._keys = [b"%b.%d" % (self.key, number) for number in range(KEYS)]
         self._entries = [b"0-0"]  # ids that XADD has returned
         self._known: list[object] | None = None
+        self._known_since = 0  # when it was asked for
 
     def _word(self, word: str) -> bytes:
         random = self.random
@@ -161,14 +157,17 @@ class Collector(Client):
         forms = [(name, *rest), (b"PEXPIRETIME",)]
         forms += [(b"HPEXPIRETIME", b"FIELDS", b"%d" % MEMBERS, *_MEMBERS)] * (self._letter == "h")
         forms += [(b"XPENDING", b"group")] * (self._letter == "x")
+        asked = self.cells.now
         found = await self.router.read(*((name, key, *rest) for key in self._keys for name, *rest in forms))
-        if any(_has_wrong_clocks(cell) for cell in self.cells.all):  # deadlines then move with the clock offset
-            found = [_without_time(reply) if name.endswith(b"EXPIRETIME") else reply
-                     for (name, *_), reply in zip(forms * len(self._keys), found, strict=True)]
-        if self._known is not None and found != self._known:
-            before, after = next(pair for pair in zip(self._known, found, strict=True) if pair[0] != pair[1])
-            raise Violation(f"a key of {self._keys} changed without a write: {before!r:.200} became {after!r:.200}")
-        self._known = found
+        for (name, *_), before, after in zip(forms * len(self._keys), self._known or found, found, strict=True):
+            if before != after and not (name.endswith(b"EXPIRETIME") and self._has_moved_with_an_offset(before, after)):
+                raise Violation(f"a key of {self._keys} changed without a write: {before!r:.200} became {after!r:.200}")
+        self._known, self._known_since = found, asked
+
+    def _has_moved_with_an_offset(self, before: object, after: object) -> bool:
+        # Deadlines are shown as wall times. A wall clock that steps or drifts makes a cell log a new clock offset.
+        steps = (offset_step_ms(cell.written, cell.check, self._known_since) for cell in self.cells.all)
+        return _without_time(before) == _without_time(after) and any(steps)
 
 
 class Holder(Client):
