@@ -11,13 +11,6 @@ MUTANTS = (
         "settings",
     ),
     Mutant(
-        "count copies at a master without a majority",
-        "service/wait",
-        ' or len(status["heard"]) < status["quorum"]:',
-        ":",
-        "service",
-    ),
-    Mutant(
         "count the master's copy before its disk has it",
         "service/wait",
         "return next(filter(replica.keeps, earlier), 0)",

@@ -21,7 +21,7 @@ class Talking(Guarded):
 
     def __init__(self, core: str, level: int = LEVEL_MAX, **settings: int) -> None:
         super().__init__(core, level=level, **settings)
-        self.follower, self.other = (id for id in self.ids if id != self.serving)
+        self.follower, self.other, *_ = (id for id in self.ids if id != self.serving)
         self.places: dict[str, tuple[int, int]] = {}  # by name: replica and connection
 
     def hub(self, id: int) -> Hub:

@@ -92,6 +92,23 @@ def test_wait_counts_the_replicas_that_have_the_write(core, place):
     assert cell.heard(place) == b":2\r\n"
 
 
+def test_a_replaced_master_does_not_count_copies_of_its_own_log(core):
+    cell = Talking(core, replicas=5)
+    old, others = cell.serving, set(cell.ids) - {cell.serving}
+    waiter = cell.connect(old, "SET a 1")
+    cell.stuck = {(*ends, channel) for id in others for ends in ((old, id), (id, old)) for channel in (0, 1)}
+    cell.until(lambda: any(cell[id].glance().serving for id in others))
+    new = next(id for id in others if cell[id].glance().serving)
+    cell.run(5)
+    cell.hanging.add(min(others - {new}))
+    cell.connect(new, "SET a 2")
+    waiter.send("WAIT 4 500")
+    cell.run(5)
+    assert cell[old].glance().serving, "it must not know yet"
+    cell.stuck.clear()
+    assert waiter.reply() == b":3\r\n", "one disk has all of its log, but not the second write"
+
+
 SYNCED, UNSYNCED = b"*2\r\n:1\r\n:1\r\n", b"*2\r\n:0\r\n:0\r\n"
 
 
