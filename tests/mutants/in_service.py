@@ -11,6 +11,13 @@ MUTANTS = (
         "settings",
     ),
     Mutant(
+        "count copies at a master without a majority",
+        "service/wait",
+        ' or len(status["heard"]) < status["quorum"]:',
+        ":",
+        "late_wait",
+    ),
+    Mutant(
         "count the master's copy before its disk has it",
         "service/wait",
         "return next(filter(replica.keeps, earlier), 0)",

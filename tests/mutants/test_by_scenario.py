@@ -2,7 +2,6 @@
 
 import os
 import shutil
-from contextlib import nullcontext
 from unittest.mock import patch
 
 import pytest
@@ -27,7 +26,6 @@ from tests.core.replica import test_script_neighbours as neighbours
 from tests.core.replica import test_script_waits as waits
 from tests.kit import cells, hand
 from tests.pushes import test_pushes as pushes
-from tests.server import test_cell_settings as cell_settings
 
 from fastpaxos_live.host.cluster import calls, source
 from fastpaxos_live.mutants.core_mutant import PACKAGE, load_mutant
@@ -49,11 +47,6 @@ def a_clock_jumps_between_a_gift_and_its_answer(_):
     if outcome.raised:
         pytest.fail(outcome.violation)
     assert outcome.violation is None
-
-
-def a_replaced_master_is_asked_to_wait(core):
-    with getattr(cells.load_core(core), "around", nullcontext)():
-        cell_settings.test_a_replaced_master_does_not_count_copies_of_its_own_log(core)
 
 
 # By name: the file, the right text, the wrong one, and the scenario.
@@ -96,8 +89,6 @@ MISTAKES = {
     "moved slots wait for a clock that has jumped": (
         "host/cluster/target", "min(answer.time_ms + shift_ms, latest_ms)", "answer.time_ms + shift_ms",
         a_clock_jumps_between_a_gift_and_its_answer),
-    "a master without a majority counts copies": (
-        "service/wait", ' or len(status["heard"]) < status["quorum"]:', ":", a_replaced_master_is_asked_to_wait),
     "a master boosts without trying the disks": (
         "reference/log/questions", "self.clock.now > self.committed_at + 2 * self.settings.beat_us", "False",
         boost.test_an_idle_master_does_not_boost_into_hanging_disks),

@@ -151,6 +151,17 @@ def isolate_voter(ctx: FaultContext) -> str | None:
     return _fail_over(ctx, lambda ctx, first, second: next(node for node in ctx.nodes() if node not in (first, second)))
 
 
+def fall_behind(ctx: FaultContext) -> str | None:
+    """Fail over, then hang a follower's disk while the first master is still cut off: it has all of that one's log."""
+
+    def hang(ctx: FaultContext, first: "Node", second: "Node") -> "Node":
+        node = next(node for node in ctx.world.nodes[1:] if node not in (first, second))
+        ctx.world.after(ctx.leases(0.0, 0.1), node.hang_disk, min(ctx.world.now + ctx.leases(2, 3), ctx.world.heal_at))
+        return node
+
+    return _fail_over(ctx, hang) if len(ctx.nodes()) >= 5 else None
+
+
 def _fail_over(ctx: FaultContext, next_off: NextOff | None) -> str | None:
     master = ctx.master()
     if master is None or len(ctx.nodes()) == 1 or ctx.world.network.blocked:
@@ -182,5 +193,5 @@ def _swap(ctx: FaultContext, off: "Node", pairs: list[tuple[int, int]]) -> None:
 
 KINDS: tuple[Fault, ...] = (
     partition, one_way, cut_link, flap, partial_partition, swizzle, slow_link, reset, disconnect_master,
-    double_failover, isolate_voter, isolate_master,
+    double_failover, isolate_voter, isolate_master, fall_behind,
 )  # fmt: skip

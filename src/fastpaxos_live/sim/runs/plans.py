@@ -34,7 +34,7 @@ NOT_IN_SWARM = frozenset((
     "zero_end", "upgrade", "downgrade", "finish", "first_start", "wipe_majority", "change_members", "disturb_change",
     "oversleep", "removed_returns", "cut_followers", "hang_follower", "stall_holder", "hidden_rollback", "late_nack",
     "walls_set", "throttle", "retune", "power_retuned", "blackout", "kill_client", "trial", "zero_tail",
-    "zero_after_power", "stale_value",
+    "zero_after_power", "stale_value", "fall_behind",
 ))  # fmt: skip
 NOT_IN_BASIC = frozenset(("disk_hang", "wall_wrong"))
 DRAWN = tuple(kind for kind in FAULTS if kind not in NOT_IN_SWARM)
@@ -995,6 +995,14 @@ def service_plan(random: Random) -> Plan:
     )  # fmt: skip
 
 
+def late_wait_plan(random: Random) -> Plan:
+    """Draw a plan like `service`, in which clients wait for copies at a master that has been replaced."""
+    same = (0,) * 5
+    return replace(
+        service_plan(random), replicas=5, drift_ppm=same, wall_offset_ms=same, slow=(), patience_us=0,
+        faults={"fall_behind": 300_000})
+
+
 def _as_cluster(random: Random, plan: Plan) -> Plan:
     lease_s = plan.lease_us / 1e6
     return replace(
@@ -1057,5 +1065,5 @@ PLANS.update((draw.__name__.removesuffix("_plan"), draw) for draw in (
     pushes_plan, feed_plan, collections_plan, queues_plan, slips_plan, late_nack_plan, stale_value_plan,
     long_steps_plan, troubled_long_steps_plan, script_reads_plan, eviction_plan, cluster_plan, moves_plan,
     stepping_plan, troubled_moves_plan, uncopied_clocks_plan, repairs_plan, settings_plan, blackout_plan,
-    remedies_plan, service_plan, trials_plan, syncs_plan, tight_cache_plan, zeroes_plan,
+    remedies_plan, service_plan, trials_plan, syncs_plan, tight_cache_plan, zeroes_plan, late_wait_plan,
 ))  # fmt: skip
