@@ -269,3 +269,10 @@ def test_a_flipped_size_misleads_the_recount_of_the_memory_until_the_replica_fin
     world.at(1_500_000, flip)
     outcome = world.run()
     assert outcome.violation is None and Excuse.FLIPPED_SIZE in outcome.excuses and outcome.faults["fault_found"]
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("seed", [1360046, 1360110])
+def test_the_checks_allow_that_only_syncs_lower_the_estimate_of_a_slow_disk(seed: int) -> None:
+    run = Simulation(seed, load_core("cython"), 10.0, draw=PLANS["hang"])
+    assert run.plan.fsync != "always" and run.run().violation is None

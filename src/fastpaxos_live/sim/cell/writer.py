@@ -30,7 +30,8 @@ class Writer:
         self.writing: tuple[int, bytes, bool] | None = None  # the current group: position, bytes, must be synced
         self.writing_since = 0  # true time
         self.sync_us = 0  # that each write with a sync takes besides
-        self.slow_us = 0  # the longest of the last writes; each further one halves it
+        self.slow_us = 0  # the longest of the last writes; each further one with a sync halves it
+        self._recent_us = 0  # the same, but any write halves it
         self.patient_until = 0  # as a candidate, the replica may wait for promises until then
         self.writes = 0  # groups begun so far
         self._recording: list[_MetaWrite] = []  # under way
@@ -129,8 +130,10 @@ class Writer:
     def _written(self, boots: int, write: int) -> None:
         if boots != self.node.boots or self.writing is None or write != self.writes:
             return
-        self.slow_us = max(self.world.now - self.writing_since, self.slow_us // 2)
-        self.patient_until = max(self.patient_until, self.world.now + COURTESY_SYNCS * (self.slow_us // 2))
+        took_us, has_synced = self.world.now - self.writing_since, self.writing[2] or self.fsync == "always"
+        self.slow_us = max(took_us, self.slow_us // 2 if has_synced else self.slow_us)
+        self._recent_us = max(took_us, self._recent_us // 2)
+        self.patient_until = max(self.patient_until, self.world.now + COURTESY_SYNCS * (self._recent_us // 2))
         if self.world.now < self.node.disk_hangs_until:
             self.world.at(self.node.disk_hangs_until, self._written, boots, write)
             return
