@@ -90,7 +90,7 @@ def test_transactions_end_in_other_databases_in_every_way() -> None:
     for seed in range(100):
         if len(ends) == 4:
             break
-        # Under `open_loop`, a client's replica learns nearly every outcome. The other two often leave one unknown.
+        # Under `open_loop`, a client's replica learns nearly every outcome. The other two plans leave some unknown.
         made = Simulation(seed, load_core("cython"), 4.0, draw=PLANS[("open_loop", "lossy", "restart")[seed % 3]])
         assert made.run().violation is None
         for request in made.history:

@@ -312,7 +312,7 @@ def test_a_master_stays_when_all_disks_hang(core: str) -> None:
 
 
 def test_a_master_stays_until_other_disks_have_written_during_its_write(core: str) -> None:
-    """They had the entry before its own disk began with it, so nothing shows that they still work."""
+    """The followers had the entry before the master's disk began with it, so nothing shows that they still work."""
     cell = founded(core, long=())
     cell.held = {1}
     for _ in range(2):

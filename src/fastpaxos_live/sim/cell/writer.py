@@ -31,7 +31,7 @@ class Writer:
         self.writing_since = 0  # true time
         self.sync_us = 0  # that each write with a sync takes besides
         self.slow_us = 0  # the longest of the last writes; each further one with a sync halves it
-        self._recent_us = 0  # the same, but any write halves it
+        self._recent_us = 0  # the longest of the last writes; each further one halves it, even without a sync
         self.patient_until = 0  # as a candidate, the replica may wait for promises until then
         self.writes = 0  # groups begun so far
         self._recording: list[_MetaWrite] = []  # under way

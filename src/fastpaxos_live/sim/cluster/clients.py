@@ -113,7 +113,7 @@ class Collector(Client):
         self._keys = [b"%b.%d" % (self.key, number) for number in range(KEYS)]
         self._entries = [b"0-0"]  # ids that XADD has returned
         self._known: list[object] | None = None
-        self._known_since = 0  # when it was asked for
+        self._known_since = 0  # when the read that returned `_known` began
 
     def _word(self, word: str) -> bytes:
         random = self.random

@@ -152,7 +152,10 @@ def isolate_voter(ctx: FaultContext) -> str | None:
 
 
 def fall_behind(ctx: FaultContext) -> str | None:
-    """Fail over, then hang a follower's disk while the first master is still cut off: it has all of that one's log."""
+    """Fail over, then hang a follower's disk while the old master is still cut off.
+
+    That disk has the old master's whole log, but lacks the new master's later entries.
+    """
 
     def hang(ctx: FaultContext, first: "Node", second: "Node") -> "Node":
         node = next(node for node in ctx.world.nodes[1:] if node not in (first, second))
