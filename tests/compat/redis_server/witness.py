@@ -7,7 +7,7 @@ import socket
 import subprocess
 import time
 from collections.abc import Iterator
-from contextlib import closing, contextmanager
+from contextlib import closing, contextmanager, suppress
 from functools import cache, cached_property
 from pathlib import Path
 from typing import NamedTuple
@@ -133,7 +133,17 @@ def redis_server(folder: Path, *more: str, port: int = 0, program: Path | str | 
             connect(free, server).close()
             yield free
         finally:
-            server.terminate()
+            _end(server)
+
+
+def _end(server: subprocess.Popen) -> None:
+    # Redis ignores SIGTERM while it writes its first append-only file.
+    for _ in range(30):
+        server.terminate()
+        with suppress(subprocess.TimeoutExpired):
+            server.wait(1)
+            return
+    server.kill()
 
 
 class Map(NamedTuple):
