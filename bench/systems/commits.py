@@ -43,10 +43,12 @@ def has_units(commit: str, root: Path = ROOT) -> bool:
     return bool(_git(root, "ls-tree", "--name-only", commit, "tools/units.py"))
 
 
-def built(commit: str, root: Path = ROOT, builds: Path = BUILDS, in_units: bool = True) -> Path:
+def built(
+    commit: str, root: Path = ROOT, builds: Path = BUILDS, in_units: bool = True, keeps_all: bool = False
+) -> Path:
     """Return the directory to import that commit's package from; build it if necessary. Raises CommitError.
 
-    What the checkout has compiled already is not compiled again.
+    What the checkout has compiled already is not compiled again. Without `keeps_all`, only KEPT builds stay.
     """
     target = builds / (commit if in_units or not has_units(commit, root) else f"{commit}-one-unit")
     if not target.exists():
@@ -55,7 +57,8 @@ def built(commit: str, root: Path = ROOT, builds: Path = BUILDS, in_units: bool 
             _complete(tree)
             _move(tree / "src", target)
     os.utime(target)
-    _forget(builds)
+    if not keeps_all:
+        _forget(builds)
     return target
 
 

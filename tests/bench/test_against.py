@@ -154,6 +154,8 @@ def test_only_the_newest_builds_stay(repository: Repository) -> None:
     for commit in made[-2:]:
         repository.built(commit)
     assert {path.name for path in repository.builds.iterdir()} == {made[0], *made[3:]}
+    commits.built(made[1], repository.root, repository.builds, keeps_all=True)  # as the releases are built
+    assert {path.name for path in repository.builds.iterdir()} == {*made[:2], *made[3:]}
 
 
 @pytest.mark.long

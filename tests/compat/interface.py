@@ -29,7 +29,7 @@ from fastpaxos_live.testing import LONG_LEASE, Cell, wait_until
 
 BY_DATA = {"databases", "excuses", "faults", "followers", "parts", "rows"}  # objects whose keys are data
 # A profile has these keys only if a timed round has done such work.
-SAMPLED = re.compile(r"\.(short|long)_ns\.(commands|opcodes|stages\.\w+)\.|\.requests\.|\.(parts|kinds)\[\]\.")
+SAMPLED = re.compile(r"\.(short|long)_ns\.(commands|opcodes|waiting|stages\.\w+)\.|\.requests\.|\.(parts|kinds)\[\]\.")
 ROUTES = ("/", "/healthz", "/livez", "/metrics", "/page", "/page.json", "/profile", "/readyz", "/snapshot", "/status")
 
 

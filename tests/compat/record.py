@@ -12,6 +12,7 @@ import tarfile
 import tempfile
 import threading
 import time
+from importlib import import_module
 from importlib.util import find_spec
 from pathlib import Path
 
@@ -29,6 +30,7 @@ HAS_TYPES = "scripts" in PARTS  # the release of level 2 brought collections, sc
 HAS_CLUSTERS = find_spec("fastpaxos_live.cli.cluster") is not None  # that of level 3, with eviction and expiring fields
 HAS_UNDO = find_spec("fastpaxos_live.cli.undo") is not None  # that of level 4, with the clock offset
 HAS_ARCHIVES = find_spec("fastpaxos_live.cli.archive") is not None  # that of level 5, with trials
+HAS_PIECES = HAS_TYPES and import_module("fastpaxos_live.spec.levels").LEVEL_MAX >= 6  # and templates of streams
 
 
 def write(client, round):
@@ -202,6 +204,30 @@ def store_archived(directory):
     directory.with_suffix(".json").write_text(json.dumps(found | {"time": int(time.time())}))
 
 
+def store_pieces(directory):
+    """Store pieces and templates in snapshots and in the logs after them, with an epoch that began after a pause."""
+    import full_cell
+    import full_pieces
+
+    with full_pieces.cell(directory) as cell:
+        for round in range(3):
+            with cell.client(cell.master(), protocol=2) as client:
+                full_pieces.write(full_cell.asker(client), round)
+            cell.wait_equal()
+            for i in cell.ids if round == 0 else ():
+                with cell.client(i) as client:
+                    client.save()
+            if round == 1:
+                cell.kill()
+                cell.start()
+                cell.wait_ready()
+        found = full_cell.contents(cell, cell.master(), 1)
+        interface.program("backup", cell.addresses(), directory.with_suffix(".backup"))
+    for path in (cell.config, *map(cell.log, cell.ids)):
+        path.unlink()
+    directory.with_suffix(".json").write_text(json.dumps(found))
+
+
 def store_embedded(directory):
     """Store the values 0 to 29, with snapshots of their list after 9 and 19."""
     from fastpaxos_live.embed import Log
@@ -247,6 +273,8 @@ def main(name, *results):
             store_history(stored / "history", stored / "one.backup", Path(temporary))
         if HAS_ARCHIVES:
             store_archived(stored / "archived")
+        if HAS_PIECES:
+            store_pieces(stored / "pieces")
         with tarfile.open(out / "stored.tar.xz", "w:xz") as archive:
             for path in sorted(stored.iterdir()):
                 archive.add(path, path.name, filter=anonymous)

@@ -7,7 +7,8 @@ from pathlib import Path
 from tests.compat import interface
 
 FOLDER = Path(__file__).parent / "releases"
-RELEASED_LEVELS = {1: "11d03f4", 2: "bb7e9002", 3: "d5a4933f", 4: "9d05bfbe", 5: "619988f0"}  # by what froze each
+# Each level, with the release that froze it.
+RELEASED_LEVELS = {1: "11d03f4", 2: "bb7e9002", 3: "d5a4933f", 4: "9d05bfbe", 5: "619988f0", 6: "8b30e404"}
 RELEASES = [FOLDER / name for name in ("d43b661", *RELEASED_LEVELS.values())]  # the oldest first
 
 

@@ -12,6 +12,7 @@ import pytest
 from tests.cell.test_archive import objects_in, value_at
 from tests.cell.test_archive_histories import archive_all, found_anew, restored, serving
 from tests.cell.test_undo import SMALL, compact
+from tests.compat.recorded import RELEASED_LEVELS
 from tests.kit.archives import Archiver, Tools
 from tests.kit.programs import command
 from tests.kit.releases import release_env
@@ -23,6 +24,7 @@ from fastpaxos_live.ops.archive.reading import chosen, histories_at
 from fastpaxos_live.testing import Cell, wait_until
 
 FOLDER = Path(__file__).parent / "archives"
+FIRST_LEVEL = 5  # of a release with archives
 FIRST = {b"key:%d" % number: b"%d" % number for number in range(20)}
 
 
@@ -42,7 +44,7 @@ def test_a_recorded_archive_is_read(version, tmp_path, capsys):
 @pytest.fixture
 def former():
     """Return the variables that run 0.5.0, the first release with archives."""
-    return release_env("619988f0")
+    return release_env(RELEASED_LEVELS[FIRST_LEVEL])
 
 
 def called(env, *words):
@@ -52,8 +54,9 @@ def called(env, *words):
 
 
 @pytest.mark.long
-def test_two_releases_continue_and_restore_each_others_archive(tmp_path, capsys, former):
-    tool, url = Tools(capsys), tmp_path / "archive"
+@pytest.mark.parametrize("level", [level for level in RELEASED_LEVELS if level >= FIRST_LEVEL])
+def test_two_releases_continue_and_restore_each_others_archive(tmp_path, capsys, level):
+    tool, url, former = Tools(capsys), tmp_path / "archive", release_env(RELEASED_LEVELS[level])
     with Cell(tmp_path / "cell", 1, env={1: former}) as cell:
         client = cell.client(1)
         for number, env in enumerate([former, {}, former, {}], 1):
@@ -68,7 +71,7 @@ def test_two_releases_continue_and_restore_each_others_archive(tmp_path, capsys,
                 archiver.stop()
             assert tool("restore", url, "--data", tmp_path / f"new-{number}")["keys"] == 2 * number
             assert called(former, "restore", url, "--data", tmp_path / f"old-{number}")["keys"] == 2 * number
-        assert cell.info(1)["level"] == 5
+        assert cell.info(1)["level"] == level
     for said in tool("verify", url), called(former, "verify", url):
         assert len(said["histories"]) == 1 and not said["damages"]
     with restored(tool, url, tmp_path / "restored", env={1: former}) as cell:

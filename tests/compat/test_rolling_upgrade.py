@@ -18,6 +18,7 @@ from typing import Any
 import pytest
 import redis
 from tests.compat.checked_load import SESSION, Load
+from tests.compat.recorded import RELEASED_LEVELS
 from tests.compat.redis_server.witness import redis_server
 from tests.kit.programs import assert_one_line, command, run
 from tests.kit.releases import release_env
@@ -33,7 +34,7 @@ from fastpaxos_live.testing import HOST, WAIT_S, Cell, connect, listens, wait_un
 
 pytestmark = pytest.mark.long
 
-COMMITS = {"0.1.0": "11d03f4", "0.2.0": "bb7e9002", "0.3.0": "d5a4933f", "0.4.0": "9d05bfbe", "0.5.0": "619988f0"}
+COMMITS = {RELEASES[level]: commit for level, commit in RELEASED_LEVELS.items()}  # by their versions
 LOWER = [version for version in COMMITS if release_of(version) < release_of(RELEASES[LEVEL_MAX])]  # of a lower level
 NEW = __version__
 SMALL = {"segment_bytes": 1 << 16, "snapshot_log_bytes": 1 << 18}  # so that the logs are compacted all the time

@@ -8,7 +8,7 @@ from hashlib import sha1
 
 import pytest
 import redis
-from tests.compat import full_archive, full_cell, full_cluster, full_history
+from tests.compat import full_archive, full_cell, full_cluster, full_history, full_pieces
 from tests.compat.interface import called
 from tests.compat.recorded import FOLDER, RELEASED_LEVELS, RELEASES, unpack
 
@@ -230,6 +230,22 @@ def test_a_cell_keeps_its_released_entries_and_its_trial_and_its_archive_has_the
         called("restore", stored / "archived.archive", "--config", cell.config, "--name", "r1")
     with cell:
         assert full_archive.described(cell) == found["first" if source == "directory" else "second"]
+
+
+@pytest.mark.long(but=1)
+@since("8b30e404")
+@pytest.mark.parametrize("source", ["directories", "backup"])
+def test_a_cell_keeps_its_long_strings_and_the_shared_names_of_its_streams(stored, source):
+    cell = full_pieces.cell(stored / ("pieces" if source == "directories" else "restored"))
+    for i in cell.ids if source == "backup" else ():
+        called("restore", stored / "pieces.backup", "--config", cell.config, "--name", f"r{i}")
+    with cell:
+        assert full_cell.contents(cell, cell.master(), 1) == json.loads((stored / "pieces.json").read_text())
+        with cell.client(cell.master(), protocol=2) as client:
+            assert client.fcall("round2", 0) == 2
+            full_pieces.write(full_cell.asker(client), 3)
+        cell.wait_equal()
+    assert list(stored.glob("*/r*/lost.*")) == []
 
 
 @since("11d03f4")

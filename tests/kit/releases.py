@@ -18,4 +18,5 @@ def release_env(commit: str) -> dict[str, str]:
     if checkout := os.environ.get(f"FPL_BUILT_{commit.upper()}"):
         return {"PYTHONPATH": str(Path(checkout).absolute() / "src")}
     with locked(CACHE / commit):
-        return {"PYTHONPATH": str(commits.built(commits.resolve(commit), builds=CACHE / get_config_var("SOABI")))}
+        built = commits.built(commits.resolve(commit), builds=CACHE / get_config_var("SOABI"), keeps_all=True)
+    return {"PYTHONPATH": str(built)}

@@ -10,6 +10,7 @@ import pytest
 import structlog
 from structlog.testing import capture_logs
 from tests.access.guarded import OK
+from tests.compat.recorded import RELEASED_LEVELS
 from tests.kit import ROOT
 from tests.server.test_cell_settings import opened, values
 from tests.server.test_config import GOOD
@@ -21,7 +22,7 @@ from fastpaxos_live.config.settings import SETTINGS
 from fastpaxos_live.service.settings import Settings
 from fastpaxos_live.spec.levels import LEVEL_MAX
 
-RELEASES = {2: "bb7e9002", 3: "d5a4933f", 4: "9d05bfbe", 5: "619988f0"}  # by their levels; no earlier one can join
+RELEASES = {level: commit for level, commit in RELEASED_LEVELS.items() if level >= 2}  # no earlier one can join
 
 TOY = (
     (
