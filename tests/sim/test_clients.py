@@ -38,6 +38,18 @@ def world(draw=calm, seconds=3.0, seed=1) -> Simulation:
     return Simulation(seed, load_core("cython"), seconds, draw=draw)
 
 
+def with_all_kinds_of_clients(seconds: float) -> Simulation:
+    """Return the first calm world with quick open-loop clients in each place, and other, slow and RESP3 clients."""
+
+    def has_all(clients: list[Client]) -> bool:
+        eager = [client for client in clients if isinstance(client, OpenLoopClient)]
+        has_places = {client.place for client in eager if not client.slow} == {AT_MASTER, ELSEWHERE, AS_TOLD}
+        has_others = any(client.resp == 3 for client in clients) and any(client.slow for client in clients)
+        return has_places and has_others and len(eager) < len(clients)
+
+    return next(made for seed in range(1000) if has_all((made := world(seconds=seconds, seed=seed)).clients))
+
+
 def connected(kind: type[Client] = Client) -> tuple[Simulation, Any]:
     """Return a simulation and the connection of a client that has sent nothing yet."""
     made = world()
@@ -172,10 +184,10 @@ def test_a_slow_reader_is_sent_no_more_than_its_window() -> None:
 def test_open_loop_clients_take_their_places_and_do_not_wait() -> None:
     most: Counter[int] = Counter()
     at: dict[int, Counter[bool]] = {place: Counter() for place in range(4)}
-    made = world(seconds=4.0)
+    made = with_all_kinds_of_clients(4.0)
     eager = [client for client in made.clients if isinstance(client, OpenLoopClient)]
-    assert {client.place for client in eager} == {AT_MASTER, ELSEWHERE, AS_TOLD}
-    assert len(eager) < len(made.clients)
+    for client in eager:
+        client.transactions.share = 0  # a transaction counts once against the limit, but is several requests
 
     def look() -> None:
         for client in eager:
@@ -191,12 +203,11 @@ def test_open_loop_clients_take_their_places_and_do_not_wait() -> None:
     assert at[AT_MASTER][True] > 10 * at[AT_MASTER][False]
     assert at[AS_TOLD][True] > at[AS_TOLD][False]
     assert made.outcome.replies["MOVED"] > 0
-    assert any(client.resp == 3 for client in made.clients) and any(client.slow for client in made.clients)
 
 
 @pytest.mark.parametrize("place", [AT_MASTER, ELSEWHERE])
 def test_a_replica_that_gives_no_answer_is_noticed(place: int) -> None:
-    made = world(seconds=30.0)
+    made = with_all_kinds_of_clients(30.0)
     client: Any = next(c for c in made.clients if isinstance(c, OpenLoopClient) and c.place == place and not c.slow)
 
     def mute() -> None:

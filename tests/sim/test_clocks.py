@@ -108,3 +108,22 @@ def test_deadlines_in_a_cluster_may_move_with_the_offset_of_a_drifting_clock(mon
         patch.setattr("fastpaxos_live.sim.cluster.clients.offset_step_ms", lambda *_: 0)
         seed = next(seed for seed in range(100) if "changed without a write" in (run(seed) or ""))
     assert run(seed) is None
+
+
+def test_a_run_may_end_before_a_lag_has_become_an_offset(monkeypatch: pytest.MonkeyPatch) -> None:
+    """The slowest clock is elected, and after a restart of all its successor doesn't count the downtime."""
+
+    def draw(random: Random) -> Plan:
+        return replace(PLANS["failover"](random), faults={}, wall_offset_ms=(-300, -700, -300), think_us=50_000)
+
+    def run(seed: int) -> str | None:
+        world = Simulation(seed, load_core("cython"), 1.5, draw=draw)
+        for node in world.nodes[1:]:
+            world.at(500_000, node.crash)
+            world.at(900_000, node.start)
+        return world.run().violation
+
+    with monkeypatch.context() as patch:
+        patch.setattr("fastpaxos_live.sim.checks.sick.TimeCheck.owed_offset_ms", lambda _: 0)
+        seed = next(seed for seed in range(100) if "earlier than the clocks allow" in (run(seed) or ""))
+    assert run(seed) is None

@@ -1,6 +1,8 @@
 """The simulator knows which faults cost a replica its data, and starts only replicas that an operator could start."""
 
 from errno import EIO
+from itertools import count
+from random import Random
 from typing import Any
 
 import pytest
@@ -16,6 +18,7 @@ from fastpaxos_live.sim.cell.node import Node
 from fastpaxos_live.sim.faults.context import FaultContext
 from fastpaxos_live.sim.faults.disk import fails_once, power, rot_snapshot, wipe
 from fastpaxos_live.sim.runs.case import Case
+from fastpaxos_live.sim.runs.plans import PLANS
 from fastpaxos_live.sim.runs.simulation import Simulation
 from fastpaxos_live.spec.formats import LEARNER
 
@@ -31,9 +34,8 @@ class Aimed(FaultContext):
 
 
 def calm_cell(**settings: Any) -> Simulation:
-    world = Case(0, plan="snapshots", seconds=1.0, only=(), settings=tuple(settings.items())).world()
-    assert world.plan.replicas == len(FOUNDERS)
-    return world
+    seed = next(seed for seed in count() if PLANS["snapshots"](Random(seed)).replicas == len(FOUNDERS))
+    return Case(seed, plan="snapshots", seconds=1.0, only=(), settings=tuple(settings.items())).world()
 
 
 @pytest.mark.parametrize("is_stopped", [True, False])

@@ -139,7 +139,7 @@ def test_a_lost_finish_is_repeated_unless_a_member_refuses_to_start(is_hopeless:
 def test_only_voters_that_refuse_to_start_excuse_a_lost_finish(
     against: list[int], is_excused: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    world = Case(0, plan="snapshots", seconds=1.0, only=()).world()
+    world = calm_cell()
     assert world.run().violation is None
     master = next(node for node in world.nodes[1:] if node.serving)
     world.finished_in, world.broken, world.nodes[2].refused = -1, {}, True

@@ -184,9 +184,9 @@ def test_both_cores_have_the_same_trace_for_fresh_seeds(plan: str, fresh_seed: i
 @pytest.mark.long(but=1)
 @pytest.mark.parametrize("plan", ["swarm", "restart", "boost", "disk"])
 def test_both_cores_take_the_same_rows_and_change_the_same(plan: str) -> None:
-    compiled, reference = rows_taken(3, "cython", plan), rows_taken(3, "python", plan)
-    assert len(compiled) > 1000
-    assert compiled == reference
+    runs = ((seed, rows_taken(seed, "cython", plan)) for seed in range(20))
+    seed, compiled = next(run for run in runs if len(run[1]) > 1000)
+    assert compiled == rows_taken(seed, "python", plan)
 
 
 # Too few runs meet this for any choice of seeds to last; tests/core/replica/test_handover.py brings it about.

@@ -200,7 +200,7 @@ def test_half_a_transfer_is_noticed_at_once():
 
 def sample(seed):
     """Yield the transactions of a client that sends nothing else, and may be given answers."""
-    made = Simulation(seed, load_core("cython"), 3.0)
+    made = Simulation(seed, load_core("cython"), 3.0, draw=PLANS["basic"])  # which has no scripts
     client = Client(made, 1 + made.plan.readers)
     client.transactions.share = 1.0
     while True:

@@ -109,22 +109,22 @@ class Plan:
     timeouts_us: tuple[int, ...] = ()  # write_timeout_us
     changes: float = 0.0  # how often a replica starts with other settings than before
     sessions: float = 0.0  # share of the writes of all clients that belong to sessions
-    scripts: float = field(default=0.0, repr=False)  # share of the transactions that are sent as scripts
+    scripts: float = 0.0  # share of the transactions that are sent as scripts
     ttl_echoes: float = 0.0  # share of the requests that set a time to live and read it back in one MultiOp
     counters: float = 0.0  # share of the commands that read or change one counter, or its time to live
-    watchers: int = field(default=0, repr=False)  # clients of `sim/load/watchers.py`; other draws depend on the repr
-    feed_bytes: int = field(default=FEED_BYTES, repr=False)  # for the changes at each replica
-    repairs: int = field(default=0, repr=False)  # acts of `sim/cluster/slips.py`, on a cluster of its own after the run
-    slips: int = field(default=0, repr=False)  # acts of `sim/faults/slips.py`, on a cell of its own after the run
+    watchers: int = 0  # clients of `sim/load/watchers.py`
+    feed_bytes: int = FEED_BYTES  # for the changes at each replica
+    repairs: int = 0  # acts of `sim/cluster/slips.py`, on a cluster of its own after the run
+    slips: int = 0  # acts of `sim/faults/slips.py`, on a cell of its own after the run
     heavy_us: int = 0  # mean pause of the client of `sim/load/heavy.py`; 0: there is no such client
-    pushes_us: int = field(default=0, repr=False)  # mean pause of the clients of `sim/load/pushes.py`; 0: none
-    operators_us: int = field(default=0, repr=False)  # the same for `sim/load/operators.py`
-    collections_us: int = field(default=0, repr=False)  # the same for `sim/load/collections.py`
-    jobs_us: int = field(default=0, repr=False)  # the same for the producers of `sim/load/queues.py`
-    queues: tuple[str, ...] = field(default=("list",), repr=False)  # their types; the first one has three consumers
-    races: bool = field(default=False, repr=False)  # instead each has one, and gets a job only as that begins to wait
-    typed_resp: int = field(default=2, repr=False)  # version of the protocol of all these
-    fill_bytes: int = field(default=0, repr=False)  # of the members that make a collection large
+    pushes_us: int = 0  # mean pause of the clients of `sim/load/pushes.py`; 0: none
+    operators_us: int = 0  # the same for `sim/load/operators.py`
+    collections_us: int = 0  # the same for `sim/load/collections.py`
+    jobs_us: int = 0  # the same for the producers of `sim/load/queues.py`
+    queues: tuple[str, ...] = ("list",)  # their types; the first one has three consumers
+    races: bool = False  # instead each has one, and gets a job only as that begins to wait
+    typed_resp: int = 2  # version of the protocol of all these
+    fill_bytes: int = 0  # of the members that make a collection large
     watches: bool = False  # clients send nothing but WATCH, GET, and a transaction
     zeros: bool = False  # long values are zeros, as a sector is that was never written
     # Open-loop clients and slow readers: `sim/load/open_loop.py`.
@@ -139,14 +139,14 @@ class Plan:
     window_bytes: int = 4000  # on their way to a slow reader, or unread, at most
     nap_us: int = 50_000  # mean time until it reads the bytes that have arrived
     # Long steps: `sim/cell/long_steps.py`.
-    busy_us: int = field(default=0, repr=False)  # the longest time of one at each replica; 0: there are none
-    step_cost_max: int = field(default=SCRIPT_COST_MAX, repr=False)  # a script that costs more needs one
-    eviction: int = field(default=0, repr=False)  # the policy (spec/eviction.py)
-    cells: int = field(default=0, repr=False)  # of a cluster (`sim/cluster/`), each with this plan; 0: no cluster
-    scrub_bytes_per_s: int = field(default=0, repr=False)  # of the disk's scrubber; 0: there is none
-    relief_bytes: int = field(default=0, repr=False)  # of a full log, that only deletions and reads may use
-    slow_sync_us: int = field(default=0, repr=False)  # at a majority, after the run (`sim/checks/sick.py`); 0: none
-    sync_mark: bool = field(default=False, repr=False)  # replicas sync the mark of the log with each group
+    busy_us: int = 0  # the longest time of one at each replica; 0: there are none
+    step_cost_max: int = SCRIPT_COST_MAX  # a script that costs more needs one
+    eviction: int = 0  # the policy (spec/eviction.py)
+    cells: int = 0  # of a cluster (`sim/cluster/`), each with this plan; 0: no cluster
+    scrub_bytes_per_s: int = 0  # of the disk's scrubber; 0: there is none
+    relief_bytes: int = 0  # of a full log, that only deletions and reads may use
+    slow_sync_us: int = 0  # at a majority, after the run (`sim/checks/sick.py`); 0: none
+    sync_mark: bool = False  # replicas sync the mark of the log with each group
 
     @property
     def drift_bound_ppm(self) -> int:

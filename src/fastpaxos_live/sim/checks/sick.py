@@ -95,6 +95,14 @@ class TimeCheck:
     def _lag_ms(self, master: "Node") -> int:
         return int(WALL_MS + self._world.now // 1000 - _clock_ms(master))
 
+    def owed_offset_ms(self) -> int:
+        """Return the clock offset that a master with a logged lag has yet to log, by its own wall clock; else 0."""
+        owed = [0]
+        for node in self._world.nodes[1:]:
+            if node.serving and (status := node.replica.status())["clock_lag_ms"]:
+                owed.append(min(node.wall_ms() - _clock_ms(node), status["clock_offset_ms"] + status["clock_lag_ms"]))
+        return max(owed)
+
     def _drift_ms(self) -> int:
         return int(2 * self._world.now * self._world.drift_ppm_max // PPM // 1000)
 

@@ -116,8 +116,8 @@ class Simulation:
         draw: Callable[[Random], Plan] = draw_plan, rows: bool = False, takes: Callable[[str], bool] | None = None,
     ) -> None:
         self.seed = seed
-        self.random = Random(seed)
-        self.plan = draw(self.random)
+        self.random = Random(f"{seed} world")
+        self.plan = draw(Random(seed))
         if seed % 2 and not self.plan.quorum_reads:
             self.plan = replace(self.plan, sub_leases=True)
         self.core = core
@@ -528,7 +528,9 @@ class Simulation:
         held_up_ms = max(node.held_up_us for node in self.nodes[1:]) // 1000
         behind_ms = max(node._clock.wall_behind_ms for node in self.nodes[1:])
         # After a restart of all, the log time goes on from the wall clocks less an offset. A copied clock lags.
-        behind_ms += max(self._offsets) + CLOCK_BOUND_MS * (ahead[0] + behind_ms > CLOCK_BOUND_MS)
+        # The run may end before a master's lag has become an offset.
+        offset_ms = max(*self._offsets, self.times.owed_offset_ms())
+        behind_ms += offset_ms + CLOCK_BOUND_MS * (ahead[0] + behind_ms > CLOCK_BOUND_MS)
         return Clocks(
             wall_ms=WALL_MS,
             ahead_ms=min(ahead[0], agreed + CLOCK_BOUND_MS) - min(self._offsets),
