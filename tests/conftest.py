@@ -16,11 +16,13 @@ from random import Random
 import pytest
 from tests.kit import rest
 from tests.kit.ledger import Ledger
-from tests.kit.sampling import ALL_CASES, is_repeated, repeats, spread
+from tests.kit.sampling import ALL_CASES, MORE, is_repeated, repeats, spread
 from tests.kit.sharing import once_in
+from tests.kit.time_limit import TimeLimit
 
 REQUIRED = os.environ.get("FPL_REQUIRE_REDIS", "0") not in ("", "0")
 SEED = int(os.environ.get("FPL_SIM_SEED") or 2007)
+LONG_LIMIT_S = 2 * 3600 * MORE  # for a long test, which may wait for builds or campaigns at a low priority
 
 if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:  # as in a shell's background job: child processes inherit it
     signal.signal(signal.SIGINT, signal.default_int_handler)
@@ -36,6 +38,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 @pytest.hookimpl(tryfirst=True)  # before Hypothesis reads its option
 def pytest_configure(config: pytest.Config) -> None:
+    config.pluginmanager.register(TimeLimit())
     if config.option.ledger:
         config.pluginmanager.register(Ledger(config.option.ledger))
     if config.pluginmanager.hasplugin("hypothesispytest"):
@@ -96,6 +99,8 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     for item in items:
         if "fresh_seed" in item.fixturenames or hasattr(item.function, "hypothesis"):
             item.add_marker(pytest.mark.seeded)
+        if item.get_closest_marker("long") and config.getoption("timeout", 0) is None:  # unless --timeout has a limit
+            item.add_marker(pytest.mark.timeout(LONG_LIMIT_S))
 
 
 def _limited(items: list[pytest.Item], option: str) -> Iterator[tuple[str, dict[str, pytest.Item], int]]:

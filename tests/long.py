@@ -26,6 +26,7 @@ from tests.kit import ROOT, ledger
 from tests.kit.sampling import MORE
 
 MINUTES_MAX = 100  # for all parts, on two cores
+PART_S_MAX = 3 * 3600 * MORE + 180 * float(os.environ.get("MINUTES") or 0)  # after that a part surely hangs
 SELECTED = "long or seeded"
 PROCESSORS = len(os.sched_getaffinity(0))
 PROGRESS_S = 60  # between two lines about the parts that run
@@ -133,6 +134,7 @@ class Pool:
         self.run, self.parts = run, parts
         self.waiting = list(parts)
         self.running: dict[str, subprocess.Popen] = {}
+        self.begun: dict[str, float] = {}
 
     def finish(self) -> None:
         """Run all parts to their end, or until Ctrl-C."""
@@ -148,11 +150,14 @@ class Pool:
                     self.run.results[name].seconds += passed_s
                     if process.poll() is not None:
                         self._end(name, "FAILED" if process.returncode else "passed")
+                    elif last > self.begun[name] + PART_S_MAX:
+                        self._say(f"{name} has not ended after {PART_S_MAX / 60:.0f} minutes")
+                        self._stop([name], "FAILED")
                 if self.running and last > told + PROGRESS_S:
                     told = last
                     self._say("; ".join(map(self._progress, self.running)))
         finally:
-            self._interrupt()
+            self._stop([*self.running], "interrupted")
 
     def _may_start(self, name: str) -> bool:
         kinds = [self.parts[one].kind for one in (*self.running, name)]
@@ -161,6 +166,7 @@ class Pool:
     def _start(self, name: str) -> None:
         part = self.parts[name]
         self.waiting.remove(name)
+        self.begun[name] = monotonic()
         if part.needs and not shutil.which(part.needs):
             return self._end(name, "skipped")
         command = ["nice"] * (part.kind is Kind.COMPUTES) + [*part.command]
@@ -180,17 +186,18 @@ class Pool:
         self.run.save()
         self._say(f"{name}: {outcome}")
 
-    def _interrupt(self) -> None:
-        for process in self.running.values():
+    def _stop(self, names: list[str], outcome: str) -> None:
+        processes = [self.running[name] for name in names]
+        for process in processes:
             with suppress(ProcessLookupError):
                 os.killpg(process.pid, signal.SIGINT)
-        for process in self.running.values():
+        for process in processes:
             with suppress(subprocess.TimeoutExpired, KeyboardInterrupt):
                 process.wait(STOP_S)
             with suppress(ProcessLookupError):
                 os.killpg(process.pid, signal.SIGKILL)
-        for name in [*self.running]:
-            self._end(name, "interrupted")
+        for name in names:
+            self._end(name, outcome)
 
     def _progress(self, name: str) -> str:
         counts = Counter(entry["outcome"] for entry in ledger.read(self.run.ledger(name)).values())

@@ -54,7 +54,8 @@ def inherit(request, log):
     os.chdir(request["directory"])
     os.environ.clear()
     os.environ.update(request["env"])
-    resource.setrlimit(resource.RLIMIT_NOFILE, request["files"])
+    for kind, limit in request["limits"]:
+        resource.setrlimit(kind, limit)
     sys.orig_argv, sys.argv = request["command"], request["command"][2:]
 
 

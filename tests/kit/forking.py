@@ -17,6 +17,8 @@ from functools import cache
 from pathlib import Path
 from threading import Lock
 
+from tests.kit import reaper
+
 ENVIRONMENT = dict(os.environ)
 
 
@@ -35,7 +37,9 @@ def _server():
     ours, theirs = socket.socketpair(type=socket.SOCK_SEQPACKET)
     with theirs:
         command = [sys.executable, "-P", Path(__file__).with_name("fork_server.py")]
-        return ours, subprocess.Popen(command, stdin=theirs, stdout=subprocess.DEVNULL, env=ENVIRONMENT)
+        server = subprocess.Popen(command, stdin=theirs, stdout=subprocess.DEVNULL, env=ENVIRONMENT)
+    resource.prlimit(server.pid, reaper.RLIMIT_LOCKS, (resource.RLIM_INFINITY,) * 2)  # it belongs to no single test
+    return ours, server
 
 
 class Forked:
@@ -45,8 +49,8 @@ class Forked:
 
     def __init__(self, command, env, log):
         self.args, self.returncode = command, None
-        files = resource.getrlimit(resource.RLIMIT_NOFILE)
-        request = json.dumps({"command": command, "env": env, "directory": os.getcwd(), "files": files})
+        limits = [(kind, resource.getrlimit(kind)) for kind in (resource.RLIMIT_NOFILE, reaper.RLIMIT_LOCKS)]
+        request = json.dumps({"command": command, "env": env, "directory": os.getcwd(), "limits": limits})
         self._reports, theirs = socket.socketpair(type=socket.SOCK_SEQPACKET)  # the process id, then the exit code
         with self._lock, theirs:
             socket.send_fds(_server()[0], [request.encode()], [log.fileno(), theirs.fileno()])

@@ -94,6 +94,12 @@ def test_ctrl_c_ends_the_running_part_and_keeps_the_finished_ones(tmp_path, caps
     assert long.main([], parts | {"first": python("assert 0"), "second": python("")}, tmp_path) == 0
 
 
+def test_a_part_that_hangs_fails(tmp_path, capsys, monkeypatch):
+    monkeypatch.setattr(long, "PART_S_MAX", 0)
+    assert long.main([], {"first": python("import signal; signal.pause()")}, tmp_path) == 1
+    assert re.search("first has not ended(.*\n)*.*first.*FAILED", capsys.readouterr().out)
+
+
 @pytest.mark.parametrize("count", [1, 2, 9])
 def test_the_quick_cases_have_the_compiled_core(count: int) -> None:
     for quick in spread(CASES, count), spread(CASES[::-1], count):

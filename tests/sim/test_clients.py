@@ -191,7 +191,7 @@ def test_open_loop_clients_take_their_places_and_do_not_wait() -> None:
 
     def look() -> None:
         for client in eager:
-            most[client.id] = max(most[client.id], len(client.asked))
+            most[client.id] = max(most[client.id], sum(one.kind != Kind.SELECT for one in client.asked))
             if client.link is not None:
                 at[client.place][client.link.node.serving] += 1
         made.after(10_000, look)
