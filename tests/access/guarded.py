@@ -29,12 +29,14 @@ def is_whole(data: bytes) -> bool:
 
 
 class Guarded(Cell):
-    """Replicas with the commands that Python answers. `password` is their `requirepass`."""
+    """Replicas with the commands that Python answers. They take `requirepass` and `sentinel_public`."""
 
-    def __init__(self, core: str, password: bytes | None = None, level: int = LEVEL_MAX, **settings: int) -> None:
+    def __init__(
+        self, core: str, password: bytes | None = None, level: int = LEVEL_MAX, is_public: bool = False, **settings: int
+    ) -> None:
         settings |= {"level_stored": level} if level > 1 else {}
         super().__init__(core, login=configured_login(password), **settings)
-        self.services = Services(self, replace(cell_of(len(self.ids)), password=password))
+        self.services = Services(self, replace(cell_of(len(self.ids)), password=password, sentinel_public=is_public))
         self.serving = self.master()
         self.until(lambda: all(self[id].levels().current == level for id in self.ids))
 

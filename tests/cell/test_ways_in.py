@@ -131,7 +131,7 @@ def test_public_sentinels_show_only_addresses(cell):
         shown = b" ".join(sentinel.sentinels[0].execute_command("SENTINEL", *request)[0])
         assert HOST.encode() in shown and not re.search(rb"[0-9a-f]{16}|r[123]|epoch [1-9]", shown)
     with Connection(cell.ports[1]) as stranger:
-        for line in (b"GET k", b"INFO", b"ROLE", b"PING", b"SUBSCRIBE +switch-master", b"MULTI", b"FAILOVER"):
+        for line in (b"GET k", b"INFO", b"ROLE", b"PING", b"SUBSCRIBE news", b"MULTI", b"FAILOVER"):
             assert stranger.ask(*line.split()).startswith(b"-NOAUTH")
         assert stranger.ask(b"SENTINEL", b"FAILOVER", b"jobs").startswith(b"-ERR unknown subcommand")
 

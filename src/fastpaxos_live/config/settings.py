@@ -381,7 +381,7 @@ class CellTable(Struct, frozen=True):
         1, CELLS_MAX, "How many cells share each machine: the default memory limits are divided by it."),
         Use(level=3)] = 1
     sentinel_public: Annotated[bool, Meta(
-        description="If true, a replica answers SENTINEL commands without a password, for "
+        description="If true, a replica answers SENTINEL and announces a new master without a password, for "
         "[clients that send none](../develop/connect.md#sentinel-mode).",
     ), Use(level=4)] = False
     unixsocket: Annotated[str | None, Meta(

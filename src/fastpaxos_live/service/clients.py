@@ -134,3 +134,8 @@ class Clients:
         """Return whether a connection has subscriptions."""
         listener = self._hub.outlets.listeners.get(client.conn)
         return listener is not None and listener.is_subscriber()
+
+    def is_overhearing(self, client: Client) -> bool:
+        """Return whether a connection has a subscription that gets only the replica's announcements."""
+        listener = self._hub.outlets.listeners.get(client.conn)
+        return listener is not None and bool(listener.overheard)

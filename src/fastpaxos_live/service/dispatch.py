@@ -121,7 +121,9 @@ class Dispatcher:
         command = find(args)
         client.last = command.name
         client.container = command.name.partition("|")[0]
-        denied = self._access.refusal(client, command, checked_at_once(command, args))
+        denied = None
+        if not self._access.is_for_announcements(client, command, args):
+            denied = self._access.refusal(client, command, checked_at_once(command, args))
         if denied is None and client.resp == 2 and self._clients.is_subscriber(client):
             denied = subscriber_error(command)
         if denied is not None:

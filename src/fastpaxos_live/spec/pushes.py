@@ -9,6 +9,7 @@ MARK_SUBSCRIBED = 2  # it has subscriptions and speaks RESP2: the driver answers
 MARK_TRACKED = 4  # the driver gets a notice of each of its operations
 MARK_CACHING = 8  # its next request comes after CLIENT CACHING; the core takes this mark away
 MARK_REDIRECTED = 16  # it has been named in a REDIRECT of CLIENT TRACKING, so the order of its pushes matters
+MARK_WELCOME = 32  # it can hear nothing but the replica's announcements, so it may stay without a user
 
 # How a request is related to CLIENT CACHING.
 CACHING_NONE = 0

@@ -99,6 +99,8 @@ cdef inline void access_end_strangers(ReplicaState *replica) noexcept nogil:
         if c == NULL or not c.ends_at:
             continue
         expect(c.grant == NULL, b"only a stranger's time is limited")
+        if c.marks & MARK_WELCOME:
+            c.ends_at = replica.now + STRANGER_US
         replica.access.strangers_at = u64_min(
             replica.access.strangers_at, u64_max(c.ends_at, replica.now + STRANGERS_US))
         if replica.now < c.ends_at:

@@ -73,7 +73,7 @@ cdef bytes change_subscription(CompiledHub hub, conn, int resp, bytes name, bint
     names, before = listener.names, hub.channels._bytes
     shown = len(names[CHANNEL]) + len(names[PATTERN]) + more
     count, after = shown + len(names[SHARD]), before + more * (SUBSCRIPTION_BYTES + len(name))
-    if listener.is_gone or listener.is_monitor or (name in <dict>names[CHANNEL]) == is_new:
+    if listener.is_gone or listener.is_monitor or listener.overheard or (name in <dict>names[CHANNEL]) == is_new:
         return None
     if is_new and (len(name) > audience.NAME_BYTES_MAX or count > channels.NAMES_MAX or after > channels.BYTES_MAX):
         return None

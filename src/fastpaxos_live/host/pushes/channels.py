@@ -4,11 +4,12 @@ from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import chain, islice
 
+from ...codec.glob import Glob
 from ...codec.reply import bulk, integer, null
-from ...spec.pushes import MARK_SUBSCRIBED, SUBSCRIPTIONS_MAX
+from ...spec.pushes import MARK_SUBSCRIBED, MARK_TRACKED, MARK_WELCOME, SUBSCRIPTIONS_MAX
 from .audience import CHANNEL, KINDS, PATTERN, SHARD, STEP_NAMES, Audience, name_bytes_max
 from .outlets import PUSH_WORK, Listener, Outlets, head
-from .patterns import LOOKUP_WORK
+from .patterns import LOOKUP_WORK, matches
 
 NAMES_MAX = SUBSCRIPTIONS_MAX
 NAMES_BYTES_MAX = 15 << 20  # of the subscriptions of one connection, so that one request can renew them
@@ -19,6 +20,8 @@ _SHARE_WORK = 1 << 20  # of a delivery, after which it may pause
 
 _PREFIXES = {CHANNEL: b"", PATTERN: b"p", SHARD: b"s"}  # of the words in Redis's pushes
 _MESSAGE = {kind: bulk(prefix + b"message") for kind, prefix in _PREFIXES.items()}
+
+Receivers = dict[bytes, dict[Listener, None]]  # by the name of a channel or pattern
 
 
 class TooMany(Exception):
@@ -35,7 +38,9 @@ class Channels:
 
     def __init__(self, outlets: Outlets, audience: Audience, on_change: Callable[[], None]) -> None:
         self._outlets, self._audience, self._on_change = outlets, audience, on_change
-        self.receivers: tuple[dict[bytes, dict[Listener, None]], ...] = ({}, {}, {})  # by kind and name
+        self.receivers: tuple[Receivers, ...] = ({}, {}, {})  # by kind
+        # These are in no table that a delivery of a message reads, and in no count of receivers.
+        self.overhearers: tuple[Receivers, ...] = ({}, {})
         self._bytes = 0
         self.under_way: deque[Iterator[bool]] = deque()  # deliveries that wait for `proceed`, oldest first
 
@@ -56,6 +61,8 @@ class Channels:
         for count, name in enumerate(names, 1):
             if listener.is_gone:
                 return
+            if (kind, name) in listener.overheard:
+                self._remove(listener, kind, name)
             if name not in own:
                 own[name] = None
                 self._account(listener, kind, name, 1)
@@ -71,6 +78,18 @@ class Channels:
                 answer(bytes(reply))
 
         self._changed(listener, begin)
+
+    def overhear(self, listener: Listener, kind: int, names: Sequence[bytes]) -> bytes:
+        """Add subscriptions that get only announcements; return the confirmations. The caller bounds the names."""
+        reply = bytearray()
+        for name in names:
+            if name not in listener.names[kind]:
+                listener.names[kind][name] = self.overhearers[kind].setdefault(name, {})[listener] = None
+                listener.overheard |= {(kind, name)}
+            reply += _confirmation(listener, kind, b"subscribe", name)
+        self._outlets.mark_listening(listener)
+        self.follow_protocol(listener)
+        return bytes(reply)
 
     def _admit(self, listener: Listener, kind: int, names: list[bytes]) -> None:
         if max(map(len, names), default=0) > name_bytes_max(kind):
@@ -124,11 +143,16 @@ class Channels:
     def _remove(self, listener: Listener, kind: int, name: bytes) -> None:
         if name in listener.names[kind]:
             del listener.names[kind][name]
-            self._account(listener, kind, name, -1)
-            receivers = self.receivers[kind].get(name, {})
+            if (kind, name) in listener.overheard:
+                listener.overheard -= {(kind, name)}
+                table = self.overhearers[kind]
+            else:
+                self._account(listener, kind, name, -1)
+                table = self.receivers[kind]
+            receivers = table.get(name, {})
             receivers.pop(listener, None)
             if not receivers:
-                self.receivers[kind].pop(name, None)
+                table.pop(name, None)
 
     def _account(self, listener: Listener, kind: int, name: bytes, more: int) -> None:
         listener.name_bytes += more * len(name)
@@ -144,6 +168,9 @@ class Channels:
     def follow_protocol(self, listener: Listener) -> None:
         """In RESP2 a message looks like a reply, so a subscriber may make only a few kinds of requests."""
         self._outlets.mark(listener, MARK_SUBSCRIBED, listener.resp == 2 and listener.is_subscriber())
+        if listener.overheard or listener.marks & MARK_WELCOME:
+            hears_more = listener.gets_messages() or listener.is_monitor or listener.marks & MARK_TRACKED
+            self._outlets.mark(listener, MARK_WELCOME, bool(listener.marks & MARK_SUBSCRIBED and not hears_more))
 
     def deliver(self, channel: bytes, message: bytes, kind: int = CHANNEL) -> None:
         """Push a message to the subscribers of a channel or a shard channel, now or through `under_way`."""
@@ -159,9 +186,17 @@ class Channels:
         if not next(self.under_way[0], False):
             self.under_way.popleft()
 
+    def announcing(self, channel: bytes, message: bytes) -> Iterator[bool]:
+        """Deliver a message of the replica itself in steps, to all that have subscribed to it, but not with `*`."""
+        yield from self._in_steps(channel, message, CHANNEL, skips=b"*")
+        by_channel, by_pattern = self.overhearers
+        yield from self._to_all(by_channel, channel, 3, _MESSAGE[CHANNEL] + bulk(channel) + bulk(message))
+        for text in [text for text in by_pattern if matches(Glob(text), len(text), channel)]:
+            yield from self._to_all(by_pattern, text, 4, _MESSAGE[PATTERN] + bulk(text) + bulk(channel) + bulk(message))
+
     def _in_steps(self, channel: bytes, message: bytes, kind: int, skips: bytes | None = None) -> Iterator[bool]:
         if channel in self.receivers[kind]:
-            yield from self._to_all(kind, channel, 3, _MESSAGE[kind] + bulk(channel) + bulk(message))
+            yield from self._to_all(self.receivers[kind], channel, 3, _MESSAGE[kind] + bulk(channel) + bulk(message))
         if kind != CHANNEL:
             return
         patterns = self._audience.patterns
@@ -170,15 +205,15 @@ class Channels:
                 patterns.work += LOOKUP_WORK
             elif patterns.test(pattern, channel):
                 values = _MESSAGE[PATTERN] + bulk(pattern.text) + bulk(channel) + bulk(message)
-                yield from self._to_all(PATTERN, pattern.text, 4, values)
+                yield from self._to_all(self.receivers[PATTERN], pattern.text, 4, values)
             yield True
 
-    def _to_all(self, kind: int, name: bytes, count: int, values: bytes) -> Iterator[bool]:
-        listeners, share = [*self.receivers[kind][name]], _SHARE_WORK // (PUSH_WORK + len(values)) + 1
+    def _to_all(self, table: Receivers, name: bytes, count: int, values: bytes) -> Iterator[bool]:
+        listeners, share = [*table.get(name, ())], _SHARE_WORK // (PUSH_WORK + len(values)) + 1
         for at in range(0, len(listeners), share):
             if at:
                 yield True
-            receivers = self.receivers[kind].get(name, ())
+            receivers = table.get(name, ())
             self._push((one for one in listeners[at : at + share] if one in receivers), count, values)
 
     def _push(self, receivers: Iterable[Listener], count: int, values: bytes) -> None:

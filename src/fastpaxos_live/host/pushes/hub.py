@@ -152,8 +152,8 @@ class Hub:
 
     def announce(self, channel: bytes, message: bytes) -> None:
         """Deliver a message of this replica itself, but not to the pattern `*`: applications don't expect it there."""
-        if self.channels.has_subscribers():
-            self.channels.under_way.append(self.channels._in_steps(channel, message, CHANNEL, skips=b"*"))
+        if self.channels.has_subscribers() or any(self.channels.overhearers):
+            self.channels.under_way.append(self.channels.announcing(channel, message))
             self.continue_soon()
 
     # --- notices
@@ -235,7 +235,7 @@ class Hub:
         if not self.channels.has_subscribers():
             return
         self._driver.log.warning(f"closed all subscribers: {_LOSSES[why]}")
-        for listener in filter(Listener.is_subscriber, self.outlets.listeners.values()):
+        for listener in filter(Listener.gets_messages, self.outlets.listeners.values()):
             self.outlets.cut(listener)
 
     # --- a replica that may miss changes

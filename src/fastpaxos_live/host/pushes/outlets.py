@@ -36,9 +36,14 @@ class Listener:
     gathered: bytearray = field(default_factory=bytearray)  # pushes that the core does not have yet
     above_since: float | None = None  # when it exceeded the soft limit
     name_bytes: int = 0  # of its subscriptions
+    overheard: frozenset[tuple[int, bytes]] = frozenset()  # kinds and names of those that get only announcements
 
     def is_subscriber(self) -> bool:
         return any(self.names)
+
+    def gets_messages(self) -> bool:
+        """Return whether it has a subscription that gets more than the replica's announcements."""
+        return sum(map(len, self.names)) > len(self.overheard)
 
 
 def head(resp: int, count: int) -> bytes:

@@ -253,5 +253,5 @@ class Tracking:
         value = null(target.resp) if keys is None else keys
         if target.resp == 3:
             self._outlets.gather(target, head(3, 2) + bulk(b"invalidate") + value)
-        elif mode.redirect is not None and target.is_subscriber():
+        elif mode.redirect is not None and target.gets_messages():
             self._outlets.gather(target, message_push(2, CHANNEL, value))

@@ -25,6 +25,7 @@ from ...spec.errors import (
 )
 from ...spec.limits import INSTANCE_MAX, NUMBER_BYTES, PATTERN_WORK_MAX
 from ...spec.operations import FLAG_GET, OP_DEL, OP_LITERAL, OP_SCRIPT, OP_SESSION_OPEN, OP_SET, OP_USERS
+from ...spec.pushes import MARK_WELCOME
 from ...spec.types.sort import ERR_SORT_BY_DENIED, ERR_SORT_GET_DENIED
 from ..commands.dispatch import operation_of
 from ..commands.parse import BROKEN, REQUEST, TOO_LARGE
@@ -97,6 +98,8 @@ class Access:
         for client in self.clients.by_id():
             if not client.ends_at:
                 continue
+            if client.marks & MARK_WELCOME:
+                client.ends_at = now + spec.STRANGER_US
             self.strangers_at = min(self.strangers_at, max(client.ends_at, now + spec.STRANGERS_US))
             if now < client.ends_at:
                 continue

@@ -100,6 +100,10 @@ class PubsubCommands:
 
     async def _change(self, request: Request, kind: int, *, is_new: bool) -> object:
         request.refuse_in_transaction()  # messages would come between the transaction's replies
+        client = request.client
+        if is_new and self._access.is_for_announcements(client, COMMANDS[_SUBSCRIBES[kind]], request.args):
+            self._confirm(request, self._hub.channels.overhear(listener_of(self._hub, client), kind, request.args[1:]))
+            return LATER
         await self._cell.require_level(request, LEVEL_MESSAGES)
         await request.in_steps(self._changing(request, kind, is_new))
         return LATER  # the hub answers, so that the confirmations have their place among the messages
@@ -197,6 +201,10 @@ class PubsubCommands:
         for conn, listener in outlets.listeners.items():
             if not listener.is_subscriber() or (client := self._clients.by_conn.get(conn)) is None:
                 continue
+            if listener.overheard and not self._access.may_ask_for_master(client):
+                outlets.cut(listener)
+            if not listener.gets_messages():
+                continue
             grant = self._access.grant_of(client)
             if grant is None or not grant.is_free and denial_of(_only_channels(grant), _demands(listener, grant)):
                 outlets.cut(listener)
@@ -229,5 +237,7 @@ def _demands(listener: Listener, grant: Grant) -> Iterator[Demand]:
         command = COMMANDS["psubscribe" if kind == PATTERN else "subscribe"]
         uses = command.key_uses()[0]
         for name in names:
+            if listener.overheard and (kind, name) in listener.overheard:
+                continue
             if not (name in texts if kind == PATTERN else name in plain or name.startswith(prefixes)):
                 yield Demand(command, b"", [(name, uses)])

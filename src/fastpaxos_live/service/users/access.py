@@ -33,6 +33,14 @@ REASONS = {
     spec.DENIED_COST: "key",
     spec.DENIED_CHANNEL: "channel",
 }
+# The channels and patterns to which libraries subscribe at a Sentinel. A request with one that is not allowed fails as
+# a whole, so this also has events that no replica announces. node-redis leaves out one sign.
+SENTINEL_CHANNELS = frozenset([b"switch-master"]) | {
+    sign + event
+    for sign in (b"+", b"-", b"[-+]", b"[+-]")
+    for event in b"switch-master slave sentinel sdown odown slave-reconf-done replica-reconf-done".split()
+}
+_ASKS_FOR_MASTER = [b"SENTINEL", b"GET-MASTER-ADDR-BY-NAME", b""]
 
 
 def cluster_key(agent: Agent) -> str:
@@ -105,6 +113,24 @@ class Access:
         if "no_auth" in command.flags or command.group == "sentinel" and self._cell.config.sentinel_public:
             return True
         return client.login == spec.LOGIN_CELL and command.name == "fpl.cluster|call"
+
+    def may_ask_for_master(self, client: Client) -> bool:
+        """Return whether a connection may ask this replica as a Sentinel."""
+        return self._cell.config.sentinel_public or self._has_rights(client, _ASKS_FOR_MASTER)
+
+    def is_for_announcements(self, client: Client, command: Command, args: Args) -> bool:
+        """Return whether a request is allowed only since whoever may ask for the master may also hear of a new one."""
+        if command.name in ("ping", "unsubscribe", "punsubscribe"):
+            return self._clients.is_overhearing(client)
+        if command.name not in ("subscribe", "psubscribe") or len(args) > 1 + len(SENTINEL_CHANNELS):
+            return False
+        is_listed = SENTINEL_CHANNELS.issuperset(args[1:])
+        return is_listed and not self._has_rights(client, args) and self.may_ask_for_master(client)
+
+    def _has_rights(self, client: Client, args: Args) -> bool:
+        grant, command = self.grant_of(client), command_of(args)
+        assert command is not None
+        return grant is not None and (grant.is_free or denial_of(grant, [demand_of(command, args)]) is None)
 
     def allowed(self, login: int, names: Iterable[str]) -> frozenset[str]:
         """Return those of these commands that a login may send with any arguments, under the table in force."""
