@@ -161,6 +161,7 @@ class Counts(TypedDict):
     evicted: NotRequired[int]
     bytes_in: int  # from clients
     bytes_out: int
+    refusals: NotRequired[dict[str, int]]  # by the limits of spec/refusals.py; without those that refused nothing
 
 
 class Memory(TypedDict):

@@ -441,6 +441,7 @@ cdef class Replica(LogInterface):
         cdef ReplicaState *replica = &self.state
         cdef Counts *n = &replica.counts
         cdef uint16_t i
+        from .spec.refusals import NUMBERS
         calls, rejected, failed = {}, {}, {}
         for i in range(RESP_ROWS + 1):
             if n.calls[i]:
@@ -456,6 +457,7 @@ cdef class Replica(LogInterface):
             "rejected": rejected,
             "failed": failed,
             "errors": {COUNTED_ERRORS[i].decode(): n.errors[i] for i in range(ERROR_CODES) if n.errors[i]},
+            "refusals": {name: n.refusals[number] for name, number in NUMBERS.items() if n.refusals[number]},
             "hits": replica.dbs.shared.hits,
             "misses": replica.dbs.shared.misses,
             "changes": replica.dbs.shared.changes,

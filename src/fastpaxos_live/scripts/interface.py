@@ -146,6 +146,9 @@ class Workspace(Protocol):
     def charge(self, cost: int) -> bool:
         """Add to the cost of the request; return whether it is still within its budget."""
 
+    def note_error(self, reply: bytes) -> None:
+        """Take the reply to a part of the request, so that it is counted if a limit has caused it."""
+
     def _is_late(self) -> bool:
         """Return whether the time of the request is up. It counts from the first call, or the start of a long step."""
 

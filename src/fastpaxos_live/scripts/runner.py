@@ -228,6 +228,7 @@ class Runner:
         replies, size = [], 0
         for part in parts[tests : tests + count] if passed else parts[tests + count :]:
             replies.append(self._part(part))
+            self._workspace.note_error(replies[-1])
             size += len(replies[-1])
             if size > spec.REPLY_BYTES_MAX:
                 raise Undone(ERR_SCRIPT_REPLY)

@@ -477,6 +477,7 @@ class Process:
         self._plan_tick(is_idle=may_idle)
         signals = self._stop_request.poll()
         self.service.poll()
+        self.service.tell_refusals()
         self._threads.poll()
         self.notifier.alive()
         if self._drain is None:
@@ -547,6 +548,7 @@ class Process:
             self.edge.adopt_client(sock, address_text(address), session)
             return
         self.service.counters.rejected += 1
+        self.service.counters.refusals.add("clients", self.host.runtime.now())
         try:
             sock.send(CLIENTS_FULL if session is None else session.encrypt(CLIENTS_FULL) + session.goodbye())
         except OSError:

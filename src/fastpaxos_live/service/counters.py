@@ -4,6 +4,7 @@ from collections import Counter
 from dataclasses import dataclass, field
 
 from .._api import Counts as CoreCounts
+from .refusals import Refusals
 
 
 @dataclass(slots=True)
@@ -22,13 +23,14 @@ class Counters:
     failed_calls: Counter[str] = field(default_factory=Counter)
     base: CoreCounts | None = None
     base_connections: int = 0
+    refusals: Refusals = field(default_factory=Refusals, kw_only=True)
 
     def reset(self, counts: CoreCounts) -> None:
         """Reset the counters for CONFIG RESETSTAT. The numbering of connections continues."""
         self.base = counts
         self.base_connections = self.connections
         self.rejected = self.dropped_handshakes = 0
-        for counter in (self.calls, self.rejected_calls, self.failed_calls):
+        for counter in (self.calls, self.rejected_calls, self.failed_calls, self.refusals.counts):
             counter.clear()
 
     def since(self, counts: CoreCounts) -> CoreCounts:

@@ -292,6 +292,11 @@ class Service:
         self._host.roster.poll()
         self.sentinel.poll()
 
+    def tell_refusals(self) -> None:
+        """Log what limits have refused. Call this at least once a second."""
+        self.viewer.read_counts()
+        self.counters.refusals.tell(self._host.runtime.log, self._host.runtime.now())
+
     # --- events from the parts
     def follow_settings(self) -> None:
         """Put the settings into force that this replica has applied."""

@@ -162,6 +162,7 @@ cdef inline void db_note_failure(DbCall *call, uint32_t number, size_t before) n
     cdef size_t size = u64_min(buf_size(call.out) - before, sizeof(failure.error))
     memset(&failure, 0, sizeof(failure))
     failure.part = number
+    failure.limit = refusal_limit_of(call.out.data + call.out.start + before, buf_size(call.out) - before)
     memcpy(failure.error, call.out.data + call.out.start + before, size)
     buf_add(&call.all.shared.failures, &failure, sizeof(failure))
 

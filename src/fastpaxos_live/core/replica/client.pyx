@@ -438,6 +438,8 @@ cdef void replica_complain(ReplicaState *replica, Client *c, uint32_t what) noex
     cdef Complaint complaint
     complaint.conn = COMPLAINT_FORWARDED if c.peer else c.id
     complaint.what = what
+    replica.counts.refusals[refusal_table.client_memory] += what == COMPLAINT_UNTAKEN
+    replica.counts.refusals[refusal_table.clients_memory] += what == COMPLAINT_CROWDED
     buf_add(&replica.complaints, &complaint, sizeof(Complaint))
 
 

@@ -21,6 +21,7 @@ cdef struct Counts:
     uint64_t rejected[RESP_ROWS + 1]  # those not executed, for example for their arity or a lack of memory
     uint64_t failed[RESP_ROWS + 1]    # calls with an error as their reply
     uint64_t errors[ERROR_CODES]      # error replies by code, as in COUNTED_ERRORS
+    uint64_t refusals[LIMITS_MAX]     # by the numbers of spec/refusals.py; the first one has all other errors
     uint64_t expired                  # keys removed
     uint64_t bytes_in                 # from clients
     uint64_t bytes_out                # to clients
@@ -46,7 +47,7 @@ cdef inline void count_refused(Counts *n, uint16_t command) noexcept nogil:
     n.rejected[command] += 1
 
 
-cdef void count_error(Counts *n, const char *reply) noexcept nogil:
+cdef void count_code(Counts *n, const char *reply) noexcept nogil:
     # Count an error reply by its code, the first word.
     cdef const char *code
     cdef const char *at
@@ -64,10 +65,22 @@ cdef void count_error(Counts *n, const char *reply) noexcept nogil:
     n.errors[i] += 1
 
 
+cdef void count_error(Counts *n, const char *reply, size_t size) noexcept nogil:
+    count_code(n, reply)
+    n.refusals[refusal_limit_of(reply, size)] += 1
+
+
+cdef void count_caught(Counts *n, uint32_t limits, const char *reply, size_t size) noexcept nogil:
+    # Count the limits, as bits, that have refused parts of a request on the copies. Its reply is counted later.
+    cdef uint32_t limit, own = refusal_limit_of(reply, size) if reply[0] == c'-' else 0
+    for limit in range(1, LIMITS_MAX):
+        n.refusals[limit] += limits >> limit & (limit != own)
+
+
 cdef inline void count_reply(Counts *n, const Buf *output, size_t before, uint16_t command) noexcept nogil:
     # Count the reply to an operation that was written after the first `before` bytes.
     if output != NULL and output.data[output.start + before] == c'-':
-        count_error(n, output.data + output.start + before)
+        count_error(n, output.data + output.start + before, buf_size(output) - before)
         n.failed[command] += 1
 
 
@@ -77,7 +90,8 @@ cdef void count_failures(Counts *n, Buf *failures, const char *parts, size_t siz
     cdef uint16_t number
     while buf_size(failures):
         failure = <const Failure *>(failures.data + failures.start)
-        count_error(n, failure.error)
+        count_code(n, failure.error)
+        n.refusals[failure.limit] += 1
         if failure.part < size // NUMBER_BYTES:
             memcpy(&number, parts + NUMBER_BYTES * failure.part, NUMBER_BYTES)
             n.failed[resp_numbered[number] if number < RESP_ROWS else 0] += 1

@@ -46,7 +46,7 @@ cdef inline void client_write_last(Client *c, const char *reply, size_t size) no
     c.replies += 1
     buf_add(&c.output, reply, size)
     if reply[0] == c'-':
-        count_error(c.counts, reply)
+        count_error(c.counts, reply, size)
 
 
 cdef inline void client_write(Client *c, const char *reply, size_t size) noexcept nogil:

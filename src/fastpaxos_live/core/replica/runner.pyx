@@ -60,6 +60,8 @@ cdef bytes runner_transaction(Workspace workspace, const char *op):
         part = db_next_part(&parts)
         reply = runner_part(workspace, part)
         log_lap(&workspace.replica.log, DOING_SCRIPT, SUBJECT_OPERATIONS + db_op_code(part), STOPWATCH_LONG)
+        if (<const char *><bytes>reply)[0] == c'-':
+            workspace.note_error(reply)
         replies.append(reply)
         size += len(reply)
         if size > REPLY_BYTES_MAX:

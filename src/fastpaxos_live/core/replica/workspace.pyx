@@ -167,6 +167,7 @@ cdef class Workspace:
     cdef uint32_t selected
     cdef bint is_read_only, may_grow
     cdef readonly bint may_undo
+    cdef uint32_t caught                    # as bits, the limits that have refused commands of the request
     cdef Buf words, places, op, reply       # `places`: a RespArg for each word
     cdef Buf request                        # room for a Text for each word of the script's own request
     cdef RespParser parser
@@ -261,9 +262,12 @@ cdef class Workspace:
             if self.runner is None:
                 self.load()
             self.called.clear()
+            self.caught = 0
             if self.is_long:   # a short request rarely needs the clock
                 self._is_late()
             reply = runner_run(self, op)
+            if self.caught and reply:
+                count_caught(&self.replica.counts, self.caught, reply, len(reply))
         except BaseException:   # such as a failed import, while no file can be opened
             self.rewind()
             reply = b"-ERR nothing was done: the interpreter could not be started\r\n"
@@ -357,6 +361,10 @@ cdef class Workspace:
         cdef double now = clock()
         self.deadline = self.deadline or now + self.time_us_max / 1e6
         return now > self.deadline
+
+    cpdef void note_error(self, bytes reply) noexcept:
+        if (<const char *>reply)[0] == c'-':
+            self.caught |= <uint32_t>1 << refusal_limit_of(reply, len(reply))
 
     def _restart_clock(self):
         self.deadline = 0
@@ -580,6 +588,7 @@ cdef class Workspace:
         if error != NULL:
             count_request(&self.replica.counts, self.command, True, True)
             self.may_undo |= (<bytes>error).startswith(self.refusals)
+            self.note_error(<bytes>error)
             return self.say(<bytes>error)
         if self.replica.tap.shows_all:
             self.show()
@@ -596,6 +605,7 @@ cdef class Workspace:
             is_within = self.execute_at(self.op.data, resp)
         if is_within and self.reply.data[0] == c'-':
             self.may_undo |= self.take_reply().startswith(self.refusals)
+            self.note_error(self.take_reply())
         count_request(&self.replica.counts, self.command, is_within and self.reply.data[0] == c'-', False)
         return is_within
 
@@ -626,6 +636,7 @@ cdef class Workspace:
             self.show()
         reply = (<object>self.replica.scripts.driver)(args, resp, self.client.login)
         count_request(&self.replica.counts, self.command, reply.startswith(b"-"), False)
+        self.note_error(reply)
         if self._is_late():
             self.exceed(EXCESS_OF_TIME)
         return reply if self.charge(COST_ANSWER + COST_ANSWER_BYTE * len(reply)) else None

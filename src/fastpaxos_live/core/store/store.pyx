@@ -76,6 +76,7 @@ cdef struct Work:
 cdef struct Failure:  # a command of a MultiOp whose reply is an error
     uint32_t part     # its index among those that were executed
     char error[12]    # the beginning of the reply, with the code
+    uint8_t limit     # the one that has refused it, or 0
 
 # What the stores of all databases share.
 cdef struct Shared:

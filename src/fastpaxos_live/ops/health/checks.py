@@ -7,7 +7,7 @@ from ...spec.levels import LEVEL_FACTS
 from . import memory
 from . import verdict as health
 from .findings import EXPLANATION, NO_SERVICE, REPLICA, WEAKENED, Finding, finding_of, records_in
-from .notes import RIGHTS
+from .notes import REFUSALS, RIGHTS
 
 OK, FAILED, UNKNOWN = "ok", "failed", "unknown"
 
@@ -36,6 +36,7 @@ _OCCASIONAL = {
     "processors": ("no loop is saturated while cores are idle", "saturated"),
     "files": ("the replicas take the same settings of the cell from their files", "unequal_files"),
     "rights": ("each user that may read all data may also take a backup", RIGHTS),
+    "limits": ("no limit has refused a request or a connection for a day", REFUSALS),
 }
 CHECK_OF = {kind: name for name, (_, kinds) in (CHECKS | _OCCASIONAL).items() for kind in kinds.split()}
 # These can't pass if a voter is silent.
@@ -105,7 +106,7 @@ def _cluster_checks(cluster: dict[str, Any], is_strict: bool) -> list[dict[str, 
 
 def findings(report: health.Report) -> list[Finding]:
     """Return the causes that the replicas know, and what shows only from outside."""
-    found = [*report["causes"], *(one for one in report.get("notes", ()) if one["kind"] == RIGHTS)]
+    found = [*report["causes"], *(one for one in report.get("notes", ()) if one["kind"] in (RIGHTS, REFUSALS))]
     told = {cause["text"] for cause in found}
     has_reasons = any(cause["severity"] == PROBLEM for cause in found)
     for one in records_in(report):

@@ -23,6 +23,7 @@ from enum import Enum, auto
 from ..._api import CROWDED, UNTAKEN
 from ...codec.ops import gives_value, op_code, op_count, op_has, op_keys, op_parts, op_places, op_size
 from ...codec.slots import slot
+from ...spec import refusals
 from ...spec.errors import ERR_HUGE, ERR_NO_LONG_STEP, ERR_NO_TURN, ERR_NOT_FREED, ERR_REPLICA, ERR_STILL_MOVING
 from ...spec.eviction import EVICT_ROOM_SHARE
 from ...spec.formats import HEADER_BYTES, ITEM_BYTES
@@ -578,6 +579,7 @@ class ClientLimits:
         if not machine.connection_hears(client):
             return
         self.clients.complain(client, UNTAKEN)
+        client.counts.refusals[refusals.NUMBERS["client_memory"]] += 1
         self.forwarding.hang_up(client)
         if client.open_requests() or client.writes:
             self.replies.fail_unknown(client, NOT_READ)
@@ -596,6 +598,7 @@ class ClientLimits:
             every = (table[id] for table in (self.clients.local, *self.clients.forwarded) for id in sorted(table))
             largest = max(every, key=lambda client: client.accounted)
             self.clients.complain(largest, CROWDED)
+            largest.counts.refusals[refusals.NUMBERS["clients_memory"]] += 1
             if not machine.connection_hears(largest):
                 largest.drop_replies()  # it does not read even its last ones
             self.cut(largest)

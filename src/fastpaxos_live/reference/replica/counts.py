@@ -4,6 +4,8 @@ A request counts at the replica that its client is connected to. Errors, hits an
 the reply: for forwarded requests, that is the master. The commands of a transaction count like others.
 """
 
+from ...codec.refusals import limit_of
+from ...spec import refusals
 from ...spec.limits import NUMBER_BYTES
 from ...spec.numbering import NUMBERS
 from ..store.table import Shared
@@ -25,6 +27,7 @@ class Counts:
         self.rejected: dict[str, int] = {}  # not executed, for example for their arity or a lack of memory
         self.failed: dict[str, int] = {}  # calls with an error as their reply
         self.errors = dict.fromkeys(ERRORS, 0)
+        self.refusals = [0] * (1 + len(refusals.LIMITS))  # by their numbers; the first one has all other errors
         self.reads = 0  # answered here
         self.expired = 0
         self.bytes_in = 0
@@ -56,6 +59,7 @@ class Counts:
         if reply[:1] == b"-":
             code = reply[1:].partition(b" ")[0]
             self.errors[code if code in self.errors else b"OTHER"] += 1
+            self.refusals[limit_of(reply)] += 1
 
     def result(self, reply: bytes, command: str, parts: bytes, shared: Shared) -> None:
         """Count the errors in the reply to an operation; `parts` has the numbers of a transaction's commands."""
@@ -84,6 +88,7 @@ class Counts:
             "rejected": dict(self.rejected),
             "failed": dict(self.failed),
             "errors": {code.decode(): count for code, count in self.errors.items() if count},
+            "refusals": {name: self.refusals[at] for name, at in refusals.NUMBERS.items() if self.refusals[at]},
             "hits": shared.hits,
             "misses": shared.misses,
             "changes": shared.changes,

@@ -20,6 +20,7 @@ from ...codec.ops import (
     op_size,
     part_asks_time,
 )
+from ...codec.refusals import limit_of
 from ...codec.reply import OK, integer
 from ...codec.times import shifted
 from ...scripts.interface import _EXCESS_OF_MEMORY, _EXCESS_OF_TIME, _EXCESS_OF_WRITES, _NO_EXCESS, EXCESS_OF_ROOM
@@ -72,6 +73,7 @@ class Workspace:
         self._spent = self._first = self._count = 0  # of the request: its cost, and where its writes begin
         self.cost_max, self.time_us_max, self._memory_max = spec.SCRIPT_COST_MAX, 0, INSTANCE_MAX  # its limits
         self.is_long = self.may_be_long = self.may_undo = False
+        self._caught: set[int] = set()  # the limits that have refused commands of the request
         self.excess, self._look_at = _NO_EXCESS, spec.COST_LOOK
         self._selected, self._is_read_only, self._may_grow = 0, False, False  # of the script
         self.reader_ms = 0  # the time that the request sees while it may only read (commands/follow.py), or 0
@@ -122,6 +124,7 @@ class Workspace:
         log_time, shared.time_ms = shared.time_ms, self.time_ms  # hides what will have expired
         self._deadline, self._has_seen_time, self._us = 0.0, False, None
         self._runner.called.clear()
+        self._caught.clear()
         self._log_ms = log_time
         self._earlier_cost = self._writes_cost
         self._has_tried_write = False
@@ -132,6 +135,8 @@ class Workspace:
             reply = self._runner.run_words([word for word, _ in op_decode(operation, 0).items])
         else:
             reply = self._runner.run_compound(operation)
+        for limit in self._caught - {limit_of(reply)} if reply else ():  # the reply itself is counted later
+            client.counts.refusals[limit] += 1
         if self._scratch.copies.shared.fault:
             shared.blame(FAULT_SUM)
         if shared.fault:  # the writes may stem from corrupt memory. The reply never leaves
@@ -363,6 +368,7 @@ class Workspace:
         if error := self._refusal(args, notes=True) or self._bar(name, encoded):
             counts.request(name if name in ROWS else "", True, True)
             self.may_undo |= error.startswith(errors.REFUSALS_BY_LIMITS)
+            self.note_error(error)
             return error
         if self._tap.shows_all:
             self._tap.shown.append(Tapped(SCRIPTED, 0, self._selected, False, b"", list(args)))
@@ -378,8 +384,13 @@ class Workspace:
             self._may_grow |= kind == WRITE  # as in Redis: a script that has begun to write is not stopped half-way
             reply = self.execute(op_place(data, self._selected), resp)
         self.may_undo |= reply is not None and reply.startswith(errors.REFUSALS_BY_LIMITS)
+        self.note_error(reply or b"")
         counts.request(name, reply is not None and reply.startswith(b"-"), False)
         return reply
+
+    def note_error(self, reply: bytes) -> None:
+        if limit := limit_of(reply):
+            self._caught.add(limit)
 
     def _time(self) -> bytes:
         self._has_seen_time = True
@@ -393,6 +404,7 @@ class Workspace:
             self._tap.shown.append(Tapped(SCRIPTED, 0, self._selected, False, b"", list(args)))
         reply = driver(list(args), resp, self._client.login)
         self._client.counts.request(args[0].lower().decode(), reply.startswith(b"-"), False)
+        self.note_error(reply)
         if self._is_late():
             self._exceed(_EXCESS_OF_TIME)
         return reply if self.charge(spec.COST_ANSWER + spec.COST_ANSWER_BYTE * len(reply)) else None

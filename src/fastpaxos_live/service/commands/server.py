@@ -44,7 +44,7 @@ class ServerCommands:
         return Verbatim(info_text(self._viewer.view(), [text(section.lower()) for section in request.args[1:]]))
 
     def config_resetstat(self, request: Request) -> object:
-        self._counters.reset(self._replica.counts())
+        self._counters.reset(self._viewer.read_counts())
         self._tools.reset()
         self._access.collect_denials()
         self._access.log.counts.clear()

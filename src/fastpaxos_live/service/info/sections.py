@@ -15,6 +15,7 @@ from ...host.cluster.slots import Slots, count, slots_text
 from ...host.cluster.state import PHASES, Cell
 from ...spec.cluster import PHASE_IDLE, PHASE_LOADING, PHASE_READY
 from ...spec.formats import LEARNER, RETURNING, VOTER
+from ...spec.refusals import LIMITS
 from ..topology import shard_id
 from .fields import Field, Fields, Section, Series
 from .view import View, command_calls, follower_lag, state_checksum, undo_since
@@ -137,6 +138,18 @@ def _mode(view: View) -> str:
 def _commandstat(mean_us: float, calls: int, rejected: int, failed: int) -> str:
     times = f"usec={round(calls * mean_us)},usec_per_call={mean_us:.2f}"
     return f"calls={calls},{times},rejected_calls={rejected},failed_calls={failed}"
+
+
+def _refusals(view: View) -> Fields:
+    refusals = view.counters.refusals
+    return {
+        f"refusals_{limit}": f"count={times},seconds_ago={int(view.now - refusals.last_at[limit])}"
+        for limit, times in sorted(refusals.counts.items())
+    }
+
+
+def _refusals_of_all(view: View) -> dict[str, int]:
+    return {limit.name: view.counters.refusals.counts[limit.name] for limit in LIMITS}  # a rate needs the 0
 
 
 def _keyspace(view: View) -> Fields:
@@ -618,6 +631,13 @@ stats_section = Section(
         "total_error_replies",
         lambda v: sum(v.counts["errors"].values()),
         "As in Redis; forwarded requests count at the master.",
+    ),
+    Field(
+        "refusals_X",
+        _refusals,
+        "How often [the limit X](limits.md#finding-refusals) has refused a request or a connection, and when last. "
+        "Forwarded requests may count at the master.",
+        series=(_by("limit", "fastpaxos_refusals_total", _refusals_of_all),),
     ),
 )
 replication_section = Section(

@@ -103,6 +103,7 @@ class View:
     offset_ms: int = 0  # turns log times into wall times
     shared: Callable[[], dict[str, int]] = dict  # returns checksums of what the cells of a cluster must have in common
     without_backup: Callable[[], list[bytes]] = list  # as `Gate.without_backup`
+    now: float = 0.0  # by the runtime's clock
 
     @cached_property
     def slots(self) -> defaultdict[int, Slots]:
@@ -189,7 +190,7 @@ class Viewer:
             system=self._system,
             uptime_s=int(host.runtime.now() - self._counters.started),
             status=status,
-            counts=self._counters.since(replica.counts()),
+            counts=self._counters.since(self.read_counts()),
             drops=replica.drops(),
             cell=self._cell.config,
             me=self._cell.me,
@@ -225,7 +226,15 @@ class Viewer:
             offset_ms=replica.cell_clock().offset_ms,
             shared=self._shared,
             without_backup=self._gate.without_backup,
+            now=host.runtime.now(),
         )
+
+    def read_counts(self) -> CoreCounts:
+        """Return the core's counters since the start, and bring the refusals up to date."""
+        counts = self._host.context.replica.counts()
+        totals = counts.get("refusals", {}) | {"pushes": self._hub.outlets.closed}
+        self._counters.refusals.follow(totals, self._host.runtime.now())
+        return counts
 
     def _shared(self) -> dict[str, int]:
         functions = self._host.context.replica.get(b"digest", SCRIPTS_AT)
