@@ -9,6 +9,7 @@ from tests.kit.feed import Watched
 from tests.kit.hand import CLIENT
 
 from fastpaxos_live.codec.ops import op_encode
+from fastpaxos_live.multiop import MultiOp, present
 from fastpaxos_live.spec import events
 from fastpaxos_live.spec.errors import ERR_FREQ, ERR_IDLETIME
 from fastpaxos_live.spec.eviction import POLICIES
@@ -299,3 +300,118 @@ def test_cold_keys_of_another_database_make_room_for_the_table(core):
     cache.ask("SELECT 0")
     cache.run(100_000)
     assert fill(cache, "pipeline", 1700)[-1] > CEILING + 300
+
+
+def locked(core, room):
+    """Return a cache whose only candidates are three locks, with that much room below its ceiling."""
+    cache = Cache(core, "volatile-lru", limit=TINY_LIMIT)
+    fill(cache, "mset", 1200)
+    cache.ask(*WRITES["mset"](named("", CEILING - 1203 - room, 1200)))
+    cache.ask(*(f"SET {name} a NX PX 600000" for name in named("lock", 3)))
+    return cache
+
+
+def evicted(cache):
+    cache.run(100_000)
+    return cache.replicas[cache.master()].counts()["evicted"]
+
+
+OLD, NEW = "k:00000000:1", named("new", 10)
+ADDS_NOTHING = {
+    "reading script": [f"EVAL_RO return(redis.call('GET',KEYS[1])) 1 {OLD} {'x' * 2000}"],
+    "script that overwrites": [f"EVAL redis.call('SET',KEYS[1],'w') 1 {OLD}"],
+    "script whose write fails": ["EVAL redis.call('SET',KEYS[1],'w','XX') 1 new"],
+    "script that replaces a key": [f"EVAL redis.call('DEL',KEYS[1]);redis.call('SET','new','w') 1 {OLD}"],
+    "script in another database": ["SELECT 1", "EVAL redis.call('SET','new','v') 0", "SELECT 0"],
+    "set nx": ["SET lock0 b NX"],
+    "set xx": ["SET new v XX"],
+    "msetnx": [f"MSETNX {OLD} v {' v '.join(NEW)} v"],
+    "lpushx": ["LPUSHX new v"],
+    "empty union": [f"SUNIONSTORE {' '.join(NEW)}"],
+    "copy of nothing": ["COPY new other"],
+    "rename onto a key": [f"RENAME {OLD} k:00000000:2"],
+    "move from no list": ["LMOVE new other LEFT LEFT"],
+    "blocking move": ["BLMOVE new other LEFT LEFT 0.01"],
+    "transaction": ["MULTI", *(f"SET {name} v XX" for name in NEW), "EXEC"],
+    "transaction that replaces a key": ["MULTI", f"DEL {OLD}", "SET new v", "EXEC"],
+    "aborted transaction": [f"WATCH {OLD}", f"SET {OLD} w", "MULTI", "SET new v", "EXEC"],
+}
+
+
+@pytest.mark.parametrize("core", ["cython", pytest.param("python", marks=pytest.mark.long)])
+@pytest.mark.parametrize("way", ADDS_NOTHING)
+def test_a_request_that_adds_no_key_evicts_none_at_the_ceiling(core, way):
+    cache = locked(core, room=0)
+    assert not any(line.startswith(b"-") for line in cache.ask(*ADDS_NOTHING[way]).split())
+    assert evicted(cache) == 0 and cache.store() < TINY_LIMIT
+
+
+ADDS_TWO = {
+    "mset with a key twice": ["MSET a 1 b 1 a 2 b 2"],
+    "transaction": ["MULTI", *["INCR a", "INCR b"] * 5, "EXEC"],
+    "script": ["EVAL redis.call('INCR','a');redis.call('INCR','b');redis.call('INCR','a') 0"],
+    "script with passing keys": ["EVAL redis.call('MSET','a',1,'b',1);redis.call('DEL','a','b') 0"],
+    "copies": ["SELECT 1", "MSET a 1 b 1", "COPY a a DB 0", "COPY b b DB 0", "SELECT 0"],
+    "moves": ["SELECT 1", "MSET a 1 b 1", "MOVE a 0", "MOVE b 0", "SELECT 0"],
+    "moves of members": ["SADD a 1 2", "SMOVE a b 1"],
+    "blocking move": ["RPUSH a 1 2", "BLMOVE a b LEFT LEFT 1"],
+    "rename": ["SET a 1", "RENAME a b"],  # both have a slot for a moment
+}
+
+
+@pytest.mark.parametrize("core", ["cython", pytest.param("python", marks=pytest.mark.long)])
+@pytest.mark.parametrize("way", ADDS_TWO)
+def test_as_many_keys_go_as_a_request_lacks_room_for(core, way):
+    cache = locked(core, room=1)
+    assert not any(line.startswith(b"-") for line in cache.ask(*ADDS_TWO[way]).split())
+    assert evicted(cache) == 1 and cache.store() < TINY_LIMIT
+
+
+@CORES
+def test_a_multiop_counts_only_the_branch_that_it_takes(core):
+    cache = locked(core, room=0)
+    words = MultiOp(present(OLD)).then("SET", OLD, "w").otherwise("SET", "new", "v").request()
+    assert not cache.ask(" ".join(map(str, words))).startswith(b"-")
+    assert evicted(cache) == 0 and cache.ask(f"GET {OLD}") == b"$1\r\nw\r\n"
+
+
+@CORES
+def test_a_write_of_very_many_keys_takes_no_larger_table(core):
+    cache = Cache(core, "allkeys-lru", limit=TINY_LIMIT)
+    fill(cache, "mset", 1200)
+    assert cache.ask(*WRITES["mset"](named("", 600, 1200))) == b"+OK\r\n"
+    assert evicted(cache) < 600 and cache.count(named("k:00000000:", 600, 1200)) > 550
+
+
+ADDING = b"for i = 1, 300 do redis.call('SET', 'k:00000002:' .. i, 'v') end return redis.call('INCR', 'runs')"
+LONG_STEPS = {"busy_us_max": 400_000, "step_cost_max": 300_000}
+
+
+@CORES
+@pytest.mark.parametrize("steps", [{}, LONG_STEPS], ids=["short", "long"])
+def test_a_script_gets_its_room_although_other_scripts_keep_adding_keys(core, steps):
+    cache = Cache(core, "allkeys-lru", 3, limit=TINY_LIMIT, **steps)
+    fill(cache, "mset", 1300)
+    master, others = cache.master(), range(20, 30)
+    for conn in others:
+        cache.replicas[master].open_client(conn)
+    cache.send(master, b"EVAL", ADDING, b"0")
+    for at in range(10_000):
+        cache.send(master, b"EVAL", b"redis.call('SET', ARGV[1], 1)", b"0", b"k:00000001:%d" % at, conn=others[at % 10])
+        cache.step()
+        assert cache.store(master) < TINY_LIMIT
+        if cache.heard.get((master, CLIENT)):
+            break
+    assert cache.raw(master) == b":1\r\n"
+    assert cache.replicas[master].status()["long_steps"] == 2 * bool(steps)
+    assert int(cache.ask("DBSIZE")[1:]) > 0.9 * CEILING and cache.store(master) < TINY_LIMIT
+    assert not any(b"-T" in cache.heard.get((master, conn), b"") for conn in others)
+
+
+@CORES
+def test_a_script_that_always_adds_more_than_fits_ends(core):
+    cache = Cache(core, "allkeys-lru", limit=TINY_LIMIT, write_timeout_us=20_000)
+    fill(cache, "mset", 1300)
+    script = b"for i = redis.call('DBSIZE'), %d do redis.call('SET', 'k:00000001:' .. i, 'v') end" % CEILING
+    assert cache.do(1, b"EVAL", script, b"0").startswith(b"-TRYAGAIN")
+    assert evicted(cache) < 100 and cache.store() < TINY_LIMIT

@@ -158,6 +158,9 @@ cdef void db_growth_note_long(Databases *all, const char *part, Growth *growth, 
     cdef const char *at = part + OP_BYTES
     cdef Item item
     cdef uint32_t _
+    if not NEEDS_MEMORY[opcode] and (COPIES[opcode] or MOVES[opcode]):   # its destination may be new
+        growth.memory += GROWN_ENTRY
+        growth.keys += 1
     if GAINS[opcode]:
         db_gains_note(all, part, growth, growths)
     if ON_MEMBERS[opcode]:

@@ -23,6 +23,9 @@ cdef class Scratch:
     cdef Buf partials              # the offsets of the names that may have a Partial
     cdef int origins[STORES_MAX]   # by database: the real one with its other keys; -1: it was flushed
     cdef uint64_t replaced[STORES_MAX]   # by real database: its bytes that were copied or flushed
+    cdef int64_t gained[DATABASES_MAX]   # by real database: the keys that were added, less the removed ones
+    cdef int64_t peaks[DATABASES_MAX]    # the highest values of these, which decide whether a table grows
+    cdef bint counts_keys          # in these two; only eviction needs them
     cdef uint64_t others           # what `memory` adds to that of the copies, modulo 2^64
     cdef uint64_t copied           # bytes of values that are in both
     cdef Changes changes           # for the meter
@@ -49,6 +52,7 @@ cdef class Scratch:
         for number in range(STORES_MAX):
             db_clear(self.copies.of[number])
             self.origins[number], self.spaces[number], self.replaced[number] = number, number, 0
+        memset(self.gained, 0, sizeof(self.gained))
         self.forget_names(IDLE_BYTES)
         db_give_back(shared)
         shared.time_ms, shared.epoch, shared.least_ms = time_ms, real.epoch, real.least_ms
@@ -200,7 +204,10 @@ cdef class Scratch:
         cdef uint32_t database
         cdef bint is_new
         cdef Item item
-        db_run(self.copies, op, self.copies.shared.time_ms, resp, out)
+        if db_unlikely(self.counts_keys) and not EMPTIES[opcode] and db_op_database(op) < DATABASES_MAX:
+            self.run_counted(op, resp, out)
+        else:
+            db_run(self.copies, op, self.copies.shared.time_ms, resp, out)
         if opcode == OP_FLUSH:
             for database in range(DATABASES_MAX):
                 if flags & FLUSH_ALL or database == db_op_database(op):
@@ -213,6 +220,26 @@ cdef class Scratch:
         elif opcode == OP_CATALOG:
             db_item(op + OP_BYTES, &item)
             named_add(&self.named, self.spaces[SCRIPTS_AT], text_of(item.key, item.key_size), &is_new)
+
+    cdef void run_counted(self, const char *op, int resp, Buf *out) noexcept:
+        cdef uint8_t opcode = db_op_code(op)
+        cdef uint32_t source = db_op_database(op), target = source
+        cdef uint64_t added = self.copies.shared.work.added, inserted = 0, at_source, at_target
+        if TO_DATABASE[opcode] and <uint64_t>db_op_arg(op) < DATABASES_MAX:
+            target = <uint32_t>db_op_arg(op)
+        at_source, at_target = self.copies.of[source].size, self.copies.of[target].size
+        db_run(self.copies, op, self.copies.shared.time_ms, resp, out)
+        if MOVES[opcode] or opcode == OP_RENAME:   # these insert their destination before they remove their source
+            inserted = self.copies.shared.work.added - added
+        self.gain(source, <int64_t>(self.copies.of[source].size - at_source), <int64_t>inserted)
+        if target != source:
+            self.gain(target, <int64_t>(self.copies.of[target].size - at_target), 0)
+
+    cdef void gain(self, uint32_t database, int64_t keys, int64_t inserted) noexcept:
+        cdef int origin = self.origins[database]
+        if origin >= 0:
+            self.peaks[origin] = max(self.peaks[origin], self.gained[origin] + max(keys, inserted))
+            self.gained[origin] += keys
 
     cdef void detach(self, uint32_t database) noexcept:
         cdef int origin = self.origins[database]

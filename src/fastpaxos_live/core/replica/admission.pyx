@@ -33,6 +33,7 @@ cdef enum WriteVerdict:
     WRITE_LACKS_DISK
     WRITE_LACKS_MEMORY
     WRITE_TOO_HUGE
+    WRITE_AT_CEILING
     WRITE_LACKS_ROOM
     WRITE_ON_COPIES
     WRITE_BEHIND_SCRIPTS
@@ -176,8 +177,8 @@ cdef inline WriteVerdict judge_write(ReplicaState *replica, Client *c, WriteBoun
         return WRITE_LACKS_MEMORY     # the store is above `maxmemory`, and this write may add to it
     if db_unlikely(size >= HUGE_BYTES) and replica_is_too_huge(replica, c):
         return WRITE_TOO_HUGE         # its copies in buffers and the log would exceed the container's memory
-    if db_unlikely(replica.eviction.policy) and eviction_is_near(replica, size) and eviction_meets_ceiling(replica, c):
-        return WRITE_LACKS_ROOM       # keys must be evicted first, or a cache's table would grow
+    if db_unlikely(replica.eviction.policy) and eviction_is_near(replica, c) and eviction_meets_ceiling(replica, c):
+        return WRITE_AT_CEILING       # keys must be evicted first, or a cache's table would grow
     if db_unlikely(c.request.needs & (NEEDS_SCRIPT | NEEDS_COPIES)):
         return WRITE_ON_COPIES        # the log gets what it writes, and not the request itself
     if db_unlikely(replica.scripts.waiting.end != 0) and scripts_are_delayed(replica, c):
@@ -229,6 +230,8 @@ cdef bint defer_write(ReplicaState *replica, Client *c, WriteVerdict verdict) no
         done = replica_refuse(replica, c, REPLY_ERR_HUGE)
         replica.refused_memory += done
         return done
+    if verdict == WRITE_AT_CEILING:
+        return eviction_wait(replica, c)
     if verdict == WRITE_LACKS_ROOM:
         return replica_wait_for_room(replica, c)
     if verdict == WRITE_ON_COPIES:

@@ -124,7 +124,7 @@ cdef bint blocking_try(ReplicaState *replica, Client *c, Waiter *w) noexcept nog
     if not is_sent:
         w.state = WAITER_DUE
         return False
-    c.request.waiting_since = c.request.reply_bound = 0
+    c.request.waiting_since = c.request.reply_bound = c.request.new_keys = 0
     work = WORK_REQUEST + request_size(c)
     replica_charge(replica, work + buf_size(&c.output) - replied)
     if c.attempt == TRY_FIRST and tap_wants(&replica.tap, c, work):

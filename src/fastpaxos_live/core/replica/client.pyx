@@ -135,6 +135,8 @@ cdef struct Request:        # what passes the stages of requests.pyx
     uint64_t waiting_since  # since when it waits for admission; 0: it does not
     bint takes_long         # the tap must time it, although it is short and has a short reply
     uint64_t reply_bound    # the size of its reply for which the batch had no space; 0: there was no such refusal
+    uint64_t new_keys       # that it is known to add, if they have not fitted below a ceiling
+    uint32_t new_keys_at    # their database
     uint64_t stuck_at       # when it first had to wait for anything, or a pause ended; outdated unless it has waited
 
 cdef struct Waiter

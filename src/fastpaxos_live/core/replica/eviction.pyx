@@ -15,7 +15,6 @@ cdef struct Eviction:
     uint64_t reads                    # that this replica could answer as a follower
     uint64_t ceilings[DATABASES_MAX]  # as db_ceiling last gave them
     uint64_t near_at                  # no database is near its ceiling until the store has added so many keys
-    uint64_t wanted[DATABASES_MAX]    # keys for which a write waits
     Leaving leaving[SLOTS]            # by instance
 
 # What must go.
@@ -152,67 +151,98 @@ cdef void eviction_look_at_ceilings(ReplicaState *replica, Need *need) noexcept 
         if eviction_candidates(replica, number) and most < <uint64_t>INSTANCE_MAX:
             ceiling = db_ceiling(s, most, &memory)
         e.ceilings[number] = ceiling
-        if s.size + e.wanted[number] <= ceiling:
-            e.wanted[number] = 0
-        keys = u64_min(ceiling, eviction_candidates(replica, number)) // CEILING_SHARE
-        keys = s.size + u64_max(keys, e.wanted[number])
+        keys = s.size + u64_max(eviction_kept_free(replica, number), eviction_reserved(replica, number, NULL))
         room = u64_min(room, u64_max(ceiling, keys) - keys)
         if keys > ceiling and not need.keys:
             need.database, need.keys, need.for_table = number, <int64_t>(keys - ceiling), memory
     e.near_at = replica.dbs.shared.work.added + room
 
 
-cdef inline bint eviction_is_near(const ReplicaState *replica, size_t size) noexcept nogil:
-    # A quick bound for the keys under way, with those of an operation of that size.
-    cdef uint64_t memory = replica.flight_memory + replica.open.growth.memory
-    return replica.dbs.shared.work.added + memory // GROWN_ENTRY + size > replica.eviction.near_at
+cdef inline uint64_t eviction_kept_free(const ReplicaState *replica, uint32_t number) noexcept nogil:
+    return u64_min(replica.eviction.ceilings[number], eviction_candidates(replica, number)) // CEILING_SHARE
 
 
-cdef bint eviction_meets_ceiling(ReplicaState *replica, const Client *c) noexcept nogil:
-    # Whether a write must wait, since with those under way it may take a database above its ceiling. Eviction comes
-    # last in a batch, which would be too late.
-    cdef Eviction *e = &replica.eviction
-    cdef uint64_t added[DATABASES_MAX]
-    cdef uint64_t least
-    cdef uint32_t number
-    eviction_count_new(replica, request_op(c), request_op(c) + db_op_size(request_op(c)), added)
-    if c.request.needs & NEEDS_SCRIPT:   # its keys are known only after its run, which may have been undone
-        for number in range(DATABASES_MAX):
-            least = u64_max(e.ceilings[number] // CEILING_SHARE // 2, 1)
-            added[number] = u64_max(u64_max(added[number], e.wanted[number]), least)
-    return eviction_must_wait(replica, added)
+cdef inline uint64_t eviction_reserved(const ReplicaState *replica, uint32_t number, const Client *c) noexcept nogil:
+    # Return the keys that the first client in the queue for room is known to add, unless it is this one.
+    cdef const Client *first
+    if not buf_size(&replica.room.clients):
+        return 0
+    first = room_client(&replica.room, 0)
+    return first.request.new_keys if first != c and first.request.new_keys_at == number else 0
 
 
-cdef bint eviction_passes(ReplicaState *replica, size_t at) noexcept nogil:
-    # The same for the writes that a script has added to the open batch, from that place on.
-    cdef const Buf *body = &replica.open.body
-    cdef uint64_t added[DATABASES_MAX]
-    if not eviction_is_near(replica, body.end - at):
+cdef bint eviction_exceeds(ReplicaState *replica, const Client *c, uint32_t number, uint64_t keys) noexcept nogil:
+    # Whether a database has no room for so many more keys of this client, and eviction can make it.
+    if replica.dbs.of[number].size + eviction_reserved(replica, number, c) + keys <= replica.eviction.ceilings[number]:
         return False
-    eviction_count_new(replica, body.data + at, body.data + body.end, added)
-    return eviction_must_wait(replica, added)
+    return eviction_may_help(replica) and not log_full(&replica.log, batch_size(replica.open) + EVICT_BYTES)
 
 
-cdef void eviction_count_new(ReplicaState *replica, const char *op, const char *end, uint64_t *added) noexcept nogil:
-    # Count for each database how many keys these operations may add to its table.
+cdef inline bint eviction_is_near(const ReplicaState *replica, const Client *c) noexcept nogil:
+    # A quick bound for the keys under way, with those of this request.
+    cdef uint64_t keys = (replica.flight_memory + replica.open.growth.memory) // GROWN_ENTRY + db_op_size(request_op(c))
+    return replica.dbs.shared.work.added + keys > replica.eviction.near_at or c.request.new_keys
+
+
+cdef bint eviction_meets_ceiling(ReplicaState *replica, Client *c) noexcept nogil:
+    # Whether a write must wait, since with those under way it may take a database above its ceiling. Eviction comes
+    # last in a batch, which would be too late. No key goes for a bound: a run on the copies shows the truth.
+    cdef uint64_t added[DATABASES_MAX]
+    cdef uint64_t pending = 0, keys
+    cdef bint must_wait = False
+    cdef Growths growths
+    cdef uint32_t number
+    if c.request.needs & (NEEDS_SCRIPT | NEEDS_COPIES):
+        return False
+    replica_growths(replica, &growths)
+    for number in range(growths.count):
+        pending += growths.items[number].keys
+    eviction_bound_keys(replica, request_op(c), pending > 0 or not c.request.needs & NEEDS_TRIES, added)
+    c.request.new_keys = 0
+    for number in range(DATABASES_MAX):
+        keys = added[number]
+        if not keys or not eviction_exceeds(replica, c, number, pending + keys):
+            continue
+        must_wait = True
+        if keys <= eviction_kept_free(replica, number):
+            continue
+        if replica.dbs.of[number].size + keys <= replica.eviction.ceilings[number]:
+            continue
+        if replica_may_use_copies(replica, c):
+            c.request.needs |= NEEDS_COPIES
+            return False
+        if not pending:
+            c.request.new_keys, c.request.new_keys_at = keys, number
+    return must_wait
+
+
+cdef void eviction_bound_keys(
+    ReplicaState *replica, const char *op, bint may_fill_sources, uint64_t *added
+) noexcept nogil:
+    # Count for each database how many keys an operation may add to its table.
     cdef const char *part
     cdef const char *at
     cdef Parts parts
     cdef Item item
-    cdef Store *s
-    cdef uint32_t _
+    cdef uint64_t number
+    cdef uint32_t place
+    cdef uint8_t opcode
+    cdef bint is_new
     memset(added, 0, DATABASES_MAX * sizeof(uint64_t))
-    while op < end:
-        db_parts(op, &parts)
+    db_parts(op, &parts)
+    part = db_next_part(&parts)
+    while part != NULL:
+        opcode, at = db_op_code(part), part + OP_BYTES
+        number = <uint64_t>db_op_arg(part) if TO_DATABASE[opcode] else db_op_database(part)
+        if (NEEDS_MEMORY[opcode] or COPIES[opcode] or MOVES[opcode]) and number < DATABASES_MAX:
+            for place in range(db_part_keys(part)):
+                at = db_item(at, &item)
+                is_new = not eviction_has_slot(replica.dbs.of[number], &item)
+                if place or not MOVES[opcode]:
+                    added[number] += is_new
+                elif is_new and not may_fill_sources:
+                    break
         part = db_next_part(&parts)
-        while part != NULL:
-            if NEEDS_MEMORY[db_op_code(part)] and db_op_database(part) < DATABASES_MAX:
-                s, at = replica.dbs.of[db_op_database(part)], part + OP_BYTES
-                for _ in range(db_part_keys(part)):
-                    at = db_item(at, &item)
-                    added[db_op_database(part)] += not eviction_has_slot(s, &item)
-            part = db_next_part(&parts)
-        op += db_op_size(op)
 
 
 cdef inline bint eviction_has_slot(Store *s, const Item *item) noexcept nogil:
@@ -220,26 +250,23 @@ cdef inline bint eviction_has_slot(Store *s, const Item *item) noexcept nogil:
     return s.size and slot_entry(db_slot_of(s, item.key, item.key_size, db_hash(s, item.key, item.key_size))[0]) != NULL
 
 
-cdef bint eviction_must_wait(ReplicaState *replica, const uint64_t *added) noexcept nogil:
-    cdef uint64_t pending = 0, ceiling, keys
-    cdef Eviction *e = &replica.eviction
-    cdef bint must_wait = False
-    cdef Growths growths
-    cdef Need need
+cdef bint eviction_passes(ReplicaState *replica, Client *c, const int64_t *before, const int64_t *peaks) noexcept nogil:
+    # Whether the request that has run on the copies must be undone. The arrays are those of `Scratch`.
     cdef uint32_t number
-    replica_growths(replica, &growths)
-    for number in range(growths.count):
-        pending += growths.items[number].keys
     for number in range(DATABASES_MAX):
-        # For a write of very many keys, the table is the smaller loss.
-        ceiling, keys = e.ceilings[number], added[number]
-        if 0 < keys <= ceiling // EVICT_ROOM_SHARE and replica.dbs.of[number].size + pending + keys > ceiling:
-            if not eviction_may_help(replica) or log_full(&replica.log, batch_size(replica.open) + EVICT_BYTES):
-                return False
-            e.wanted[number], must_wait = u64_max(e.wanted[number], keys), True
-    if must_wait and (db_frees_soon(&replica.dbs) or eviction_need(replica, &need)):
-        replica_force_entry(replica)   # else the entries in flight decide
-    return must_wait
+        if peaks[number] > max(before[number], 0) and eviction_exceeds(replica, c, number, <uint64_t>peaks[number]):
+            c.request.new_keys, c.request.new_keys_at = <uint64_t>(peaks[number] - before[number]), number
+            return True
+    return False
+
+
+cdef bint eviction_wait(ReplicaState *replica, Client *c) noexcept nogil:
+    # Let a request wait for room below a ceiling, or refuse it. Return False in the first case.
+    cdef bint is_refused = replica_wait_for_room(replica, c)
+    cdef Need need
+    if db_frees_soon(&replica.dbs) or eviction_need(replica, &need):   # else the entries in flight decide
+        replica_force_entry(replica)
+    return is_refused
 
 
 cdef void eviction_add_victims(ReplicaState *replica, Batch *b) noexcept nogil:

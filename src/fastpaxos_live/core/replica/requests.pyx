@@ -61,7 +61,7 @@ cdef void replica_run(ReplicaState *replica, Client *c) noexcept nogil:
         if tap_wants(&replica.tap, c, work):
             tap_take(replica, c, work, replied, fresh)
         c.request.kind = RESP_NOTHING
-        c.request.waiting_since = c.request.reply_bound = 0
+        c.request.waiting_since = c.request.reply_bound = c.request.new_keys = 0
         if c.connection != CONNECTION_CALLING:
             expect(c.request.consume <= buf_size(&c.input), b"a parsed request must be within the input")
             buf_take(&c.input, c.request.consume)

@@ -112,6 +112,8 @@ cdef bint scripts_admit(ReplicaState *replica, Client *c) noexcept nogil:
         return False   # applying a batch can't pause for a client that does not read
     if is_long and long_step_must_wait(replica):
         return replica_wait(replica, c)
+    if c.request.new_keys and eviction_exceeds(replica, c, c.request.new_keys_at, c.request.new_keys):
+        return eviction_wait(replica, c)   # it would be undone again
     if scripts.phase == RUNNING and (scripts.ran or replica.open.count):
         if is_long or (replica.open.count and client_watches(c)) or not workspace_catch_up(replica):
             scripts.phase = ENDED
@@ -124,6 +126,8 @@ cdef bint scripts_admit(ReplicaState *replica, Client *c) noexcept nogil:
             return True
         if long_step_must_wait(replica):   # behind those that need one, too
             return replica_wait(replica, c)
+        if c.request.new_keys:
+            return eviction_wait(replica, c)
     if (scripts.ran or not scripts_may_run(replica)) and replica_is_overdue(replica, c):
         return replica_refuse_overdue(replica, c)
     if not c.awaits_script:
@@ -179,20 +183,23 @@ cdef bint scripts_run(ReplicaState *replica, Client *c) noexcept nogil:
     cdef Batch *b = replica.open
     cdef size_t at = buf_size(&b.body), before = buf_size(&b.extra)
     cdef uint32_t written
-    cdef bint is_marked
+    cdef bint is_marked, is_long = c.request.needs & NEEDS_LONG_STEP != 0
     cdef Growths growths
     expect(scripts_may_run(replica) and (replica.scripts.is_open or not b.count), b"scripts must see earlier writes")
     if client_is_exec(c):
         watch_renew(replica, request_op(c), at, True)
     if not workspace_run(replica, c):
         replica.scripts.phase = ENDED
+        if is_long:   # it has taken its time, so the step ends like any other
+            long_step_note_run(replica)
+            b.force = True
         return False
     replica.scripts.ran += 1
     replica.admitted_at = replica.now
     if not b.count and scripts_may_read(c) and not workspace_needs_entry(replica.scripts.workspace):
         scripts_answer_read(replica, c)
         return True
-    if c.request.needs & NEEDS_LONG_STEP:
+    if is_long:
         long_step_note_run(replica)
     if c.marks and c.request.has_read:
         pushes_note_operation(replica, c, request_op(c), False)   # its writes come later

@@ -217,6 +217,7 @@ cdef class Workspace:
         self.shown = self.base = base
         self.replica.scripts.is_open = True
         self.is_long = False
+        self.scratch.counts_keys = self.replica.eviction.policy != POLICY_NONE
         self.scratch.begin(time_ms)
 
     cdef void close(self) noexcept:
@@ -247,7 +248,12 @@ cdef class Workspace:
         cdef Shared *shared = &self.replica.dbs.shared
         cdef uint64_t log_time = shared.time_ms, before = self.scratch.memory()
         cdef const char *op = request_op(c)
+        cdef bint has_ceilings = self.scratch.counts_keys and self.replica.scripts.phase == RUNNING
+        cdef int64_t gained[DATABASES_MAX]
         cdef bytes reply
+        if has_ceilings:
+            memcpy(gained, self.scratch.gained, sizeof(gained))
+            memcpy(self.scratch.peaks, gained, sizeof(gained))
         self.client, self.resp, self.is_memory_full = c, c.resp, replica_is_over_memory(self.replica)
         self.first, self.count = buf_size(&self.replica.open.body), self.replica.open.count
         self.database, c.request.has_read = db_op_database(op), db_op_code(op) != OP_SCRIPT
@@ -279,7 +285,7 @@ cdef class Workspace:
         elif replica_lacks_disk_from(self.replica, self.first):
             self.rewind()
             reply = <bytes>ERR_DISK_FULL
-        elif self.replica.eviction.policy and reply and not self.is_long and eviction_passes(self.replica, self.first):
+        elif has_ceilings and reply and eviction_passes(self.replica, c, gained, self.scratch.peaks):
             self.rewind()
             reply = b""
         if (<const char *>reply)[0] == c'-':

@@ -67,6 +67,9 @@ class Growth:
         if needs_memory:
             self.memory += len(part) + GROWN_ENTRY * op_count(part)
             self.keys += op_count(part)
+        elif opcode in spec.COPIES or opcode in spec.MOVES:  # its destination may be new
+            self.memory += GROWN_ENTRY
+            self.keys += 1
         if opcode in spec.GAINS:
             self.memory += note_gains(all, part, self.gains, growths)
         if opcode in spec.ON_MEMBERS or len(part) <= GROWN_BYTES and opcode not in spec.LENGTHENS:

@@ -40,6 +40,8 @@ class Scratch:
         self.seen: list[set[bytes]] = [set() for _ in range(STORES_MAX)]  # by database: the keys that were named
         self.origins = list(range(STORES_MAX))  # by database: the real one with its other keys; -1: it was flushed
         self._replaced = [0] * STORES_MAX  # by real database: its bytes that were copied or flushed
+        self.gained = [0] * STORES_MAX  # by real database: the keys that were added, less the removed ones
+        self.peaks = [0] * STORES_MAX  # the highest values of these, which decide whether a table grows
         self._others = real.memory - shared.memory  # what `memory` adds to that of the copies
         self._copied = 0  # bytes of values that are in both
         self._partial: dict[tuple[int, bytes], int] = {}  # by database and key: the cost of completing a copy
@@ -132,7 +134,16 @@ class Scratch:
     def run(self, operation: bytes, resp: int) -> bytes:
         """Execute an operation after `prepare`, and return its reply. One on all keys finds only the copies."""
         opcode, flags, reply = op_code(operation, 0), operation[17], bytearray()
+        source = op_database(operation, 0)
+        target = op_decode(operation, 0).arg if opcode in spec.TO_DATABASE else source
+        sizes = {number: self.copies.of(number).all_keys for number in (source, target) if 0 <= number < DATABASES_MAX}
+        added = self.copies.shared.added
         run(self.copies, operation, 0, self.copies.shared.time_ms, resp, reply)
+        if opcode not in spec.EMPTIES:
+            # These insert their destination before they remove their source.
+            inserted = self.copies.shared.added - added if opcode in spec.MOVES or opcode == spec.OP_RENAME else 0
+            for number, size in sizes.items():
+                self._gain(number, self.copies.of(number).all_keys - size, inserted)
         if opcode == spec.OP_FLUSH:
             for database in range(DATABASES_MAX) if flags & spec.FLUSH_ALL else [op_database(operation, 0)]:
                 self._detach(database)
@@ -145,6 +156,11 @@ class Scratch:
         elif opcode == spec.OP_CATALOG:
             self.seen[SCRIPTS_AT].add(op_decode(operation, 0).items[0][0])
         return bytes(reply)
+
+    def _gain(self, database: int, keys: int, inserted: int) -> None:
+        if (origin := self.origins[database]) >= 0:
+            self.peaks[origin] = max(self.peaks[origin], self.gained[origin] + max(keys, inserted))
+            self.gained[origin] += keys
 
     def _detach(self, database: int) -> None:
         if (origin := self.origins[database]) >= 0:

@@ -120,6 +120,7 @@ class _Write(Enum):
     LACKS_DISK = auto()
     LACKS_MEMORY = auto()
     TOO_HUGE = auto()
+    AT_CEILING = auto()
     LACKS_ROOM = auto()
     ON_COPIES = auto()
     BEHIND_SCRIPTS = auto()
@@ -164,7 +165,9 @@ class Admission:
         self._delays_scripts: Callable[[Client], bool]  # likewise
         self._may_evict: Callable[[], bool] = lambda: False  # `Eviction` sets it
         self._meets_ceiling: Callable[[Client], bool] = lambda client: False  # likewise
-        self._passes_ceiling: Callable[[bytes], bool] = lambda writes: False  # likewise
+        self._passes_ceiling: Callable[[Client, list[int], list[int]], bool] = lambda *_: False  # likewise
+        self._lacks_slots: Callable[[Client], bool] = lambda client: False  # likewise
+        self._wait_at_ceiling: Callable[[Client], bool]  # likewise
         self._clustering = batches._clustering
         self._room = RoomQueue(scheduler, batches)
 
@@ -261,7 +264,7 @@ class Admission:
         if self._is_too_huge(client):
             return _Write.TOO_HUGE  # its copies in buffers and the log would exceed the container's memory
         if self._meets_ceiling(client):
-            return _Write.LACKS_ROOM  # keys must be evicted first, or a cache's table would grow
+            return _Write.AT_CEILING  # keys must be evicted first, or a cache's table would grow
         if client.needs & (_NEEDS_SCRIPT | _NEEDS_COPIES):
             return _Write.ON_COPIES  # the log gets what it writes, and not the request itself
         if self._delays_scripts(client):
@@ -307,6 +310,8 @@ class Admission:
                 return self._refuse_memory(client)
             case _Write.TOO_HUGE:
                 return self._refuse_huge(client)
+            case _Write.AT_CEILING:
+                return self._wait_at_ceiling(client)
             case _Write.LACKS_ROOM:
                 return self._wait_for_room(client)
             case _Write.ON_COPIES:

@@ -158,7 +158,7 @@ class Blocking:
         if not self._send(client):
             waiter.state = DUE
             return False
-        client.waiting_since = client.reply_bound = 0
+        client.waiting_since = client.reply_bound = client.new_keys = 0
         work = WORK_REQUEST + len(client.data)
         self.scheduler.charge(work + len(client.output) - replied)
         if client.attempt == TRY_FIRST:

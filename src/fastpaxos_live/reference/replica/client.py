@@ -301,6 +301,8 @@ class Client:
     consumed: int = 0  # bytes of input that it took
     waiting_since: int = 0  # since when it waits for admission; 0: it does not
     reply_bound: int = 0  # the size of its reply for which the batch had no space; 0: there was no such refusal
+    new_keys: int = field(default=0, kw_only=True)  # that it is known to add, if they have not fitted below a ceiling
+    new_keys_at: int = field(default=0, kw_only=True)  # their database
     takes_long: bool = field(default=False, kw_only=True)  # the tap must time the request, although it is short
     timed_out_at: int = 0  # when a request had waited too long; 0 if one was admitted since
     stuck_at: int = 0  # when it first had to wait for anything, or a pause ended; outdated unless it has waited

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from math import inf
 from typing import NamedTuple
 
-from ...codec.ops import op_code, op_database, op_decode, op_encode, op_parts, op_places, op_size, part_keys
+from ...codec.ops import op_database, op_decode, op_encode, op_parts, op_size, part_keys
 from ...spec import eviction as spec
 from ...spec.formats import ITEM_BYTES
 from ...spec.levels import LEVEL_EVICTION
@@ -19,13 +19,13 @@ from ...spec.limits import (
     SNAPSHOT_EVICTING_BYTES,
     SNAPSHOT_EVICTING_PART,
 )
-from ...spec.operations import NEEDS_MEMORY, OP_EVICT
+from ...spec.operations import COPIES, MOVES, NEEDS_MEMORY, OP_EVICT, TO_DATABASE
 from ..store.entry import Entry, entry_memory
 from ..store.store import Store, scan
 from ..store.uses import Uses, scrambled
 from .access import Access
 from .admission import Admission
-from .client import _NEEDS_SCRIPT, Batch, Client
+from .client import _NEEDS_COPIES, _NEEDS_SCRIPT, _NEEDS_TRIES, Batch, Client
 
 
 class _Sample(NamedTuple):
@@ -66,10 +66,10 @@ class Eviction:
         self._reads = 0  # that this replica could answer as a follower
         self._ceilings = [INSTANCE_MAX] * DATABASES_MAX  # as `Tables.ceiling` last gave them
         self._near_at = INSTANCE_MAX  # no database is near its ceiling until `Shared.added` is this
-        self._wanted = [0] * DATABASES_MAX  # keys for which a write waits
         self._leaving = [(0, 0)] * SLOTS  # by instance: the database of its `_Need`, and the victims from there
         admission._may_evict, self._batches._evict = self.may_help, self.add_victims
         admission._meets_ceiling, admission._passes_ceiling = self._meets_ceiling, self._passes_ceiling
+        admission._lacks_slots, admission._wait_at_ceiling = self._lacks_slots, self._wait_at_ceiling
 
     def choose(self, policy: int, revision: int) -> None:
         """See `_api.ReplicaDriver.choose_eviction`."""
@@ -140,51 +140,77 @@ class Eviction:
             if candidates and most < INSTANCE_MAX:
                 ceiling, memory = store.ceiling(store.all_keys, most)
             self._ceilings[number] = ceiling
-            if store.all_keys + self._wanted[number] <= ceiling:
-                self._wanted[number] = 0
-            keys = store.all_keys + max(min(ceiling, candidates) // spec.CEILING_SHARE, self._wanted[number])
+            keys = store.all_keys + max(min(ceiling, candidates) // spec.CEILING_SHARE, self._reserved(number))
             room = min(room, max(ceiling - keys, 0))
             if keys > ceiling and not need.keys:
                 need = _Need(0, number, keys - ceiling, memory)
         self._near_at = self._dbs.shared.added + room
         return need
 
+    def _reserved(self, number: int, client: Client | None = None) -> int:
+        # Returns the keys that the first client in the queue for room is known to add, unless it is this one.
+        first = next(iter(self._admission._room.clients), client)
+        return first.new_keys if first and first is not client and first.new_keys_at == number else 0
+
+    def _exceeds(self, client: Client, number: int, keys: int) -> bool:
+        # Whether a database has no room for so many more keys of this client, and eviction can make it.
+        if self._dbs.of(number).all_keys + self._reserved(number, client) + keys <= self._ceilings[number]:
+            return False
+        return self.may_help() and not self._batches.is_disk_full(spec.EVICT_BYTES)
+
     def _meets_ceiling(self, client: Client) -> bool:
         # Whether a write must wait, since with those under way it may take a database above its ceiling. Eviction
-        # comes last in a batch, which would be too late.
-        if not self._policy or not self._is_near(size := op_size(client.data, 0)):
+        # comes last in a batch, which would be too late. No key goes for a bound: a run on the copies shows the truth.
+        if not self._policy or client.needs & (_NEEDS_SCRIPT | _NEEDS_COPIES):
             return False
-        new = self._new_keys(client.data[:size])
-        if client.needs & _NEEDS_SCRIPT:  # its keys are known only after its run, which may have been undone
-            for number, ceiling in enumerate(self._ceilings):
-                new[number] = max(new[number], self._wanted[number], ceiling // spec.CEILING_SHARE // 2, 1)
-        return self._must_wait(new)
-
-    def _passes_ceiling(self, writes: bytes) -> bool:
-        # The same for the writes that a script has made.
-        return bool(self._policy) and self._is_near(len(writes)) and self._must_wait(self._new_keys(writes))
-
-    def _new_keys(self, writes: bytes) -> list[int]:
-        # Returns for each database how many keys these operations may add to its table.
-        new = [0] * DATABASES_MAX
-        for part in (part for at in op_places(writes, 0) for part in op_parts(writes, at)):
-            if op_code(part, 0) in NEEDS_MEMORY and (number := op_database(part, 0)) < DATABASES_MAX:
-                entries = self._dbs.of(number)._entries
-                new[number] += sum(key not in entries for key, _ in op_decode(part, 0).items[: part_keys(part)])
-        return new
-
-    def _must_wait(self, new: list[int]) -> bool:
-        if not self.may_help() or self._batches.is_disk_full(spec.EVICT_BYTES):
+        if not client.new_keys and not self._is_near(op_size(client.data, 0)):
             return False
         pending, must_wait = sum(growth.keys for growth in self._batches.growths()), False
-        for number, (keys, ceiling) in enumerate(zip(new, self._ceilings, strict=True)):
-            # For a write of very many keys, the table is the smaller loss.
-            is_modest = 0 < keys <= ceiling // spec.EVICT_ROOM_SHARE
-            if is_modest and self._dbs.of(number).all_keys + pending + keys > ceiling:
-                self._wanted[number], must_wait = max(self._wanted[number], keys), True
-        if must_wait and (self._dbs._frees_soon() or not self._need().is_met(0)):  # else the entries in flight decide
-            self._admission._force_entry()
+        client.new_keys, candidates = 0, self._candidates()
+        for number, keys in enumerate(self._bound_keys(client.data, pending > 0 or not client.needs & _NEEDS_TRIES)):
+            if not keys or not self._exceeds(client, number, pending + keys):
+                continue
+            must_wait, ceiling = True, self._ceilings[number]
+            is_kept_free = keys <= min(ceiling, candidates[number]) // spec.CEILING_SHARE
+            if is_kept_free or self._dbs.of(number).all_keys + keys <= ceiling:
+                continue
+            if self._admission._may_use_copies(client):
+                client.needs |= _NEEDS_COPIES
+                return False
+            if not pending:
+                client.new_keys, client.new_keys_at = keys, number
         return must_wait
+
+    def _bound_keys(self, operation: bytes, may_fill_sources: bool) -> list[int]:
+        # Returns for each database how many keys an operation may add to its table.
+        new = [0] * DATABASES_MAX
+        for part in op_parts(operation):
+            opcode, _, arg, items = op_decode(part, 0)
+            number = arg if opcode in TO_DATABASE else op_database(part, 0)
+            if (opcode in NEEDS_MEMORY or opcode in COPIES or opcode in MOVES) and 0 <= number < DATABASES_MAX:
+                are_new = [key not in self._dbs.of(number)._entries for key, _ in items[: part_keys(part)]]
+                if opcode in MOVES:
+                    are_new = are_new[1:] if may_fill_sources or not are_new[0] else []
+                new[number] += sum(are_new)
+        return new
+
+    def _passes_ceiling(self, client: Client, before: list[int], peaks: list[int]) -> bool:
+        # Whether the request that has run on the copies must be undone. The lists are those of `Scratch`.
+        for number in range(DATABASES_MAX) if self._policy else ():
+            if peaks[number] > max(before[number], 0) and self._exceeds(client, number, peaks[number]):
+                client.new_keys, client.new_keys_at = peaks[number] - before[number], number
+                return True
+        return False
+
+    def _lacks_slots(self, client: Client) -> bool:
+        # Whether a request that was undone would be so again.
+        return client.new_keys > 0 and self._exceeds(client, client.new_keys_at, client.new_keys)
+
+    def _wait_at_ceiling(self, client: Client) -> bool:
+        is_refused = self._admission._wait_for_room(client)
+        if self._dbs._frees_soon() or not self._need().is_met(0):  # else the entries in flight decide
+            self._admission._force_entry()
+        return is_refused
 
     def _is_near(self, size: int) -> bool:
         # A quick bound for the keys under way, with those of an operation of that size.

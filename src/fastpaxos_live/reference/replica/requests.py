@@ -113,7 +113,7 @@ class Requests:
             handled = len(client.output) - replied + (read_work(self.dbs, client.data) if scans else 0)
             self.tap.take(client, self._charge(client, handled), replied, fresh)
             client.kind = NOTHING
-            client.waiting_since = client.reply_bound = 0
+            client.waiting_since = client.reply_bound = client.new_keys = 0
             if machine.connection_begun(client):
                 self.replies.omit(client)
         self.forwarding.flush(client)

@@ -170,6 +170,8 @@ class Scripts:
             return False  # applying a batch can't pause for a client that does not read
         if is_long and self._long_steps.must_wait():
             return admission.wait(client)
+        if admission._lacks_slots(client):
+            return admission._wait_at_ceiling(client)
         if self.phase == RUNNING and (self.ran or batch.count):
             if is_long or batch.count and _watches(client) or not self._catch_up():
                 self.phase = ENDED
@@ -182,6 +184,8 @@ class Scripts:
                 return True
             if self._long_steps.must_wait():  # behind those that need one, too
                 return admission.wait(client)
+            if client.new_keys:
+                return admission._wait_at_ceiling(client)
         if (self.ran or not self._is_drained()) and admission.is_overdue(client):
             return admission._refuse_overdue(client)
         if not client.awaits_script:
@@ -229,7 +233,7 @@ class Scripts:
         batch, first, before = self.batches.open, len(self.batches.open.body), workspace.memory()
         self._allow(client, workspace, before)
         workspace.reader_ms = self.clock._stamp_ms() if is_replica(self.dbs) else 0
-        cost = workspace.cost
+        cost, gained = workspace.cost, workspace.begin_peaks()
         reply = workspace.run(client, client.data[: op_size(client.data, 0)], self.admission.is_over_memory())
         client.takes_long |= bool(reply) and workspace.cost >= cost + COST_TIMED
         if not reply:
@@ -240,7 +244,7 @@ class Scripts:
         elif self.admission.lacks_disk_for(bytes(batch.body[first:])):
             reply = ERR_DISK_FULL
             workspace.undo()
-        elif not workspace.is_long and self.admission._passes_ceiling(bytes(batch.body[first:])):
+        elif self.phase == RUNNING and self.admission._passes_ceiling(client, gained, workspace.peaks()):
             reply = b""
             workspace.undo()
         if reply[:1] != b"-" or not workspace.has_run_reader():  # after -NOSCRIPT, nothing is known
@@ -261,6 +265,9 @@ class Scripts:
         data = client.data
         if not (reply := self._execute(client, workspace)):
             self.phase = ENDED
+            if workspace.is_long:  # it has taken its time, so the step ends like any other
+                self._long_steps.note_run()
+                batch.force = True
             return False
         self.ran += 1
         if client.needs & _NEEDS_LONG_STEP:

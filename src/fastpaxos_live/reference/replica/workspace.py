@@ -192,6 +192,15 @@ class Workspace:
         """Return about the memory of the store after the writes of the batch."""
         return self._scratch.memory()
 
+    def begin_peaks(self) -> list[int]:
+        """Let `peaks` begin now; return by real database how many keys the batch has gained."""
+        self._scratch.peaks = self._scratch.gained.copy()
+        return self._scratch.gained.copy()
+
+    def peaks(self) -> list[int]:
+        """Return the highest values of these numbers since then."""
+        return self._scratch.peaks
+
     def undo(self) -> None:
         """Take back the request that has just run."""
         shared = self._dbs.shared
