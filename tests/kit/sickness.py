@@ -16,7 +16,7 @@ from tests.kit import ROOT
 from fastpaxos_live.testing import HOST, wait_until
 
 PIDFD_GETFD, SO_ATTACH_FILTER = 438, 26
-LOAD, JUMP_IF_GREATER, RETURN, RANDOM = 0x20, 0x25, 0x06, 0xFFFFF038  # of classic BPF
+LOAD, LOAD_LENGTH, JUMP_IF_GREATER, RETURN, RANDOM = 0x20, 0x80, 0x25, 0x06, 0xFFFFF038  # of classic BPF
 ALL = 0xFFFFFFFF
 SMALL_MACHINE = """
 #define _GNU_SOURCE
@@ -87,8 +87,18 @@ def starved(cell, id):
 
 def lose_packets(cell, share):
     """Let the last replica lose that share of the packets from its peers, which all dial it."""
+    _filter(cell, (LOAD, 0, 0, RANDOM), (JUMP_IF_GREATER, 1, 0, int(share * ALL)))
+
+
+def lose_large_packets(cell, size):
+    """Let it lose those that are longer, as behind a link with too small an MTU."""
+    _filter(cell, (LOAD_LENGTH, 0, 0, 0), (JUMP_IF_GREATER, 0, 1, size))
+
+
+def _filter(cell, *test):
+    # A packet is lost unless the test skips the next step.
     id, libc = cell.ids[-1], ctypes.CDLL(None)
-    steps = (LOAD, 0, 0, RANDOM), (JUMP_IF_GREATER, 1, 0, int(share * ALL)), (RETURN, 0, 0, 0), (RETURN, 0, 0, ALL)
+    steps = *test, (RETURN, 0, 0, 0), (RETURN, 0, 0, ALL)
     program = ctypes.create_string_buffer(b"".join(struct.pack("HBBI", *step) for step in steps))
     process, found = os.pidfd_open(cell.pid(id)), 0
     for path in Path(f"/proc/{cell.pid(id)}/fd").iterdir():

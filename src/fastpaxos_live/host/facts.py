@@ -97,6 +97,7 @@ class Facts(Struct, frozen=True, omit_defaults=True):
     rests: Annotated[tuple[Rest, ...], Meta(max_length=RESTS_MAX)] = ()
     clock_lag: Lag | None = None  # only 0.5.0 and 0.4.0 send and read it
     login: Count = 0  # of the default user with the password in its file; 0: it does not say
+    blocked: Ids = ()  # peers that get its heartbeats, but not all else that it sends
 
     @property
     def is_fit(self) -> bool:

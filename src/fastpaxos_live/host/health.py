@@ -71,6 +71,7 @@ class Health:
         self.processor_s: Callable[[], float] = context.now  # of the process; the driver sets it
         # The driver or the scrubber sets these fields of `Facts`.
         self.lossy: tuple[int, ...] = ()
+        self.blocked: tuple[int, ...] = ()
         self.damage, self.healed = "", 0
         self.store_bytes_max = 0
         self.has_sentinels = False
@@ -121,6 +122,17 @@ class Health:
             return False
         has_given_way = any(not rest.is_over for rest in facts.rests)  # it may be well only as a follower
         return has_given_way or not facts.is_fit or id in self.lossy or self._id in facts.lossy
+
+    def is_blocked(self, id: int) -> bool:
+        """Return whether the link to a peer is blocked in either direction. Then its facts are seldom fresh."""
+        facts = contact.facts if (contact := self._contact(id)) else None
+        return id in self.blocked or facts is not None and self._id in facts.blocked
+
+    def on_channel(self, id: int) -> None:
+        """Note a new connection for facts. On a blocked link they must go first, before a large frame stops it."""
+        if id in self.blocked:
+            now = self._context.runtime.boot_us()
+            self._send(self._facts(self._replica.status(), now), [id], now)
 
     def _lacks_space(self) -> bool:
         """Return whether full disks stop the cell's writes, or soon will: this replica's, or too many of the others."""
@@ -191,7 +203,7 @@ class Health:
             clock_ms=self._timekeeper.clock_ms(now), clock_number=self._timekeeper.number,
             is_starved=self._starvation.is_starved, lossy=self.lossy, damage=self.damage, healed=self.healed,
             store_bytes_max=self.store_bytes_max, has_sentinels=self.has_sentinels, rests=self._sickness.rests(),
-            login=self.login)
+            login=self.login, blocked=self.blocked)
 
     def _refused(self) -> tuple[Refused, ...]:
         # Any host may knock at the port. Only one with the secret, or at a member's address, says anything of the cell.

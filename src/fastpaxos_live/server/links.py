@@ -205,6 +205,10 @@ class Links:
         with suppress(OSError):  # another peer will pass the news on
             report(peer, await resolver.endpoints())
 
+    async def endpoints_of(self, peer: int) -> list[Endpoint]:
+        """Return where a peer takes calls; nothing if it is no member. Raises OSError."""
+        return await self._resolvers[self._addresses[peer]].endpoints() if peer in self._addresses else []
+
     def _take_token(self, token: bytes) -> None:
         if (death := self._greeter._tokens.take(token)) is not None:
             self._on_death(*death)

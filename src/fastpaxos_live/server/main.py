@@ -47,6 +47,7 @@ from ..text import escape
 from . import losses
 from .admin.http import Admin
 from .admin.starting import answering_probes
+from .blockages import Blockages
 from .cells import Lines
 from .changes import Changes
 from .disk_use import DiskGauge
@@ -284,9 +285,10 @@ class Process:
         service = self.service = Service(host, config, system)
         fill_caches()
         self.readiness = service.cell.readiness
+        self.readiness.is_blocked = host.health.is_blocked
         self.admin = self._admin(replica, config)
         self.monitors = self._monitors(replica, config)
-        self._losses = losses.Losses()
+        self._losses, self._blockages = losses.Losses(), Blockages(lambda peer: self.links.endpoints_of(peer))
         greeter = host.greeter(cell_terms(config, secret))
         token = secrets.token_bytes(TOKEN_BYTES)
         greeter._tokens.announce(token, replica._sub_lease_wait())
@@ -468,7 +470,9 @@ class Process:
     def _poll_losses(self) -> None:
         if self._drain is None:
             self.loop.call_later(losses.POLL_S, self._poll_losses)
-            self.host.health.lossy = self._losses.poll()
+            health, lossy = self.host.health, self._losses.poll()
+            health.blocked = self._blockages.poll()
+            health.lossy = tuple(sorted({*lossy, *health.blocked}))
 
     def _tick(self) -> None:
         # The edge reports changes, but a part of what follows from one shows only in the next moments.
@@ -565,13 +569,16 @@ class Process:
         file = sock.fileno()
         self.edge.adopt_peer(sock, peer, channel, session)
         self._losses.add(peer, channel, file)
+        self._blockages.add(peer, channel, file)
         if channel:
             self._prober.files[peer] = file
+            self.host.health.on_channel(peer)
 
     def _on_peer_lost(self, peer: int, channel: int, refused: bool) -> None:
         if channel:
             self._prober.files.pop(peer, None)
         self._losses.remove(peer, channel)
+        self._blockages.remove(peer, channel)
         self.links.lost(peer, channel, refused)
 
     def _on_death(self, peer: int, wait_us: int) -> None:

@@ -11,6 +11,7 @@ from ..spec.levels import LEVEL_FACTS
 
 WAITS = "a new cell waits for"
 OTHER_PASSWORD = "its password is not the master's: add it there with `ACL SETUSER default >PASSWORD`"
+BLOCKED = "its link to the master passes heartbeats but not all requests: check its MTU and firewall"
 UNCHECKED = "it has not compared its password with the master's yet"
 
 
@@ -28,6 +29,7 @@ class Readiness:
     master_login: int = 0  # of the password in the master's file; 0: its release does not say
     peer_facts: Callable[[], Mapping[int, Facts]] | None = None  # as `host.health.Health.peer_facts`
     compared_with: int = 0  # the master that has stated `master_login`
+    is_blocked: Callable[[int], bool] = lambda id: False  # as `host.health.Health.is_blocked`
 
     def note_master_login(self, login: int) -> None:
         """Take the login in the master's latest facts. Without fresh ones it is 0, and the last one stands."""
@@ -46,6 +48,7 @@ class Readiness:
             is_learner=self.is_learner,
             has_other_password=is_compared and self.master_login > 0 and self.is_refused_by(self.master_login),
             awaits_password=is_follower and not is_compared and self._expects_facts(status),
+            is_blocked=is_follower and self.is_blocked(status["master"]),
         )
 
     def _learn_login(self, master: int) -> bool:
@@ -72,6 +75,7 @@ def why_not_ready(
     is_learner: bool = False,
     has_other_password: bool = False,
     awaits_password: bool = False,
+    is_blocked: bool = False,
 ) -> str:
     """Return why the cell can't count on this replica in a majority right now, in one line; "" if it can.
 
@@ -84,6 +88,7 @@ def why_not_ready(
         (status["disk_stalled_ms"], f"the disk has been stalled for {status['disk_stalled_ms']} ms"),
         (status["disk_full"], "the disk is full"),
         (has_other_password, OTHER_PASSWORD),
+        (is_blocked, BLOCKED),
         (awaited and not status["master"], f"{WAITS} {' and '.join(awaited)}"),
         (needs_snapshot and not status["caught_up"], "receiving a snapshot"),
         (is_learner and not status["caught_up"], f"joining{behind}"),
