@@ -29,6 +29,14 @@ class _Pin(NamedTuple):
     until_position: int
 
 
+class Progress(NamedTuple):
+    """How far a peer's snapshot has arrived."""
+
+    size: int  # in bytes; 0: no peer has told it yet
+    arrived: int
+    silent_s: int  # since the last part; -1: none has come
+
+
 class Pins:
     """Snapshots that stay, with the log after them, because peers are fetching them.
 
@@ -77,6 +85,7 @@ class Transfers:
         self._asked_at = self._logged_at = -inf  # the last request to a peer, and the last line about the progress
         self._arrived: deque[tuple[int, Part]] = deque()  # with their senders; the first one is being written
         self._has_arrived = Event()
+        self._arrived_at: float | None = None  # the last part
         self._pins = Pins(context.limits)
         self._reads_ahead = 0  # of the log, at the last check of the pins
         self._sent: dict[int, int] = {}  # by peer: the last snapshot whose end it was sent
@@ -100,6 +109,12 @@ class Transfers:
         """Return the snapshots that peers are fetching."""
         return self._pins.held(self._context.now(), log_end(self._replica))
 
+    def progress(self) -> Progress:
+        """Return the state of the snapshot that this replica lacks."""
+        silent_s = -1 if self._arrived_at is None else int(self._context.now() - self._arrived_at)
+        arrived = self.receiver.offset
+        return Progress(max(self.receiver.size, arrived), arrived, silent_s)
+
     def _pin(self, instance: int, size: int) -> None:
         """Keep a snapshot that is being read for `pin_s` more."""
         self._pins.renew(self._context.now(), log_end(self._replica), instance, size)
@@ -111,6 +126,7 @@ class Transfers:
             self._tasks.append(self._context.spawn(self._send, peer, part))
         elif type == SNAPSHOT_PART and len(self._arrived) < 2 * PARTS_MAX:  # any more answer repeated requests
             self._arrived.append((peer, part))
+            self._arrived_at = self._context.now()
             self._has_arrived.set()
 
     async def _run(self, work: Callable[..., T], *args: object) -> T:

@@ -51,6 +51,13 @@ class Sentinel:
             self._announce(before, master)
         return master
 
+    def masterless_s(self) -> int:
+        """Return for how many seconds no master could be named. As in Redis, that is -1 if none ever could."""
+        self.poll()
+        if self._named is None:
+            return -1
+        return 0 if self._lost_at is None else int(self._runtime.now() - self._lost_at)
+
     def _announce(self, before: ReplicaConfig, master: ReplicaConfig) -> None:
         name = self._cell.config.sentinel_name
         old = f"{before.client.host} {before.client.port}"

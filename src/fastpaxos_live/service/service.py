@@ -144,6 +144,7 @@ class Service:
             tools=self.tools,
             denied=self.access.log.counts,
             gate=self.access.gate,
+            masterless_s=self.sentinel.masterless_s,
         )
         self.pubsub = PubsubCommands(replica, self.cell, self.clients, self.hub, self.access, self.agent)
         self.dispatcher = Dispatcher(

@@ -13,6 +13,7 @@ from ...codec.times import shifted
 from ...config.cell import ReplicaConfig
 from ...host.cluster.slots import Slots, count, slots_text
 from ...host.cluster.state import PHASES, Cell
+from ...host.transfers import Progress
 from ...spec.cluster import PHASE_IDLE, PHASE_LOADING, PHASE_READY
 from ...spec.formats import LEARNER, RETURNING, VOTER
 from ...spec.refusals import LIMITS
@@ -51,6 +52,11 @@ def _constants(**values: object) -> list[Field]:
 
 def _of_follower(*fields: Field) -> list[Field]:
     return [field._replace(is_of_follower=True) for field in fields]
+
+
+def _of_transfer(name: str, value: Callable[[Progress], object]) -> Field:
+    said = "As in Redis, only while `master_sync_in_progress` is 1."
+    return Field(f"master_sync_{name}", lambda v: v.transfer and value(v.transfer), said)
 
 
 def _size(name: str, value: Callable[[View], int], description: str, metric: str = "") -> tuple[Field, Field]:
@@ -648,8 +654,12 @@ replication_section = Section(
         "`master` or `slave`; always `master` if `redis_mode` is `standalone`.",
     ),
     *_of_follower(
-        Field("master_host", lambda v: v.master and v.master.client.host, "The master's host, if one is known."),
-        Field("master_port", lambda v: v.master and v.master.client.port, "The master's port, if one is known."),
+        Field(
+            "master_host",
+            lambda v: v.named_master.client.host,
+            "The master's host. While none is known, that of the last master, or else this replica's own.",
+        ),
+        Field("master_port", lambda v: v.named_master.client.port, "The port at that host."),
         Field(
             "master_link_status",
             lambda v: "up" if v.master else "down",
@@ -661,9 +671,23 @@ replication_section = Section(
             lambda v: 0 if v.master else -1,
             "0 while this replica grants the master a lease, else -1.",
         ),
-        *_constants(master_sync_in_progress=0),
+        Field(
+            "master_sync_in_progress",
+            lambda v: int(v.transfer is not None),
+            "1 while this replica needs a peer's snapshot to catch up.",
+        ),
         Field("slave_read_repl_offset", lambda v: v.status["instance_committed"], "The same as `instance_committed`."),
         Field("slave_repl_offset", lambda v: v.status["instance_applied"], "The same as `instance_applied`."),
+        _of_transfer("total_bytes", lambda one: one.size),
+        _of_transfer("read_bytes", lambda one: one.arrived),
+        _of_transfer("left_bytes", lambda one: one.size - one.arrived),
+        _of_transfer("perc", lambda one: f"{100 * one.arrived / max(1, one.size):.2f}"),
+        _of_transfer("last_io_seconds_ago", lambda one: one.silent_s),
+        Field(
+            "master_link_down_since_seconds",
+            lambda v: None if v.master else v.masterless_s,
+            "For how long the link has been `down`, and only then; -1 if it was never `up`.",
+        ),
         *_constants(slave_priority=100, slave_read_only=1, replica_announced=1),
     ),
     Field(

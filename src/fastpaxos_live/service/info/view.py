@@ -21,6 +21,7 @@ from ...host.pushes.hub import Hub, PushCounts
 from ...host.saving import Saving
 from ...host.settings import FSYNC_POLICY
 from ...host.tolerance import Assessment
+from ...host.transfers import Progress
 from ...peers.secret import Secret
 from ...scripts import catalog
 from ...spec.commands import COMMANDS
@@ -30,6 +31,7 @@ from ..counters import Counters
 from ..settings import Settings
 from ..system import IoThreads, System, Usage
 from ..tools.tools import Tools
+from ..topology import Cluster
 from ..users.gate import Gate
 
 CONTAINERS = {name for name, command in COMMANDS.items() if command.subcommands and not command.core}
@@ -104,6 +106,8 @@ class View:
     shared: Callable[[], dict[str, int]] = dict  # returns checksums of what the cells of a cluster must have in common
     without_backup: Callable[[], list[bytes]] = list  # as `Gate.without_backup`
     now: float = 0.0  # by the runtime's clock
+    masterless_s: int = -1  # as `Sentinel.masterless_s`, while no master is known
+    transfer: Progress | None = None  # while this replica needs a peer's snapshot
 
     @cached_property
     def slots(self) -> defaultdict[int, Slots]:
@@ -143,6 +147,11 @@ class View:
         """The master, if this replica knows one."""
         return self.cell.by_id(self.status["master"])
 
+    @property
+    def named_master(self) -> ReplicaConfig:
+        """The master that ROLE names: a replica of Redis always has one."""
+        return Cluster(self.cell, self.me).master(self.status)
+
 
 class Viewer:
     """Takes the readings of a replica from its parts."""
@@ -162,6 +171,7 @@ class Viewer:
         tools: Tools,
         denied: Mapping[str, int],
         gate: Gate,
+        masterless_s: Callable[[], int] = lambda: -1,
     ) -> None:
         self._host = host
         self._system = system
@@ -175,6 +185,7 @@ class Viewer:
         self._tools = tools
         self._denied = denied
         self._gate = gate
+        self._masterless_s = masterless_s
         self._secret_step = None if system.secret is None else Secret.of(system.secret).step
 
     def view(self) -> View:
@@ -227,6 +238,8 @@ class Viewer:
             shared=self._shared,
             without_backup=self._gate.without_backup,
             now=host.runtime.now(),
+            masterless_s=-1 if status["master"] else self._masterless_s(),
+            transfer=host.transfers.progress() if not status["caught_up"] and replica.lacks() else None,
         )
 
     def read_counts(self) -> CoreCounts:
