@@ -97,6 +97,13 @@ def test_no_step_shortens_a_time_to_live(walls, step_ms):
     assert master.run({id: max(ms, step_ms) for id, ms in walls.items()}) == (0, step_ms)
 
 
+def test_the_log_claims_no_step_when_only_the_first_master_s_clock_is_ahead():
+    master = Master({1: 500, 2: 0, 3: 0}, lag_ms=-500)
+    assert master.run() == (-500, -500)
+    [line] = master.logged
+    assert line.startswith("the clocks of a majority differ from the cell's time")
+
+
 def test_a_step_before_the_first_readings_is_no_lag():
     assert Master({1: 0, 2: 0, 3: 0}).run(dict.fromkeys((1, 2, 3), HOUR_MS)) == (0, HOUR_MS)
 

@@ -119,7 +119,8 @@ class Timekeeper:
         elif now >= self._off_since + self._context.limits.clock_s * 1e6 and not status["disk_full"]:
             self._off_since, self.lag = None, None
             self._context.log.warning(
-                "the clocks have stepped: the cell's time follows them, and keys keep the time that they have left",
+                "the clocks of a majority differ from the cell's time: it follows them, and keys keep the time that "
+                "they have left",
                 seconds=(offset_ms - present) / 1000)
             self._log_offset(offset_ms)
 

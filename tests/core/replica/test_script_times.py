@@ -112,3 +112,15 @@ def test_equal_draws_of_a_batch_differ(cell: Guarded, draw: str) -> None:
         assert len(set(say(client, *[*fill, line] * 40)[3::4])) == 4
         assert len(set(say(client, "MULTI", *[*fill, line] * 40, "EXEC")[-1].strip("[]").split()[3::4])) == 4
     agree(cell)
+
+
+def test_two_cells_differ_in_their_microseconds(core: str) -> None:
+    """The cells of a cluster have the same milliseconds, and programs take TIME for a unique name."""
+
+    def seen(cell_id: int) -> set[int]:
+        cell = Guarded(core, redirect=2, cell_id=cell_id)
+        client = cell.connect(cell.serving)
+        return {times(client, 1)[0] for _ in range(50)}
+
+    first, second = seen(4711), seen(4712)
+    assert len({us // 1000 for us in first} & {us // 1000 for us in second}) > 10 and len(first & second) < 3

@@ -290,12 +290,14 @@ cdef void scripts_leave_spent_ms(ReplicaState *replica) noexcept nogil:
 
 
 cdef int scripts_next_us(ReplicaState *replica, uint64_t time_ms) noexcept nogil:
-    # Return the microseconds for the next request. The first ones vary, since programs use them as a seed.
+    # Return the microseconds for the next request. The first ones vary, since programs use them as a seed, and
+    # differ between cells.
     cdef Scripts *scripts = &replica.scripts
+    cdef uint64_t drawn = (time_ms ^ replica.settings.log.cell_id) * 0x9E3779B97F4A7C15ULL >> 32
     if replica.dbs.shared.is_time_held:
         return 0
     if scripts.last_us < 1000 * time_ms:
-        scripts.last_us = 1000 * time_ms + (time_ms * 0x9E3779B97F4A7C15ULL >> 32) % FIRST_US_MAX
+        scripts.last_us = 1000 * time_ms + drawn % FIRST_US_MAX
     elif not scripts_is_spent(replica, time_ms):   # else this is a reader, whose run is dropped
         scripts.last_us += 1
     return <int>(scripts.last_us % 1000)

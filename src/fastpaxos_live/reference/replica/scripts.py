@@ -335,11 +335,13 @@ class Scripts:
             self._moved_at, self.clock.sealed_ms = steady_ms, stamp_ms + 1
 
     def _next_us(self, time_ms: int) -> int:
-        # Returns the microseconds for the next request. The first ones vary, since programs use them as a seed.
+        # Returns the microseconds for the next request. The first ones vary, since programs use them as a seed, and
+        # differ between cells.
         if self.dbs.shared._is_time_held:
             return 0
         if self._last_us < 1000 * time_ms:
-            self._last_us = 1000 * time_ms + (time_ms * _GOLDEN % (1 << 64) >> 32) % FIRST_US_MAX
+            drawn = (time_ms ^ self.config["cell_id"]) * _GOLDEN % (1 << 64) >> 32
+            self._last_us = 1000 * time_ms + drawn % FIRST_US_MAX
         elif not self._is_spent(time_ms):  # else this is a reader, whose run is dropped
             self._last_us += 1
         return self._last_us % 1000
