@@ -131,21 +131,7 @@ class Service:
         self.tunnels = TunnelCommands(system, self.cell, self.agent, self.hub.outlets, self.audit)
         self.table = UserTable(replica, self.access.gate, self.conditions, system.send_own)
         self.trials = Trials(host.context, self.access.gate, self.table)
-        self.viewer = Viewer(
-            host,
-            system,
-            cell=self.cell,
-            settings=self.settings,
-            counters=self.counters,
-            saving=self.saving,
-            failover=self.failover,
-            hub=self.hub,
-            agent=self.agent,
-            tools=self.tools,
-            denied=self.access.log.counts,
-            gate=self.access.gate,
-            masterless_s=self.sentinel.masterless_s,
-        )
+        self.viewer = self._new_viewer()
         self.pubsub = PubsubCommands(replica, self.cell, self.clients, self.hub, self.access, self.agent)
         self.dispatcher = Dispatcher(
             replica,
@@ -162,6 +148,23 @@ class Service:
         )
         self._subscribe_to_settings()
         self._connect_to_host()
+
+    def _new_viewer(self) -> Viewer:
+        return Viewer(
+            self._host,
+            self._system,
+            cell=self.cell,
+            settings=self.settings,
+            counters=self.counters,
+            saving=self.saving,
+            failover=self.failover,
+            hub=self.hub,
+            agent=self.agent,
+            tools=self.tools,
+            denied=self.access.log.counts,
+            gate=self.access.gate,
+            masterless_s=self.sentinel.masterless_s,
+        )
 
     def _handlers(self) -> list[object]:
         host = self._host
