@@ -13,7 +13,7 @@ from fastpaxos_live.sim.cell.plan import Plan
 from fastpaxos_live.sim.cell.streams import REPLIES_BYTES_MAX
 from fastpaxos_live.sim.checks.invariants import Violation
 from fastpaxos_live.sim.checks.requests import OK, Kind, Request
-from fastpaxos_live.sim.load.clients import Client
+from fastpaxos_live.sim.load.clients import TO_QUEUE, Client
 from fastpaxos_live.sim.load.open_loop import AS_TOLD, AT_MASTER, ELSEWHERE, OpenLoopClient
 from fastpaxos_live.sim.runs.plans import basic_plan, draw_plan, open_loop_plan
 from fastpaxos_live.sim.runs.simulation import Simulation
@@ -186,12 +186,11 @@ def test_open_loop_clients_take_their_places_and_do_not_wait() -> None:
     at: dict[int, Counter[bool]] = {place: Counter() for place in range(4)}
     made = with_all_kinds_of_clients(4.0)
     eager = [client for client in made.clients if isinstance(client, OpenLoopClient)]
-    for client in eager:
-        client.transactions.share = 0  # a transaction counts once against the limit, but is several requests
+    added = {Kind.SELECT, *TO_QUEUE}  # to the requests that a client draws, and limits
 
     def look() -> None:
         for client in eager:
-            most[client.id] = max(most[client.id], sum(one.kind != Kind.SELECT for one in client.asked))
+            most[client.id] = max(most[client.id], sum(one.kind not in added for one in client.asked))
             if client.link is not None:
                 at[client.place][client.link.node.serving] += 1
         made.after(10_000, look)

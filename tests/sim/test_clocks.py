@@ -110,6 +110,7 @@ def test_deadlines_in_a_cluster_may_move_with_the_offset_of_a_drifting_clock(mon
     assert run(seed) is None
 
 
+@pytest.mark.long
 def test_a_run_may_end_before_a_lag_has_become_an_offset(monkeypatch: pytest.MonkeyPatch) -> None:
     """The slowest clock is elected, and after a restart of all its successor doesn't count the downtime."""
 

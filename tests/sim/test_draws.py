@@ -47,3 +47,10 @@ def test_a_new_kind_of_fault_changes_only_the_plans_that_get_it(lists, monkeypat
 def test_one_generator_draws_different_plans_in_turn():
     random = Random(0)
     assert plans.draw_plan(Random(0)) == plans.draw_plan(random) != plans.draw_plan(random)
+
+
+@pytest.mark.long(but=1)
+@pytest.mark.parametrize("name", plans.PLANS)
+def test_each_replica_of_any_plan_has_a_clock(name):
+    for plan in (plans.PLANS[name](Random(seed)) for seed in range(100)):
+        assert min(len(plan.drift_ppm), len(plan.wall_offset_ms)) >= plan.replicas

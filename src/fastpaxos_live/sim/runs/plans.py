@@ -609,7 +609,7 @@ def _quiet(plan: Plan) -> Plan:
 
 
 def _reset_plan(random: Draws) -> Plan:
-    return replace(basic_plan(random), replicas=3, faults={"reset": 200_000})
+    return replace(_draw_mix(random, {3: 1}, DRAWN), faults={"reset": 200_000})
 
 
 @by_name
