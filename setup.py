@@ -29,6 +29,7 @@ import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, suppress
+from copy import deepcopy
 from dataclasses import dataclass, field
 from functools import cached_property, partial
 from pathlib import Path
@@ -95,6 +96,10 @@ def is_workshop(command: build_ext | build_py) -> bool:
     return is_set("FPL_TRACE") or is_set("FPL_SANITIZE") or command.editable_mode or getattr(command, "inplace", False)
 
 
+class UnknownOutput(Exception):
+    """Cython's output for a unit is not what tools/units.py expects, as it may be after a new version."""
+
+
 @dataclass
 class Part:
     """What becomes one object file: an extension, or a unit of the core."""
@@ -156,10 +161,18 @@ class BuildExtensions(build_ext):
         trim_cache()
 
     def build_extension(self, ext: Extension) -> None:
-        name, source = ext.name.removeprefix("fastpaxos_live."), Path(ext.sources[0])
         if ext.name == EXTENSIONS["mutants"]:
             generate(mutants=True)  # takes seconds, for which the core need not wait
-        is_divided = self.in_units and ext.name == EXTENSIONS["core"]
+        try:
+            self._build(deepcopy(ext), is_divided=self.in_units and ext.name == EXTENSIONS["core"])
+        except UnknownOutput:
+            sys.stderr.write(
+                f"warning: tools/units.py does not know the output of Cython {Cython.__version__}, so the core is "
+                "compiled as one unit. That takes minutes after each edit\n")
+            self._build(ext, is_divided=False)
+
+    def _build(self, ext: Extension, is_divided: bool) -> None:
+        name, source = ext.name.removeprefix("fastpaxos_live."), Path(ext.sources[0])
         parts = parts_of_core(ext) if is_divided else [Part(name, source, ext.name, included(source))]
         ext.extra_link_args += [f"-Wl,--defsym={UNITS_SYMBOL}=0"] * is_divided
         if "-O3" in ext.extra_compile_args and "Free Software Foundation" in self._compiler_version:
@@ -173,7 +186,7 @@ class BuildExtensions(build_ext):
                 # At link time GCC first decides what to inline in the whole unit, and then compiles it in parallel.
                 parts[0].flags.append("-flto")
                 ext.extra_link_args += [*ext.extra_compile_args, *parts[0].flags, f"-flto={PROCESSORS}"]
-        objects = [job.result() for job in [self.pool.submit(self._compile, ext, part) for part in parts]]
+        objects = [*self.pool.map(partial(self._compile, ext), parts)]
         if None in objects:  # another one has failed, and says why
             return
 
@@ -234,8 +247,8 @@ class BuildExtensions(build_ext):
             tools = [self.compiler.compiler_so, self._compiler_version, sys.version, sys.base_prefix, sys.abiflags]
             tools += self._processor(flags)
             return str(self._cached(f"{part.name}.o", [c_file.name, flags, ext.define_macros, tools], compile_c))
-        except BaseException:
-            self.has_failed = True
+        except BaseException as error:
+            self.has_failed |= not isinstance(error, UnknownOutput)
             raise
 
 
@@ -290,6 +303,8 @@ def translate(part: Part, target: Path) -> None:
     sys.stderr.write(part.unit.located(done.stderr) if part.unit else done.stderr)
     if done.returncode:
         raise CompileError(f"{part.name} does not compile")
+    if part.unit and not part.unit.knows(made.read_text(encoding="utf-8")):
+        raise UnknownOutput
     if part.unit and (trouble := part.unit.trouble(made.read_text(encoding="utf-8"))):
         raise CompileError(trouble)
     if ([part.unit.text, *interface(part.module)] if part.unit else included(part.source)) != part.text:

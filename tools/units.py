@@ -30,6 +30,10 @@ C_FLAGS = (
 )
 PLAIN_C_FLAGS = ("-DPyMODINIT_FUNC=static PyObject *",)  # so the compiler drops the set-up, which nothing calls
 
+# What the flags above and `Unit.trouble` rely on in Cython's output.
+C_EXPECTED = ("CYTHON_EXTERN_C", "PyMODINIT_FUNC", "__pyx_mstate", "__PYX_ERR")
+C_FUNCTIONS = re.compile(r"section: module_code ###(.*?)/\* #### Code section", re.S)
+
 HEADING = re.compile(r"# Unit: ([a-z_][a-z_0-9]*)\b")
 DIRECTIVES = re.compile(r"^#\s*cython\s*:\s*([\w.]+\s*=.*)", re.M)  # in the comments before the first statement
 INCLUDE = re.compile(r"""include +["'](.+?)["']""")
@@ -110,13 +114,15 @@ class Unit:
             rf"\S*\b{self.name}\.pyx:(\d+)", lambda at: self.places[min(int(at[1]), len(self.places)) - 1], messages
         )
 
+    def knows(self, c_code: str) -> bool:
+        """Return whether Cython's output has the form that units rely on. If not, the module must be one unit."""
+        return self.name == MODULE or all(word in c_code for word in C_EXPECTED) and bool(C_FUNCTIONS.search(c_code))
+
     def trouble(self, c_code: str) -> str:
         """Return an error message if a function in Cython's output needs a module that is never set up, or ""."""
         if self.name == MODULE:
             return ""
-        functions = re.search(r"section: module_code ###(.*?)/\* #### Code section", c_code, re.S)
-        if functions is None:
-            return "tools/units.py does not know the output of this Cython. Build with FPL_UNITS=0"
+        functions = C_FUNCTIONS.search(c_code)
         use = re.search(r"^ *(?![ */]).*(__pyx_mstate|__PYX_ERR)", functions[1], re.M)
         if use is None:
             return ""

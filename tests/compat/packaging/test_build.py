@@ -151,6 +151,16 @@ def test_an_error_has_the_file_and_line_of_the_source(checkout, wrong, said):
 
 
 @pytest.mark.long
+@pytest.mark.parametrize("expected", ["section: module_code", "__pyx_mstate"])
+def test_the_core_is_one_unit_if_the_output_of_cython_is_unknown(checkout, expected):
+    checkout.edit("../../tools/units.py", expected, "as_in_another_version")
+    done = checkout.build()
+    assert done.returncode == 0 and done.stderr.count("does not know the output of Cython") == 1, done.stderr
+    assert builds.kind(checkout.package) == builds.ONE_UNIT
+    assert checkout.python("-c", "from fastpaxos_live._core import answer; print(*answer())").stdout == "6 5 11\n"
+
+
+@pytest.mark.long
 def test_a_commit_is_built_from_the_units_of_the_checkout(checkout):
     for name in "server/edge/_edge", "scripts/lua/_lua":
         (checkout.package / f"{name}.pyx").write_text("ANSWER = 42\n")
