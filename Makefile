@@ -105,8 +105,7 @@ else
 	$(BIN)/python -m pytest -m 'not long and not rest' --durations=10 --numprocesses $$(($$(nproc) + 1)) --dist worksteal
 endif
 
-# The long tests: those of tests/rest.txt, packages built from scratch, every scope and mutant of the model check,
-# sanitizers, many inputs, a thousand connections, real pauses. tests/long.py has the parts; PART=asan runs one.
+# All that `make test` leaves out. tests/long.py has the parts; PART=asan runs one.
 test-long: checkers
 	MAKEFLAGS= ARGS= $(BIN)/python -m tests.long $(PART) $(ARGS)
 

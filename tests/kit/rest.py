@@ -1,6 +1,6 @@
 """Which tests `make test` leaves to the part `rest` of `make test-long`, so that it stays quick as tests are added.
 
-tests/rest.txt lists them. To make that list again from the times of a run:
+rest.txt lists them. To make that list again from the times of a run:
 
     rm -f build/times.jsonl && make test ARGS='-n 3 --ledger=build/times.jsonl'
     .venv/bin/python -m tests.kit.rest build/times.jsonl
@@ -15,13 +15,18 @@ from pathlib import Path
 from tests.kit import ROOT, ledger
 from tests.kit.sampling import spread
 
-LIST = ROOT / "tests/rest.txt"
+LIST = ROOT / "tests/kit/rest.txt"
 HEAD = "# Made by tests/kit/rest.py. `make test` runs only so many cases of these tests; CI runs the others after it.\n"
 SHARE = 0.3  # of the time of all tests that are not long
-# These stay, however slow: the planted bugs, the simulator's usual mix, and the main promises with real processes.
+# These stay, however slow: the planted bugs, the simulator's usual mix, the equal traces of both cores, the rights of
+# users, and the main promises with real processes.
 WHOLE = (
     "tests/mutants/",
     "tests/sim/test_sim.py::test_fresh_seeds",
+    "tests/sim/test_sim.py::test_both_cores_",
+    "tests/access/test_every_command.py",
+    "tests/access/test_redis_rules.py::test_no_user_gains_a_power",
+    "tests/access/test_processes.py::test_every_route_but_the_health_checks_needs_a_user_with_its_right",
     "tests/cell/test_failover.py::test_clients_of_followers_get_no_error_and_each_write_counts_once",
     "tests/cell/test_fsync.py::test_no_write_is_answered_while_two_of_three_disks_are_held",
     "tests/disk/test_log_mark.py::test_zeroes_in_an_acknowledged_write_are_noticed_after_a_kill",
