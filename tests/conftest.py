@@ -10,6 +10,7 @@ import signal
 from collections import defaultdict
 from collections.abc import Generator, Iterable, Iterator
 from functools import partial
+from math import ceil
 from pathlib import Path
 from random import Random
 
@@ -33,6 +34,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         "--reference", choices=("all", "some", "none"),
         help="which repetitions on the reference core are quick (default: all, if you choose tests; else some)")
     parser.addoption("--draw", action="store_true", help="let the seed choose the quick cases of `long(but=n)`")
+    parser.addoption("--one-in", type=int, metavar="N", help="run one in N cases of each test, drawn by the seed")
     parser.addoption("--ledger", type=Path, help="record each test in this file, and leave out those that have passed")
 
 
@@ -96,6 +98,11 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     short = _by_test(item for item in items if not item.get_closest_marker("long"))
     for test, case in rest.left_out({test: [*cases] for test, cases in short.items()}, rest.read()):
         short[test][case].add_marker(pytest.mark.rest)
+    if share := config.option.one_in:
+        tests = [(test, sorted(cases), cases) for test, cases in _by_test(items).items()]
+        items[:] = [
+            cases[case] for test, ids, cases in tests
+            for case in Random(f"{SEED} {test}").sample(ids, ceil(len(ids) / share))]
     for item in items:
         if "fresh_seed" in item.fixturenames or hasattr(item.function, "hypothesis"):
             item.add_marker(pytest.mark.seeded)

@@ -7,12 +7,22 @@ that imports may still fail at its first script or handshake.
 import os
 import subprocess
 import sys
+from importlib import import_module
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
 import fastpaxos_live
 from fastpaxos_live.testing import Cell
 
+# A cell starts without some of them.
+EXTENSIONS = (
+    "_core",
+    "check._explore",
+    "disk.tools.dumps._dumps",
+    "host.pushes._compiled",
+    "scripts.lua._lua",
+    "server.edge._edge",
+)
 SCRIPT = "return redis.call('INCRBY', KEYS[1], cjson.decode(ARGV[1]).by)"
 
 
@@ -32,6 +42,11 @@ def check(cell: Cell) -> None:
 def main() -> None:
     if not Path(fastpaxos_live.__file__).is_relative_to(sys.prefix):
         sys.exit(f"this is no installed wheel: {fastpaxos_live.__file__}")
+    for name in EXTENSIONS:
+        try:
+            import_module(f"fastpaxos_live.{name}")
+        except ImportError as error:
+            sys.exit(f"the wheel lacks the extension {name}: {error}")
     with TemporaryDirectory() as directory:
         os.environ["PATH"] = directory  # which has no programs
         for tls in (False, True):

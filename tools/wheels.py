@@ -73,8 +73,19 @@ def run(*command: str | Path, **variables: str) -> None:
         sys.exit(f"{done.stdout}wheels: this failed: {shlex.join(map(str, command))}")
 
 
+def _unpacked(directory: str, names: list[str]) -> set[str]:
+    """Return what is not copied: build products, and the directories of the root that MANIFEST.in leaves out."""
+    if Path(directory) != ROOT:
+        return {name for name in names if name == "__pycache__" or name.endswith((".so", ".egg-info"))}
+    grafted = re.findall(r"^graft (\S+)", (ROOT / "MANIFEST.in").read_text(), re.M)
+    return {name for name in names if not (ROOT / name).is_file() and name not in grafted}
+
+
 def build_source(place: Path) -> Path:
-    run(sys.executable, "-m", "build", "--sdist", "--outdir", place, ROOT, FPL_EXTENSIONS="none")
+    """Return the source distribution. It is made in a copy, since setuptools writes into the tree that it packs."""
+    tree = place / "tree"
+    shutil.copytree(ROOT, tree, symlinks=True, ignore=_unpacked)
+    run(sys.executable, "-m", "build", "--sdist", "--outdir", place, tree, FPL_EXTENSIONS="none")
     (source,) = place.glob("*.tar.gz")
     return source
 

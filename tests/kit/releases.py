@@ -1,10 +1,12 @@
-"""Programs of earlier releases, for tests that run them."""
+"""Programs of earlier releases, for tests that run them. As a program, it builds the last release."""
 
 import os
+import sys
 from pathlib import Path
 from sysconfig import get_config_var
 
 from bench.systems import commits
+from tests.compat.recorded import RELEASES
 from tests.kit.sharing import locked
 
 CACHE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "fastpaxos-live"
@@ -17,6 +19,18 @@ def release_env(commit: str) -> dict[str, str]:
     """
     if checkout := os.environ.get(f"FPL_BUILT_{commit.upper()}"):
         return {"PYTHONPATH": str(Path(checkout).absolute() / "src")}
+    try:
+        whole = commits.resolve(commit)
+    except commits.CommitError as error:
+        cure = f"Run `git fetch --unshallow`, or let FPL_BUILT_{commit.upper()} name a built checkout of it"
+        raise commits.CommitError(f"{error}, but that release is built from the git history. {cure}") from None
     with locked(CACHE / commit):
-        built = commits.built(commits.resolve(commit), builds=CACHE / get_config_var("SOABI"), keeps_all=True)
+        built = commits.built(whole, builds=CACHE / get_config_var("SOABI"), keeps_all=True)
     return {"PYTHONPATH": str(built)}
+
+
+if __name__ == "__main__":
+    try:
+        print("the last release is in", release_env(RELEASES[-1].name)["PYTHONPATH"])
+    except commits.CommitError as error:
+        sys.exit(f"the last release can't be built: {error}")

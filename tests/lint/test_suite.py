@@ -115,6 +115,12 @@ def test_the_rest_has_the_slowest_cases_and_each_file_keeps_one():
     assert rest.left_out({"b::slower": ["1", "2"]}, kept) == [("b::slower", "2")]  # the one that it kept is gone
 
 
+def test_no_test_that_make_test_must_keep_is_left_to_the_rest():
+    assert [test for test in rest.read() if test.startswith(rest.WHOLE)] == []
+    for file, _, name in (start.partition("::") for start in rest.WHOLE):
+        assert (ROOT / file).is_dir() or f"def {name}" in (ROOT / file).read_text()
+
+
 def test_the_quick_cases_are_always_the_same_and_the_long_tests_have_the_others(tmp_path):
     (tmp_path / "pytest.ini").write_text("[pytest]\ntestpaths = test_it.py\n")
     (tmp_path / "test_it.py").write_text("""from pytest import mark, param
@@ -145,5 +151,7 @@ def test_drawn(size, number): pass
     assert {case[1:] for case in quick if case[0] == "some"} == {("small", "0"), ("small", "24"), ("small", "49")}
     assert quick == chosen("2")
     assert {case[:2] for case in quick ^ chosen("2", "--draw")} == {("some", "small")}
+    tenths = [chosen(seed, "--one-in=10", "test_it.py", "-m", "") for seed in "112"]
+    assert tenths[0] == tenths[1] != tenths[2] and len(tenths[0]) == 41
     others = chosen("2", "-m", long.SELECTED, "--reference=some", "test_it.py")
     assert len(quick | others) == len(quick) + len(others) == 404

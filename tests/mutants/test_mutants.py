@@ -18,12 +18,14 @@ from fastpaxos_live.mutants.scopes import MUTANTS, NOTHING_FORGOTTEN, SCOPE_OF, 
 from fastpaxos_live._select import load_core
 from fastpaxos_live.mutants import specification, sub_leases
 from fastpaxos_live.mutants.core_mutant import PACKAGE, SPEC, Mutant
-from fastpaxos_live.mutants.score import SECONDS, SEEDS, SEEDS_FILE, catch
+from fastpaxos_live.mutants.score import SECONDS, SEEDS, SEEDS_FILE, catch, seeds_for
 from fastpaxos_live.sim.runs.plans import PLANS
 from fastpaxos_live.sim.runs.simulation import Simulation
 
 # A line of `reference/replica/reads.py` that each run executes.
 ANSWER_READS = '        covered = not self.config.get("quorum_reads", False) and log.may_read()\n'
+# A change of the protocol changes all runs. A bug that one seed in twenty finds must not escape by chance then.
+FURTHER_SEEDS = range(SEEDS.stop, 300)
 
 
 def violation(core: ModuleType, seed: int, mutant: Mutant) -> str | None:
@@ -33,10 +35,10 @@ def violation(core: ModuleType, seed: int, mutant: Mutant) -> str | None:
 @pytest.mark.long(but=1)
 @pytest.mark.parametrize("mutant", PLANTED, ids=lambda mutant: mutant.name.replace(" ", "-"))
 def test_a_planted_bug_is_found(mutant: Mutant, once, record_property) -> None:
-    caught = catch(mutant)
+    caught = catch(mutant, dict.fromkeys([*seeds_for(mutant), *FURTHER_SEEDS]))
     record_property("seed", caught.seed)
     assert caught.planting_error is None
-    assert caught.seed is not None and caught.violation, f"not found within {len(SEEDS)} seeds"
+    assert caught.seed is not None and caught.violation, f"not found within {FURTHER_SEEDS.stop} seeds"
     assert caught.violation.startswith("a replica raised ") == bool(mutant.raises), "declared for nothing"
     control = f"control-{mutant.plan}-{caught.seed}"  # many bugs are found by the same run
     assert once(control, lambda: violation(load_core("cython"), caught.seed, mutant)) is None

@@ -1,8 +1,12 @@
-"""Check the packages: the source distribution alone builds a wheel, and that wheel runs a cell without this tree."""
+"""Check the packages: the source distribution alone builds a wheel, and that wheel runs a cell without this tree.
+
+A wheel's core is compiled as one unit, and that of a checkout in many. FPL_DIST may name the output of `make wheels`.
+"""
 
 import json
 import os
 import re
+import shutil
 import signal
 import subprocess
 import sys
@@ -13,6 +17,7 @@ from pathlib import Path
 from zipfile import ZipFile
 
 import pytest
+from tests.compat import test_rolling_upgrade as rolling
 from tests.kit import ROOT
 
 from fastpaxos_live.ops.local.cell import ADMIN_OFFSET, PEER_OFFSET
@@ -39,6 +44,8 @@ def clean() -> dict[str, str]:
 @pytest.fixture(scope="module")
 def built(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """Return the directory of both packages; the wheel was built from the source distribution, in a new environment."""
+    if given := os.environ.get("FPL_DIST"):
+        return Path(given).absolute()
     out = tmp_path_factory.mktemp("dist")
     run(sys.executable, "-m", "build", "--outdir", out, ROOT)
     return out
@@ -52,6 +59,13 @@ def installed(built: Path, tmp_path_factory: pytest.TempPathFactory) -> Path:
     (wheel,) = built.glob("*.whl")
     run(place / "bin/pip", "install", "--quiet", "--disable-pip-version-check", wheel)
     return place / "bin"
+
+
+@pytest.fixture(scope="module")
+def package(installed: Path) -> Path:
+    """Return the directory of the installed package."""
+    (found,) = installed.parent.glob("lib/*/site-packages/fastpaxos_live")
+    return found
 
 
 def names_of_wheel(built: Path) -> list[str]:
@@ -115,6 +129,36 @@ def test_the_wheel_runs_a_cell(installed: Path, tmp_path: Path) -> None:
     finally:
         process.kill()
         process.wait()
+
+
+@pytest.mark.parametrize("plan", ["swarm", "collections", "queues", "scripts", "eviction", "pushes", "moves"])
+def test_the_core_of_the_wheel_has_the_traces_of_the_units(installed: Path, plan: str) -> None:
+    words = ("-m", "fastpaxos_live", "sim", "--plan", plan, "--seeds", "0:2", "--seconds", "3", "--json")
+    wheel, units = (json.loads(run(python, *words)) for python in (installed / "python", sys.executable))
+    assert wheel["operations"] > 0
+    assert wheel["trace_hash"] == units["trace_hash"]
+
+
+def test_the_extensions_of_the_wheel_pass_the_tests_of_the_core(package: Path, tmp_path: Path) -> None:
+    """They stand among the modules of the checkout, of which the tests need more than a wheel has."""
+    copy = tmp_path / package.name
+    shutil.copytree(ROOT / "src" / package.name, copy, ignore=shutil.ignore_patterns("*.so"))
+    for library in package.rglob("*.so"):
+        if (place := copy / library.relative_to(package)).parent.exists():
+            shutil.copy(library, place)
+    python = ("env", "-C", ROOT, f"PYTHONPATH={tmp_path}", "PYTHONHASHSEED=0", sys.executable)
+    assert run(*python, "-c", "from fastpaxos_live import _core; print(_core.__file__)").startswith(str(copy))
+    tests = ("tests/core/commands", "tests/core/collections", "tests/compat/test_frozen_levels.py")
+    run(*python, "-m", "pytest", "-q", "-p", "no:cacheprovider", "--reference=none", "-m", "not (long or rest)", *tests)
+
+
+def test_a_cell_of_the_last_release_is_upgraded_to_the_wheel(package, tmp_path, monkeypatch):
+    """Under load, with a rollback. The tools run from the wheel, too."""
+    monkeypatch.setenv("PYTHONPATH", str(package.parent))
+    with rolling.MixedCell(tmp_path / "cell", [*rolling.COMMITS][-1]) as cell, cell.under_load():
+        assert {cell.info(i)["fastpaxos_version"] for i in cell.ids} == {cell.old}
+        rolling.test_upgrade_roll_back_upgrade_and_finish(cell, tmp_path)
+        assert f"{package}/_core." in Path(f"/proc/{cell.pid(2)}/maps").read_text()
 
 
 def test_planted_bugs_are_not_installed_is_one_line(installed: Path) -> None:
