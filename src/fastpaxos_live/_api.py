@@ -1057,6 +1057,9 @@ class ReplicaDriver(LogInterface, ReplicaTools, _ReplicaCluster, Protocol):
     def is_muted(self, conn: int) -> bool:
         """Return whether CLIENT REPLY discards the reply to the current call of a connection."""
 
+    def ignores_replies(self, conn: int) -> bool:
+        """Return whether a client has turned its replies off, or has skipped one and got none since."""
+
     def count_watched(self, conn: int) -> int:
         """Return the number of keys that a connection watches at this replica."""
 

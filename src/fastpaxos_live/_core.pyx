@@ -281,6 +281,9 @@ cdef class Replica(LogInterface):
     def is_muted(self, uint32_t conn) -> bool:
         return self.client(conn).hearing != HEARING_ALL
 
+    def ignores_replies(self, uint32_t conn) -> bool:
+        return self.client(conn).ignores_replies != 0
+
     def count_watched(self, uint32_t conn) -> int:
         return self.client(conn).queue.watching
 

@@ -3,6 +3,9 @@
 If a socket is closed while it has unread input, or gets some later, the kernel resets the connection and drops what it
 has not delivered. Even delivered replies are lost to a library whose next write fails. It then sends its requests
 again. So a replica sends a FIN, discards the input, and closes the socket only after the client has.
+
+That is for clients that read replies. One that has turned them off never sees the FIN: only a failed write tells it to
+connect again. So its socket is closed as soon as its output is acknowledged.
 """
 
 from collections import OrderedDict
@@ -22,7 +25,7 @@ class Ending(Protocol):
         """Send a FIN after the replies."""
 
     def discard(self) -> bool:
-        """Drop some input; return whether no more can come."""
+        """Drop some input; return whether the socket may be closed, as when no more can come."""
 
     def close(self) -> None:
         """Free the socket."""

@@ -10,10 +10,11 @@ from collections.abc import Callable, Iterable
 from contextlib import suppress
 from math import inf
 
-from ..host.lingering import Lingering
+from ..host.lingering import LINGER_S, Lingering
 
 CLOSE_S = 1.0  # for all connections at a stop; after that the kernel delivers the rest, unless the client sends more
 QUIET_S = 0.1  # at a stop, a connection that has all its bytes and is silent for so long counts as idle
+REFUSAL_S = 0.5  # for a client that is refused to read why. None of its requests has run, so it may send them again
 POLL_S = 0.005
 DISCARD_BYTES = 4 << 20  # from one connection in one poll, at a stop
 _STEP_BYTES = 256 << 10  # from one connection in one step, while the replica serves
@@ -39,9 +40,13 @@ class Linger:
     def __len__(self) -> int:
         return len(self._lingering)
 
-    def add(self, descriptor: int) -> None:
-        """Take a socket that has been given its last bytes."""
-        # With a family, Python asks the kernel nothing more about the socket. No call here depends on which it is.
+    def add(self, descriptor: int, patience_s: float = LINGER_S) -> None:
+        """Take a socket that has been given its last bytes.
+
+        Its client's input is discarded for `patience_s`, and for as long as those bytes are not acknowledged. Later
+        input resets the connection, so that the client's next write fails.
+        """
+        # With a family, Python asks the kernel nothing more about the socket. Python's calls here don't depend on it.
         sock = socket.SocketType(socket.AF_INET, socket.SOCK_STREAM, 0, descriptor)
         try:
             self._epoll.register(sock, select.EPOLLIN)
@@ -51,8 +56,12 @@ class Linger:
         if not self._scratch:
             self._scratch = bytearray(_STEP_BYTES)
             self._loop.add_reader(self._epoll.fileno(), self._on_input)
-        self._sockets[descriptor] = _Socket(sock, self._scratch, self._forget)
-        self._lingering.add(self._sockets[descriptor])
+        until = self._loop.time() + patience_s
+        ending = _Socket(sock, self._scratch, self._forget, lambda: self._loop.time() >= until)
+        self._sockets[descriptor] = ending
+        self._lingering.add(ending)
+        if not patience_s:
+            self._lingering.on_input(ending)
         self._plan()
 
     def trim(self) -> None:
@@ -100,14 +109,16 @@ class Linger:
 class _Socket:
     """Implements `lingering.Ending`."""
 
-    def __init__(self, sock: socket.SocketType, scratch: bytearray, on_close: Callable[[int], None]) -> None:
-        self._sock, self._scratch, self._on_close = sock, scratch, on_close
+    def __init__(
+        self, sock: socket.SocketType, scratch: bytearray, on_close: Callable[[int], None], is_late: Callable[[], bool]
+    ) -> None:
+        self._sock, self._scratch, self._on_close, self._is_late = sock, scratch, on_close, is_late
 
     def shut(self) -> None:
         _shut(self._sock)
 
     def discard(self) -> bool:
-        return _discard(self._sock, self._scratch) == 0
+        return self._is_late() and _is_delivered(self._sock) or _discard(self._sock, self._scratch) == 0
 
     def close(self) -> None:
         self._on_close(self._sock.fileno())
@@ -141,7 +152,9 @@ def unacknowledged_bytes(descriptor: int) -> int:
     return int.from_bytes(size, sys.byteorder)
 
 
-def _is_delivered(sock: socket.socket) -> bool:
+def _is_delivered(sock: socket.SocketType) -> bool:
+    if sock.getsockopt(socket.SOL_SOCKET, socket.SO_DOMAIN) == socket.AF_UNIX:
+        return True  # what it has sent is in the other side's queue, although the kernel counts it until it is read
     return unacknowledged_bytes(sock.fileno()) <= 1  # the ACK of the FIN may be delayed
 
 

@@ -56,7 +56,7 @@ from .edge.interface import Hooks, load_edge
 from .files import OsDirectory, warn_of_copy_on_write
 from .footprint import Footprint
 from .json_lines import stderr_as_json
-from .linger import close_gently
+from .linger import REFUSAL_S, close_gently
 from .links import Links
 from .listening import _when_routed
 from .logging import DisconnectLog, RowLog, configure_logging, drain_stderr, queue_stderr
@@ -557,7 +557,7 @@ class Process:
             sock.send(CLIENTS_FULL if session is None else session.encrypt(CLIENTS_FULL) + session.goodbye())
         except OSError:
             pass  # the client is gone already
-        self.edge.linger.add(sock.detach())
+        self.edge.linger.add(sock.detach(), REFUSAL_S)
 
     def _on_own(self, sock: Any, login: int) -> None:
         if self.readiness.is_stopping:

@@ -2,6 +2,7 @@
 
 import json
 import os
+import signal
 import subprocess
 from collections import Counter
 
@@ -16,7 +17,7 @@ pytestmark = pytest.mark.long
 
 
 @pytest.mark.parametrize("place", ["master", "follower"])
-@pytest.mark.parametrize("way", ["kill", "timeout"])
+@pytest.mark.parametrize("way", ["kill", "kill in a stall", "timeout", "stop"])
 def test_no_incr_is_applied_twice_or_in_silence(tmp_path, way, place, record_property):
     disks, env = Disks(tmp_path), os.environ | {"NODE_PATH": str(installed("bullmq") / "node_modules")}
     limits = {"write_timeout_ms": 2000 if way == "timeout" else 60_000}
@@ -36,13 +37,26 @@ def test_no_incr_is_applied_twice_or_in_silence(tmp_path, way, place, record_pro
             return {client["id"] for client in admin.client_list() if client["cmd"] == "incr"}
 
         command = ["node", "counting.cjs", str(cell.ports[me])]
-        with running(command, env=env, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as program:
+        with running(command, env=env, **dict.fromkeys(("stdin", "stdout", "stderr"), subprocess.PIPE)) as program:
             for _ in range(3):
                 wait_for_more(500)
                 [id] = wait_until(senders, "the program's connection")
+                said = len(cell.log(me).read_text())
                 disks.strike(HANGS)
-                if way == "kill":
+                if way != "timeout":
                     wait_for_more(3000)
+                if way == "kill in a stall":
+                    program.send_signal(signal.SIGUSR2)
+                    assert program.stderr.readline() == "stalls\n"
+                if way == "stop":
+                    os.kill(cell.pid(me), signal.SIGTERM)
+                    wait_until(lambda said=said: "get no reply" in cell.log(me).read_text()[said:], "the drain")
+                    disks.release()
+                    assert cell.wait_end(me) == 0
+                    cell.start(me)
+                    cell.wait_ready()
+                    continue
+                if way != "timeout":
                     admin.client_kill_filter(_id=id)
                 wait_until(lambda id=id: id not in senders(), "the end of the connection", PATIENCE_S)
                 disks.release()

@@ -192,6 +192,8 @@ cdef void replica_client_sent(ReplicaState *replica, uint32_t conn, size_t size)
     if c.hearing != HEARING_ALL:
         expect(size <= c.unmuted, b"a muted reply must not be sent")
         c.unmuted -= size
+    elif db_unlikely(c.ignores_replies) and size and connection_hears(c):   # last errors say nothing of the client
+        c.ignores_replies = False
     c.active_at = replica.now
     replica.counts.bytes_out += size
     client_account(replica, c)

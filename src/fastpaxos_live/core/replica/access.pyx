@@ -131,6 +131,8 @@ cdef int access_limit(Client *c, int status) noexcept nogil:
 cdef bint access_admit(ReplicaState *replica, Client *c) noexcept nogil:
     # Check a request that was just encoded. Return False if it is rejected, and replaced by its error.
     c.is_unchecked = c.request.kind == RESP_EXEC   # then its parts come next
+    if c.ends_at and c.ignores_replies:   # only the end of its connection tells it that its writes are refused
+        replica.access.strangers_at = u64_min(replica.access.strangers_at, c.ends_at)
     return c.request.kind == RESP_CALL or client_is_malformed(c) or access_check_request(replica, c)
 
 

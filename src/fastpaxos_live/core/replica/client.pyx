@@ -207,6 +207,7 @@ cdef struct Client:         # a connection to this replica, or one that a peer f
     uint8_t is_within_reply  # the bytes that have left may end inside a reply
     uint8_t is_dismissed    # the connection ends as soon as that does no harm
     uint8_t has_hung_up     # its FIN has come, perhaps behind unread requests
+    uint8_t ignores_replies  # as _api.ReplicaDriver.ignores_replies
     # The last errors of a connection that ends, as far as they are not in `output` yet.
     uint32_t untold         # UNKNOWN
     uint32_t untried        # TRYAGAIN, after those

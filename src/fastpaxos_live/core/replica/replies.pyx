@@ -223,7 +223,7 @@ cdef void replica_mute(ReplicaState *replica, Client *c, int how) noexcept nogil
         connection_skip(c)
     else:
         connection_mute(c)
-    c.unmuted = buf_size(&c.output)
+    c.unmuted, c.ignores_replies = buf_size(&c.output), c.hearing != HEARING_ALL
 
 
 # The end of a connection.

@@ -112,6 +112,8 @@ class Replica(LogInterface, ReplicaTools, ReplicaCluster):
         del client.output[:size]
         if client.hearing != machine.HEARING_ALL:
             client.unmuted -= size
+        elif size and machine.connection_hears(client):  # the last errors of a connection say nothing of its client
+            client.ignores_replies = False
         client.active_at = self.times.now
         client.is_within_reply = bool(client.output) or client.sending == machine.SENDING_CUT
         self.counters.bytes_out += size
@@ -194,6 +196,9 @@ class Replica(LogInterface, ReplicaTools, ReplicaCluster):
 
     def is_muted(self, conn: int) -> bool:
         return self.clients.local[conn].hearing != machine.HEARING_ALL
+
+    def ignores_replies(self, conn: int) -> bool:
+        return self.clients.local[conn].ignores_replies
 
     def count_watched(self, conn: int) -> int:
         return self.clients.local[conn].queue.watching

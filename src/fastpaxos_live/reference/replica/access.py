@@ -128,6 +128,8 @@ class Access:
     def admit(self, client: Client) -> bool:
         """Check a request that was just encoded. Return False if it is rejected, and replaced by its error."""
         client.is_unchecked = client.kind == EXEC  # then its parts come next
+        if client.ends_at and client.ignores_replies:  # only the end of its connection tells it that writes are refused
+            self.strangers_at = min(self.strangers_at, client.ends_at)
         if client.kind == CALL or is_malformed(client):
             return True
         return self._check_request(client)

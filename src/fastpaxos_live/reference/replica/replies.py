@@ -181,7 +181,7 @@ class Replies:
         if client.hearing != machine.HEARING_ALL:
             self.omit(client)
         (machine.connection_unmute, machine.connection_skip, machine.connection_mute)[how](client)
-        client.unmuted = len(client.output)
+        client.unmuted, client.ignores_replies = len(client.output), client.hearing != machine.HEARING_ALL
 
     # --- the end of a connection
     def fail_unknown(self, client: Client, reason: int) -> None:

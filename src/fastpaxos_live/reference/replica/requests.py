@@ -47,7 +47,7 @@ from .client_pause import Postponing
 from .follower_reads import FollowerReads
 from .forward import Forwarding
 from .reads import Reads
-from .replies import MASTER_CHANGED, Replies
+from .replies import CLOSED, MASTER_CHANGED, Replies
 from .stopping import stopping_error
 from .tap import Tap
 from .transaction import Transactions
@@ -255,7 +255,7 @@ class Requests:
         if client.peer and client.stream._number and not self._takes_marked(client):
             return False
         if self.is_stopping:
-            return self.admission.refuse(client, stopping_error(client))
+            return self._refuse_stopping(client)
         if self.log.is_paused() and not client.peer:
             return self.admission.wait_for_successor(client)
         if client.queue.watch_stream and client.kind != WATCH and is_exec(client):
@@ -275,6 +275,14 @@ class Requests:
         if client.kind == READ and self.log.holds_sub_lease() and not clustering.is_alert():
             return self.follower_reads.read(client)
         return self.admission.route(client)
+
+    def _refuse_stopping(self, client: Client) -> bool:
+        # A client that reads no error learns of the stop only by the end of its connection.
+        if not client.ignores_replies or client.waiter is not None:  # `Blocking` closes the connections of waiters
+            return self.admission.refuse(client, stopping_error(client))
+        if machine.connection_quiet(client):  # else its replies give it a turn
+            self.replies.close(client, CLOSED)
+        return False
 
     def _takes_marked(self, client: Client) -> bool:
         # A marked stream belongs to one mastership. It ends in place of an error: its origin will ask the next master.

@@ -15,7 +15,7 @@ import time
 from heapq import heappop, heappush
 
 from cpython.ref cimport Py_DECREF, Py_INCREF
-from libc.errno cimport ENOMEM, EPIPE, EPROTO
+from libc.errno cimport ECONNRESET, ENOMEM, EPIPE, EPROTO
 from libc.stdint cimport uint8_t, uint32_t, uint64_t
 from libc.stdlib cimport calloc, free, malloc, realloc
 from libc.string cimport memcpy, memmove, memset, strcasecmp, strlen
@@ -78,12 +78,6 @@ cdef extern from *:
         int size = 0;
         return ioctl(file, SIOCOUTQ, &size) ? 0 : size;
     }
-    /* Whether a connection that is gone had ended in order: a reset that follows a FIN gives EPIPE. */
-    static int edge_had_fin(int file) {
-        int error = 0;
-        socklen_t size = sizeof(error);
-        return !getsockopt(file, SOL_SOCKET, SO_ERROR, &error, &size) && (!error || error == EPIPE);
-    }
     static void set_errno(int error) { errno = error; }
     """
     void set_errno(int) nogil
@@ -94,7 +88,6 @@ cdef extern from *:
     int edge_timer() nogil
     void edge_arm(int, uint64_t) nogil
     uint64_t edge_unsent(int) nogil
-    bint edge_had_fin(int) nogil
     ctypedef union epoll_data_t:
         uint64_t u64
     struct epoll_event:
@@ -181,7 +174,7 @@ cdef class Edge:
         profile_calibrate(&self.profiled)
         log_watch(self.log, &self.profiled, profile_lap, False)
         self._free = []
-        self._gone = []   # (connection, its descriptor if that has to linger, else -1)
+        self._gone = []   # (connection, its descriptor if that has to linger, else -1, whether its client reads)
         self._lost = []
         self.linger = Linger(loop, self._vacancies)
         self._reads = asyncio.Lock()
@@ -557,10 +550,10 @@ cdef class Edge:
     cdef int _report_closed(self) except -1:
         # Report closed connections. From now on their numbers may be used again.
         while self._gone:
-            conn, file = self._gone.pop()
+            conn, file, reads = self._gone.pop()
             self.clients -= 1
             if file >= 0:
-                self.linger.add(file)
+                self.linger.add(file, LINGER_S if reads else 0.0)
             self.hooks.on_close(conn)
             heappush(self._free, conn)
         while self._lost:
@@ -774,9 +767,6 @@ cdef int edge_dispatch(Edge self, int count) noexcept nogil:
             if self.conns[index].file < 0:
                 continue
             if events & (EPOLLRDHUP | EPOLLHUP | EPOLLERR):
-                if events & EPOLLERR and not edge_had_fin(self.conns[index].file):   # whatever is left to read
-                    edge_close_client(self, index)
-                    continue
                 edge_note_hang_up(self, index)
             edge_note(&self.conns[index], events)
             edge_queue(self, index)

@@ -5,7 +5,6 @@ and starts its outputs, the disk first, because the others must wait for it.
 """
 
 import asyncio
-import errno
 import os
 import select
 import time
@@ -15,7 +14,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from functools import partial, wraps
 from heapq import heappop, heappush
-from socket import SO_ERROR, SOL_SOCKET, socket
+from socket import socket
 from typing import Any
 
 from ..._api import DiskWrite, ReplicaDriver
@@ -370,6 +369,7 @@ class Client(Connection):
         self._is_answered = False  # the kernel has its last replies
         self._is_deaf = False  # it has closed its socket, and the transport is gone, but its requests still run
         self._written = self._unheard = 0
+        self._patience_s = LINGER_S  # see `Linger.add`
         self._timer: asyncio.TimerHandle | None = None  # limits the time for its last replies
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
@@ -428,13 +428,14 @@ class Client(Connection):
     def connection_lost(self, exc: Exception | None) -> None:
         # The transport closes its descriptor after this call.
         self.edge.watch.discard(self)
-        if isinstance(exc, BrokenPipeError) and self.transport is not None and not (self.closing or self.edge.halted):
-            self._take_rest()  # a reset without a FIN before it is ECONNRESET
+        is_reset = isinstance(exc, BrokenPipeError | ConnectionResetError)  # as by any close with unread replies
+        if is_reset and self.transport is not None and not (self.closing or self.edge.halted):
+            self._take_rest()
             return
         self._forget()
         if self._is_answered and not self._has_ended:
             with suppress(OSError):  # no descriptor is left
-                self.edge.linger.add(os.dup(self.file))
+                self.edge.linger.add(os.dup(self.file), self._patience_s)
 
     def _take_rest(self) -> None:
         self._is_deaf, self.blocked = True, False
@@ -487,6 +488,8 @@ class Client(Connection):
 
     def _close(self) -> None:
         self.closing = True
+        if self.edge.replica.ignores_replies(self.conn):
+            self._patience_s = 0.0
         if self.session is not None and not self.transport.is_closing():
             self.transport.write(self.session.goodbye())
         if not self.transport.get_write_buffer_size():
@@ -544,10 +547,10 @@ class Watch:
                 self.discard(client)
             else:
                 self._poll.modify(file, 0)
-            if not events & select.POLLNVAL:
-                client.hung_up()
-            if events & select.POLLNVAL or events & select.POLLERR and not _had_fin(client.transport):
+            if events & select.POLLNVAL:
                 client.abort()
+            else:
+                client.hung_up()
 
     def _poll_clients(self) -> None:
         self.look()
@@ -764,11 +767,6 @@ class Disk:
         finally:
             self._writer.shutdown(wait=False)
             self._reader.shutdown(wait=False)
-
-
-def _had_fin(transport: asyncio.BaseTransport) -> bool:
-    # Whether a connection that is gone had ended in order: a reset that follows a FIN gives EPIPE.
-    return transport.get_extra_info("socket").getsockopt(SOL_SOCKET, SO_ERROR) in (0, errno.EPIPE)
 
 
 def _reason(error: BaseException) -> str:

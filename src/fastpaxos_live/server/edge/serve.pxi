@@ -194,9 +194,9 @@ cdef size_t edge_end_client(Edge self, uint32_t conn) noexcept nogil:
         return 0
     edge_remove(self.epoll, client.file)
     file = edge_release_client(self, conn)
-    replica_client_close(self.state, conn)
     with gil:
-        self._gone.append((conn, file))
+        self._gone.append((conn, file, not self.replica.ignores_replies(conn)))
+    replica_client_close(self.state, conn)
     return 0
 
 
@@ -214,4 +214,4 @@ cdef void edge_close_client(Edge self, uint32_t conn) noexcept nogil:
     if file >= 0:
         close(file)
     with gil:
-        self._gone.append((conn, -1))
+        self._gone.append((conn, -1, False))

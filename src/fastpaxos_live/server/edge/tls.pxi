@@ -75,7 +75,7 @@ cdef int sock_release(Socket *s) noexcept nogil:
 cdef inline ssize_t sock_recv(Socket *s, char *space, size_t room, char *buffer, size_t limit) noexcept nogil:
     # As recv(2). After a short read or EAGAIN, `s.unread` says whether there is more, for which no event will come.
     if s.tls == NULL:
-        return recv(s.file, space, room, MSG_DONTWAIT)
+        return raw_recv(s, space, room)
     return tls_recv(s, space, room, buffer, limit)
 
 
@@ -125,11 +125,18 @@ cdef inline void sock_drop_rest(Socket *s) noexcept nogil:
     s.rest_size = 0
 
 
+cdef inline ssize_t raw_recv(Socket *s, char *space, size_t room) noexcept nogil:
+    # A reset ends the input as a FIN does, behind the bytes that have arrived: the kernel sends one for any close with
+    # unread replies.
+    cdef ssize_t size = recv(s.file, space, room, MSG_DONTWAIT)
+    return 0 if size < 0 and errno == ECONNRESET else size
+
+
 cdef inline ssize_t raw_send(Socket *s, const char *data, size_t size, int more) noexcept nogil:
     cdef ssize_t sent = send(s.file, data, size, MSG_DONTWAIT | MSG_NOSIGNAL | more)
     if sent > 0:
         s.sent += sent
-    elif sent < 0 and errno == EPIPE and size <= s.unheard_left:   # a reset without a FIN before it is ECONNRESET
+    elif sent < 0 and (errno == EPIPE or errno == ECONNRESET) and size <= s.unheard_left:
         s.unheard_left -= size
         s.sent += size
         return size
@@ -156,7 +163,7 @@ cdef ssize_t tls_recv(Socket *s, char *space, size_t room, char *buffer, size_t 
         return failing(EPROTO)
     s.unread = t.buffered  # then the kernel is not asked this time
     if not t.buffered:
-        size = recv(s.file, buffer, limit, MSG_DONTWAIT)
+        size = raw_recv(s, buffer, limit)
         if size <= 0:
             return size  # requests and frames have lengths, so a cut in place of an end can't shorten one
         s.unread = <size_t>size == limit

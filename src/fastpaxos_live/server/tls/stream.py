@@ -7,10 +7,10 @@ from concurrent.futures import Executor
 from contextlib import suppress
 
 from ...text.tls import HANDSHAKE, tls_reason
+from ..linger import REFUSAL_S as REFUSAL_S
 from .certificates import Contexts
 from .session import RECORD_BYTES, Session
 
-REFUSAL_S = 0.5  # for the other side to read why it is refused
 RECORD_HEAD_BYTES = 5  # the last two are the length
 
 
@@ -69,7 +69,8 @@ class Stream:
                     raise TlsError(f"TLS: {tls_reason(error)}") from None
                 except RuntimeError:
                     raise TlsError("TLS: no thread for the handshake") from None
-                await self._loop.sock_sendall(self.sock, session.drain())
+                with suppress(ConnectionError):  # a client may have sent its requests, and closed; a read shows that
+                    await self._loop.sock_sendall(self.sock, session.drain())
                 if is_done:
                     self.session = session
                     return
