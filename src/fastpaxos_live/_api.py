@@ -627,6 +627,15 @@ class LogInterface(Protocol):
     def cut_log(self) -> None:
         """Write a group at which the log may begin, although it is not the first of a file. A turn must follow."""
 
+    def skip_log(self, position: int) -> None:
+        """Write a group at the beginning of the file after that position's, unless the log is there already.
+
+        That leaves a gap, which no start can replay: the log must soon be compacted beyond it. A turn must follow.
+        """
+
+    def note_unlinked(self, is_unlinked: bool) -> None:
+        """While the log's open file is lost and no other can be made, refuse entries as on a full disk."""
+
     def forget_log(self, instance: int, position: int) -> None:
         """Note that the log is compacted up to the position that `needs_from` has returned for this instance.
 

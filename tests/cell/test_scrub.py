@@ -99,11 +99,6 @@ def test_deleted_files_are_replaced(tmp_path, files):
         wait_idle(cell)
         for path in cell.data(1).glob(files):
             path.unlink()
-        if files == "log.*":  # the writer goes on in the deleted file
-            wait_until(lambda: "disk_damaged" in causes(cell, 1), "the cause")
-            wait_idle(cell)
-            assert "is healed" not in cell.log(1).read_text()
-            client.set("a", bytes(1 << 20))
         wait_healed(cell, 1)
         cell.restart(1)
         assert cell.client(cell.wait_ready()).dbsize() == 2

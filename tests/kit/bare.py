@@ -78,7 +78,7 @@ def bare_service(replica, config, name, clock, **parts):
         roster=context.roster,
         tuning=None,
         faults=SimpleNamespace(known=0),
-        health=SimpleNamespace(has_sentinels=False, awaited=list, assessment=None, peer_facts=None),
+        health=SimpleNamespace(has_sentinels=False, awaited=list, assessment=None, peer_facts=None, lost_files=""),
     )
     usual = dict.fromkeys(("stop", "send_own", "send_to_cell", "send_dump"), _lacking)
     system = OsSystem(secret=None, certificates=None, profile=dict, watch_turns=lambda is_on: None, **usual | parts)

@@ -179,7 +179,7 @@ def _host(replica: ReplicaDriver, cell: CellConfig, name: str, touch: Touch, run
         roster=roster,
         tuning=None,
         faults=SimpleNamespace(known=0),
-        health=SimpleNamespace(has_sentinels=False, awaited=list, assessment=None, peer_facts=None),
+        health=SimpleNamespace(has_sentinels=False, awaited=list, assessment=None, peer_facts=None, lost_files=""),
     )
 
 

@@ -9,7 +9,7 @@ and has a newer snapshot: if more replicas have lost data, these files may be th
 """
 
 import json
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, ExitStack, closing, nullcontext, suppress
 from errno import EAGAIN, EINVAL, ENOENT, ENOSYS
 from typing import Annotated, Any, NamedTuple
@@ -44,6 +44,7 @@ from .removal import (
     begin_aside,
     discard,
     log_sets,
+    remove_members,
     remove_replaced,
     remove_unfinished,
     remove_unused,
@@ -136,6 +137,7 @@ class DataDir:
         self.lost = lost  # why the replica rebuilds, "" if it does not
         self.aside = _is_aside(directory)  # files were set aside
         self._rebuild_meta = rebuild_meta
+        self._records: dict[str, dict[str, Any]] = {}  # the fields of MEMBERS, JOINED and NOTES, for `remake`
 
     def segment_header(self) -> SegmentHeader:
         """Return the header of the log's first file."""
@@ -182,6 +184,23 @@ class DataDir:
             if was_damaged := is_damaged(self.directory):
                 write_meta(self.directory, self.meta)
         return was_damaged
+
+    def lacks_records(self, names: Collection[str]) -> bool:
+        """Return whether `remake` has a file to write, in a directory with these names."""
+        with self._saving:
+            for name in (MEMBERS, JOINED, NOTES):
+                if name in names and name not in self._records and (fields := read_fields(self.directory, name)):
+                    self._records[name] = fields
+            return not {META, *self._records} <= {*names}
+
+    def remake(self) -> None:
+        """Write the files of text again that a start needs, since some were removed. Raises OSError."""
+        with self._saving:
+            write_meta(self.directory, self.meta)
+            for name, fields in self._records.items():
+                write_fields(self.directory, name, fields)
+            with suppress(OSError):  # the next change of meta.json tries again
+                self._keep_reserve()
 
     def compact(self, begins: Beginning) -> bool:
         """Record where the compacted log begins: no later start uses anything before that.
@@ -272,7 +291,8 @@ class DataDir:
     def keep_notes(self, generation: int, notes: Mapping[int, Sequence[int]]) -> None:
         """Make the notes about other replicas durable; they belong to that generation of the cell."""
         fields = {str(replica): list(note) for replica, note in notes.items()}
-        _write_file(self.directory, NOTES, _sealed({"generation": generation, **fields}))
+        with self._saving:
+            self._keep_record(NOTES, {"generation": generation, **fields})
 
     def keep_members(
         self, founders: int, lines: Mapping[str, str], former: Sequence[str] = (), configured: str = ""
@@ -282,7 +302,18 @@ class DataDir:
         `former` are the peer addresses that they have left, and `configured` is the own one in the configuration.
         """
         with self._saving:
-            _write_members(self.directory, self.meta, founders, lines, former, configured)
+            self._keep_record(MEMBERS, _members_fields(self.meta, founders, lines, former, configured))
+
+    def _keep_record(self, name: str, fields: dict[str, Any]) -> None:
+        write_fields(self.directory, name, fields)
+        self._records[name] = fields
+
+    def forget_members(self) -> None:
+        """Remove what the directory knows of the members, since the configuration counts again. Raises OSError."""
+        with self._saving:
+            self._records.pop(MEMBERS, None)
+            self._records.pop(JOINED, None)
+            remove_members(self.directory)
 
     def faults(self) -> list[dict[str, Any]]:
         """Return the evidence of memory faults, the newest last; `memory_faults.py` knows the fields."""
@@ -707,9 +738,15 @@ def write_fields(directory: Directory, name: str, fields: dict[str, Any]) -> Non
 def _write_members(
     directory: Directory, meta: Meta, founders: int, lines: Mapping[str, str], former: Sequence[str], configured: str
 ) -> None:
+    write_fields(directory, MEMBERS, _members_fields(meta, founders, lines, former, configured))
+
+
+def _members_fields(
+    meta: Meta, founders: int, lines: Mapping[str, str], former: Sequence[str], configured: str
+) -> dict[str, Any]:
     owner = {"cell_id": meta.cell_id, "replica_id": meta.replica_id, "replica": meta.replica}
     known = {"founders": founders, "members": dict(lines), "former": list(former), "configured": configured}
-    write_fields(directory, MEMBERS, {**owner, "generation": meta.generation, **known})
+    return {**owner, "generation": meta.generation, **known}
 
 
 def damaged_texts(directory: Directory) -> Iterator[tuple[str, str]]:

@@ -4,10 +4,12 @@ Every operation that fails raises OSError. Data written to a file is durable onc
 were created, changed or removed are durable once `Directory.sync` has returned.
 """
 
-from errno import EAGAIN, EDQUOT, EINTR, EMFILE, ENFILE, ENOMEM, ENOSPC
+from errno import EAGAIN, EDQUOT, EINTR, EMFILE, ENFILE, ENOENT, ENOMEM, ENOSPC
 from typing import Protocol
 
 EXHAUSTED = frozenset({ENOSPC, EDQUOT, EMFILE, ENFILE})  # out of space or descriptors, perhaps not for long
+# A new file that fails so does not end a running replica. ENOENT: it was removed meanwhile, or its directory was.
+PASSING = EXHAUSTED | {ENOENT}
 UNFINISHED = ".new"  # suffix of a file while it is written; after a crash such a file is removed
 OBSOLETE = ".obsolete"  # suffix of a large file while it is removed in steps; a start removes the rest
 ARRIVING = ".part"  # suffix of another replica's snapshot while it is received; the next process resumes it
@@ -65,7 +67,7 @@ class Directory(Protocol):
         """Make the directory readable by its owner only, if this process is that, and make its name durable."""
 
     def lock(self, name: str) -> None:
-        """Lock the file of that name until `close`, and create it if needed.
+        """Lock the file of that name until `close` or the next call, and create it if needed.
 
         Raises BlockingIOError if another process holds the lock.
         """
@@ -76,6 +78,9 @@ class Directory(Protocol):
         """Return the free space in bytes."""
 
     def size(self, name: str) -> int: ...
+
+    def inode(self, name: str) -> int:
+        """Return a number that differs for any other file which gets that name while this one is open."""
 
     def open(self, name: str) -> File:
         """Open a file for reading and writing."""

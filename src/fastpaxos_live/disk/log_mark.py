@@ -10,6 +10,7 @@ voids the mark: a rebuild, `recover`, `restore`, or the run of a release that kn
 """
 
 import struct
+from collections.abc import Callable
 from contextlib import closing, suppress
 from errno import ENOENT
 
@@ -32,7 +33,23 @@ class LogMark:
         self.block = block  # 0 or 1: the one that gets the next position
         self.syncs_each = False  # `write` also syncs, so the mark survives a loss of power
         self.failure = ""  # why the start could not write the mark
+        self.on_reopen: Callable[[], None] = lambda: None  # for a writer that has a descriptor of its own
         self._file = file
+        self._former: File | None = None  # before the last `reopen`: another thread may still be using it
+
+    def reopen(self, directory: Directory) -> None:
+        """Go on in a new file, since the old one was removed. Raises OSError."""
+        file = directory.open(LOCK)
+        try:
+            file.pwrite(_record(self.seed, self.position).ljust(MARK_BLOCK_BYTES, b"\0") * 2, 0)
+            file.sync()
+            self.on_reopen()
+        except OSError:
+            file.close()
+            raise
+        unused, self._former, self._file = self._former, self._file, file
+        if unused is not None:
+            unused.close()
 
     def write(self, position: int) -> None:
         """Record that a finished sync covers the log up to there. Raises OSError only with `syncs_each`."""
@@ -54,8 +71,8 @@ class LogMark:
 
     def close(self) -> None:
         """Close the file."""
-        if (file := self._file) is not None:
-            self._file = None
+        files, self._file, self._former = (self._file, self._former), None, None
+        for file in filter(None, files):
             file.close()
 
     def _opened(self) -> File:

@@ -28,6 +28,14 @@ class Damaged(Exception):
         self.snapshot = snapshot  # its instance; 0: no snapshot is concerned
 
 
+class Lost(Damaged):
+    """A file was removed, replaced or cut short."""
+
+    def __init__(self, name: str, *, position: int = -1, snapshot: int = 0) -> None:
+        super().__init__(name, 0, position=position, snapshot=snapshot)
+        self.args = (f"{name} is lost",)
+
+
 class _Uncached(NamedTuple):
     """A `Readable`. What can't be read is left out. Raises OSError for a temporary lack of resources."""
 
@@ -51,11 +59,10 @@ def check_files(directory: Directory, meta: Meta, end: int) -> Iterator[int]:
     """Check that no file is missing or cut short, for a log that is written up to `end`."""
     names, size = directory.names(), meta.segment_bytes
     for number in range(end // size, meta.begins.position // size - 1, -1):  # the log must leave the last bad one
-        length = directory.size(name) if (name := file_name(number)) in names else 0
-        if length != SEGMENT_HEADER_BYTES + size:
-            raise Damaged(name, length, position=(number + 1) * size - 1)
+        if (name := file_name(number)) not in names or directory.size(name) != SEGMENT_HEADER_BYTES + size:
+            raise Lost(name, position=(number + 1) * size - 1)
     if max(snapshots(directory), default=0) < meta.begins.instance:
-        raise Damaged(snapshot_name(meta.begins.instance), 0, snapshot=meta.begins.instance)
+        raise Lost(snapshot_name(meta.begins.instance), snapshot=meta.begins.instance)
     yield from ()
 
 

@@ -13,9 +13,9 @@ file ends has lost a file. Only the last two files written to may hold data that
 a group may wait for the sync of an older file, or for that of a new one, which flushes all that the disk has cached. To
 keep those short, both edges sync after UNSYNCED_BYTES under any policy.
 
-If there is no space or no descriptor for the next file (NoSpace), nothing was written to the log, and the caller may
-try again. All other errors are final. `limit` is where the log should end in that case. A prepared file stays open
-until it is written to, since there may be no descriptor left by then.
+If there is no space, no descriptor or no directory for the next file (NoSpace), nothing was written to the log, and the
+caller may try again. All other errors are final. `limit` is where the log should end in that case. A prepared file
+stays open until it is written to, since there may be no descriptor left by then.
 
 Appending (`write`, `sync`) and reading (`read`) may run in two threads, but each in only one thread at a time.
 """
@@ -26,7 +26,7 @@ from errno import EAGAIN, ENOMEM, ENOSPC
 from math import inf
 
 from ..spec.limits import SMALL_GROUP_BYTES, ZEROS_AHEAD_BYTES
-from .files import EXHAUSTED, TRANSIENT, UNFINISHED, Directory, File, LostState
+from .files import EXHAUSTED, PASSING, TRANSIENT, UNFINISHED, Directory, File, LostState
 from .log_mark import LogMark
 from .recovery import Recovery
 from .removal import remove_replaced, remove_unfinished, remove_unused
@@ -234,6 +234,12 @@ class Storage:
             self._open[number] = self.directory.open(file_name(number)) if made is None else made
         return self._open[number]
 
+    def open_last(self, position: int) -> None:
+        """Open the files from that position on, since they may be removed before `write` needs them."""
+        for number in range(position // self.segment_bytes, self.files):
+            if number not in self._made and number not in self._open:
+                self._made[number] = self.directory.open(file_name(number))
+
     def prepare(self, number: int) -> None:
         """Create the missing files up to that number, each complete and durable. Raises NoSpace."""
         with self._preparing:
@@ -241,7 +247,7 @@ class Storage:
                 try:
                     self._made[self.files] = self._make(self.files)
                 except OSError as error:
-                    if error.errno in EXHAUSTED:
+                    if error.errno in PASSING:
                         raise NoSpace(error.errno, error.strerror) from None
                     raise
                 self.files += 1
@@ -268,7 +274,12 @@ class Storage:
             self._begun = None
             file.close()
             raise
-        self.directory.rename(name + UNFINISHED, name)
+        try:
+            self.directory.rename(name + UNFINISHED, name)
+        except FileNotFoundError:  # it was removed meanwhile
+            self._begun = None
+            file.close()
+            raise
         self.directory.sync()
         self._begun = None
         return file

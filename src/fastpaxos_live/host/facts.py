@@ -98,12 +98,16 @@ class Facts(Struct, frozen=True, omit_defaults=True):
     clock_lag: Lag | None = None  # only 0.5.0 and 0.4.0 send and read it
     login: Count = 0  # of the default user with the password in its file; 0: it does not say
     blocked: Ids = ()  # peers that get its heartbeats, but not all else that it sends
+    lost_files: Text = ""  # why files that are lost can't be made again
 
     @property
     def is_fit(self) -> bool:
-        """Whether it could store a promise and further entries in time. Its master does not see that while idle."""
+        """Whether it could store a promise and further entries in time, and find them after a restart.
+
+        Its master does not see that while idle.
+        """
         has_bad_disk = self.is_disk_full or self.is_disk_stalled or self.is_disk_overdue
-        return not (self.is_stopping or self.is_starved or has_bad_disk)
+        return not (self.is_stopping or self.is_starved or has_bad_disk or self.damage or self.lost_files)
 
     def steady(self) -> "Facts":
         """Return the part whose change the peers should know of at once."""

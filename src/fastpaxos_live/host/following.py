@@ -3,7 +3,6 @@
 from collections.abc import Callable
 
 from ..disk.datadir import DataDir
-from ..disk.removal import remove_members
 from ..peers.seats import Membership, Seat, listing, membership_lines
 from .context import Context
 from .exits import Removed, _Replaced, reason_of
@@ -102,7 +101,7 @@ class Following:
             self._context.data_dir.keep_members(self._founders, membership_lines(known), self._roster._former, peer)
             self._kept, self._kept_peer = known, peer
         elif self._is_abandoned():
-            remove_members(self._context.data_dir.directory)
+            self._context.data_dir.forget_members()
             self._kept = None
 
     def _is_abandoned(self) -> bool:

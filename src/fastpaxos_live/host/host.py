@@ -30,6 +30,7 @@ from .exits import Fatal, LevelUnsupported, MustRebuild, Outnumbered
 from .faults import MemoryFaults
 from .following import Following, _replaced, check_member
 from .headroom import Headroom
+from .healing import FileWatch, Healer
 from .health import Health
 from .limits import HostLimits
 from .log_mark import keep_mark
@@ -87,7 +88,8 @@ class Host:
         self._configured_before = _configured_before(directory) if recalled else ""
         self._fsync = fsync
         self.tuning: LogTuning | None = None  # a bare log has no logged settings
-        self._scrubbing: Task | None = None
+        self._healer: Healer | None = None
+        self._healing: list[Task] = []  # the healer, and those that look for damage
         self._level_max = level_max
         # A blank disk may be that of a cell of one that has grown. Only the others know, so they get time to call.
         wait_s = limits.founding_s if begins_with_all and replicas == 1 else 0
@@ -204,10 +206,20 @@ class Host:
         application.start()
         if isinstance(application, Snapshots):  # a bare log has no status, and nobody to ask for it
             self.health.start(lease_us)
-            if self.limits.scrub_bytes_per_s:
-                self._scrubbing = context.spawn(Scrubber(context, self.health, application).run)
+            self._start_healing(application)
         self.transfers.start()
         context.replica.start(runtime.boot_us(), runtime.wall_ms())
+
+    def _start_healing(self, snapshots: Snapshots) -> None:
+        context, health, limits = self.context, self.health, self.limits
+        if not (limits.scrub_bytes_per_s or limits.files_check_s):
+            return
+        healer = self._healer = Healer(context, health, snapshots)
+        self._healing.append(context.spawn(healer.run))
+        if limits.scrub_bytes_per_s:
+            self._healing.append(context.spawn(Scrubber(context, health, snapshots, healer).run))
+        if limits.files_check_s:
+            self._healing.append(context.spawn(FileWatch(context, health, healer, snapshots).run))
 
     def _begin_mark(self) -> LogMark:
         data_dir, replica = self.data_dir, self.context.replica
@@ -243,6 +255,10 @@ class Host:
         self.transfers.is_disk_full = bool(reason)
         self._application.on_disk_full(bool(reason))
 
+    def heals(self, position: int, size: int) -> bool:
+        """Take a part of the log that can't be read as it was written. Return False if the replica must end."""
+        return self._healer is not None and self._healer.report_read(position, size)
+
     def on_state_lost(self, what: str) -> None:
         """End, since a peer knows that this disk has lost something. The next start rebuilds the replica."""
         try:
@@ -275,8 +291,8 @@ class Host:
         context = self.context
         context.stopping.set()
         self.following.wake()
-        if self._scrubbing is not None:
-            self._scrubbing.cancel()
+        for task in self._healing:
+            task.cancel()
         if self.tuning is not None and self.tuning.task is not None:
             self._recording.append(self.tuning.task)
         if not await join(self.runtime, [task.ended for task in self._recording], self.limits.stop_s):

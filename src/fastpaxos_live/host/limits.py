@@ -119,3 +119,6 @@ class HostLimits:
 
     # --- the mark of the log (log_mark.py)
     mark_s: float = 1.0  # between two syncs of it
+
+    # --- the watch over the files (healing.py)
+    files_check_s: float = 1.0  # between two checks that they are still there; 0: there are none

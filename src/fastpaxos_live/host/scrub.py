@@ -1,18 +1,16 @@
-"""The scrubber: finds damage on the disk while the replica runs, and heals it from memory.
+"""The scrubber: finds damage on the disk while the replica runs, and has it healed (healing.py).
 
-Otherwise only a start would find it, and replicas tend to start together. The cure is a snapshot, which a peer confirms
-like any other. Then the log's beginning moves past the damage, as in any compaction. So a start skips nothing but what
-`meta.json` records as replaced.
+Otherwise only a start would find it, and replicas tend to start together.
 """
 
 from collections.abc import Iterator
 from contextlib import suppress
 
-from ..disk.compaction import log_end
 from ..disk.names import META, snapshots
 from ..disk.scrub import Damaged, check_files, check_log, check_snapshot, is_meta_damaged, mend_header
 from ..disk.segments import file_name, file_number
 from .context import Context
+from .healing import Healer
 from .health import Health
 from .runtime import sleep
 from .snapshots import Snapshots
@@ -26,8 +24,12 @@ IDLE_SLEEP = 9
 class Scrubber:
     """Reads the files of one replica again and again, as fast as its budgets for bytes and processor time allow."""
 
-    def __init__(self, context: Context, health: Health, snapshots: Snapshots) -> None:
-        self._context, self._health, self._snapshots = context, health, snapshots
+    def __init__(self, context: Context, health: Health, snapshots: Snapshots, healer: Healer | None = None) -> None:
+        """Without a `healer` that runs, the scrubber starts one."""
+        if healer is None:
+            healer = Healer(context, health, snapshots)
+            context.spawn(healer.run)
+        self._context, self._health, self._healer = context, health, healer
         self._replica, self._data_dir, self._limits = context.replica, context.data_dir, context.limits
 
     async def run(self) -> None:
@@ -35,15 +37,15 @@ class Scrubber:
         limits, written = self._limits, -1
         pause_s = limits.scrub_pause_s
         while True:
+            await self._healer.wait()
             await sleep(pause_s)
             before, written = written, self._replica.durable_position()
-            was_damaged = bool(self._health.damage)
+            was_damaged = False
             try:
                 await self._check_all()
-                self._health.damage = ""
             except Damaged as damage:
-                was_damaged |= self._health.healed > 0  # a failing disk must not get a snapshot each second
-                await self._heal(damage)
+                was_damaged = self._health.healed > 0  # a failing disk must not get a snapshot each second
+                self._healer.report(damage)
             except (OSError, MemoryError, RuntimeError):
                 pass  # a lack of resources, which the next pass may not meet
             is_eager = written != before and not was_damaged
@@ -78,24 +80,5 @@ class Scrubber:
                 times = BUSY_SLEEP if served != served_before else IDLE_SLEEP
                 await sleep(max(size / self._limits.scrub_bytes_per_s, times * step.processor_s))
         except Damaged as damage:
-            kept = await context.run(snapshots, self._data_dir.directory, thread=THREAD)
-            begins = self._data_dir.meta.begins
-            if damage.snapshot in kept or damage.position >= begins.position or max(kept, default=0) < begins.instance:
+            if await self._healer.is_current(damage, THREAD):
                 raise
-
-    async def _heal(self, damage: Damaged) -> None:
-        context, replica = self._context, self._replica
-        if str(damage) != self._health.damage:
-            context.log.error("a file is damaged: a snapshot will replace it", place=str(damage))
-            self._health.damage = str(damage)
-        if 0 <= damage.position < replica.durable_position():  # more may follow, so the log begins anew at its end
-            end, until = replica.durable_position(), context.now() + self._limits.log_wait_s
-            replica.cut_log()
-            context.touch()
-            while log_end(replica) < end and context.now() < until:
-                await sleep(self._limits.poll_s)
-        if log_end(replica) > damage.position and await self._snapshots.replace(damage):
-            self._health.damage, self._health.healed = "", self._health.healed + 1
-            context.log.warning(
-                "the damage is healed; `replay` may not reach the states between the damage and this instance",
-                instance=self._data_dir.meta.begins.instance)

@@ -12,7 +12,7 @@ from typing import Protocol
 import msgspec
 
 from ..codec.users import Users, table_revision
-from ..disk.files import EXHAUSTED, TRANSIENT
+from ..disk.files import PASSING, TRANSIENT
 from ..peers.lineage import is_restored
 from ..spec.limits import INSTANCE_MAX, USERS_AT
 from .context import Context
@@ -149,7 +149,7 @@ class LogTuning:
         try:
             await context.run(context.data_dir.record_fsync, policy)
         except (OSError, RuntimeError) as error:
-            if isinstance(error, OSError) and error.errno not in EXHAUSTED | TRANSIENT:
+            if isinstance(error, OSError) and error.errno not in PASSING | TRANSIENT:
                 context.fail(Fatal(f"the fsync policy can't be written: {reason_of(error)}"))
             else:
                 context.log.warning("the fsync policy can't be written yet", reason=reason_of(error))

@@ -14,6 +14,8 @@ from .facts import Facts, Rest
 from .handover import HandOverFailed, hand_over, is_brief
 
 DISK_FULL, STARVED, LOSSY = "its disk is full", "it hardly gets a processor", "its links lose packets"
+DISK_LOST = "its log is lost"
+_NO_WRITES = DISK_FULL, DISK_LOST  # a successor can't get the same fault by being the master, and no write gets OK
 
 
 class _Attempt(NamedTuple):
@@ -49,10 +51,10 @@ class Sickness:
             if now > self._tried_at + 2 * limits.sick_s_max:
                 self._wait_s = limits.sick_s
             self._due_at = now + self._wait_s
-        elif now >= self._due_at and (reason == DISK_FULL or is_brief(self._context)):
+        elif now >= self._due_at and (reason in _NO_WRITES or is_brief(self._context)):
             self._due_at, self._tried_at, self._wait_s = None, now, min(2 * self._wait_s, limits.sick_s_max)
             earlier = dict(self._attempts)
-            if reason != DISK_FULL:  # the successor must know of the rest when it begins
+            if reason not in _NO_WRITES:  # the successor must know of the rest when it begins
                 rest_s = _next_rest_s([*rests, *(rest for rest in own.rests if rest.reason == reason)], limits.rest_s)
                 self._attempts[reason] = _Attempt(now, min(rest_s, limits.rest_s_max))
             self._context.spawn(self._give_way, successor, reason, earlier)
@@ -89,7 +91,9 @@ def _next_rest_s(earlier: Sequence[Rest], first_s: float) -> float:
 
 
 def _reason(own: Facts, peers: Mapping[int, Facts]) -> str:
-    return DISK_FULL if own.reign is not None and own.is_disk_full else slowness(own, peers)
+    if own.reign is not None and own.is_disk_full:
+        return DISK_LOST if own.lost_files else DISK_FULL
+    return slowness(own, peers)
 
 
 def _successor(own: Facts, peers: Mapping[int, Facts]) -> int:

@@ -13,7 +13,7 @@ from typing import TypeVar
 
 from .._api import Status
 from ..disk.names import snapshot_name, snapshots
-from ..disk.scrub import Damaged
+from ..disk.scrub import Damaged, Lost
 from ..disk.snapshots import KEPT, BadSnapshot, Handle, SnapshotWriter, read_handle
 from ..spec.formats import SNAPSHOT_GIVEN_UP, SNAPSHOT_MORE, SNAPSHOT_TURN
 from .context import Context
@@ -114,7 +114,8 @@ class Snapshots:
         self._saving = saving
         self._headroom = headroom
         self._woken = Event()
-        self._cure: _Cure | None = None  # that the scrubber waits for
+        self._cure: _Cure | None = None  # that the healer waits for
+        self._curing: Damaged | None = None  # that the snapshot under way replaces
         runtime, directory = context.runtime, context.data_dir.directory
         saving.notify, saving.now, saving.wall_ms = self._on_command, runtime.now, runtime.wall_ms
         saving.last = runtime.wall_ms() // 1000
@@ -172,12 +173,17 @@ class Snapshots:
         return cure.has_worked
 
     async def _heal(self, cure: _Cure) -> None:
-        self._cure, taken = None, self._saving.taken
+        self._cure, self._curing, taken = None, cure.damage, self._saving.taken
         try:
             await self._take()
             cure.has_worked = self._saving.taken > taken and await self._files.drop_damaged(cure.damage)
         finally:
+            self._curing = None
             cure.ended.set()
+
+    def abandon(self) -> None:
+        """Give up the snapshot under way, if there is one."""
+        self._files.abandon()
 
     def _on_command(self) -> None:
         if self._saving.cancelled:
@@ -341,7 +347,8 @@ class Snapshots:
         space = files.grown() / max(1, files.grown() + self._headroom.surplus)
         files.is_disk_full = status["disk_full"]
         self._was_full |= files.is_disk_full
-        files.urged = max(ATTEMPTS[self._attempt], memory, replay, space)
+        is_lost = isinstance(self._curing if self._cure is None else self._cure.damage, Lost)  # perhaps at all replicas
+        files.urged = max(ATTEMPTS[self._attempt], memory, replay, space, URGENT * is_lost)
         if memory > 1 and self._attempt + 1 < len(ATTEMPTS):
             self._is_overloaded = True
             self._replica.end_snapshot()
@@ -381,7 +388,8 @@ class Snapshots:
         # Waits until a peer has had the same state since the snapshot began. So a corrupt state reaches neither a later
         # process nor, in a snapshot, the peers: the right one could then be outvoted.
         #
-        # A replica whose disk is full lags, so it can't be compared, and only this snapshot lets it catch up.
+        # A replica whose disk is full lags, so it can't be compared, and only this snapshot lets it catch up. So may a
+        # peer that needs a damaged part of this replica's log.
         deadline = self._context.now() + self._limits.confirm_s
         while (checks := self._replica.checks())["same_us"] <= since_us:
             if self._replica.status()["quorum"] == 1 and not checks["doubted"]:
@@ -389,9 +397,10 @@ class Snapshots:
             if self._saving.cancelled:
                 raise GivenUp(CANCELLED)
             if self._context.now() >= deadline:
-                if self._was_full and not checks["doubted"]:
+                if (self._was_full or self._curing is not None) and not checks["doubted"]:
+                    state = "full" if self._was_full else "damaged"
                     self._context.log.warning(
-                        "a snapshot is kept that no peer has confirmed, since the disk is full")
+                        f"a snapshot is kept that no peer has confirmed, since the disk is {state}")
                     return
                 raise GivenUp("no peer confirmed the state")
             await sleep(self._limits.poll_s)

@@ -298,6 +298,9 @@ class _Judge:
             return None
         ailments = (
             (facts.is_stopping, "stopping", "{} is stopping", "start it again"),
+            (facts.lost_files, "disk_lost", f"{{}} has lost files and can't make them again: {facts.lost_files}",
+             "if the others are sound restart it with an empty directory; otherwise do not stop it: its memory may be "
+             "the only copy. Then run `fastpaxos-live backup` and restore that"),
             (facts.is_disk_stalled, "disk_stalled", "the disk of {} is stalled", "check that device; replace it"),
             (facts.is_disk_full, "disk_full", "the disk of {} is full", "free space there or enlarge the volume"),
             (facts.is_disk_overdue, "disk_overdue", "the disk of {} needs more than a lease for a sync",
@@ -322,7 +325,7 @@ class _Judge:
         if id in reign.lagging:
             return self._cause(
                 "lagging", PROBLEM, [id], "{} lags", "wait while it catches up; if it does not check its disk and link")
-        if not self._is_fit(id):
+        if not self._is_fit(id) and not (id in self.facts and self.facts[id].damage):  # `_wear` names that
             return self._cause(
                 "unreported", PROBLEM, [id], f"{{}} answers {master} but has not reported good health lately",
                 "if that lasts check whether its link is overloaded")
@@ -378,11 +381,11 @@ class _Judge:
         yield from self._clocks()
 
     def _wear(self, id: int, facts: Facts) -> Iterator[Cause]:
-        if facts.damage:
+        if facts.damage and not facts.lost_files:
             yield self._cause(
                 "disk_damaged", PROBLEM, [id], f"the disk of {{}} has a damaged file: {facts.damage}",
                 "it heals that with a snapshot; do not restart it before. If this lasts see its log")
-        elif facts.healed:
+        elif facts.healed and not facts.lost_files:
             yield self._cause(
                 "disk_healed", NOTE, [id], "{} has healed a damaged file", "check that device: more may follow")
         if facts.store_bytes_max:

@@ -138,6 +138,9 @@ class OsDirectory:
 
     def lock(self, name: str) -> None:
         """See `Directory`."""
+        if self._lock >= 0:  # its file was removed
+            former, self._lock = self._lock, -1
+            os.close(former)
         self._lock = self._open(name, os.O_CREAT)
         fcntl.flock(self._lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
         _write_in_place(self._lock)  # it holds the log's mark, and is older than the directory's flag
@@ -155,6 +158,10 @@ class OsDirectory:
     def size(self, name: str) -> int:
         """See `Directory`."""
         return os.stat(name, dir_fd=self._directory).st_size
+
+    def inode(self, name: str) -> int:
+        """See `Directory`."""
+        return os.stat(name, dir_fd=self._directory).st_ino
 
     def open(self, name: str) -> OsFile:
         """See `Directory`."""

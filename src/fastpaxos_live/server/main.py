@@ -317,7 +317,7 @@ class Process:
             service.handle, service.on_open, service.on_close, self._on_peer_lost, host.fail,
             on_divergence, host.faults.found, host.on_disk_full, DisconnectLog(self._address).tell, host.on_parts,
             host.data_dir.record_lease, host.catch_up.begins_at, host.data_dir.record_level,
-            service.hub.poll, service, self._on_turn,
+            service.hub.poll, service, self._on_turn, host.heals,
         )
         self.edge = load_edge(core)(
             self.loop, replica, len(config.replicas), me.id, storage, found.position, config.fsync, hooks)

@@ -6,10 +6,11 @@ from dataclasses import dataclass
 from .._api import ReplicaDriver, Status
 from ..config.cell import CellConfig
 from ..host.facts import Facts
-from ..host.tolerance import Assessment
+from ..host.tolerance import Assessment, plain
 from ..spec.levels import LEVEL_FACTS
 
 WAITS = "a new cell waits for"
+LOST = "files are lost"
 OTHER_PASSWORD = "its password is not the master's: add it there with `ACL SETUSER default >PASSWORD`"
 BLOCKED = "its link to the master passes heartbeats but not all requests: check its MTU and firewall"
 UNCHECKED = "it has not compared its password with the master's yet"
@@ -30,6 +31,7 @@ class Readiness:
     peer_facts: Callable[[], Mapping[int, Facts]] | None = None  # as `host.health.Health.peer_facts`
     compared_with: int = 0  # the master that has stated `master_login`
     is_blocked: Callable[[int], bool] = lambda id: False  # as `host.health.Health.is_blocked`
+    lost_files: Callable[[], str] = str  # as `host.facts.Facts.lost_files`
 
     def note_master_login(self, login: int) -> None:
         """Take the login in the master's latest facts. Without fresh ones it is 0, and the last one stands."""
@@ -49,6 +51,7 @@ class Readiness:
             has_other_password=is_compared and self.master_login > 0 and self.is_refused_by(self.master_login),
             awaits_password=is_follower and not is_compared and self._expects_facts(status),
             is_blocked=is_follower and self.is_blocked(status["master"]),
+            lost_files=self.lost_files(),
         )
 
     def _learn_login(self, master: int) -> bool:
@@ -76,6 +79,7 @@ def why_not_ready(
     has_other_password: bool = False,
     awaits_password: bool = False,
     is_blocked: bool = False,
+    lost_files: str = "",
 ) -> str:
     """Return why the cell can't count on this replica in a majority right now, in one line; "" if it can.
 
@@ -85,6 +89,7 @@ def why_not_ready(
     has_majority = len(status["heard"]) >= status["quorum"]
     reasons = (
         (is_stopping, "stopping"),
+        (lost_files, f"{LOST}: {plain(lost_files)}"),
         (status["disk_stalled_ms"], f"the disk has been stalled for {status['disk_stalled_ms']} ms"),
         (status["disk_full"], "the disk is full"),
         (has_other_password, OTHER_PASSWORD),

@@ -233,6 +233,7 @@ class Service:
         self.agent.listen_to(self.hub)
         self.cell.readiness.awaited = lambda: host.health.awaited()
         self.cell.readiness.assess = host.health.assessment
+        self.cell.readiness.lost_files = lambda: host.health.lost_files
         gate = self.access.gate
         host.health.login = gate.users().configured
         self.cell.readiness.is_refused_by = gate.is_refused_by

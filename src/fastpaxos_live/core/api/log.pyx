@@ -113,6 +113,12 @@ cdef class LogInterface:
     def cut_log(self):
         log_cut(self.log)
 
+    def skip_log(self, uint64_t position):
+        log_skip(self.log, position)
+
+    def note_unlinked(self, bint is_unlinked):
+        log_note_unlinked(self.log, is_unlinked)
+
     def forget_log(self, uint64_t instance, uint64_t position):
         if not log_compacted(self.log) <= instance <= log_applied(self.log):
             raise ValueError("the instance must be applied, and not compacted yet")

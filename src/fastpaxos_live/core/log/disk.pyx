@@ -1,7 +1,8 @@
 # The write-ahead log: write groups at increasing positions (PML 4.2, 5.1).
 #
 # Invariants:
-#  1. There are no gaps between groups; each starts at a multiple of GROUP_ALIGN, or of `align` if that is larger.
+#  1. Each group starts at a multiple of GROUP_ALIGN, or of `align` if that is larger. There are no gaps between
+#     groups, except behind a file that is lost (log_skip).
 #  2. At most one group is being written; frames appended meanwhile collect in the open group.
 #  3. A frame appended now is durable when `durable_group` reaches disk_frontier.
 
@@ -43,6 +44,10 @@ cdef struct LogDisk:
     uint64_t limit             # frames that can be refused may extend the log up to here; 0: there is no limit
     uint64_t end               # with a limit: end of the last file, if known
     bint out_of_space          # the next entry did not fit
+    uint64_t space_limit       # `limit` and `end` as the free space has them, while `is_unlinked` overrides them
+    uint64_t space_end
+    bint is_unlinked           # the open file is lost, and no other can be made
+    uint64_t skips_to          # the group after the open one begins here, if that is later
     bint is_held               # no group leaves until the directory has recorded a level (levels.pyx)
     bint awaits_policy         # no group leaves until the driver follows a new fsync policy
     bint was_nonvoting         # the replica wrote one of the replayed groups while it was non-voting
@@ -139,9 +144,23 @@ cdef inline uint64_t disk_free_bytes(LogDisk *d) noexcept nogil:
 
 cdef void log_limit(Log *log, uint64_t position, uint64_t end) noexcept nogil:
     expect(not end or position <= end, b"the limit must be within the log files")
-    log.disk.limit = position
-    log.disk.end = end
+    log.disk.space_limit, log.disk.space_end = position, end
+    log.disk.limit = 1 if log.disk.is_unlinked else position
+    log.disk.end = 0 if log.disk.is_unlinked else end   # elections go on, so that reads do
     log.disk.out_of_space = False
+
+
+cdef void log_note_unlinked(Log *log, bint is_unlinked) noexcept nogil:
+    log.disk.is_unlinked = is_unlinked
+    log_limit(log, log.disk.space_limit, log.disk.space_end)
+
+
+cdef void log_skip(Log *log, uint64_t position) noexcept nogil:
+    # Go on in the file after that position's. The frames of the open group have their places, so the gap follows it.
+    cdef uint64_t following = (position // log.disk.segment + 1) * log.disk.segment
+    if following > u64_max(log.disk.base, log.disk.skips_to):
+        log.disk.skips_to = following
+        disk_append_promise(log, log.machines.acceptor.promised)
 
 
 cdef void disk_note_start(LogDisk *d) noexcept nogil:
@@ -212,6 +231,9 @@ cdef size_t log_drain(Log *log, uint64_t *position, const char **data, bint *syn
         log.disk.writing_since, log.disk.excused_until = log.now, 0
         for id in range(1, log.replicas + 1):
             log.peers[id].acked_before_write = log.machines.reign.acked[id]
+        if log.disk.skips_to > log.disk.base:
+            log.disk.base = log.disk.skips_to
+            disk_append_promise(log, a.promised)
     return size
 
 
@@ -235,7 +257,8 @@ cdef size_t disk_drain(
     if disk_is_busy(d) or not disk_size(d):
         return 0
     debug_expect(
-        d.base % GROUP_ALIGN == 0 and d.durable_position == d.base, b"write groups must be aligned and contiguous")
+        d.base % GROUP_ALIGN == 0 and (d.durable_position == d.base or d.base == d.skips_to),
+        b"write groups must be aligned and contiguous")
     memset(&h, 0, sizeof(h))
     h.replica = <uint8_t>d.replica
     h.incarnation = <uint16_t>d.incarnation

@@ -5,7 +5,7 @@ from itertools import combinations
 from typing import Any
 
 from ...host.tolerance import PROBLEM, survived
-from ...service.readiness import WAITS
+from ...service.readiness import LOST, WAITS
 from ...spec.levels import LEVEL_FACTS
 from ..cluster.survey import databases_of
 from ..remote.query import FIRST_VERSION, LEVELS, Info, Member, causes_of, find_master
@@ -25,7 +25,7 @@ _DATA_DOUBTED = (  # one that is down may have been recovered, and then needs no
 # The causes that a replica knows of itself, also at a level at which it can't tell its peers.
 FIRST_HAND = {
     "stopping", "disk_stalled", "disk_full", "disk_overdue", "rebuilding", "slow_disk", "diverged", "volatile",
-    "starved", "disk_damaged", "disk_healed", "memory_short",
+    "starved", "disk_damaged", "disk_lost", "disk_healed", "memory_short",
 }  # fmt: skip
 
 COPYING = (
@@ -230,7 +230,9 @@ def replica_problems(member: Member, info: Info, master: Info | None) -> list[st
             problems.append(f"{member.name} lags by {lag} instances")
         if member.name not in master["heard"].split(","):
             problems.append(f"{master['replica']} gets no heartbeat replies from {member.name}")
-    if info.get("disk_stalled_ms"):
+    if str(info.get("not_ready_reason")).startswith(LOST):
+        problems.append(f"{member.name} is not ready: {info['not_ready_reason']}")
+    elif info.get("disk_stalled_ms"):
         problems.append(f"the disk of {member.name} is stalled")
     elif info.get("disk_full"):
         problems.append(f"the disk of {member.name} is full")

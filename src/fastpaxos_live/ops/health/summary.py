@@ -38,7 +38,8 @@ def cell_verdict(report: dict[str, Any]) -> str:
 
 
 def _lacks_space(report: dict[str, Any], voters: Sequence[dict[str, Any]]) -> bool:
-    full = {name for cause in report["causes"] if cause["kind"] == "disk_full" for name in cause["replicas"]}
+    causes = [cause for cause in report["causes"] if cause["kind"] in ("disk_full", "disk_lost")]
+    full = {name for cause in causes for name in cause["replicas"]}
     up = {row["name"] for row in voters if row["role"] != "down"}
     return report["master"] in full or bool(up & full) and len(up - full) <= len(voters) // 2
 

@@ -47,6 +47,12 @@ class LogInterface:
     def cut_log(self) -> None:
         self.log.cut()
 
+    def skip_log(self, position: int) -> None:
+        self.log.skip(position)
+
+    def note_unlinked(self, is_unlinked: bool) -> None:
+        self.log.note_unlinked(is_unlinked)
+
     def forget_log(self, instance: int, position: int) -> None:
         if not self.log.compacted() <= instance <= self.log.applied():
             raise ValueError("the instance must be applied, and not compacted yet")

@@ -1,7 +1,8 @@
 """The write-ahead log: write groups at increasing positions (PML 4.2, 5.1).
 
 Invariants:
- 1. There are no gaps between groups; each starts at a multiple of GROUP_ALIGN, or of `align` if that is larger.
+ 1. Each group starts at a multiple of GROUP_ALIGN, or of `align` if that is larger. There are no gaps between groups,
+    except behind a file that is lost (`skip`).
  2. At most one group is being written; frames appended meanwhile collect in the open group.
  3. A frame appended now is durable when `durable_group` reaches `frontier()`.
 """
@@ -58,6 +59,26 @@ class LogDisk:
     slow_at: int = 0  # when `slow_us` was last set
     promise_us: int = 0  # how long a promise takes to become durable
     excused_until: int = 0  # a master stays despite this write until then, since the other disks are slow, too
+    space: tuple[int, int] = (0, 0)  # `limit` and `end` as the free space has them, while `is_unlinked` overrides them
+    is_unlinked: bool = False  # the open file is lost, and no other can be made
+    skips_to: int = 0  # the group after the open one begins here, if that is later
+
+    def note_limit(self, position: int, end: int) -> None:
+        """See `_api.LogInterface.limit_log`."""
+        self.space, self.out_of_space = (position, end), False
+        self.limit, self.end = (1, 0) if self.is_unlinked else self.space  # elections go on, so that reads do
+
+    def note_unlinked(self, is_unlinked: bool) -> None:
+        """See `_api.LogInterface.note_unlinked`."""
+        self.is_unlinked = is_unlinked
+        self.note_limit(*self.space)
+
+    def skip(self, position: int, promised: int) -> None:
+        """Go on in the file after that position's. The open group's frames have their places, so the gap follows it."""
+        following = (position // self.segment + 1) * self.segment
+        if following > max(self.base, self.skips_to):
+            self.skips_to = following
+            self.append_promise(promised)
 
     def _note_start(self) -> None:
         if not self.starts or self.starts[-1] // self.segment != self.base // self.segment:
@@ -190,6 +211,9 @@ class LogDisk:
         self.replacing, self.replaced = self.replaced, 0
         self.is_syncing = self.sync or not self.is_relaxed
         self.frames, self.size, self.sync = [], 0, False
+        if self.skips_to > self.base:
+            self.base = self.skips_to
+            self.append_promise(promised)
         return write
 
     def durable(self, position: int) -> bool:

@@ -620,7 +620,7 @@ class PaxosLog:
         return self.disk.is_late()
 
     def limit(self, position: int, end: int) -> None:
-        self.disk.limit, self.disk.end, self.disk.out_of_space = position, end, False
+        self.disk.note_limit(position, end)
 
     def reads(self) -> list[DiskRead]:
         """Return the reads that catch-up has asked for since the last call."""
@@ -656,6 +656,12 @@ class PaxosLog:
 
     def cut(self) -> None:
         self.disk.cut(self.acceptor.promised)
+
+    def note_unlinked(self, is_unlinked: bool) -> None:
+        self.disk.note_unlinked(is_unlinked)
+
+    def skip(self, position: int) -> None:
+        self.disk.skip(position, self.acceptor.promised)
 
     def compact(self, instance: int, position: int) -> None:
         self.entries.compact(instance, position)

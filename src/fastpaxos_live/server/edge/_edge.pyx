@@ -227,12 +227,23 @@ cdef class Edge:
         if mark is not None:
             m.seed, m.position, m.block = mark.seed, mark.position, mark.block
             m.file = writer_open(self.writer.directory, name, O_RDWR | O_CLOEXEC)
-        error = writer_create_thread(&self.writer.thread, writer_main, self.writer)
+            mark.on_reopen = self._reopen_mark
+        self.writer.open_flags = O_RDWR | O_CLOEXEC   # the thread begins with the policy, which adds to these
+        error = writer_open_last(self.writer) or writer_create_thread(&self.writer.thread, writer_main, self.writer)
         if error:
             raise OSError(error, os.strerror(error))
         self.started = True
         self.loop.add_reader(self.epoll, self._on_ready)
         self.touch()
+
+    def _reopen_mark(self):
+        # The writer's thread may be using the descriptor, so its number stays.
+        if self.writer.mark.file >= 0:
+            file = os.open(LOCK, os.O_RDWR | os.O_CLOEXEC, dir_fd=self.writer.directory)
+            try:
+                os.dup2(file, self.writer.mark.file, inheritable=False)
+            finally:
+                os.close(file)
 
     def keep_free(self, uint64_t size):
         pthread_mutex_lock(&self.writer.lock)
@@ -574,15 +585,18 @@ cdef class Edge:
             try:
                 data = await self.loop.run_in_executor(None, self.storage.read, position, length)
             except StorageError as error:
-                self._fail(str(error))
-                return
+                self._miss(position, length, error)
+                data = b""
             except (OSError, RuntimeError):  # RuntimeError: no thread could be started
                 data = b""
         if not self.halted:
             if damaged := self.replica.read_done(position, data):
-                self._fail(str(log_damaged(damaged)))
-            else:
-                self.touch()
+                self._miss(position, length, log_damaged(damaged))
+            self.touch()
+
+    def _miss(self, position, length, error):
+        if not self.halted and not self.hooks.heals(position, length):
+            self._fail(str(error))
 
     cdef void _answer_calls(self) noexcept:
         try:

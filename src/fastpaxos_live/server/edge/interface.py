@@ -9,7 +9,7 @@ from socket import IPPROTO_TCP, socket
 from typing import Any, NamedTuple, Protocol
 
 from ..._api import MemoryFault, ReplicaDriver, SnapshotFrame
-from ...disk.files import EXHAUSTED
+from ...disk.files import PASSING
 from ...host.exits import Fatal
 from ...host.lingering import LINGER_S as LINGER_S
 from ...host.settings import LogWriter
@@ -64,6 +64,8 @@ class Hooks(NamedTuple):
     # Called after each turn that `watch_turns` has asked for, and after each that may have changed the replica's place
     # in its cell; the argument says whether this one may have. Returns whether the event loop has got work.
     on_turn: Callable[[bool], bool] = lambda has_changed: False
+    # A part of the log can't be read as it was written: (position, size). Returns False if that must end the replica.
+    heals: Callable[[int, int], bool] = lambda position, size: False
 
 
 class Edge(LogWriter, Protocol):
@@ -146,7 +148,7 @@ class MetaWriter:
             await self._loop.run_in_executor(None, store, value)
         except Exception as error:
             # The replica does without it meanwhile. A shortage, even of threads, may be temporary.
-            if isinstance(error, RuntimeError) or isinstance(error, OSError) and error.errno in EXHAUSTED:
+            if isinstance(error, RuntimeError) or isinstance(error, OSError) and error.errno in PASSING:
                 self._writing = self._loop.create_task(self._retry())
                 return
             self._failed(f"the {what} can't be written: {getattr(error, 'strerror', None) or error!r}")

@@ -66,6 +66,7 @@ class Edge:
         self.clients = 0
         self.halted = False
         self._storage = storage
+        storage.open_last(position)
         self.disk = Disk(self, storage, fsync)
         self.watch = Watch(loop)
         self.linger = Linger(loop, lambda: interface.vacancies(hooks, self.clients))
@@ -299,9 +300,9 @@ class Connection(asyncio.Protocol, ABC):
         if self.session is None:
             self.take(data)
             return
-        parts, part, self.is_fresh = [], None, False
         if not self._takes_input():
             return
+        parts, part, self.is_fresh = [], None, False
         try:
             self.session.feed(data)
             while part := self.session.read():
@@ -701,22 +702,27 @@ class Disk:
     def start_reads(self) -> None:
         """Hand the reads that the replica wants to the reader, in order."""
         for position, size in self.edge.replica.drain_reads():
-            then = partial(self._read_done, position)
+            then = partial(self._read_done, position, size)
             begins_at = self.edge.hooks.read_at(time.monotonic(), size, self._position)
             self._run(self._reader, partial(self._read, position, size, begins_at), then)
 
-    def _read(self, position: int, size: int, begins_at: float) -> bytes:
+    def _read(self, position: int, size: int, begins_at: float) -> bytes | StorageError:
         time.sleep(max(0, begins_at - time.monotonic()))
         try:
             return self._storage.read(position, size)
+        except StorageError as error:
+            return error
         except OSError:
             return b""
 
-    def _read_done(self, position: int, data: bytes) -> None:
-        if not self.edge.halted:
-            self.edge.touch()
-            if damaged := self.edge.replica.read_done(position, data):
-                self.edge.fail(str(log_damaged(damaged)))
+    def _read_done(self, position: int, size: int, found: bytes | StorageError) -> None:
+        if self.edge.halted:
+            return
+        self.edge.touch()
+        if damaged := self.edge.replica.read_done(position, found if isinstance(found, bytes) else b""):
+            found = log_damaged(damaged)
+        if isinstance(found, StorageError) and not self.edge.hooks.heals(position, size):
+            self.edge.fail(str(found))
 
     def _run(
         self, executor: ThreadPoolExecutor, work: Callable[[], Any], then: Callable[[Any], None],

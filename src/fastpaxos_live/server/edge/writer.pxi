@@ -10,7 +10,8 @@
 #  4. A sync covers every file written to, older files first: a log must not have holes.
 #  5. Before a group that reaches the end of a file is written, the next file is complete (see disk/storage.py).
 #  6. A shortage of disk space or descriptors while a file is prepared is no error, since nothing of the log is written
-#     then. The writer reports it (`shortage`, `limit`) and retries. A group that needs the file waits.
+#     then. Nor is the removal of that file or of the directory. The writer reports it (`shortage`, `limit`) and
+#     retries. A group that needs the file waits.
 #  7. No group is taken while a write that no finished sync covers is a whole interval old.
 #  8. The mark follows each sync that has succeeded, and precedes the report of its group (mark.pxi).
 #
@@ -149,7 +150,7 @@ cdef extern from *:
     int eventfd_write(int, uint64_t) nogil
     int snprintf(char *, size_t, const char *, ...) nogil
     int fcntl(int, int, ...) nogil
-    int errno, EAGAIN, EINTR, ENOSPC, EDQUOT, EMFILE, ENFILE, EOPNOTSUPP, ENOSYS, F_DUPFD_CLOEXEC
+    int errno, EAGAIN, EINTR, ENOSPC, EDQUOT, EMFILE, ENFILE, ENOENT, EOPNOTSUPP, ENOSYS, F_DUPFD_CLOEXEC
     int EFD_NONBLOCK, EFD_CLOEXEC, O_RDWR, O_CREAT, O_TRUNC, O_CLOEXEC, O_DIRECT, F_SETFL
 
 cdef enum:
@@ -269,7 +270,7 @@ cdef int writer_fail(Writer *w, const char *what, int error) noexcept nogil:
 
 
 cdef inline bint writer_is_shortage(int error) noexcept nogil:
-    return error == ENOSPC or error == EDQUOT or error == EMFILE or error == ENFILE
+    return error == ENOSPC or error == EDQUOT or error == EMFILE or error == ENFILE or error == ENOENT
 
 
 cdef int writer_get(Writer *w, const char *name, int flags) noexcept nogil:
@@ -459,6 +460,18 @@ cdef int writer_file(Writer *w, uint64_t number, SegmentFile **found) noexcept n
     slot.dirty = False
     found[0] = slot
     return writer_fail(w, b"open of a log file", errno) if slot.file < 0 else 0
+
+
+cdef int writer_open_last(Writer *w) noexcept nogil:
+    # Open the files that an earlier process has prepared, since they may be removed before the first write to them.
+    # Return an errno.
+    cdef char name[24]
+    cdef SegmentFile *file = NULL
+    cdef uint64_t number = w.end // w.segment_bytes
+    if number + 1 < w.ready:
+        snprintf(name, sizeof(name), b"log.%08llx", <unsigned long long>number + 1)
+        w.made.file, w.made.number = writer_open(w.directory, name, w.open_flags), number + 1
+    return writer_file(w, number, &file)
 
 
 cdef int writer_put(Writer *w, int file, const char *data, size_t size, uint64_t position) noexcept nogil:

@@ -268,7 +268,7 @@ class Disk:
 
     def lock(self, name: str) -> None:
         """See `Directory`."""
-        if self._locked:
+        if self._locked and name in self.files:
             raise BlockingIOError
         self._locked = True
         if name not in self.files:
@@ -285,6 +285,10 @@ class Disk:
     def size(self, name: str) -> int:
         """See `Directory`."""
         return len(self._file(name).data)
+
+    def inode(self, name: str) -> int:
+        """See `Directory`."""
+        return id(self._file(name))
 
     def open(self, name: str) -> SimFile:
         """See `Directory`."""

@@ -15,8 +15,9 @@ from typing import Any, Protocol
 from ..._api import Config
 from ...disk.compaction import Beginning
 from ...disk.datadir import DataDir, Identity, LevelTooHigh, NoSpaceToStart, open_data_dir
+from ...disk.names import LOCK, META
 from ...disk.recovery import Recovery
-from ...disk.segments import file_number
+from ...disk.segments import file_name, file_number
 from ...disk.snapshots import load_snapshot
 from ...disk.startup import REFUSALS, Started, start_up
 from ...disk.storage import log_damaged
@@ -56,6 +57,7 @@ from .turns import SPINS_MAX as SPINS_MAX
 from .turns import Turns
 from .writer import Writer
 
+REMOVALS = "lost_file", "emptied_file", "emptied_dir"  # faults after which a cure leaves a sound disk
 STOP_POLL_US = 1000  # between two checks whether a replica that stops has finished its write
 
 
@@ -377,6 +379,14 @@ class Node:
         self.events[event] += 1
         if event == "snapshot taken":
             self.world.count("snapshots")
+        elif event.startswith("the damage is healed") and self.damage.startswith(REMOVALS) and self._has_all_files():
+            self.world.count("files_healed")
+            self.damage, self.sure = "", True  # so each later start must find all that the replica has acknowledged
+
+    def _has_all_files(self) -> bool:
+        files, size = self.disk.durable_files, self.world.plan.segment_bytes
+        numbers = range(self.data_dir.meta.begins.position // size, self.storage.files)
+        return all(name in files and len(files[name].data) > 0 for name in (META, LOCK, *map(file_name, numbers)))
 
     def observe_host(self) -> None:
         """Show the checks what the host's last job has done to the disk."""
@@ -733,7 +743,7 @@ class Node:
     def _on_read_done(self, position: int, data: bytes) -> None:
         self._event(t.READ_DONE, position, len(data))
         if damaged := self.replica.read_done(position, data):
-            self.writer.miss(log_damaged(damaged))
+            self.writer.miss(log_damaged(damaged), position, len(data))
         elif data and position < self.writer.vouched_told:
             self.world.check.handed_on(self.id, self.world.cell_id, position, data)
 

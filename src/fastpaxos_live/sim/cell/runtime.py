@@ -47,6 +47,7 @@ def small_limits(plan: Plan, fetch_bytes: int) -> HostLimits:
         vote_check_s=lease_s / 4, notes_s=NOTES_US / 1e6 / (1 + LATE), evidence_s=lease_s,
         facts_check_s=lease_s, facts_s=lease_s / 2, facts_age_s=FACTS_AGE_LEASES * lease_s,
         starved_s=6 * lease_s, clock_s=2 * lease_s, scrub_bytes_per_s=plan.scrub_bytes_per_s, scrub_pause_s=2 * lease_s,
+        files_check_s=lease_s if plan.scrub_bytes_per_s else 0,
         fit_s=2 * lease_s, fit_poll_s=lease_s / 20, change_s=6 * lease_s,
         rest_s=8 * lease_s, wait_master_s=plan.wait_master_us / 1e6, dismissal_s=2 * lease_s,
         step_down_s=2 * max(plan.patience_us / 1e6, lease_s) - lease_s,

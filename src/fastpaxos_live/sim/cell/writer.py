@@ -98,7 +98,8 @@ class Writer:
 
     def write(self, position: int, data: bytes, must_sync: bool) -> None:
         world = self.world
-        if self.writing is not None or position != self.durable or len(data) % 64 or not data:
+        skips = self.node.damage and position > self.durable and not position % world.plan.segment_bytes  # a lost file
+        if self.writing is not None or position != self.durable and not skips or len(data) % 64 or not data:
             raise Violation(
                 f"write group of {len(data)} bytes at {position}: the log ends at {self.durable}, "
                 f"{'a' if self.writing else 'no'} write is under way"
@@ -258,17 +259,18 @@ class Writer:
         try:
             data = self.node.storage.read(position, length)
         except StorageError as error:
-            self.miss(error)
+            self.miss(error, position, length)
             return b""
         except OSError:
             return b""
         return data
 
-    def miss(self, error: StorageError) -> None:
+    def miss(self, error: StorageError, position: int = 0, length: int = 0) -> None:
         # A part of the log that it wrote can't be read.
         if not self.node.damage:
             raise Violation(f"replica {self.node.id} can't read its log, and its disk is sound: {error}")
-        self.node.fail(error)
+        if not (length and self.node.host.heals(position, length)):
+            self.node.fail(error)
 
     def _was_read(self, boots: int, position: int, data: bytes) -> None:
         if boots == self.node.boots:

@@ -1,0 +1,231 @@
+"""The files of running replicas are removed: the cell notices, and heals from memory, or refuses writes."""
+
+import json
+import os
+import shutil
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager, suppress
+from itertools import count
+from threading import Event
+
+import pytest
+import redis
+from tests.kit import CORES
+from tests.kit.programs import run
+from tests.kit.sickness import causes
+
+from fastpaxos_live.testing import LONG_LEASE, Cell, wait_until
+
+MIB = 1 << 20
+NOTICED_S = 15  # a second on an idle machine
+
+
+def remove_files(cell, *ids):
+    for id in ids:
+        for path in [*cell.data(id).iterdir()]:
+            path.unlink(missing_ok=True)
+
+
+def remove_directories(cell, *ids):
+    for id in ids:
+        wait_until(lambda id=id: not shutil.rmtree(cell.data(id)), "the removal")
+
+
+def wait_noticed(cell, id, words="a file is damaged"):
+    wait_until(lambda: words in cell.log(id).read_text(), f"r{id} to notice", NOTICED_S)
+
+
+def wait_sound(cell, *ids):
+    for id in ids:
+        wait_until(lambda id=id: "the damage is healed" in cell.log(id).read_text(), f"the cure of r{id}")
+    wait_until(lambda: not {"disk_damaged", "disk_lost"} & causes(cell, cell.master()), "sound disks")
+
+
+@contextmanager
+def writing(cell, id):
+    """Write new keys through a replica meanwhile, and yield the list of those that got OK."""
+    acknowledged, is_over = [], Event()
+
+    def write():
+        with cell.client(id) as client:
+            for number in count():
+                if is_over.wait(0.002):
+                    return
+                with suppress(redis.RedisError):
+                    client.set(f"key:{number}", number)
+                    acknowledged.append(f"key:{number}")
+
+    with ThreadPoolExecutor(1) as thread:
+        writer = thread.submit(write)
+        try:
+            wait_until(lambda: acknowledged, "a write")
+            yield acknowledged
+        finally:
+            is_over.set()
+        writer.result()
+
+
+def outlasts_a_kill(cell, keys):
+    cell.kill()
+    for id in cell.members():
+        assert (verified := run("verify", cell.data(id))).returncode == 0, verified.stdout
+    cell.start()
+    assert cell.client(cell.wait_ready()).exists(*keys) == len(keys)
+    assert not [*cell.directory.glob("r?/lost.*")], "no replica had to rebuild"
+
+
+@pytest.mark.long(but=1)
+@pytest.mark.parametrize("fsync", ["always", "interval:100"])
+@pytest.mark.parametrize("ids", [(1, 2, 3), (1,)], ids=["all", "one"])
+@pytest.mark.parametrize("core", CORES)
+def test_a_cell_that_writes_heals_and_outlasts_a_kill(tmp_path, core, ids, fsync):
+    with Cell(tmp_path, core=core, fsync=fsync) as cell:
+        with writing(cell, 2) as acknowledged:
+            cell.client(1).save()
+            remove_files(cell, *ids)
+            for id in ids:
+                wait_noticed(cell, id)
+            wait_sound(cell, *ids)
+            healed = len(acknowledged)
+            wait_until(lambda: len(acknowledged) > healed + 10, "more writes")
+        wait_until(lambda: cell.info(cell.master())["failures_tolerated"] == 1, "the full tolerance")
+        outlasts_a_kill(cell, acknowledged)
+
+
+def cut_short(path):
+    os.truncate(path, 0)
+
+
+def replace_by_a_copy(path):
+    shutil.copy(path, path.with_name(".copy")).rename(path)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("core", CORES)
+@pytest.mark.parametrize("spoil", [os.unlink, cut_short, replace_by_a_copy], ids=lambda spoil: spoil.__name__)
+def test_the_open_file_and_the_next_one_of_an_idle_replica_are_replaced(tmp_path, core, spoil):
+    with Cell(tmp_path, 1, core, limits={"segment_bytes": MIB}) as cell:
+        cell.client(1).set("first", bytes(MIB * 3 // 4))
+        wait_until(lambda: (cell.data(1) / "log.00000001").exists(), "the next file")
+        cell.restart(1)  # so an earlier process has made both
+        cell.wait_ready()
+        began = cell.info(1)["uptime_in_seconds"]
+        wait_until(lambda: cell.info(1)["uptime_in_seconds"] > began + 1, "a look at both files")
+        for path in sorted(cell.data(1).glob("log.*")):
+            spoil(path)
+        wait_noticed(cell, 1)
+        wait_sound(cell, 1)
+        cell.client(1).set("last", 1)
+        outlasts_a_kill(cell, ["first", "last"])
+
+
+@pytest.mark.long
+def test_a_disk_counts_for_no_failure_until_it_is_healed(tmp_path):
+    with Cell(tmp_path, lease=LONG_LEASE) as cell:
+        master = cell.master()
+        follower = master % 3 + 1
+        (cell.data(follower) / "log.00000000").unlink()
+        # Its next snapshot has the name of one of these directories, and so fails.
+        applied = cell.info(master)["instance_applied"]
+        obstacles = [cell.data(follower) / f"snapshot.{applied + more:016x}.new" for more in range(20)]
+        for path in obstacles:
+            path.mkdir()
+        wait_until(lambda: "disk_damaged" in causes(cell, master), "the cause", NOTICED_S)
+        assert cell.info(master)["failures_tolerated"] == 0 and cell.info(follower)["ready"]
+        assert run("status", cell.addresses(), "--check").returncode == 3
+        for path in obstacles:
+            path.rmdir()
+        wait_sound(cell, follower)
+        assert run("status", cell.addresses(), "--wait", 30).returncode == 0
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("core", CORES)
+def test_a_new_lock_keeps_others_out_and_gets_the_mark(tmp_path, core):
+    with Cell(tmp_path, 1, core) as cell:
+        lock = cell.data(1) / "lock"
+        lock.unlink()
+        wait_noticed(cell, 1, "is healed")
+        assert "in use" in run("verify", cell.data(1)).stderr
+        before = lock.read_bytes()
+        cell.client(1).set("key", 1)
+        assert lock.read_bytes() != before and not cell.info(1)["snapshot_instance"]
+        outlasts_a_kill(cell, ["key"])
+
+
+@pytest.mark.long
+def test_a_replica_that_has_joined_gets_its_records_back(tmp_path):
+    with Cell(tmp_path, 1) as cell:
+        joined = cell.join(2)
+        cell.member("promote", "r2", "r3")
+        cell.client(1).set("key", 1)
+        cell.wait_equal()
+        began = cell.info(3)["uptime_in_seconds"]
+        wait_until(lambda: cell.info(3)["uptime_in_seconds"] > began + 1, "a look at the files")
+        remove_files(cell, 1, *joined)
+        wait_sound(cell, 1, *joined)
+        assert all((cell.data(id) / name).exists() for id in joined for name in ("members.json", "cell.json"))
+        outlasts_a_kill(cell, ["key"])
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("core", CORES)
+def test_a_master_without_a_directory_hands_over_and_the_cell_goes_on(tmp_path, core):
+    with Cell(tmp_path, core=core, limits={"segment_bytes": MIB // 4}) as cell:
+        master = cell.master()
+        with writing(cell, master % 3 + 1) as acknowledged:
+            remove_directories(cell, master)
+            cell.client(master).set("large", bytes(MIB // 6))  # so the writer wants the next file
+            wait_until(lambda: cell.master() != master, "the hand-over")
+            handed = len(acknowledged)
+            wait_until(lambda: len(acknowledged) > handed + 10, "more writes")
+        assert "disk_lost" in causes(cell, cell.master()) and not cell.info(cell.master())["failures_tolerated"]
+        assert cell.info(master)["not_ready_reason"] == "files are lost: its data directory is gone"
+        assert cell.client(master).exists(*acknowledged) == len(acknowledged)
+        assert not cell.data(master).exists()
+
+
+@pytest.mark.long(but=1)
+@pytest.mark.parametrize("replicas", [3, 1])
+@pytest.mark.parametrize("core", CORES)
+def test_without_any_directory_writes_are_refused_and_a_backup_has_all(tmp_path, core, replicas):
+    with Cell(tmp_path / "cell", replicas, core, limits={"write_timeout_ms": 2000}) as cell:
+        with writing(cell, cell.master()) as acknowledged:
+            remove_directories(cell, *cell.ids)
+            for id in cell.ids:
+                wait_noticed(cell, id, "can't be made again")
+        for id in cell.ids:
+            for write in ("SET", "later", 1), ("DEL", acknowledged[0]):
+                with pytest.raises(redis.ResponseError):
+                    cell.client(id).execute_command(*write)
+            assert wait_until(lambda id=id: cell.client(id).exists(*acknowledged), "a read") == len(acknowledged)
+        status = run("status", cell.addresses(), "--check")
+        assert status.returncode == 3 and "its data directory is gone" in status.stdout and "full" not in status.stdout
+        for id in cell.ids:
+            done = run("backup", f"127.0.0.1:{cell.ports[id]}", tmp_path / f"backup-{id}")
+            if done.returncode and id != cell.master():  # it has noticed first, and lacks the last entries
+                assert f"lags r{cell.master()}: take the snapshot there" in done.stderr
+                continue
+            assert done.returncode == 0, done.stderr
+            saved = run("export", tmp_path / f"backup-{id}").stdout
+            assert {json.loads(line).get("key") for line in saved.splitlines()} >= {*acknowledged}
+        cell.check_alive()
+        assert not any(cell.data(id).exists() for id in cell.ids)
+
+
+@pytest.mark.long
+def test_a_gigabyte_that_has_been_idle_is_healed(tmp_path):
+    with Cell(tmp_path, lease=LONG_LEASE) as cell:
+        client, keys = cell.client(cell.master()), [f"key:{number}" for number in range(1024)]
+        for key in keys:
+            client.set(key, os.urandom(MIB))
+        cell.wait_equal()
+        for id in cell.ids:
+            wait_until(lambda id=id: cell.client(id).save(), "a snapshot, which the scrubber reads for a long time")
+        remove_files(cell, *cell.ids)
+        for id in cell.ids:
+            wait_noticed(cell, id)
+        for id in cell.ids:
+            wait_until(lambda id=id: "the damage is healed" in cell.log(id).read_text(), "the cure", 300)
+        outlasts_a_kill(cell, keys)
+    shutil.rmtree(tmp_path)
