@@ -88,7 +88,7 @@ class Client:
         self.redirect = False  # it asks for redirects
         self.slow = bool(plan.slow_readers) and random.random() < plan.slow_readers
         self.transactions = Transactions(
-            world.seed, id, plan.keys, self._request, self._draw_command, only_reads=id <= plan.readers,
+            world.seed, id, plan.keys, self._request, self._draw_part, only_reads=id <= plan.readers,
             only_watches=plan.watches, scripts=plan.scripts)
         self.sessions = Sessions(world.seed, id, plan.sessions, self.resp)
         self.selection = Selection(world.seed, id, departs=self.transactions.share > 0)
@@ -224,6 +224,14 @@ class Client:
                 kind = random.choice(ON_COUNTERS)
             return self._request(kind, (b"c%d" % number,))
         return self._request(kind, (b"r%d" % number,))
+
+    def _draw_part(self) -> Request:
+        # A transaction that may add all keys to a cache runs on the copies. The log then has only its writes, from
+        # which the checks can't tell the request.
+        request = self._draw_command()
+        while self.world.plan.eviction and len(request.keys) > 3:
+            request = self._draw_command()
+        return request
 
     def _several(self) -> list[int]:
         random, keys = self.world.random, self.world.plan.keys
