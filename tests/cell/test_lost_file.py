@@ -44,7 +44,8 @@ def test_a_peer_that_needs_a_spoiled_log_gets_a_snapshot(tmp_path: Path, core: s
     with Cell(tmp_path, core=core, limits={"segment_bytes": SEGMENT}, lease=LONG_LEASE, restarts=True) as cell:
         master, behind, other = spoil_and_ask(cell, spoil)
         wait_until(lambda: cell.info(behind)["snapshot_instance"], "the snapshot")
-        assert "the damage is healed" in cell.log(master).read_text()
+        wait_until(lambda: "the damage is healed" in cell.log(master).read_text(), "the cure")
+        assert cell.log(master).read_text().count("snapshot taken") == 1
         cell.resume(other)
         with cell.client(cell.wait_ready()) as client:
             assert client.get("199") == b"x" * 10_000

@@ -78,7 +78,7 @@ class Healer:
             elif not await self._snapshots.replace(damage):
                 self._has_failed |= damage is self.damage  # else it was given up for a later one
                 retry_s = min(2 * retry_s, limits.retry_s) if retry_s < inf else limits.scrub_pause_s
-            elif damage is self.damage:
+            elif damage is self.damage or self.damage.position < self._data_dir.meta.begins.position:
                 self.damage, retry_s = None, inf
                 self._has_lost = self._has_failed = False
                 self._health.damage, self._health.healed = "", self._health.healed + 1
