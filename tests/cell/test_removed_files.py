@@ -82,6 +82,7 @@ def test_a_cell_that_writes_heals_and_outlasts_a_kill(tmp_path, core, ids, fsync
     with Cell(tmp_path, core=core, fsync=fsync) as cell:
         with writing(cell, 2) as acknowledged:
             cell.client(1).save()
+            assert not any("is healed" in cell.log(id).read_text() for id in cell.ids)
             remove_files(cell, *ids)
             for id in ids:
                 wait_noticed(cell, id)

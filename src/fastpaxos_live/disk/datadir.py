@@ -9,7 +9,7 @@ and has a newer snapshot: if more replicas have lost data, these files may be th
 """
 
 import json
-from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, ExitStack, closing, nullcontext, suppress
 from errno import EAGAIN, EINVAL, ENOENT, ENOSYS
 from typing import Annotated, Any, NamedTuple
@@ -185,13 +185,14 @@ class DataDir:
                 write_meta(self.directory, self.meta)
         return was_damaged
 
-    def lacks_records(self, names: Collection[str]) -> bool:
-        """Return whether `remake` has a file to write, in a directory with these names."""
+    def lacks_records(self) -> bool:
+        """Return whether `remake` has a file to write. Raises OSError."""
         with self._saving:
+            names = {*self.directory.names()}  # under the lock, since a record may just be getting its first file
             for name in (MEMBERS, JOINED, NOTES):
                 if name in names and name not in self._records and (fields := read_fields(self.directory, name)):
                     self._records[name] = fields
-            return not {META, *self._records} <= {*names}
+            return not {META, *self._records} <= names
 
     def remake(self) -> None:
         """Write the files of text again that a start needs, since some were removed. Raises OSError."""

@@ -26,7 +26,7 @@ class Presence:
         size = meta.segment_bytes
         last, ahead = file_name(end // size), file_name(end // size + 1)
         self._inodes = {name: inode for name, inode in self._inodes.items() if name in (LOCK, last, ahead)}
-        lacks_small = not self._is_same(LOCK, names) or self._lacks_mark or self._data_dir.lacks_records(names)
+        lacks_small = not self._is_same(LOCK, names) or self._lacks_mark or self._data_dir.lacks_records()
         lacks_ahead = not self._is_whole(ahead, names) and ahead in self._inodes
         if not self._is_whole(last, names):
             return Lost(last, position=(end // size + 1 + lacks_ahead) * size - 1), lacks_small
