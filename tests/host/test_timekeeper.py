@@ -81,6 +81,14 @@ def test_a_lag_on_which_anybody_may_rely_becomes_the_offset(is_relied_on, epoch)
     assert master.run({3: 0}) == (20_000, 20_000) and not master.logged_lag_ms
 
 
+def test_an_offset_that_a_slow_clock_keeps_too_small_does_not_end_the_lag():
+    """Without the logged lag, a restart of all would count the rest as downtime, and end each lock early."""
+    master = Master({1: 0, 2: -DAY_MS}, lag_ms=DAY_MS + 700)
+    master.is_relied_on = True
+    assert master.run() == (DAY_MS + 700, 0) and master.logged_lag_ms
+    assert master.run({3: 0}) == (DAY_MS + 700, DAY_MS + 700) and not master.logged_lag_ms
+
+
 @pytest.mark.parametrize(("walls", "borrowed"), [
     ({1: -DAY_MS, 2: 0, 3: HOUR_MS}, [0]), ({1: -DAY_MS, 2: 0}, []), ({1: 0, 2: 0, 3: HOUR_MS}, [])])
 def test_a_slow_clock_borrows_the_time_of_a_majority_before_the_first_election(walls, borrowed):

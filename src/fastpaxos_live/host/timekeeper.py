@@ -110,7 +110,9 @@ class Timekeeper:
         if offset_ms is not None and self._is_lag(walls, offset_ms, present):
             self._advance(offset_ms - present)
             return
-        if offset_ms is None:
+        if offset_ms is not None and status["clock_lag_ms"] and not self._covers_lag(walls, status, offset_ms):
+            self._off_since = None
+        elif offset_ms is None:
             self._off_since = None
             if is_confirmed and status["clock_lag_ms"] and not status["disk_full"]:
                 self._log_offset(present)  # so that the next master counts all downtime again
@@ -123,6 +125,12 @@ class Timekeeper:
                 "they have left",
                 seconds=(offset_ms - present) / 1000)
             self._log_offset(offset_ms)
+
+    def _covers_lag(self, walls: Sequence[_Wall], status: Status, offset_ms: int) -> bool:
+        # An offset removes the logged bound of the lag. So a voter that is missing must not be able to show much more.
+        voters = sum(seat.is_voter for seat in self._context.roster.seats.values())
+        near = sum(self._offset(wall.last) <= offset_ms + CLOCK_APART_MS for wall in walls)
+        return near >= status["quorum"] or len(walls) >= voters
 
     def _log_offset(self, offset_ms: int) -> None:
         self._replica.propose_offset(offset_ms)
