@@ -5,6 +5,7 @@ from tests.core.replica.test_transactions import FORWARD, agree, pipeline, talk
 from tests.kit.hand import BEAT_US, CELL_ID, LEASE_US, Cell
 
 from fastpaxos_live.codec.frames import frame_encode
+from fastpaxos_live.reference.log.disk import STALL_LEASES, STALL_US_MIN
 from fastpaxos_live.scripts.lua import payload
 from fastpaxos_live.spec.formats import ACCEPT, BUSY, PREVOTE, PREVOTE_REPLY, PROPOSE, STREAM_REPLIES
 from fastpaxos_live.testing import request
@@ -13,6 +14,7 @@ BUSY_US = 4 * LEASE_US  # longer than a follower, and the master itself, wait fo
 PUSHES = "\"for i = 1, 300 do redis.call('RPUSH', 'list', i) end return redis.call('LLEN', 'list')\" 0"
 LONG = f"EVAL {PUSHES}".encode()
 OTHER = 6
+STALL_US = max(STALL_US_MIN, STALL_LEASES * LEASE_US)
 
 
 def start(core, level=3, **more):
@@ -90,6 +92,18 @@ def test_the_master_stays_while_it_runs_and_while_all_apply(core):
     cell.until(lambda: cell.replies[me])
     cell.run(2 * BUSY_US)
     assert (cell.replies[me], cell.serving(), elections(cell)) == (b":300\r\n", [master], before)
+
+
+def test_a_long_step_does_not_hide_a_disk_that_hangs(core):
+    cell = start(core)
+    master = cell.master()
+    cell.held.add(master)
+    cell.feed_client(master, b"SET key 1")
+    cell.run(STALL_US * 3 // 4)
+    begin(cell, master)
+    cell.held |= {*cell.ids}  # so the step lasts
+    cell.run(STALL_US // 2)
+    assert cell.replicas[master].status()["disk_stalled_ms"]
 
 
 def test_a_follower_that_missed_the_announcement_gets_no_vote(core):

@@ -31,6 +31,7 @@ cdef struct LogDisk:
     uint64_t writing_end       # position at which that group ends
     uint64_t writing_since     # when the last group was handed to the disk
     uint64_t excused_until     # a master stays despite this write until then, since the other disks are slow, too
+    uint64_t announced_at      # when a long step was last announced, which happens each heartbeat; 0: it has ended
     uint64_t slow_us           # the longest of the last writes; each further sync halves it
     uint64_t slow_at           # when `slow_us` was last set
     uint64_t promise_us        # how long a promise takes to become durable

@@ -286,10 +286,13 @@ cdef bint log_is_applied_by_majority(Log *log, uint64_t instance, uint64_t appli
 cdef void log_announce(Log *log, uint64_t wait_us) noexcept nogil:
     # Tell all replicas that the cell may be silent for that long, because of a long step; 0: it has ended.
     cdef Message m = paxos_event(log, M_ANNOUNCE)
+    cdef uint64_t seen_until
     debug_expect(wait_us <= SPAN_US_MAX, b"an announcement must be one that the peers take")
     m.wait = wait_us
-    if log.disk.writing:
-        log.disk.writing_since = log.now   # the step may have kept this replica from seeing the write end
+    if log.disk.writing and log.disk.announced_at:   # the step may have kept this replica from seeing the write end
+        seen_until = u64_max(log.disk.announced_at, log.disk.writing_since) + log.settings.beat_us
+        log.disk.writing_since += log.now - u64_min(log.now, seen_until)
+    log.disk.announced_at = log.now if wait_us else 0
     paxos_step(log, &m, NULL)
 
 

@@ -139,6 +139,7 @@ class PaxosLog:
             self.server, events, dropped, self.lag, self.pause)
         self.replayer = Replay(s, host, machines, disk, entries, members, pending, events)
         self.timers = Timers(clock, machines, disk, peers, members, space, events)
+        self._announced_at = 0  # when a long step was last announced, which happens each heartbeat; 0: it has ended
         self._gone = 0, 0  # the number and the lease of a Gone for the next tick; 0: there is none
 
     def _settings(self) -> LogSettings:
@@ -222,8 +223,10 @@ class PaxosLog:
 
     def announce(self, wait_us: int) -> None:
         """Tell all replicas that the cell may be silent for that long, because of a long step; 0: it has ended."""
-        if self.disk.writing:
-            self.disk.writing_since = self.time.now  # the step may have kept this replica from seeing the write end
+        disk, now = self.disk, self.time.now
+        if disk.writing and self._announced_at:  # the step may have kept this replica from seeing the write end
+            disk.writing_since += max(0, now - max(self._announced_at, disk.writing_since) - self.settings.beat_us)
+        self._announced_at = now if wait_us else 0
         self.events.raise_event(M.M_ANNOUNCE, wait=wait_us)
 
     def leads(self) -> bool:
