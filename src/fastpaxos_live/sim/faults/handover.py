@@ -3,6 +3,7 @@
 from typing import TYPE_CHECKING
 
 from ...host.handover import HandOverFailed, hand_over
+from ...spec.handover_codes import HAND_BUSY
 from ...spec.levels import LEVEL_HANDOVER
 from ..checks.handover import is_undisturbed
 from ..checks.invariants import Violation
@@ -76,9 +77,17 @@ def transfer(ctx: FaultContext) -> str | None:
         return None
     context, to = master.host.context, ctx.random.choice((0, ctx.random.choice(ctx.others(master)).id))
 
+    async def attempts() -> int:
+        try:
+            return await hand_over(context, to)
+        except HandOverFailed as error:
+            if error.reason != HAND_BUSY or not ctx.world.plan.eviction:
+                raise
+        return await hand_over(context, to)  # each write of a full cache may wait for an eviction: this has more time
+
     async def ask() -> None:
         try:
-            found = await hand_over(context, to)
+            found = await attempts()
             problem = "" if found == to or not to and found != master.id else f"replica {found} took over"
         except HandOverFailed as error:
             problem = str(error)
