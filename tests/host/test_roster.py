@@ -235,6 +235,18 @@ def test_a_restored_cell_of_one_yields_only_to_a_majority_of_the_voters_that_it_
     assert verdicts == ["Refused"] * (len(callers) - yields) + ["Forgotten"] * yields
 
 
+@pytest.mark.parametrize("is_blank", [False, True])
+def test_a_blank_disk_adds_nothing_to_the_majority_of_a_generation(side, is_blank):
+    """It has the generation of whichever peer it met first."""
+    first, second, third = (side(id, name, "a b c", "a b c") for id, name in enumerate("abc", 1))
+    for restored in second, third:
+        restored.data_dir.adopt(5 << RANDOM_BITS)
+        restored.greeter._notes._generation = 5 << RANDOM_BITS
+    if is_blank:
+        second.greeter._notes.begun = lambda: False
+    assert [meet(first, peer)[0] for peer in (second, third)] == ["Refused", "Refused" if is_blank else "Forgotten"]
+
+
 @pytest.mark.parametrize(("generation", "founding", "is_taken"), [
     (1, 7, True), (1, 0, True), (3, 7, True), (1, 8, False), (5 << RANDOM_BITS, 7, False)])
 def test_what_a_joiner_was_told_does_not_outrank_the_lineage_that_it_has_recorded(generation, founding, is_taken):

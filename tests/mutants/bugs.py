@@ -1,5 +1,8 @@
 """The planted bugs, one line each (PML 6.3: a test is as strong as the bugs it finds)."""
 
+import tomllib
+from pathlib import Path
+
 from fastpaxos_live.mutants import (
     in_catchup,
     in_cluster,
@@ -85,11 +88,18 @@ UNSIMULATED = {
 # Exceptions that they raise before any check finds them.
 RAISES = {"one promise is a majority": "IndexError"}
 
-AROUND = tuple(
+# These are left to a test of their situation.
+SCENARIO_OF = {
+    name: f"{file}::{test}"
+    for file, tests in tomllib.loads(Path(__file__).with_name("scenarios.toml").read_text()).items()
+    for name, test in tests.items()}
+
+IN_CODE = tuple(
     one for part in (
         in_log, in_catchup, in_store, in_replica, in_host, in_disk, in_levels, in_follower_reads, in_health, in_members,
         in_scripts, in_feed, in_pushes, in_collections, in_slips, in_failover, in_cluster, in_repairs, in_service)
     for one in part.MUTANTS)
+AROUND = tuple(one for one in IN_CODE if one.name not in SCENARIO_OF)
 
 # Names that bugs had in a release: `sim --mutant` takes them, too.
 FORMER_NAMES = {
@@ -117,7 +127,7 @@ FORMER_NAMES = {
     "begin the log after a record whose successor is not durable": "compact a record whose replacement is not durable",
 }  # fmt: skip
 
-PLANTED = (
+ALL = (
     *(
         Mutant(
             mutant.name, SPEC + mutant.file, mutant.old, mutant.new,
@@ -129,8 +139,9 @@ PLANTED = (
         Mutant(mutant.name, SPEC + mutant.file, mutant.old, mutant.new, CONNECTION_PLAN_OF[mutant.name])
         for mutant in specification.CONNECTION_MUTANTS if mutant.name in CONNECTION_PLAN_OF
     ),
-    *AROUND,
+    *IN_CODE,
 )
+PLANTED = tuple(mutant for mutant in ALL if mutant.name not in SCENARIO_OF)  # the simulator must find these
 
-BY_NAME = {mutant.name: mutant for mutant in PLANTED}
+BY_NAME = {mutant.name: mutant for mutant in ALL}
 BY_NAME |= {former: BY_NAME[name] for former, name in FORMER_NAMES.items()}

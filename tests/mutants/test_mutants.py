@@ -12,8 +12,18 @@ from symtable import symtable
 from types import ModuleType
 
 import pytest
-from fastpaxos_live.mutants.bugs import AROUND, CONNECTION_PLAN_OF, PLAN_OF, PLANTED, RAISES, UNSIMULATED
+from fastpaxos_live.mutants.bugs import (
+    ALL,
+    CONNECTION_PLAN_OF,
+    IN_CODE,
+    PLAN_OF,
+    PLANTED,
+    RAISES,
+    SCENARIO_OF,
+    UNSIMULATED,
+)
 from fastpaxos_live.mutants.scopes import MUTANTS, NOTHING_FORGOTTEN, SCOPE_OF, UNEXPLORED
+from tests.kit import ROOT, rest
 
 from fastpaxos_live._select import load_core
 from fastpaxos_live.mutants import specification, sub_leases
@@ -44,6 +54,24 @@ def test_a_planted_bug_is_found(mutant: Mutant, once, record_property) -> None:
     assert once(control, lambda: violation(load_core("cython"), caught.seed, mutant)) is None
 
 
+@pytest.mark.long
+@pytest.mark.parametrize("name", SCENARIO_OF, ids=lambda name: name.replace(" ", "-"))
+def test_a_planted_bug_is_found_by_its_scenario(name: str) -> None:
+    def run(*program: str) -> subprocess.CompletedProcess[str]:
+        words = [sys.executable, "-m", *program, SCENARIO_OF[name], "-m", "", "-x", "--tb=line", "-pno:cacheprovider"]
+        return subprocess.run(words, cwd=ROOT, capture_output=True, text=True)
+
+    assert (right := run("pytest")).returncode == pytest.ExitCode.OK, right.stdout
+    planted = run("tests.kit.planting", name)
+    assert planted.returncode == pytest.ExitCode.TESTS_FAILED, planted.stdout + planted.stderr
+    assert not re.search(r"\b(?!Assertion)\w+Error\b", planted.stdout), f"planted wrong: {planted.stdout}"
+
+
+def test_each_scenario_exists_and_is_of_a_planted_bug() -> None:
+    assert SCENARIO_OF.keys() <= {mutant.name for mutant in ALL}
+    assert [test for test in SCENARIO_OF.values() if not rest.exists(test)] == []
+
+
 def unknown_names(source, planted, known):
     """Return the global names that the planted text uses, and that are neither known nor defined in the source."""
     doubtful = set(re.findall(r"(?<![.\w])[A-Za-z_]\w*", planted)) - known
@@ -62,7 +90,7 @@ def test_a_planted_text_with_an_unknown_name_is_noticed():
 
 def test_every_bug_can_be_planted() -> None:
     """Also those that only the long tests look for: their texts follow the code."""
-    for mutant in AROUND:
+    for mutant in IN_CODE:
         source = (PACKAGE / f"{mutant.module}.py").read_text()
         assert source.count(mutant.old) == 1, mutant.name
         changed = source.replace(mutant.old, mutant.new)
@@ -75,11 +103,11 @@ def test_every_bug_can_be_planted() -> None:
 def test_both_checks_look_for_every_mistake_of_the_specification() -> None:
     names = [mutant.name for mutant in specification.MUTANTS]
     assert len(set(names)) == len(names) == len(MUTANTS) - len(sub_leases.OF_SPECIFICATION)
-    assert len(PLANTED) == len(names) - len(UNSIMULATED) + len(CONNECTION_PLAN_OF) + len(AROUND)
+    assert len(ALL) == len(names) - len(UNSIMULATED) + len(CONNECTION_PLAN_OF) + len(IN_CODE)
     assert CONNECTION_PLAN_OF.keys() < {mutant.name for mutant in specification.CONNECTION_MUTANTS}
     assert (SCOPE_OF.keys() | UNEXPLORED | NOTHING_FORGOTTEN | PLAN_OF.keys() | RAISES.keys()) <= set(names)
     assert UNSIMULATED <= SCOPE_OF.keys()
-    assert all(PLANS[mutant.plan] for mutant in PLANTED)
+    assert all(PLANS[mutant.plan] for mutant in ALL)
 
 
 def test_each_stored_seed_is_of_a_planted_bug() -> None:

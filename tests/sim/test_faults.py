@@ -10,6 +10,7 @@ import pytest
 from fastpaxos_live.codec.frames import Member, members_encode
 from fastpaxos_live.disk import datadir
 from fastpaxos_live.disk.datadir import DataDirError
+from fastpaxos_live.disk.log_mark import read_mark
 from fastpaxos_live.disk.names import META
 from fastpaxos_live.disk.snapshots import snapshots
 from fastpaxos_live.peers.seats import Membership
@@ -166,3 +167,17 @@ def test_a_blank_machine_does_not_start_while_the_cell_has_no_seat_for_it() -> N
     world.members.hear(Membership(1, 2, (*FOUNDERS, NEWCOMER), 3))
     node.start()
     assert node.replica is not None
+
+
+def test_a_run_begins_with_the_mark_of_the_log_that_it_has_found() -> None:
+    """It may end before it writes a group."""
+    world = calm_cell()
+    node = world.nodes[2]
+
+    def restart() -> None:
+        node.crash()
+        node.start()
+        assert read_mark(node.disk, node.data_dir.meta) == node.writer.durable > 0
+
+    world.at(world.heal_at * 3 // 4, restart)
+    assert world.run().violation is None

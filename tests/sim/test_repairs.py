@@ -26,3 +26,11 @@ def test_each_act_once(monkeypatch, fresh_seed):
 def test_many_slips(fresh_seed):
     outcomes = [repairs(fresh_seed + number) for number in range(40)]
     assert [(one.seed, one.violation) for one in outcomes if one.violation] == []
+
+
+@pytest.mark.long
+def test_no_drill_disturbs_the_cluster(monkeypatch):
+    """So many that each kind occurs: with a copy that is shown to the others, and with an original that is silent."""
+    monkeypatch.setattr(ClumsyOperator, "_draw", lambda operator, count: [operator._drill] * count)
+    for seed in range(5):
+        assert repairs(seed).violation is None

@@ -4,6 +4,7 @@ from copy import copy
 
 import pytest
 
+from fastpaxos_live.disk.tools.restore import Refused
 from fastpaxos_live.host.exits import Outnumbered
 from fastpaxos_live.host.member_changes import Request
 from fastpaxos_live.sim.faults.slips import READER, STEP_US, Operator
@@ -144,6 +145,19 @@ def test_a_restored_cell_does_not_give_way_to_a_second_founding_that_lists_its_m
         operator._change(Request(add=others))
         operator._start(operator._cell.values())
         operator._check()
+
+    act_out(monkeypatch, script)
+
+
+def test_a_restore_refuses_a_file_that_lacks_voters(monkeypatch):
+    def script(operator):
+        founder = begin(operator, 1, "")
+        old = founder.file
+        operator._resize()
+        operator._keep_copies()
+        founder.stop()
+        with pytest.raises(Refused, match="which the configuration lacks"):
+            operator._restore(founder, old, operator._backups[-1], operator._generation())
 
     act_out(monkeypatch, script)
 

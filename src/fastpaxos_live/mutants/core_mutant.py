@@ -47,19 +47,24 @@ def load_mutant(old: str, new: str, module: str) -> ModuleType:
 
     Raises ValueError if `old` does not occur exactly once, and SpecError if a changed specification is invalid.
     """
-    if module.startswith(SPEC):
-        name = module.removeprefix(SPEC)
-        files = compiled_with(name)
-        unit = SpecMutant("", name, old, new).unit(files)
-        if files is MOVE:
-            return host_mutant(emit_steps(unit), "generated/move")
-        if files is CONNECTION:
-            return _reference_mutant(emit_steps(unit), "replica/connection")
-        return _reference_mutant(emit_python(unit), "log/machines")
-    source = changed_source(PACKAGE / f"{module}.py", old, new)
+    module, source = planted_source(old, new, module)
     if module.startswith(REFERENCE):
         return _reference_mutant(source, module.removeprefix(REFERENCE))
     return host_mutant(source, module)
+
+
+def planted_source(old: str, new: str, module: str) -> tuple[str, str]:
+    """Return the Python module that this change concerns, and its new text. A specification is compiled to one."""
+    if not module.startswith(SPEC):
+        return module, changed_source(PACKAGE / f"{module}.py", old, new)
+    name = module.removeprefix(SPEC)
+    files = compiled_with(name)
+    unit = SpecMutant("", name, old, new).unit(files)
+    if files is MOVE:
+        return "generated/move", emit_steps(unit)
+    if files is CONNECTION:
+        return f"{REFERENCE}replica/connection", emit_steps(unit)
+    return f"{REFERENCE}log/machines", emit_python(unit)
 
 
 def _reference_mutant(source: str, module: str) -> ModuleType:

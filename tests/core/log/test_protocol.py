@@ -55,6 +55,18 @@ def leave_four_open(cell: Cell) -> None:
     cell.lose = set()
 
 
+def test_a_new_connection_gets_nothing_that_was_queued_for_the_last_one(core: str) -> None:
+    """Another process may be at its other end."""
+    cell = founded(core, long=())
+    master = cell.replicas[1]
+    cell.feed_client(1, b"SET key leftover")
+    master.turn(cell.now_us, cell.wall_ms(1))
+    assert b"leftover" in master.drain_peer(3, 0)
+    master.close_peer(2, 0)
+    master.open_peer(2, 0)
+    assert b"leftover" not in master.drain_peer(2, 0)
+
+
 # --- the store's hash
 
 
@@ -79,7 +91,7 @@ def test_the_stores_hash_has_a_seed_of_its_own(core: str) -> None:
 def test_a_promise_that_comes_again_counts_its_clock_once(core: str, replicas: int, copies: int) -> None:
     cell = Cell(core, replicas)
     cell.copies[PROMISE] = copies
-    cell.ahead_ms[2] = YEAR_MS
+    cell.ahead_ms[1] = cell.ahead_ms[2] = YEAR_MS  # a candidate never goes beyond its own clock
     elect(cell, 1)
     assert cell.replicas[1].status()["time_ms"] < WALL_MS + 10_000
     assert cell.ask(1, b"SET key value") == b"+OK\r\n"

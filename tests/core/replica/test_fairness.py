@@ -176,3 +176,13 @@ def test_the_queue_goes_on_at_the_next_master(core):
     assert cell.replicas[master].hand_over(cell.others(master)[1]) == 0
     cell.master(*cell.others(master))
     assert max(cell.waits().values()) <= 12
+
+
+def test_all_input_between_two_turns_shares_one_budget(core):
+    cell = Cell(core, replicas=1, work_max=20_000).start()
+    replica, clients = cell.replicas[cell.master()], range(10, 30)
+    for client in clients:
+        replica.open_client(client)
+        replica.feed_client(client, b"GET key\r\n" * 50)
+    replica.turn(cell.now_us, cell.wall_ms(1))
+    assert 0 < len(replica.drain_clients()) < len(clients) // 2

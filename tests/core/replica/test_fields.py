@@ -47,6 +47,13 @@ def test_no_read_shows_a_field_after_its_deadline(core):
     assert do(cell, "HLEN h") == b":1\r\n"
 
 
+def test_fields_are_removed_after_the_operations_of_their_log_entry(core):
+    """The removal takes versions, and the master may have run those operations on its copies already."""
+    cell = with_deadlines(core)
+    reach_deadline(cell)
+    assert told(cell, "SET other 2")[-2:] == ["set other", "hexpired h"]
+
+
 def test_a_field_that_expires_fails_a_transaction(core):
     cell = with_deadlines(core)
     assert [do(cell, line)[:1] for line in ("WATCH h", "MULTI", "SET k 1")] == [b"+"] * 3

@@ -47,14 +47,20 @@ $ b@r2 EXISTS order; LLEN paid; EXISTS old
 """
 
 
-def effects(core, level, where):
-    lines = play(THREE_DEATHS.format(level=level, where=where), core).splitlines()
+def effects(core, level, where, text=THREE_DEATHS):
+    lines = play(text.format(level=level, where=where), core).splitlines()
     return [int(line[2:]) for line in lines if line.startswith("b:")]
 
 
 @pytest.mark.parametrize("core", CORES)
 def test_a_write_has_no_effect_without_the_one_before_it(core):
     assert effects(core, LEVEL_PRIMARY_ORDER, "r2") == [0, 0, 0]
+
+
+@pytest.mark.parametrize("core", CORES)
+def test_a_multiop_of_an_earlier_epoch_has_no_effect(core):
+    text = THREE_DEATHS.replace("SET old 2", "FPL.MULTIOP THEN 3 SET old 2")
+    assert effects(core, LEVEL_PRIMARY_ORDER, "r2", text) == [0, 0, 0]
 
 
 @pytest.mark.parametrize("core", CORES)

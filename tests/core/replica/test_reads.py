@@ -6,7 +6,7 @@ import pytest
 from tests.kit.hand import CLIENT, LEASE_US, Cell
 
 from fastpaxos_live.mutants.core_mutant import load_mutant
-from fastpaxos_live.spec.formats import HEARTBEAT
+from fastpaxos_live.spec.formats import ACCEPT, HEARTBEAT, LEARN
 from fastpaxos_live.spec.limits import SHOWN_AHEAD_MS
 
 TTL_MS = 100_000
@@ -181,6 +181,19 @@ def test_a_read_behind_a_write_in_flight_is_not_answered_without_a_lease(core: s
     cell.run(10_000)
     assert b"old" not in cell.replies[old]
     assert cell.replies[old].startswith(b"+OK\r\n-TRYAGAIN") or paused.is_closing(CLIENT)
+
+
+def test_a_deposed_master_forwards_no_request_while_a_batch_owes_the_reply_before_it(core: str) -> None:
+    cell = Cell(core).ready()
+    cell.isolate(old := cell.master())
+    cell.feed_client(old, b"SET first 1")
+    new = cell.master(*cell.others(old))
+    cell.lose = {ACCEPT, LEARN}  # so it hears of its successor, but not of what was chosen in place of its batch
+    cell.cut.clear()
+    cell.until(lambda: cell.replicas[old].status()["master"] == new)
+    cell.feed_client(old, b"GET second")
+    cell.run(50_000)
+    assert cell.replies[old] == b""
 
 
 # --- quorum reads

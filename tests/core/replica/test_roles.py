@@ -106,6 +106,15 @@ def test_a_master_that_hangs_is_told_by_the_others(served: Served) -> None:
     assert f":{7000 + served.serving}\r\n" in client.ask("CLUSTER SLOTS"), "the slots have to be someone's"
 
 
+def test_sentinel_names_no_master_that_has_lost_its_majority(served: Served) -> None:
+    client, asked = Client(served, served.serving), "SENTINEL GET-MASTER-ADDR-BY-NAME mymaster"
+    assert str(7000 + served.serving) in client.ask(asked)
+    served.down |= {id for id in served.ids if id != served.serving}
+    served.run(LEASE_MS * 5 // 4)
+    assert client.fields("INFO replication")["role"] == "master"
+    assert str(7000 + served.serving) not in client.ask(asked)
+
+
 def test_busy_clients_are_listed_as_such(served: Served) -> None:
     watcher, client = Client(served, served.serving), Client(served, served.serving)
     id = int(client.ask("CLIENT ID")[1:])

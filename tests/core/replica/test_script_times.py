@@ -60,6 +60,20 @@ def test_a_master_whose_clock_is_behind_goes_on_from_the_time_that_it_inherits(c
     assert seen[-1] - seen[0] < cell.now - began < 100_000
 
 
+def test_a_master_repeats_no_time_while_its_clock_catches_up_with_the_log(cell: Guarded) -> None:
+    """The entry that it inherits is so little ahead that the log time stands still for a moment."""
+    client, others = cell.connect(cell.serving), set(cell.ids) - {cell.serving}
+    times(client, 1)
+    cell.run(80)
+    client.send(NOW, NOW)
+    cell.step()
+    cell.cut = {(cell.serving, id, channel) for id in others for channel in (0, 1)}
+    before = [int(client.reply()[1:]) for _ in range(2)]
+    cell.wall_ms = {id: ms - HOUR_MS for id, ms in cell.wall_ms.items()}
+    cell.fail_over()
+    assert is_rising(before + times(cell.connect(cell.serving), 2))
+
+
 def test_time_follows_a_clock_offset_back(cell: Guarded) -> None:
     client = cell.connect(cell.serving)
     [before] = times(client, 1)

@@ -51,3 +51,11 @@ def test_other_clients(core):
         cell.post(f"SET {client} {'v' * 100}", conn=client)
     outlast_the_timeout(cell)
     assert {cell.answers(1, client)[0] for client in range(10, 30)} == {"OK", refusal("the request got no turn")}
+
+
+def test_a_write_that_stays_in_flight_gets_unknown(core):
+    cell = Owner(core, None, write_timeout_us=TIMEOUT_US)
+    cell.held = {1}
+    cell.post("SET key value")
+    outlast_the_timeout(cell)
+    assert cell.answers(1)[0].startswith("-UNKNOWN")

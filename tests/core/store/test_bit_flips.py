@@ -492,6 +492,14 @@ def test_the_scrubber_finds_what_no_client_asks_for(core: str) -> None:
     cell.until(lambda: len(found(cell)) == 3, 3 * LEASE_US)  # it has been idle for two, and may rest for as long
 
 
+def test_the_scrubber_gets_beyond_its_first_step(core: str) -> None:
+    cell = Cell(core, 1).start()
+    pairs = b" ".join(b"%d v" % key for key in range(4 * SCRUB_SLOTS))
+    assert cell.ask(cell.master(), b"MSET " + pairs) == b"+OK\r\n"
+    cell.replicas[1].flip(0, 1 << 63, 5)
+    cell.until(lambda: found(cell), 10 * LEASE_US)
+
+
 def test_a_snapshot_of_a_wrong_sum_is_given_up(core: str) -> None:
     cell = Cell(core, 1).start()
     assert cell.ask(cell.master(), b"SET key value") == b"+OK\r\n"

@@ -46,7 +46,7 @@ class Case:
     core: str = "cython"  # or "python"
     plan: str = "swarm"  # one of PLANS
     seconds: float = 10.0
-    mutant: str = ""  # a name in `mutants.bugs.PLANTED`: run that mutant instead of the core
+    mutant: str = ""  # a name in `mutants.bugs.BY_NAME`: run that mutant instead of the core
     only: tuple[str, ...] | None = None  # nothing else goes wrong
     without: tuple[str, ...] = ()
     settings: tuple[tuple[str, Any], ...] = ()  # fields of the plan, and the values to set
