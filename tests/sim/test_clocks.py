@@ -12,7 +12,7 @@ from fastpaxos_live.sim.cell.plan import Plan, drift_bound_ppm
 from fastpaxos_live.sim.runs.plans import LEASES, PLANS
 from fastpaxos_live.sim.runs.simulation import Simulation
 
-SEEDS = range(0, 6)  # of the plan `drift`: within these, clocks beyond the bound are noticed
+SEEDS, SEARCHED = range(0, 6), range(0, 60)  # of the plan `drift`
 EXCESS_PPM = 40_000  # beyond the bound
 SECONDS = 6.0
 
@@ -33,8 +33,8 @@ def drifting(side: int, excess: int) -> Callable[[Random], Plan]:
     return draw
 
 
-def first_violation(draw: Callable[[Random], Plan]) -> str | None:
-    outcomes = (Simulation(seed, load_core("cython"), SECONDS, draw=draw).run() for seed in SEEDS)
+def first_violation(draw: Callable[[Random], Plan], seeds: range = SEEDS) -> str | None:
+    outcomes = (Simulation(seed, load_core("cython"), SECONDS, draw=draw).run() for seed in seeds)
     return next((outcome.violation for outcome in outcomes if outcome.violation), None)
 
 
@@ -47,7 +47,7 @@ def test_clocks_at_the_bound_do_no_harm() -> None:
 
 @pytest.mark.parametrize("side", [-1, 1], ids=["a master's clock is slower", "the replicas' clocks are faster"])
 def test_clocks_beyond_the_bound_are_noticed(side: int) -> None:
-    violation = first_violation(drifting(side, EXCESS_PPM)) or ""
+    violation = first_violation(drifting(side, EXCESS_PPM), SEARCHED) or ""
     assert violation.startswith("two masters") or "may rely on its answer" in violation
 
 

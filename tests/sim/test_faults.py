@@ -181,3 +181,37 @@ def test_a_run_begins_with_the_mark_of_the_log_that_it_has_found() -> None:
 
     world.at(world.heal_at * 3 // 4, restart)
     assert world.run().violation is None
+
+
+def test_a_replica_whose_start_with_join_has_failed_gets_that_option_again() -> None:
+    world = calm_cell()
+    world.members.hear(Membership(1, 1, FOUNDERS, 3))
+    node = world.nodes[2]
+    node.machine.must_join = True
+    world.members.repair()
+    assert node.replica is None and node.machine.must_join
+
+
+@pytest.mark.parametrize("fsync", ["always", "never"])
+def test_only_syncs_lower_the_estimate_of_a_slow_disk(fsync: str) -> None:
+    """As in the product, whose patience the checks must allow for."""
+    world, slow_us = calm_cell(fsync=fsync, segment_bytes=4 << 20, snapshot_us=0), 1_000_000
+    writer = world.nodes[2].writer
+
+    def make_slow() -> None:
+        if any(node.serving for node in world.nodes[1:]) and not writer.writing:
+            writer.slow_us, before = slow_us, writer.writes
+            watch(before)
+        else:
+            world.after(1000, make_slow)
+
+    def watch(before: int) -> None:
+        if writer.writes > before + 1:
+            estimates.append(writer.slow_us)
+        else:
+            world.after(100, watch, before)
+
+    estimates: list[int] = []
+    world.at(0, make_slow)
+    assert world.run().violation is None
+    assert [estimate < slow_us for estimate in estimates] == [fsync == "always"]

@@ -10,6 +10,7 @@ from fastpaxos_live._select import load_core
 from fastpaxos_live.sim.cell.plan import Plan
 from fastpaxos_live.sim.checks.excuses import Excuse
 from fastpaxos_live.sim.checks.invariants import Violation
+from fastpaxos_live.sim.checks.outcome import Outcome
 from fastpaxos_live.sim.faults import permanent
 from fastpaxos_live.sim.faults.permanent import KINDS, draw_broken, pairs_cut
 from fastpaxos_live.sim.runs import simulation as world_module
@@ -102,24 +103,26 @@ def test_no_progress_under_load_is_noticed(monkeypatch: pytest.MonkeyPatch, sett
     assert problem in (case.world().run().violation or "")
 
 
-@pytest.mark.parametrize("is_excused", [True, False])
-def test_a_large_snapshot_may_take_long_to_reach_a_slow_disk(monkeypatch: pytest.MonkeyPatch, is_excused: bool) -> None:
+def test_a_large_snapshot_may_take_long_to_reach_a_slow_disk(monkeypatch: pytest.MonkeyPatch) -> None:
     def slow(random: Random) -> Plan:
         return replace(
             calm(random), clients=2, readers=0, keys=100, value_bytes=4000, think_us=20_000, disk_us=(8000, 10_000),
             snapshot_us=200_000, segment_bytes=64 << 10)
 
+    def run(seed: int) -> Outcome:
+        world = Simulation(seed, load_core("cython"), 6.0, draw=slow)
+        world.nodes[3].offline = True
+        world.at(world.heal_at, setattr, world.nodes[3], "offline", False)
+        return world.run()
+
     monkeypatch.setattr(world_module, "LIVENESS_US", 1_000_000)
     stay_broken(monkeypatch, {})
-    if not is_excused:
-        monkeypatch.setattr(Simulation, "_transfer_us", lambda self: 0)
-    world = Simulation(0, load_core("cython"), 6.0, draw=slow)
-    world.nodes[3].offline = True
-    world.at(world.heal_at, setattr, world.nodes[3], "offline", False)
-    violation = world.run().violation
-    assert violation is None if is_excused else "not live" in (violation or "")
-    assert world.outcome.faults["snapshot_installed"] >= is_excused
-    assert (Excuse.TRANSFER_OR_BACKLOG in world.outcome.excuses) == is_excused
+    with monkeypatch.context() as patch:
+        patch.setattr(Simulation, "_transfer_us", lambda self: 0)
+        seed = next(seed for seed in range(50) if "not live" in (run(seed).violation or ""))
+    outcome = run(seed)
+    assert outcome.violation is None
+    assert outcome.faults["snapshot_installed"] and Excuse.TRANSFER_OR_BACKLOG in outcome.excuses
 
 
 @pytest.mark.parametrize(("case", "is_live"), [("draining", True), ("unexcused", False), ("stuck", False)])

@@ -12,7 +12,6 @@ import pytest
 from tests.kit.sampling import MORE
 
 from fastpaxos_live._select import load_core
-from fastpaxos_live.mutants.core_mutant import load_mutant
 from fastpaxos_live.reference.log import machines
 from fastpaxos_live.sim.checks.excuses import Excuse, overused
 from fastpaxos_live.sim.checks.outcome import Outcome
@@ -241,14 +240,6 @@ def test_a_cluster_counts_its_active_seconds() -> None:
     assert 2 <= outcome.active_seconds <= outcome.virtual_seconds + 1
 
 
-@pytest.mark.long
-def test_a_replica_that_was_added_again_joins_once_its_disk_has_space() -> None:
-    case = Case(671000728, plan="cluster", seconds=6.0)
-    assert case.world().run().violation is None
-    with load_mutant("must_join |= ", "must_join = ", "sim/cell/members").around():
-        assert case.world().run().violation, "this seed has drifted: no start with --join fails as the faults end"
-
-
 class InTheSize(Random):
     """Chooses a bit of the bytes that the head of a large collection states."""
 
@@ -269,10 +260,3 @@ def test_a_flipped_size_misleads_the_recount_of_the_memory_until_the_replica_fin
     world.at(1_500_000, flip)
     outcome = world.run()
     assert outcome.violation is None and Excuse.FLIPPED_SIZE in outcome.excuses and outcome.faults["fault_found"]
-
-
-@pytest.mark.long
-@pytest.mark.parametrize("seed", [1360046, 1360110])
-def test_the_checks_allow_that_only_syncs_lower_the_estimate_of_a_slow_disk(seed: int) -> None:
-    run = Simulation(seed, load_core("cython"), 10.0, draw=PLANS["hang"])
-    assert run.plan.fsync != "always" and run.run().violation is None

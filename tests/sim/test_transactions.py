@@ -209,7 +209,7 @@ def sample(seed):
 
 def test_the_model_does_what_the_product_does_with_multiops():
     model, dbs, time, outcomes = Model(), Databases(0), 0, Counter()
-    random = Random(1)
+    random, watched = Random(1), None
     dbs.count_versions()
     for number, (transactions, asked) in zip(range(6000), sample(1), strict=False):
         time += random.choice((0, 1, 20))
