@@ -383,6 +383,16 @@ def test_a_write_of_very_many_keys_takes_no_larger_table(core):
     assert evicted(cache) < 600 and cache.count(named("k:00000000:", 600, 1200)) > 550
 
 
+@pytest.mark.parametrize("core", ["cython", pytest.param("python", marks=pytest.mark.long)])
+@pytest.mark.parametrize("way", ["mset", "transaction"])
+def test_a_write_of_many_bytes_is_taken_at_the_ceiling_too(core, way):
+    cache = Cache(core, "allkeys-lru", limit=TINY_LIMIT)
+    fill(cache, "mset", 1200)
+    lines = [line.replace(" v", f" {'v' * 5000}") for line in WRITES[way](named("", 300, 1200))]
+    assert b"-" not in cache.ask(*lines)
+    assert evicted(cache) > 0 and cache.store() < TINY_LIMIT
+
+
 ADDING = b"for i = 1, 300 do redis.call('SET', 'k:00000002:' .. i, 'v') end return redis.call('INCR', 'runs')"
 LONG_STEPS = {"busy_us_max": 400_000, "step_cost_max": 300_000}
 

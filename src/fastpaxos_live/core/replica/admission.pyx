@@ -399,12 +399,22 @@ cdef inline uint64_t replica_memory_allowed(const ReplicaState *replica, uint64_
 
 cdef bint replica_may_overshoot(ReplicaState *replica, const Client *c) noexcept nogil:
     # Whether a write may do so, by a bound that is often far too high.
+    return db_op_has(request_op(c), MULTIPLIES) and replica_bound_overshoots(replica, c)
+
+
+cdef bint replica_suits_copies(ReplicaState *replica, const Client *c) noexcept nogil:
+    # Whether a write may run on the copies only to have its keys counted. They refuse one that overshoots, though one
+    # that needs no more memory than it has bytes is otherwise taken.
+    if not replica_may_use_copies(replica, c):
+        return False
+    return db_op_has(request_op(c), MULTIPLIES) or not replica_bound_overshoots(replica, c)
+
+
+cdef bint replica_bound_overshoots(ReplicaState *replica, const Client *c) noexcept nogil:
     cdef uint64_t memory = replica.dbs.shared.memory, more
     cdef const char *op = request_op(c)
     cdef Growths growths
     cdef Growth growth
-    if not db_op_has(op, MULTIPLIES):
-        return False
     if FILLS[db_op_code(op)]:
         return replica_overshoots(replica, memory, memory + db_made_bytes(op))
     memset(&growth, 0, sizeof(growth))

@@ -208,7 +208,7 @@ cdef bint eviction_meets_ceiling(ReplicaState *replica, Client *c) noexcept nogi
             continue
         if replica.dbs.of[number].size + keys <= replica.eviction.ceilings[number]:
             continue
-        if replica_may_use_copies(replica, c):
+        if replica_suits_copies(replica, c):
             c.request.needs |= NEEDS_COPIES
             return False
         if not pending:

@@ -373,6 +373,13 @@ class Admission:
             return False
         return op_code(client.data, 0) not in CONTAINERS or self.dbs.level >= LEVEL_COPIES
 
+    def _suits_copies(self, client: Client) -> bool:
+        # Whether a write may run there only to have its keys counted. They refuse one that overshoots, though one that
+        # needs no more memory than it has bytes is otherwise taken.
+        if not self._may_use_copies(client):
+            return False
+        return op_has(client.data, MULTIPLIES) or not self._bound_overshoots(client.data)
+
     def _may_be_too_large(self, operation: bytes, bound: int) -> bool:
         return self.may_overshoot(operation) or bound > HANDLED_BYTES_MAX and self._may_outgrow(operation)
 
@@ -434,9 +441,10 @@ class Admission:
 
     def may_overshoot(self, operation: bytes) -> bool:
         """Return whether a write may do so, by a bound that is often far too high."""
+        return op_has(operation, MULTIPLIES) and self._bound_overshoots(operation)
+
+    def _bound_overshoots(self, operation: bytes) -> bool:
         memory, growth = self.dbs.shared.memory, Growth()
-        if not op_has(operation, MULTIPLIES):
-            return False
         if op_code(operation, 0) in FILLS:
             return self.overshoots(memory, memory + made_bytes(operation))
         growth.note(self.dbs, operation, [*self.batches.growths(), growth])

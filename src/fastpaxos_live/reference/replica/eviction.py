@@ -174,7 +174,7 @@ class Eviction:
             is_kept_free = keys <= min(ceiling, candidates[number]) // spec.CEILING_SHARE
             if is_kept_free or self._dbs.of(number).all_keys + keys <= ceiling:
                 continue
-            if self._admission._may_use_copies(client):
+            if self._admission._suits_copies(client):
                 client.needs |= _NEEDS_COPIES
                 return False
             if not pending:
