@@ -507,7 +507,10 @@ def _must_move(ctx: FaultContext, node: "Node", until: int) -> None:
         world.after(MOVE_LEASES * world.plan.lease_us_max, _moved, ctx, node)
         return
     since = max(node.writer.writing_since, node.disk_hung_at)
-    due = since + max(STALL_US, STALL_LEASES * node.lease_us, 2 * node.writer.slow_us) + END_LEASES * node.lease_us
+    # An entry that waits for a long step looks like one that waits for slow disks, which excuses four times as long.
+    excused_us = 4 * (world.plan.busy_us + node.lease_us)
+    stall_us = max(STALL_US, STALL_LEASES * node.lease_us, 2 * node.writer.slow_us, excused_us)
+    due = since + stall_us + END_LEASES * node.lease_us
     if node.writer.writing is not None and world.now > due:
         raise Violation(f"replica {node.id} is master, though its disk hangs since {since / 1e6:.6f} and others' don't")
     world.after(node.lease_us, _must_move, ctx, node, until)
