@@ -40,6 +40,19 @@ def wait_out_strangers(cell):
         cell.step(50_000)
 
 
+def test_listeners_without_a_password_leave_half_of_the_places_to_users(core):
+    cell = Pushing(core, b"top", is_public=True)
+    place = cell.place("follower")
+    cell.connect(place, "AUTH top").must("CONFIG SET maxclients 6")
+    cell.settle()
+    cell.until(lambda: cell.services[place].settings.number("maxclients") == 6)
+    first, *_ = [subscribed(cell.connect(place), "SUBSCRIBE +switch-master +sdown") for _ in range(3)]
+    late = cell.connect(place)
+    assert late.ask("SUBSCRIBE +switch-master").startswith(b"-NOAUTH")
+    assert first.ask("SUBSCRIBE +odown").endswith(b":3\r\n") and first.ask("RESET") == b"+RESET\r\n"
+    subscribed(late, "SUBSCRIBE +switch-master")
+
+
 def test_a_listener_without_a_password_stays_and_hears_only_the_replica(core):
     cell = Pushing(core, b"top", is_public=True)
     place = cell.place("follower")

@@ -135,6 +135,10 @@ class Clients:
         listener = self._hub.outlets.listeners.get(client.conn)
         return listener is not None and listener.is_subscriber()
 
+    def overhearing(self) -> int:
+        """Return how many connections have a subscription that gets only the replica's announcements."""
+        return self._hub.channels.overhearing
+
     def is_overhearing(self, client: Client) -> bool:
         """Return whether a connection has a subscription that gets only the replica's announcements."""
         listener = self._hub.outlets.listeners.get(client.conn)

@@ -41,6 +41,7 @@ class Channels:
         self.receivers: tuple[Receivers, ...] = ({}, {}, {})  # by kind
         # These are in no table that a delivery of a message reads, and in no count of receivers.
         self.overhearers: tuple[Receivers, ...] = ({}, {})
+        self.overhearing = 0  # connections in these tables
         self._bytes = 0
         self.under_way: deque[Iterator[bool]] = deque()  # deliveries that wait for `proceed`, oldest first
 
@@ -85,6 +86,7 @@ class Channels:
         for name in names:
             if name not in listener.names[kind]:
                 listener.names[kind][name] = self.overhearers[kind].setdefault(name, {})[listener] = None
+                self.overhearing += not listener.overheard
                 listener.overheard |= {(kind, name)}
             reply += _confirmation(listener, kind, b"subscribe", name)
         self._outlets.mark_listening(listener)
@@ -145,6 +147,7 @@ class Channels:
             del listener.names[kind][name]
             if (kind, name) in listener.overheard:
                 listener.overheard -= {(kind, name)}
+                self.overhearing -= not listener.overheard
                 table = self.overhearers[kind]
             else:
                 self._account(listener, kind, name, -1)

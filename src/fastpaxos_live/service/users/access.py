@@ -125,7 +125,10 @@ class Access:
         if command.name not in ("subscribe", "psubscribe") or len(args) > 1 + len(SENTINEL_CHANNELS):
             return False
         is_listed = SENTINEL_CHANNELS.issuperset(args[1:])
-        return is_listed and not self._has_rights(client, args) and self.may_ask_for_master(client)
+        if not is_listed or self._has_rights(client, args) or not self.may_ask_for_master(client):
+            return False
+        has_place = 2 * self._clients.overhearing() < self._settings.number("maxclients")  # the rest is for users
+        return has_place or self.grant_of(client) is not None or self._clients.is_overhearing(client)
 
     def _has_rights(self, client: Client, args: Args) -> bool:
         grant, command = self.grant_of(client), command_of(args)
