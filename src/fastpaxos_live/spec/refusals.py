@@ -68,7 +68,8 @@ LIMITS = (
     Limit(
         "memory", "a write for which there is no memory",
         "delete keys, choose a maxmemory-policy, or raise [limits] memory_bytes_max",
-        ("OOM command not allowed", "OOM nothing was done: this would take", "TRYAGAIN too little memory was freed")),
+        ("OOM command not allowed when used memory", "OOM nothing was done: this would take",
+         "TRYAGAIN too little memory was freed")),
     Limit(
         "container_memory", "a write that is too large for the memory of the container",
         "give the replicas more memory, or lower [limits] memory_bytes_max",
