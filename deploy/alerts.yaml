@@ -28,7 +28,7 @@ groups:
       - alert: FastpaxosSickMachine
         expr: >-
           max by (job, kind, replicas)
-          (fastpaxos_causes{kind=~"starved|lossy_link|disk_damaged|disk_lost|disk_healed|memory_short|cell_time"}) > 0
+          (fastpaxos_causes{kind=~"starved|lossy_link|disk_(damaged|lost|moved|healed)|memory_short|cell_time"}) > 0
         for: 2m
         labels: {severity: warning}
         annotations:

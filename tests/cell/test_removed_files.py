@@ -10,6 +10,8 @@ from threading import Event
 
 import pytest
 import redis
+from bench.systems.disks import Disks
+from tests.cell.test_disk_space import DISK_BYTES, LIMITS, small_disk
 from tests.kit import CORES
 from tests.kit.programs import run
 from tests.kit.sickness import causes
@@ -120,6 +122,39 @@ def test_the_open_file_and_the_next_one_of_an_idle_replica_are_replaced(tmp_path
         outlasts_a_kill(cell, ["first", "last"])
 
 
+@pytest.mark.long(but=1)
+@pytest.mark.parametrize("is_inherited", [False, True], ids=["own", "inherited"])
+@pytest.mark.parametrize("core", CORES)
+@pytest.mark.parametrize("spoil", [os.unlink, cut_short, replace_by_a_copy], ids=lambda spoil: spoil.__name__)
+def test_a_prepared_file_is_made_again_before_its_first_write(tmp_path, core, spoil, is_inherited):
+    with Cell(tmp_path, 1, core, limits={"segment_bytes": MIB}) as cell:
+        cell.client(1).set("first", bytes(MIB * 3 // 4))
+        wait_until(lambda: (cell.data(1) / "log.00000001").exists(), "the next file")
+        if is_inherited:
+            cell.client(1).set("second", 1)  # or the next master would write the long value again
+            cell.restart(1)
+            cell.wait_ready()
+        spoil(cell.data(1) / "log.00000001")
+        cell.client(1).set("last", bytes(MIB // 2))
+        outlasts_a_kill(cell, ["first", "last"])
+        assert "damaged" not in cell.log(1).read_text()
+
+
+@pytest.mark.long
+def test_a_directory_that_was_renamed_counts_for_no_failure_until_it_is_back(tmp_path):
+    with Cell(tmp_path) as cell:
+        master = cell.master()
+        moved = cell.data(master).rename(tmp_path / "moved")
+        wait_until(lambda: "disk_moved" in causes(cell, master), "the cause", NOTICED_S)
+        cell.data(master).mkdir()
+        status = run("status", cell.addresses(), "--check")
+        assert status.returncode == 3 and "no longer at its path" in status.stdout
+        assert cell.client(master).set("key", 1) and not cell.info(cell.master())["failures_tolerated"]
+        moved.rename(cell.data(master))
+        assert run("status", cell.addresses(), "--wait", 30).returncode == 0
+        outlasts_a_kill(cell, ["key"])
+
+
 @pytest.mark.long
 def test_a_disk_counts_for_no_failure_until_it_is_healed(tmp_path):
     with Cell(tmp_path, lease=LONG_LEASE) as cell:
@@ -211,7 +246,36 @@ def test_without_any_directory_writes_are_refused_and_a_backup_has_all(tmp_path,
             saved = run("export", tmp_path / f"backup-{id}").stdout
             assert {json.loads(line).get("key") for line in saved.splitlines()} >= {*acknowledged}
         cell.check_alive()
+        assert cell.stop(1) == 1 and "were lost: its data directory is gone" in cell.log(1).read_text()
         assert not any(cell.data(id).exists() for id in cell.ids)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("core", CORES)
+def test_a_cell_with_full_disks_and_no_log_elects_a_master_and_heals_once_there_is_space(tmp_path, core):
+    disks = Disks(tmp_path, 3)
+    env = {id: small_disk(tmp_path, disks, id)[id] for id in (1, 2, 3)}
+    with Cell(tmp_path / "cell", core=core, limits=LIMITS, env=env) as cell:
+        master = cell.master()
+        cell.client(master).set("first", 1)
+        cell.wait_equal()
+        for id in cell.ids:
+            (cell.data(id) / "filler").write_bytes(bytes(DISK_BYTES - LIMITS["segment_bytes"] // 2))
+            for path in cell.data(id).glob("log.*"):
+                path.unlink()
+        for id in cell.ids:
+            wait_noticed(cell, id, "no room for a new file")
+        cell.pause(master)
+        others = {*cell.ids} - {master}
+        wait_until(lambda: any(cell.info(id)["role"] == "master" for id in others), "another master")
+        cell.resume(master)
+        for id in cell.ids:
+            assert wait_until(lambda id=id: cell.client(id).get("first"), "a read") == b"1"
+        for id in cell.ids:
+            (cell.data(id) / "filler").unlink()
+        wait_sound(cell, *cell.ids)
+        wait_until(lambda: cell.client(1).set("last", 1), "a write")
+        outlasts_a_kill(cell, ["first", "last"])
 
 
 @pytest.mark.long

@@ -82,6 +82,9 @@ class Directory(Protocol):
     def inode(self, name: str) -> int:
         """Return a number that differs for any other file which gets that name while this one is open."""
 
+    def is_moved(self) -> bool:
+        """Return whether the directory still exists, but its path no longer leads to it."""
+
     def open(self, name: str) -> File:
         """Open a file for reading and writing."""
 

@@ -17,19 +17,18 @@ class Presence:
 
     def __init__(self, data_dir: DataDir, storage: Storage) -> None:
         self._data_dir, self._directory, self._storage = data_dir, data_dir.directory, storage
-        self._inodes: dict[str, int] = {}  # of the lock, the log's open file and the next one, when first seen
+        self._inodes: dict[str, int] = {}  # of the lock and the log's open file, when first seen
         self._lacks_mark = False  # the log's mark still goes to a former lock
 
     def look(self, end: int) -> tuple[Lost | None, bool]:
         """Return the last loss that needs a snapshot, and whether `remake` has work. The log ends at `end`."""
         names, meta = {*self._directory.names()}, self._data_dir.meta
         size = meta.segment_bytes
-        last, ahead = file_name(end // size), file_name(end // size + 1)
-        self._inodes = {name: inode for name, inode in self._inodes.items() if name in (LOCK, last, ahead)}
+        last = file_name(end // size)  # the writer checks the next one when it gets there
+        self._inodes = {name: inode for name, inode in self._inodes.items() if name in (LOCK, last)}
         lacks_small = not self._is_same(LOCK, names) or self._lacks_mark or self._data_dir.lacks_records()
-        lacks_ahead = not self._is_whole(ahead, names) and ahead in self._inodes
         if not self._is_whole(last, names):
-            return Lost(last, position=(end // size + 1 + lacks_ahead) * size - 1), lacks_small
+            return Lost(last, position=(end // size + 1) * size - 1), lacks_small
         for number in range(end // size - 1, meta.begins.position // size - 1, -1):
             if file_name(number) not in names:
                 return Lost(file_name(number), position=(number + 1) * size - 1), lacks_small
@@ -46,6 +45,10 @@ class Presence:
         if self._lacks_mark and self._storage.mark is not None:
             self._storage.mark.reopen(self._directory)
         self._lacks_mark = False
+
+    def has_file_after(self, position: int) -> bool:
+        """Return whether the log's next file is prepared."""
+        return file_name(position // self._data_dir.meta.segment_bytes + 1) in self._directory.names()
 
     def _is_whole(self, name: str, names: Collection[str]) -> bool:
         size = SEGMENT_HEADER_BYTES + self._data_dir.meta.segment_bytes

@@ -87,6 +87,7 @@ class Storage:
         self._preparing = preparing or nullcontext()
         self._begun: tuple[File, int] | None = None  # the file under preparation, and how many bytes of it are done
         self._made: dict[int, File] = {}  # open files that `write` has not used yet, by number
+        self._inodes: dict[int, int] = {}  # of those that no group has needed yet
         self._open: dict[int, File] = {}  # files being written, by number
         self._dirty: set[int] = set()  # numbers of files written to since they were synced
         self._failed: OSError | None = None  # the error of the first sync that failed
@@ -188,6 +189,8 @@ class Storage:
 
     def write(self, position: int, data: bytes) -> None:
         """Write all of `data` at `position`; `sync` makes it durable. After NoSpace nothing has been written."""
+        if self._inodes:
+            self._forget_lost(position, len(data))
         if (position + len(data)) // self.segment_bytes >= self.files:
             self.prepare((position + len(data)) // self.segment_bytes)
         parts = pieces(position, len(data), self.segment_bytes)
@@ -202,6 +205,30 @@ class Storage:
         self._written = position + len(data)
         if self.zeroes_ahead:
             self._zero_ahead(parts[-1].number, position + len(data), len(data))
+
+    def _forget_lost(self, position: int, size: int) -> None:
+        # A prepared file may wait for days. If it was removed meanwhile, it is made again for its first group.
+        for number in range(position // self.segment_bytes, (position + size) // self.segment_bytes + 1):
+            inode = self._inodes.pop(number, None)
+            if inode is not None and number * self.segment_bytes >= position and self._is_lost(number, inode):
+                with self._preparing:
+                    self._give_up(file_name(self.files) + UNFINISHED)
+                    for later in range(number, self.files):
+                        self._inodes.pop(later, None)
+                        if later in self._made:
+                            self._made.pop(later).close()
+                    self.files = number
+
+    def _is_lost(self, number: int, inode: int) -> bool:
+        name, size = file_name(number), SEGMENT_HEADER_BYTES + self.segment_bytes
+        try:
+            return self.directory.inode(name) != inode or self.directory.size(name) != size
+        except FileNotFoundError:
+            return True
+
+    def _note_made(self, number: int) -> None:
+        if hasattr(self.directory, "inode"):  # a directory that was written for 0.6.0 lacks it
+            self._inodes[number] = self.directory.inode(file_name(number))
 
     def _zero_ahead(self, number: int, end: int, size: int) -> None:
         # The log ends in the file with this number, after a group of that size.
@@ -239,6 +266,7 @@ class Storage:
         for number in range(position // self.segment_bytes, self.files):
             if number not in self._made and number not in self._open:
                 self._made[number] = self.directory.open(file_name(number))
+            self._note_made(number)
 
     def prepare(self, number: int) -> None:
         """Create the missing files up to that number, each complete and durable. Raises NoSpace."""
@@ -246,6 +274,7 @@ class Storage:
             while self.files <= number:
                 try:
                     self._made[self.files] = self._make(self.files)
+                    self._note_made(self.files)
                 except OSError as error:
                     if error.errno in PASSING:
                         raise NoSpace(error.errno, error.strerror) from None

@@ -99,6 +99,7 @@ class Facts(Struct, frozen=True, omit_defaults=True):
     login: Count = 0  # of the default user with the password in its file; 0: it does not say
     blocked: Ids = ()  # peers that get its heartbeats, but not all else that it sends
     lost_files: Text = ""  # why files that are lost can't be made again
+    is_moved: bool = False  # its data directory was renamed, or is covered by another
 
     @property
     def is_fit(self) -> bool:
@@ -107,7 +108,8 @@ class Facts(Struct, frozen=True, omit_defaults=True):
         Its master does not see that while idle.
         """
         has_bad_disk = self.is_disk_full or self.is_disk_stalled or self.is_disk_overdue
-        return not (self.is_stopping or self.is_starved or has_bad_disk or self.damage or self.lost_files)
+        lacks_files = self.damage or self.lost_files or self.is_moved
+        return not (self.is_stopping or self.is_starved or has_bad_disk or lacks_files)
 
     def steady(self) -> "Facts":
         """Return the part whose change the peers should know of at once."""

@@ -9,7 +9,7 @@ from contextlib import suppress
 
 from ..disk.compaction import log_end
 from ..disk.files import OBSOLETE, UNFINISHED
-from ..disk.segments import file_number
+from ..disk.segments import SEGMENT_HEADER_BYTES, file_number
 from ..disk.snapshots import snapshot_name, snapshots
 from ..disk.undo import undo_sizes
 from .context import Context
@@ -30,6 +30,7 @@ class Headroom:
         self._written = written
         self._keep_free = keep_free
         self._spare = 0  # with a smaller surplus, the log gets no further file
+        self._for_log = 1 << 62  # free bytes that the log may take
         self.surplus = 1 << 62  # free bytes beyond those for a snapshot; below 0 it may not fit
 
     def start(self) -> None:
@@ -56,6 +57,10 @@ class Headroom:
         Older snapshots must go then. Once the log has taken the rest of the disk, their space may not be enough.
         """
         return self.surplus < self._spare
+
+    def fits_log_file(self) -> bool:
+        """Return whether the log could get another file."""
+        return self._for_log > SEGMENT_HEADER_BYTES + self._storage.segment_bytes
 
     def is_half_used(self, position: int) -> bool:
         """Return whether the log from `position` on has used half of its space, and a snapshot would free a file.
@@ -90,7 +95,9 @@ class Headroom:
         need = max(0, self.snapshot_bytes() - self._written())
         self.surplus, self._spare = free - need, need // GROWTH_SHARE + SPARE_FILES * self._storage.segment_bytes
         awaited = removable if self.surplus < 0 else 0  # a snapshot may fit once these are gone, which takes a while
-        self._keep_free(max(0, self._reserved(free + awaited, need) - awaited))
+        kept = max(0, self._reserved(free + awaited, need) - awaited)
+        self._for_log = free - kept
+        self._keep_free(kept)
 
     def _reserved(self, free: int, need: int) -> int:
         # The bytes that the log must leave of `free`, if a snapshot takes `need`.

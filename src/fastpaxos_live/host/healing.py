@@ -78,7 +78,7 @@ class Healer:
             elif not await self._snapshots.replace(damage):
                 self._has_failed |= damage is self.damage  # else it was given up for a later one
                 retry_s = min(2 * retry_s, limits.retry_s) if retry_s < inf else limits.scrub_pause_s
-            elif damage is self.damage or self.damage.position < self._data_dir.meta.begins.position:
+            elif (last := self.damage or damage) is damage or last.position < self._data_dir.meta.begins.position:
                 self.damage, retry_s = None, inf
                 self._has_lost = self._has_failed = False
                 self._health.damage, self._health.healed = "", self._health.healed + 1
@@ -121,14 +121,22 @@ class FileWatch:
 
     async def _check(self) -> None:
         context, healer, healed = self._context, self._healer, self._health.healed
+        self._note_moved(await context.run(context.data_dir.directory.is_moved))
         damage, lacks_small = await context.run(self._presence.look, self._replica.durable_position())
         if damage is not None and await healer.is_current(damage, ANY_THREAD) and healed == self._health.healed:
             healer.report(damage)
         is_open_lost = healer.damage is not None and healer.damage.position >= self._replica.durable_position()
         failure = await self._remake(lacks_small) if lacks_small or is_open_lost else ""
+        if is_open_lost and not failure and not await self._may_skip():
+            failure = "its disk has no room for a new file"
         self._note(failure, is_unlinked=is_open_lost and bool(failure))
         if is_open_lost and not failure and healer.damage is not None:
             self._skip(healer.damage.position)
+
+    async def _may_skip(self) -> bool:
+        # A log that waits for its next file takes no promise, either. So the cell could get no master for a backup.
+        end = self._replica.durable_position()
+        return await self._context.run(self._presence.has_file_after, end) or await self._snapshots.fits_log_file()
 
     async def _remake(self, lacks_small: bool) -> str:
         # Returns why no file can be made, or nothing.
@@ -162,6 +170,14 @@ class FileWatch:
             self._is_unlinked = is_unlinked
             self._replica.note_unlinked(is_unlinked)
             context.touch()
+
+    def _note_moved(self, is_moved: bool) -> None:
+        if is_moved and not self._health.is_moved:
+            self._context.log.error(
+                "the data directory is no longer at its path: a restart would not find it",
+                directory=self._context.data_dir.directory.path,
+            )
+        self._health.is_moved = is_moved
 
     def _skip(self, position: int) -> None:
         if position > self._skipped:

@@ -72,7 +72,7 @@ class Health:
         # The driver or the healer sets these fields of `Facts`.
         self.lossy: tuple[int, ...] = ()
         self.blocked: tuple[int, ...] = ()
-        self.damage, self.healed, self.lost_files = "", 0, ""
+        self.damage, self.healed, self.lost_files, self.is_moved = "", 0, "", False
         self.store_bytes_max = 0
         self.has_sentinels = False
         self.login = 0
@@ -203,7 +203,7 @@ class Health:
             clock_ms=self._timekeeper.clock_ms(now), clock_number=self._timekeeper.number,
             is_starved=self._starvation.is_starved, lossy=self.lossy, damage=self.damage, healed=self.healed,
             store_bytes_max=self.store_bytes_max, has_sentinels=self.has_sentinels, rests=self._sickness.rests(),
-            login=self.login, blocked=self.blocked, lost_files=self.lost_files)
+            login=self.login, blocked=self.blocked, lost_files=self.lost_files, is_moved=self.is_moved)
 
     def _refused(self) -> tuple[Refused, ...]:
         # Any host may knock at the port. Only one with the secret, or at a member's address, says anything of the cell.

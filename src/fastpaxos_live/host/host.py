@@ -271,6 +271,8 @@ class Host:
 
     def disk_failed(self, error: OSError) -> Fatal:
         """Return the verdict for an error of the data directory."""
+        if self.health.lost_files:
+            return Fatal(f"files of {self.data_dir.directory.path} were lost: {self.health.lost_files}")
         return Fatal(f"data directory {self.data_dir.directory.path}: {error}")
 
     def disk_hangs(self) -> Fatal:

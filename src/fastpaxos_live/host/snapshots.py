@@ -181,6 +181,11 @@ class Snapshots:
             self._curing = None
             cure.ended.set()
 
+    async def fits_log_file(self) -> bool:
+        """Return whether the disk has room for another file of the log now, besides that for a snapshot."""
+        await self._headroom.measure()
+        return self._headroom.fits_log_file()
+
     def abandon(self) -> None:
         """Give up the snapshot under way, if there is one."""
         self._files.abandon()

@@ -299,8 +299,8 @@ class _Judge:
         ailments = (
             (facts.is_stopping, "stopping", "{} is stopping", "start it again"),
             (facts.lost_files, "disk_lost", f"{{}} has lost files and can't make them again: {facts.lost_files}",
-             "if the others are sound restart it with an empty directory; otherwise do not stop it: its memory may be "
-             "the only copy. Then run `fastpaxos-live backup` and restore that"),
+             "free space if it lacks that. Else if the others are sound restart it with an empty directory; otherwise "
+             "do not stop it: its memory may be the only copy. Then run `fastpaxos-live backup` and restore that"),
             (facts.is_disk_stalled, "disk_stalled", "the disk of {} is stalled", "check that device; replace it"),
             (facts.is_disk_full, "disk_full", "the disk of {} is full", "free space there or enlarge the volume"),
             (facts.is_disk_overdue, "disk_overdue", "the disk of {} needs more than a lease for a sync",
@@ -388,6 +388,10 @@ class _Judge:
         elif facts.healed and not facts.lost_files:
             yield self._cause(
                 "disk_healed", NOTE, [id], "{} has healed a damaged file", "check that device: more may follow")
+        if facts.is_moved:
+            yield self._cause(
+                "disk_moved", PROBLEM, [id], "the data directory of {} is no longer at its path",
+                "put it back, or change `data` in the configuration, before that replica restarts")
         if facts.store_bytes_max:
             yield self._cause(
                 "memory_short", WARNING, [id], "{} has less memory left than its limit for data assumes",

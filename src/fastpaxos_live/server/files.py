@@ -163,6 +163,15 @@ class OsDirectory:
         """See `Directory`."""
         return os.stat(name, dir_fd=self._directory).st_ino
 
+    def is_moved(self) -> bool:
+        """See `Directory`."""
+        try:
+            named = Path(self.path).stat()
+        except (FileNotFoundError, NotADirectoryError, PermissionError):
+            named = None
+        held = os.fstat(self._directory)
+        return held.st_nlink > 0 and not (named and os.path.samestat(named, held))
+
     def open(self, name: str) -> OsFile:
         """See `Directory`."""
         return OsFile(self, self._open(name, 0))

@@ -20,7 +20,7 @@ CHECKS = {
     "members": ("the voters are an odd number, and nobody else wants in", "even_size stranger learner"),
     "hosts": ("no voters share a host or a disk", "shared_host local"),
     "disks": ("the disks are durable, have space, and sync within a sixth of a lease",
-              "disk_full disk_stalled disk_overdue disk_damaged disk_lost disk_healed slow_disk volatile"),
+              "disk_full disk_stalled disk_overdue disk_damaged disk_lost disk_moved disk_healed slow_disk volatile"),
     "memory": (f"the data takes at most {memory.PERCENT} % of the memory limit, or keys can be evicted",
                "memory memory_short"),
     "clocks": ("the clocks agree in time and rate", "clock_offset clock_drift cell_time"),

@@ -25,7 +25,7 @@ _DATA_DOUBTED = (  # one that is down may have been recovered, and then needs no
 # The causes that a replica knows of itself, also at a level at which it can't tell its peers.
 FIRST_HAND = {
     "stopping", "disk_stalled", "disk_full", "disk_overdue", "rebuilding", "slow_disk", "diverged", "volatile",
-    "starved", "disk_damaged", "disk_lost", "disk_healed", "memory_short",
+    "starved", "disk_damaged", "disk_lost", "disk_moved", "disk_healed", "memory_short",
 }  # fmt: skip
 
 COPYING = (

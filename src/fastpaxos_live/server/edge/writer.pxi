@@ -8,7 +8,8 @@
 #  2. While `busy` is set the bytes at `data` do not move.
 #  3. `error` keeps the first error, which ends all work: nothing is ever retried.
 #  4. A sync covers every file written to, older files first: a log must not have holes.
-#  5. Before a group that reaches the end of a file is written, the next file is complete (see disk/storage.py).
+#  5. Before a group that reaches the end of a file is written, the next file is complete (see disk/storage.py),
+#     and still has its name.
 #  6. A shortage of disk space or descriptors while a file is prepared is no error, since nothing of the log is written
 #     then. Nor is the removal of that file or of the directory. The writer reports it (`shortage`, `limit`) and
 #     retries. A group that needs the file waits.
@@ -75,6 +76,11 @@ cdef extern from *:
         struct statvfs disk;
         return fstatvfs(directory, &disk) ? INT64_MAX : (uint64_t)disk.f_bavail * disk.f_frsize;
     }
+    static int writer_is_lost(int directory, const char *name, int file, uint64_t size) {
+        struct stat named, held;
+        if (fstatat(directory, name, &named, 0)) return errno == ENOENT;
+        return !fstat(file, &held) && (named.st_ino != held.st_ino || (uint64_t)held.st_size != size);
+    }
     static uint64_t writer_clock_us(void) {
         struct timespec now;
         clock_gettime(CLOCK_MONOTONIC, &now);
@@ -136,6 +142,7 @@ cdef extern from *:
     void writer_sleep(uint32_t *, pthread_mutex_t *, uint64_t) nogil
     void writer_wake(uint32_t *, pthread_mutex_t *) nogil
     uint64_t writer_free_bytes(int) nogil
+    bint writer_is_lost(int, const char *, int, uint64_t) nogil
     uint64_t writer_clock_us() nogil
     int writer_open(int, const char *, int) nogil
     int writer_pwrite(int, const char *, size_t, uint64_t) nogil
@@ -204,6 +211,7 @@ cdef struct Writer:
     size_t size
     uint64_t position
     bint sync              # sync the group whatever the policy
+    bint has_checked       # that `made` is still in the directory, for this group
     int error              # errno of the first failure
     const char *failed     # the action that failed
     uint64_t submitted_us  # when the group was handed over
@@ -360,6 +368,26 @@ cdef int writer_discard_new(Writer *w, const char *what, int error) noexcept nog
 cdef inline bint writer_fits(Writer *w) noexcept nogil:
     # Whether all files that the group needs exist.
     return (w.position + w.size) // w.segment_bytes < w.ready
+
+
+cdef inline bint writer_must_check(Writer *w) noexcept nogil:
+    # Whether the group is the first to need the prepared file, which may have waited for days.
+    if not w.busy or w.has_checked or w.made.file < 0:
+        return False
+    return w.made.number <= (w.position + w.size) // w.segment_bytes
+
+
+cdef void writer_check(Writer *w) noexcept nogil:
+    # Have the prepared file made again if it was removed. The caller holds the lock, which is free meanwhile.
+    cdef char name[24]
+    w.has_checked = True
+    pthread_mutex_unlock(&w.lock)
+    snprintf(name, sizeof(name), b"log.%08llx", <unsigned long long>w.made.number)
+    if writer_is_lost(w.directory, name, w.made.file, SEGMENT_HEADER + w.segment_bytes):
+        writer_discard_new(w, NULL, 0)
+        writer_close(w, &w.made)
+        w.ready = w.made.number
+    pthread_mutex_lock(&w.lock)
 
 
 cdef bint writer_needs_slice(Writer *w) noexcept nogil:
@@ -590,6 +618,8 @@ cdef void *writer_main(void *argument) noexcept nogil:
             error = syncer_begin(w)
         elif w.interval_us and w.syncer.oldest_us and writer_clock_us() >= w.syncer.oldest_us + w.interval_us:
             writer_sleep(&w.asleep, &w.lock, 0)  # not `blocked`, which would let a stop drop the group
+        elif writer_must_check(w):
+            writer_check(w)
         elif needed and (w.retry_at_us == 0 or writer_clock_us() >= w.retry_at_us):
             error = writer_prepare(w)
         elif w.busy and writer_fits(w):
@@ -634,6 +664,7 @@ cdef void writer_submit(
     w.data = data
     w.size = size
     w.sync = sync
+    w.has_checked = False
     w.submitted_us = writer_clock_us()
     w.busy = True
     writer_wake(&w.asleep, &w.lock)

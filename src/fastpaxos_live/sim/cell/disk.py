@@ -290,6 +290,10 @@ class Disk:
         """See `Directory`."""
         return id(self._file(name))
 
+    def is_moved(self) -> bool:
+        """See `Directory`."""
+        return False
+
     def open(self, name: str) -> SimFile:
         """See `Directory`."""
         self.meet("open")
