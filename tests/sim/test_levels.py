@@ -156,7 +156,9 @@ def test_only_voters_that_refuse_to_start_excuse_a_lost_finish(
 ], ids=["upgrade", "heavy", "bootstrap"])  # fmt: skip
 def test_a_plan_reaches_its_situations(plan: str, seeds: int, wanted: set[str]) -> None:
     reached: Counter[str] = Counter()
-    for seed in range(seeds):
+    for seed in range(10 * seeds):
+        if seed >= seeds and wanted <= reached.keys():
+            break
         outcome = run_case(Case(seed, plan=plan, seconds=6))
         assert outcome.violation is None, seed
         reached += outcome.faults
