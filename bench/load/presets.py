@@ -87,4 +87,60 @@ return count <= tonumber(ARGV[2]) and 1 or 0
 script_keys = ["bench:limit:__key__"]
 script_args = ["1000", "100"]
 """,
+    "application": """\
+# An application without pipelines. Half of its requests are reads, and 40 % of its writes poll empty queues.
+clients = 40
+rate = 500
+keys = 2_000
+zipf = 0.7
+value_bytes = 60
+fill = [
+    "HSET bench:record:__key__ name __data__ state __data__ owner __data__",
+    "ZADD bench:index:__key__ 1 a 2 b 3 c 4 d 5 e 6 f 7 g 8 h",
+]
+
+[keyspace.queues]
+keys = 8
+
+[keyspace.locks]
+keys = 100_000
+
+[[request]]
+command = "HGETALL bench:record:__key__"
+weight = 25
+
+[[request]]
+command = "HGET bench:record:__key__ state"
+weight = 10
+
+[[request]]
+command = "ZRANGE bench:index:__key__ 0 -1"
+weight = 15
+
+[[request]]
+command = "HSET bench:record:__key__ state __data__"
+weight = 14
+
+[[request]]
+command = "ZADD bench:index:__key__ __int:1-1000__ a"
+weight = 8
+
+[[request]]
+name = "take a lock"
+command = "SET bench:lock:__key__ __data:16__ NX PX 8000"
+keyspace = "locks"
+weight = 4
+
+[[request]]
+name = "free a lock"
+command = "DEL bench:lock:__key__"
+keyspace = "locks"
+weight = 4
+
+[[request]]
+name = "poll"
+command = "LPOP bench:queue:__key__"
+keyspace = "queues"
+weight = 20
+""",
 }

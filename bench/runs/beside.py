@@ -5,16 +5,18 @@ from contextlib import ExitStack, closing, contextmanager
 from functools import partial
 from operator import itemgetter
 from pathlib import Path
+from statistics import fmean
 from typing import Any
 
 from rich.console import Console
 
-from fastpaxos_live.testing import HOST
+from fastpaxos_live.testing import HOST, connect
 from fastpaxos_live.text import Address
 
 from ..load import redis_benchmark
 from ..load.driver import Driver, Server, check
 from ..load.measuring import Steps, medians, steady
+from ..load.process_counts import processor_ns
 from ..load.redis_benchmark import LoadError, Shape
 from ..load.workload import Workload
 from ..report import kinds, results
@@ -82,6 +84,21 @@ def cell_and_redis(directory: Path, program: str = "redis-server") -> Iterator[P
         yield {CELL: cell.port, REDIS: lambda: alone}
 
 
+def _with_processor_time(port: int, measure: Callable[[], Figures]) -> Figures:
+    # Adds the time that a request takes the master at that port, and on average each of its followers.
+    with connect(port) as client:
+        info = client.info()
+    pids = [info["process_id"]]
+    for number in range(info["connected_slaves"]):
+        with connect(info[f"slave{number}"]["port"]) as client:
+            pids.append(client.info("server")["process_id"])
+    before, found = [*map(processor_ns, pids)], measure()
+    master_us, *others_us = (
+        (processor_ns(pid) - ns) / 1e3 / found["samples"] for pid, ns in zip(pids, before, strict=True)
+    )
+    return found | {"cpu_us": master_us, "follower_cpu_us": fmean(others_us or [0])}
+
+
 def run(workload: Workload, rounds: int, seconds: float, redis: str, console: Console) -> dict[str, Any]:
     """Measure a workload on a cell of three and on one Redis, both with every write on disk. Raises LoadError."""
     check(workload)
@@ -96,7 +113,7 @@ def run(workload: Workload, rounds: int, seconds: float, redis: str, console: Co
                 driver.prepare(workload, lambda keys, _: step.rename(f"{name}: writing {keys:,} keys"))
                 driver.measure(workload, seconds / 4)
                 prepared.add(name)
-            return driver.measure(workload, seconds).flawless(name).figures()
+            return _with_processor_time(port, lambda: driver.measure(workload, seconds).flawless(name).figures())
 
     prepared: set[str] = set()
     drivers: dict[str, Driver] = {}
@@ -131,6 +148,14 @@ def tables(result: dict[str, Any]) -> Parts:
     """Yield the table of a workload, and the conditions of the run."""
     is_offered, [row] = result["settings"].get("rate"), result["rows"]
     yield contest(result, "requests/s", {} if is_offered else {"cell / redis": lambda row: row["ratios"][REDIS]})
+    if all("cpu_us" in of for of in row["results"].values()):
+        table = Table.headed("A request, in µs", "system", "median latency", "processor time", "at each follower")
+        for name, of in row["results"].items():
+            times = 1000 * of["p50_ms"], of["cpu_us"], of["follower_cpu_us"]
+            table.add_row(
+                kinds._system(result, name), *(f"{us:,.0f}" if us >= 10 else f"{us:.1f}" * (us > 0) for us in times)
+            )
+        yield table
     yield from ["Both were offered the same rate, so compare the latencies"] * bool(is_offered)
     yield from latency_notes([*row["results"].values()], ["p99_ms"])
     for name, of in row["results"].items():

@@ -170,7 +170,7 @@ def test_each_preset_runs_without_errors(sender, name):
     preset = replace(workload_file.read(name), keys=20, shape=Shape(2, 2))
     sender.prepare(preset)
     found = sender.measure(preset, 0.05).flawless(name)
-    assert found.answered and (name in ("queue", "rate-limiter", "ycsb-d") or not found.misses)
+    assert found.answered and (name in ("queue", "rate-limiter", "ycsb-d", "application") or not found.misses)
 
 
 def test_a_wrong_password_is_named(guarded):
@@ -214,7 +214,9 @@ def test_beside_names_an_offered_rate(tmp_path, capsys):
     words = str(tmp_path / "w.toml"), "--rounds", "1", "--seconds", "0.4", "--out", str(tmp_path)
     assert not app(["beside", *words], standalone_mode=False)
     said = capsys.readouterr().out
-    assert "200/s" in said and "times the rate" not in said
+    assert "200/s" in said and "times the rate" not in said and "processor time" in said
+    cell, redis = json.loads(next(tmp_path.glob("beside*.json")).read_text())["rows"][0]["results"].values()
+    assert min(cell["cpu_us"], cell["follower_cpu_us"], redis["cpu_us"]) > redis["follower_cpu_us"] == 0
 
 
 @pytest.mark.long
