@@ -95,6 +95,27 @@ def test_a_cell_that_writes_heals_and_outlasts_a_kill(tmp_path, core, ids, fsync
         outlasts_a_kill(cell, acknowledged)
 
 
+# The watch sleeps, and the file goes after the scrubber has looked at the names.
+SCRUBBER_FIRST = """
+from functools import partialmethod
+from fastpaxos_live.disk import scrub
+from fastpaxos_live.host.limits import HostLimits
+HostLimits.__init__ = partialmethod(HostLimits.__init__, files_check_s=3600)
+scrub.check_files = lambda *_: iter(())
+"""
+
+
+@pytest.mark.long
+def test_a_loss_that_the_scrubber_finds_first_is_healed_as_well(tmp_path):
+    (tmp_path / "sitecustomize.py").write_text(SCRUBBER_FIRST)
+    with Cell(tmp_path / "cell", 1, env={1: {"PYTHONPATH": str(tmp_path)}}) as cell:
+        with writing(cell, 1) as acknowledged:
+            (cell.data(1) / "log.00000000").unlink()
+            wait_sound(cell, 1)
+        assert "is lost" not in cell.log(1).read_text().partition("a file is damaged")[2].partition("\n")[0]
+        outlasts_a_kill(cell, acknowledged)
+
+
 def cut_short(path):
     os.truncate(path, 0)
 

@@ -4,6 +4,7 @@ The cure is a snapshot. Then the log's beginning moves past the damage, as in an
 but what `meta.json` records as replaced.
 """
 
+from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from math import inf
 
@@ -30,6 +31,7 @@ class Healer:
         self.damage: Damaged | None = None  # the last one in the log, of those that are not healed
         self._has_lost = self._has_failed = False  # a file, and a cure, since the replica was last sound
         self._woken, self._healed = Event(), Event()
+        self.look: Callable[[], Awaitable[None]] | None = None  # `FileWatch` sets it
 
     async def is_current(self, damage: Damaged, thread: str) -> bool:
         """Return whether a start needs that place: a file that a compaction removes looks damaged. Raises OSError."""
@@ -70,6 +72,8 @@ class Healer:
         limits, retry_s = self._limits, inf
         while True:
             await self._woken.wait(retry_s)
+            if self.look is not None and self.damage is not None:
+                await self.look()  # a removed file looks damaged, but its cure takes more than a snapshot
             self._woken.clear()
             if (damage := self.damage) is None:
                 continue
@@ -111,13 +115,22 @@ class FileWatch:
         self._presence = Presence(context.data_dir, context.storage)
         self._is_unlinked = False  # the log's open file is lost, and no other can be made
         self._skipped = -1  # a position in the last file that the log has left since it was lost
+        self._woken, self._checked = Event(), Event()  # the second one is set after the next check
+        healer.look = self._check_now
 
     async def run(self) -> None:
         """Check again and again, until the task is cancelled."""
         while True:
+            checked, self._checked = self._checked, Event()
+            self._woken.clear()
             with suppress(OSError, MemoryError, RuntimeError):  # a file is just being removed, or resources are short
                 await self._check()
-            await sleep(self._context.limits.files_check_s)
+            checked.set()
+            await self._woken.wait(self._context.limits.files_check_s)
+
+    async def _check_now(self) -> None:
+        self._woken.set()
+        await self._checked.wait()
 
     async def _check(self) -> None:
         context, healer, healed = self._context, self._healer, self._health.healed
