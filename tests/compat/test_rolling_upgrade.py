@@ -367,6 +367,7 @@ def finish_while_the_master_fails(cell: MixedCell) -> None:
     with closing(Asker()) as asker:
         replicas = finish(asker, Failing(asker, cell.addresses()), WAIT_S)["replicas"]
     assert [row["level"] for row in replicas] == [LEVEL_MAX] * 3
+    cell.wait_healthy()  # if the cell had that level already, `finish` has not waited for the master to come back
 
 
 def the_old_version_is_refused(cell: MixedCell, tmp_path: Path) -> None:
