@@ -118,6 +118,10 @@ class ClientSide:
         for _, what in replica.drain_complaints():
             raise Violation(f"replica {node.id} ended a connection of a simulated client: {COMPLAINTS[what]}")
 
+    def is_end(self, output: tuple) -> bool:
+        """Return whether one of those calls ends a connection."""
+        return bool(output[0] == self._lingering.add)
+
     def _drain_client(self, id: int, outputs: list[tuple]) -> None:
         node = self._node
         replica, link = node.replica, self.links.get(id)

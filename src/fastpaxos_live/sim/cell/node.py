@@ -776,6 +776,7 @@ class Node:
             return True
         if self.dying is not None:
             world.random.shuffle(outputs)
+            outputs.sort(key=self._client_side.is_end)  # TCP keeps the end of a connection behind its replies
         for output in outputs:
             if self.dying is not None:
                 left, then = self.dying

@@ -16,6 +16,7 @@ from copy import deepcopy
 from itertools import count
 from typing import NamedTuple
 
+from ...disk.datadir import read_meta
 from ...disk.names import snapshot_name, snapshots
 from ...disk.tools.recover import recover_cell
 from ...disk.tools.restore import Refused, Restore
@@ -59,7 +60,7 @@ class Operator:
         self._writing: dict[object, bytes] = {}  # by host: the key that is under way
         self._is_idle = False  # the clients write nothing
         self._numbers = count(1)
-        self._newest = 0  # generation that a restore was given
+        self._newest = 0  # generation that a restore was given, or a recovery has begun
         self._answer = b""  # to the reader
         self._files: list[File] = []
         self._backups: list[_Backup] = []
@@ -309,6 +310,7 @@ class Operator:
         server.disk.release()
         best, *others = survey_all(server.disk, self._site.new_replica)[0]
         recover_cell(server.disk, best, others, server.wall_ms() / 1000, self._random.getrandbits(64), server.boot_id())
+        self._newest = max(self._newest, read_meta(server.disk).generation >> RANDOM_BITS)
 
     def _minority(self) -> list[Server]:
         voters = self._voters()
