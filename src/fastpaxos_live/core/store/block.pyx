@@ -102,6 +102,8 @@ cdef void blocks_free_waiting(Blocks *b, size_t count) noexcept nogil:
     while b.waiting != NULL and count:
         block, count = b.waiting, count - 1
         b.waiting, b.waiting_count, b.waiting_bytes = block.next, b.waiting_count - 1, b.waiting_bytes - block.size
+        if b.last != NULL and <size_t>block > <size_t>b.last:   # as in blocks_free_swept
+            block, b.last = <Deferred *>b.last, block
         free(block)
 
 
