@@ -2,7 +2,8 @@
 
 * The processes of that test are killed, so that none stays and no teardown waits for one.
 * A test that hangs in C takes no signal. Some time after the limit, its process prints the stacks and exits.
-* The teardown of a failed test has a limit, too.
+* A test fails at its limit even if it catches the error, as asyncio does for a task.
+* The teardown of a failed test has a limit, too. So have the import of each file, and the exit.
 * No process of the tests outlives pytest, however that ends.
 """
 
@@ -13,6 +14,7 @@ import secrets
 import signal
 import subprocess
 import sys
+import threading
 from collections.abc import Generator
 from itertools import count
 from typing import Any
@@ -22,6 +24,8 @@ from tests.kit import reaper
 
 GRACE = 0.1  # of the limit, for the report of a test that has reached it
 GRACE_S_MIN = 3.0
+OUTSIDE_S = 1200.0  # for the import of a file, which may compile a model checker, unless --timeout is given
+EXIT_S = 60.0  # for threads that a test has left
 
 
 class TimeLimit:
@@ -33,6 +37,7 @@ class TimeLimit:
         self._tags = count(self._shared + 1)
         self._limit: Any = None  # the settings of the running test
         self._is_running = False  # its timer
+        self._has_expired = False  # in the phase of the test that is running
         self._start_reaper()
         reaper.set_tag(self._shared)
 
@@ -47,6 +52,33 @@ class TimeLimit:
         self._limit, self._tag = None, next(self._tags)
         reaper.set_tag(self._tag)
         return (yield)
+
+    @pytest.hookimpl(wrapper=True)
+    def pytest_runtest_call(self) -> Generator[None, object, object]:
+        self._has_expired = False
+        result = yield
+        if self._has_expired:
+            pytest.fail("Timeout: the test has caught that error, and gone on")
+        return result
+
+    pytest_runtest_setup = pytest_runtest_call
+
+    @pytest.hookimpl(wrapper=True)
+    def pytest_make_collect_report(self, collector: pytest.Collector) -> Generator[None, object, object]:
+        self._exit_after(collector.config, OUTSIDE_S)
+        try:
+            return (yield)
+        finally:
+            faulthandler.cancel_dump_traceback_later()
+
+    @pytest.hookimpl(trylast=True)
+    def pytest_unconfigure(self, config: pytest.Config) -> None:
+        if any(not thread.daemon for thread in threading.enumerate() if thread is not threading.main_thread()):
+            self._exit_after(config, EXIT_S)
+
+    def _exit_after(self, config: pytest.Config, seconds: float) -> None:
+        if (given := config.getoption("timeout", None)) != 0:
+            faulthandler.dump_traceback_later(min(seconds, given or seconds), exit=True, file=self._stderr)
 
     @pytest.hookimpl(wrapper=True)
     def pytest_fixture_setup(self, fixturedef: pytest.FixtureDef[Any]) -> Generator[None, object, object]:
@@ -69,7 +101,8 @@ class TimeLimit:
                 try:
                     fail(*arguments)
                 except pytest.fail.Exception:
-                    reaper.kill([self._tag])
+                    self._has_expired = True
+                    reaper.kill([self._tag, reaper.own_tag()])  # the second one differs while a shared fixture starts
                     raise
                 faulthandler.cancel_dump_traceback_later()  # a debugger holds the test
 

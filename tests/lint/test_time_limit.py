@@ -101,6 +101,68 @@ def test_fails(stuck):
     assert "ERROR test_it.py::test_fails - Failed: Timeout" in said, said
 
 
+def test_a_test_fails_although_its_task_swallows_the_error(tmp_path):
+    text = """
+import asyncio
+
+def test_spins():
+    async def spin():
+        expire()
+        while True:
+            pass
+
+    async def main():
+        task = asyncio.create_task(spin())
+        await asyncio.wait([task])
+
+    start_a_daemon()
+    asyncio.run(main())
+"""
+    said = run_tests(tmp_path, text, "--timeout=200")
+    assert "FAILED test_it.py::test_spins - Failed: Timeout" in said, said
+
+
+def test_a_shared_fixture_that_hangs_loses_its_processes(tmp_path):
+    text = """
+@pytest.fixture(scope="module")
+def server():
+    with subprocess.Popen(["sleep", "1000"]) as child:
+        note(child.pid)
+        expire()
+        time.sleep(1000)
+
+def test_needs_it(server):
+    pass
+
+def test_next():
+    pass
+"""
+    said = run_tests(tmp_path, text, "--timeout=200")
+    assert "ERROR test_it.py::test_needs_it - Failed: Timeout" in said and "1 passed" in said, said
+
+
+HANGS_OUTSIDE = {
+    "in <module>": "start_a_daemon()\ntime.sleep(1000)",
+    "in waits": """
+import threading
+
+def waits():
+    time.sleep(1000)
+
+def test_leaves_a_thread():
+    start_a_daemon()
+    threading.Thread(target=waits).start()
+""",
+}
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("place", HANGS_OUTSIDE)
+def test_the_import_and_the_exit_have_a_limit(tmp_path, place):
+    said = run_tests(tmp_path, HANGS_OUTSIDE[place], "--timeout=5")
+    assert "Timeout" in said and place in said.partition('test_it.py", line')[2], said
+
+
 @pytest.mark.long
 @pytest.mark.parametrize("workers", [0, 1])
 def test_a_test_that_hangs_in_c_ends_its_process(tmp_path, workers):
