@@ -14,7 +14,7 @@ def removals(seed, seconds=10.0, core="cython"):
     return run_case(Case(seed, core, "disk", seconds, settings=settings))
 
 
-@pytest.mark.long(but=1)
+@pytest.mark.long
 @pytest.mark.parametrize("cures", [2, 100])
 def test_a_healed_disk_has_all_that_it_acknowledged(fresh_seed, cures):
     for seed in range(fresh_seed, fresh_seed + 20 * cures):
