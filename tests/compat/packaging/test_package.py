@@ -17,6 +17,7 @@ from pathlib import Path
 from zipfile import ZipFile
 
 import pytest
+from bench.systems import builds
 from tests.compat import test_rolling_upgrade as rolling
 from tests.kit import ROOT
 
@@ -133,6 +134,7 @@ def test_the_wheel_runs_a_cell(installed: Path, tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("plan", ["swarm", "collections", "queues", "scripts", "eviction", "pushes", "moves"])
 def test_the_core_of_the_wheel_has_the_traces_of_the_units(installed: Path, plan: str) -> None:
+    assert builds.kind(ROOT / "src/fastpaxos_live") == builds.IN_UNITS, "the checkout's core is one unit, too"
     words = ("-m", "fastpaxos_live", "sim", "--plan", plan, "--seeds", "0:2", "--seconds", "3", "--json")
     wheel, units = (json.loads(run(python, *words)) for python in (installed / "python", sys.executable))
     assert wheel["operations"] > 0
