@@ -54,6 +54,14 @@ def test_a_planted_bug_is_found(mutant: Mutant, once, record_property) -> None:
     assert once(control, lambda: violation(load_core("cython"), caught.seed, mutant)) is None
 
 
+@pytest.mark.long(only=30)
+@pytest.mark.parametrize("mutant", PLANTED, ids=lambda mutant: mutant.name.replace(" ", "-"))
+def test_new_seeds_find_a_planted_bug_often(mutant: Mutant, fresh_seed) -> None:
+    """A stored seed hides that a bug has become rare. One that a seed in ten finds fails here once in 450 runs."""
+    seeds = iter(range(fresh_seed, fresh_seed + 80))
+    assert all(catch(mutant, seeds).seed is not None for _ in range(2)), f"fewer than two finds from {fresh_seed} on"
+
+
 @pytest.mark.long
 @pytest.mark.parametrize("name", SCENARIO_OF, ids=lambda name: name.replace(" ", "-"))
 def test_a_planted_bug_is_found_by_its_scenario(name: str) -> None:
@@ -64,7 +72,7 @@ def test_a_planted_bug_is_found_by_its_scenario(name: str) -> None:
     assert (right := run("pytest")).returncode == pytest.ExitCode.OK, right.stdout
     planted = run("tests.kit.planting", name)
     assert planted.returncode == pytest.ExitCode.TESTS_FAILED, planted.stdout + planted.stderr
-    assert not re.search(r"\b(?!Assertion)\w+Error\b", planted.stdout), f"planted wrong: {planted.stdout}"
+    assert not re.search(r"\b(?!Assertion)\w+Error\b|Timeout", planted.stdout), f"planted wrong: {planted.stdout}"
 
 
 def test_each_scenario_exists_and_is_of_a_planted_bug() -> None:

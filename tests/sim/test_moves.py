@@ -66,6 +66,21 @@ def test_a_target_that_restarts_while_it_loads_asks_for_no_second_stream(monkeyp
     run_until(crashed)
 
 
+def test_a_move_whose_first_part_is_lost_loses_no_key(monkeypatch):
+    send, streams, often = Cells.send, [], []
+
+    def lose_each_second(cells, caller, address, key, data, then):
+        request = calls.request_of(data)
+        if isinstance(request, calls.Next) and not request.number and caller.world.faulty:
+            streams.append(request.stream)
+            often[:] = streams[12:]
+            then = then if len(streams) % 2 == 0 else lambda reply: None
+        return send(cells, caller, address, key, data, then)
+
+    monkeypatch.setattr(Cells, "send", lose_each_second)
+    run_until(often)
+
+
 def test_a_master_without_a_lease_shows_a_tool_no_map(monkeypatch):
     attach, begun, answers = Cells.attach, set(), []
 
