@@ -312,7 +312,7 @@ class Node:
             started.storage.headroom = size
 
         self._build_service()
-        self.writer.begin()
+        self.writer.begin(started.replica.highest())
         host.tune(self.writer, self.settings.batch_bytes, self.settings.window)
         started.replica.trace_rows(world.trace.with_rows)
         host.health.processor_s = float  # work takes no time here, so late timers are the only sign

@@ -60,10 +60,11 @@ class Writer:
         self.read_at = 0
         self._recording.clear()
 
-    def begin(self) -> None:
-        """Begin a process, with the configured policy."""
+    def begin(self, recovered: int = 0) -> None:
+        """Begin a process, with the configured policy. Its recovery has found the instances up to `recovered`."""
         self.fsync, self._new_fsync = self.world.plan.fsync, ""
-        self._note_sync()  # by its recovery
+        self._note_sync()  # by its recovery, which also covers a group that was being written at a crash
+        self.synced_instance = max(self.synced_instance, recovered)
         self._errors_before = self.node.disk._injected
 
     def has_met_errors(self) -> bool:
