@@ -50,7 +50,7 @@ SEEDS_OF = {
 FAULTS_MEAN = 10
 FEW_FAULTS = {
     "disk_full": 1, "hang": 4, "large": 4, "stale_master": 5, "distant": 1, "small_disk": 4, "divergence": 3,
-    "masked": 4, "rollback": 4,
+    "masked": 4, "rollback": 4, "backpressure": 7,
 }  # fmt: skip
 """The least mean number of faults, for plans whose faults last long."""
 AIMED_AT = {

@@ -62,7 +62,8 @@ def _maybe_crash(ctx: FaultContext, node: "Node") -> None:
 
 def _mark_damaged(ctx: FaultContext, node: "Node", name: str) -> None:
     node.damage = ctx.name
-    if name == "meta.json" and node.replica is not None:
+    is_prepared = (file_number(name) or 0) * ctx.world.plan.segment_bytes >= node.writer.durable > 0
+    if (name == "meta.json" or is_prepared) and node.replica is not None:
         node.sure = False  # a process that runs may write it again, whole
 
 
