@@ -57,6 +57,7 @@ class RealRedis(Server):
 
     def __init__(self, stack):
         self.folder, [self.port] = stack.enter_context(TemporaryDirectory()), free_ports(1)
+        # The comparison needs a real Redis. CI sets FPL_REQUIRE_REDIS, which turns this skip into a failure.
         self.program = newest() or pytest.skip("redis-server is not installed")
         self.start()
         stack.callback(lambda: (self.process.kill(), self.process.wait()))
