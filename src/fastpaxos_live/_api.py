@@ -119,6 +119,7 @@ class Status(TypedDict):
     apply_work: int
     reads: int  # reads answered
     follower_reads: int  # of these, under a sub-lease
+    futile_writes: int  # of the reads, writes that needed no entry since they had no effect
     sub_lease_us_left: int  # of the sub-lease that it holds
     holders: list[int]  # replicas whose sub-leases its commits wait for
     clients: int

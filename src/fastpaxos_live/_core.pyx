@@ -516,6 +516,7 @@ cdef class Replica(LogInterface):
             "operations": replica.operations,
             "apply_work": replica.dbs.handled,
             "reads": replica.reads,
+            "futile_writes": replica.futile_writes,
             "follower_reads": replica.follower_reads,
             "sub_lease_us_left": seen.sub_lease_us_left,
             "holders": [id for id in ids if seen.holders >> id & 1],

@@ -16,6 +16,7 @@ from tests.core.replica import test_blocking as blocking
 from tests.core.replica import test_boost as boost
 from tests.core.replica import test_clock_offset as clock_offset
 from tests.core.replica import test_cluster as cluster
+from tests.core.replica import test_futile as futile
 from tests.core.replica import test_long_steps as long_steps
 from tests.core.replica import test_moves as moves
 from tests.core.replica import test_primary_order as primary_order
@@ -33,7 +34,9 @@ from fastpaxos_live.mutants.spec_mutant import changed_source
 from fastpaxos_live.sim.runs.plans import PLANS
 from fastpaxos_live.sim.runs.simulation import Simulation
 
+APPLY = "reference/commands/apply"
 BATCH = "reference/replica/batch"
+FUTILE = "reference/replica/futile"
 LATE_READ = reads.test_a_read_behind_a_write_in_flight_is_not_answered_without_a_lease
 RESUMING = "reference/replica/resuming"
 SCRIPTS = "reference/replica/scripts"
@@ -49,8 +52,51 @@ def a_clock_jumps_between_a_gift_and_its_answer(_):
     assert outcome.violation is None
 
 
+def a_write_with_an_effect_meets_the_assertion_of_the_core(core):
+    try:
+        futile.test_other_writes_take_the_log(core)
+    except AssertionError as failure:
+        assert "a futile write must change nothing" not in str(failure)
+
+
 # By name: the file, the right text, the wrong one, and the scenario.
 MISTAKES = {
+    "a futile write raises the stamp": (
+        APPLY, "    all.applies, changes = False,", "    all.shared.stamp += 1\n    all.applies, changes = False,",
+        futile.test_a_futile_write_takes_no_version),
+    "a futile write removes hidden keys": (
+        APPLY, "    all.applies, changes = False,", "    all.of(0).step()\n    all.applies, changes = False,",
+        futile.test_a_futile_write_removes_no_hidden_key),
+    "SET XX counts as futile for a key that exists": (
+        APPLY, "operation[17] & (FLAG_NX | FLAG_GET) == FLAG_NX", "operation[17] > 0 and not operation[17] & FLAG_GET",
+        a_write_with_an_effect_meets_the_assertion_of_the_core),
+    "the slot of a futile write is not tested": (
+        FUTILE, " or self.admission._clustering.refusal(operation)", "",
+        futile.test_a_poller_is_sent_to_the_owner_of_its_slot),
+    "a futile write is answered before it is judged": (
+        "reference/replica/admission", "        verdict = self._judge_write(client, bounds)\n",
+        "        if self.answer_futile(client):\n            return True\n"
+        "        verdict = self._judge_write(client, bounds)\n",
+        futile.test_a_full_memory_refuses_a_lock_that_is_taken),
+    "a futile write relies on the lease where reads don't": (
+        FUTILE, 'not self.admission.config.get("quorum_reads", False) and ', "",
+        futile.test_without_trust_in_clocks_a_poll_takes_the_log),
+    "the reply to a futile write misses the check of the lease": (
+        FUTILE, "        self.replies.hold(client)\n", "",
+        futile.test_a_master_that_pauses_after_the_run_does_not_reply),
+    "a lock that is just due looks taken": (
+        FUTILE, " or reads_expired(self.dbs, operation, 0, self.clock.master_ms())", "",
+        futile.test_a_lock_that_is_just_due_is_free),
+    "a futile write overtakes the entries in flight": (
+        FUTILE, "not scripts._is_drained() or ", "",
+        futile.test_a_pop_does_not_overtake_a_push_whose_client_has_given_up),
+    "a futile write overtakes the open batch": (
+        FUTILE, "self.admission.batches.open.count or ", "", futile.test_a_push_and_a_pop_of_one_turn_take_one_entry),
+    "a futile write is not counted among those of its connection": (
+        FUTILE, "client.writes += 1", "pass", futile.test_a_pipeline_with_a_write_gets_an_error_before_its_end),
+    "each forwarded write may be futile": (
+        FUTILE, " and (not client.peer or client.needs & _NEEDS_TRIES > 0)", "",
+        futile.test_a_forwarded_pop_and_a_write_behind_it_outlast_their_master),
     "an early reader misses a key whose renewal is in flight": (
         WORKSPACE, "return self._has_seen_time or self._has_met_due", "return self._has_seen_time",
         lambda core: neighbours.test_a_reader_lists_a_lock_whose_renewal_is_in_flight(core, "KEYS *")),

@@ -305,6 +305,7 @@ STATUS: Status = {
     "operations": 5,
     "reads": 6,
     "follower_reads": 0,
+    "futile_writes": 0,
     "sub_lease_us_left": 0,
     "holders": [],
     "clients": 1,

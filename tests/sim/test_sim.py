@@ -104,7 +104,12 @@ def judged(total: Campaign, core: str, plan: str) -> Campaign:
 
 @pytest.mark.long
 def test_seeds_of_the_compiled_core(campaign: Run) -> None:
-    campaign(COMPILED, "cython")
+    assert campaign(COMPILED, "cython").futile_writes >= len(COMPILED)
+
+
+def test_runs_reach_writes_that_need_no_entry() -> None:
+    outcome = next(run for run in run_seeds(PLANNED, "cython", 1, 2.0, "queues") if run.violation or run.futile_writes)
+    assert not outcome.violation, f"{Case(outcome.seed, 'cython', 'queues', 2.0).command()}: {outcome.violation}"
 
 
 def test_fresh_seeds(fresh_seed: int) -> None:

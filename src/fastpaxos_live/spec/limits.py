@@ -107,6 +107,7 @@ SLOW_KEPT_US = 10_000_000  # for so long, writes without a sync don't lower the 
 SEAL_US = 1_000_000  # after this idle time, one more write group records that the previous one was durable
 TIMER_SLACK_US = 1000  # a timer may run this late
 FORWARDED_BYTES_MAX = 33 << 20  # the longest request that a replica forwards: a transaction of PARTS_BYTES_MAX
+FUTILE_KEYS_MAX = 64  # of a write that is tested for having no effect
 UNKNOWNS_MAX = 16 << 10  # errors of each kind that a connection which ends gets at a time: about a megabyte
 PIPELINE_BYTES = 4 << 10  # a library may send a longer pipeline in parts, as redis-py does from 6,000 bytes on
 PIPELINE_PAUSE_US = 1_000_000  # a client that is idle for this long has ended its pipeline

@@ -29,6 +29,10 @@ SHOWS_IDLE = set()  # a read whose reply depends on how long ago something happe
 PUBLISHES = set()  # sends a message, and does so only at the master that took the request
 BLOCKS = set()  # with FLAG_BLOCKS its client waits up to `arg` ms (0: for ever) for a reply that is not null
 
+# Writes that the presence of their keys can show to be futile. The master answers these as reads (replica/futile.py).
+NEEDS_SOURCE = set()  # does nothing if all its keys are missing; with MOVES, if the first one is
+NEEDS_ABSENCE = set()  # does nothing if its key exists, as does SET with FLAG_NX and without FLAG_GET
+
 # The effect on memory. As in Redis, a new deadline or name is allowed when the memory is full. So is a new session:
 # clients need one to delete keys, and the number of sessions has a limit.
 NEEDS_MEMORY = set()  # refused when the memory is full

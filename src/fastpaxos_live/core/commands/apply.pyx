@@ -65,7 +65,7 @@ cdef inline void db_run_hashed(
     if db_unlikely(all.shared.cluster.owners != NULL) and not db_is_plainly_own(&all.shared.cluster, op):
         db_run_in_cluster(all, op, time_ms, resp, out)
     else:
-        db_perform(all, op, hash, time_ms, resp, out)
+        db_perform(all, op, hash, time_ms, resp, out, False)
 
 
 cdef void db_run_in_cluster(Databases *all, const char *op, uint64_t time_ms, int resp, Buf *out) noexcept nogil:
@@ -73,15 +73,44 @@ cdef void db_run_in_cluster(Databases *all, const char *op, uint64_t time_ms, in
     cdef uint64_t handled = all.handled
     if not cluster.replayed and db_refuse_in_cluster(cluster, op, out):
         return
-    db_perform(all, op, 0, time_ms, resp, out)
+    db_perform(all, op, 0, time_ms, resp, out, False)
     if REPLAYED[db_op_code(op)] and not cluster.replayed:
         db_export_write(all, op, all.handled - handled)
     elif db_op_code(op) == OP_FLUSH:
         cluster_break_export(cluster)
 
 
+cdef inline bint db_may_be_futile(const char *op) noexcept nogil:
+    cdef uint8_t opcode = db_op_code(op)
+    if opcode == OP_SET:
+        return db_op_flags(op) & (FLAG_NX | FLAG_GET) == FLAG_NX
+    return NEEDS_SOURCE[opcode] or NEEDS_ABSENCE[opcode]
+
+
+cdef bint db_is_futile(Databases *all, const char *op) noexcept nogil:
+    # Whether the presence of its keys shows that such a write does nothing. A key of another type is present.
+    cdef uint32_t _, count = 1 if MOVES[db_op_code(op)] else db_op_count(op)
+    cdef const char *at = op + OP_BYTES
+    cdef Store *s = db_of(all, op)
+    cdef Item item
+    if count > FUTILE_KEYS_MAX:
+        return False
+    for _ in range(count):
+        at = db_item(at, &item)
+        if db_peek(s, &item, db_hash(s, item.key, item.key_size)) != NULL:
+            return not NEEDS_SOURCE[db_op_code(op)]
+    return NEEDS_SOURCE[db_op_code(op)]
+
+
+cdef void db_run_futile(Databases *all, const char *op, uint64_t time_ms, int resp, Buf *out) noexcept nogil:
+    # Run such a write outside of the log, for its reply.
+    cdef uint64_t changes = all.shared.changes
+    db_perform(all, op, 0, time_ms, resp, out, True)
+    expect(all.shared.changes == changes, b"a futile write must change nothing")
+
+
 cdef inline void db_perform(
-    Databases *all, const char *op, uint64_t hash, uint64_t time_ms, int resp, Buf *out
+    Databases *all, const char *op, uint64_t hash, uint64_t time_ms, int resp, Buf *out, bint is_futile
 ) noexcept nogil:
     cdef DbCall call
     cdef uint8_t opcode = db_op_code(op)
@@ -95,7 +124,7 @@ cdef inline void db_perform(
     call.time_ms = <int64_t>time_ms if time_ms < <uint64_t>INTEGER_MAX else INTEGER_MAX
     call.resp = resp
     call.out = out
-    if not READS[opcode]:
+    if not READS[opcode] and not is_futile:
         all.used |= <uint32_t>1 << db_op_database(op)
         all.shared.stamp += 1
         all.shared.feed.write = op

@@ -5,7 +5,7 @@
 #  3. admit_level, if it is above the level that the cell is known to have: refuse it, wait, or let the master decide.
 #     Then replica_route, at a replica that is not the master: redirect it, forward it, or wait for a master.
 #  4. admit_write, at the master: judge_write has each reason, and defer_write what follows from it. A write waits for
-#     at most write_timeout. All others go into the open batch, by batch_append.
+#     at most write_timeout. All others go into the open batch, by batch_append, unless futile.pyx answers them.
 #  5. admit_read, admit_deferred_read: the replies of the batch are full.
 #
 # The bounds of a request refuse nothing, since they are often far too high. If they exceed a limit on time, bytes or
@@ -158,6 +158,8 @@ cdef bint admit_write(ReplicaState *replica, Client *c) noexcept nogil:
     verdict = judge_write(replica, c, &bounds)
     if db_unlikely(verdict != WRITE_ADMITTED):
         return defer_write(replica, c, verdict)
+    if db_unlikely(not replica.open.count) and db_may_be_futile(request_op(c)) and futile_answer(replica, c):
+        return True
     batch_append(replica, c, &bounds)
     return True
 

@@ -52,6 +52,7 @@ include "admission.pyx"
 include "stopping.pyx"
 include "reads.pyx"
 include "follower_reads.pyx"
+include "futile.pyx"
 
 # Unit: forwarding
 include "transaction.pyx"

@@ -115,6 +115,7 @@ cdef struct ReplicaState:
     uint64_t operations                    # applied
     uint64_t reads                         # answered
     uint64_t follower_reads                # of these, under a sub-lease
+    uint64_t futile_writes                 # of the reads, writes that needed no entry
     uint64_t refused_memory                # requests for which there was no memory
     uint64_t memory_peak                   # the most bytes used so far
     uint64_t elections                     # how often this replica became master

@@ -405,6 +405,7 @@ def status(replica: ReplicaState) -> dict[str, Any]:
         "operations": replica.batches.operations,
         "apply_work": replica.dbs.handled,
         "reads": replica.counters.reads,
+        "futile_writes": replica.futile.answered,
         "follower_reads": replica.follower_reads.answered,
         "sub_lease_us_left": seen.sub_lease_us_left,
         "holders": seen.holders,

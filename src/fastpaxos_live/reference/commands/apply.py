@@ -21,17 +21,23 @@ from ...codec.ops import (
 )
 from ...spec.errors import ERR_OPERATION, ERR_WRONGTYPE
 from ...spec.formats import EPOCH, FEATURES, MEMBERS, NOOP, OP_BYTES, OPERATIONS, VALUE_BYTES
-from ...spec.limits import FAR_MS, TIME_MS_MAX
+from ...spec.limits import FAR_MS, FUTILE_KEYS_MAX, TIME_MS_MAX
 from ...spec.operations import (
     EXISTS_USES,
+    FLAG_GET,
+    FLAG_NX,
     IS_NO_USE,
     KEYLESS,
+    MOVES,
     MULTIOPS,
+    NEEDS_ABSENCE,
+    NEEDS_SOURCE,
     ON_ALL_KEYS,
     ON_OTHER_KEYS,
     OP_EXISTS,
     OP_FLUSH,
     OP_SCAN,
+    OP_SET,
     REPLAYED,
     SHOWS_IDLE,
 )
@@ -127,10 +133,34 @@ def _execute(all: Databases, data: bytes | memoryview, at: int, time_ms: int, re
     return reply
 
 
-def _perform(all: Databases, data: bytes | memoryview, at: int, time_ms: int, resp: int, asked: bool) -> bytes:
+def may_be_futile(operation: bytes) -> bool:
+    """Return whether the presence of its keys can show that a write does nothing."""
+    if (opcode := op_code(operation, 0)) == OP_SET:
+        return operation[17] & (FLAG_NX | FLAG_GET) == FLAG_NX
+    return opcode in NEEDS_SOURCE or opcode in NEEDS_ABSENCE
+
+
+def is_futile(all: Databases, operation: bytes) -> bool:
+    """Return whether it shows that now, for such a write. A key of another type is present."""
+    op, store = op_decode(operation, 0), all.of(op_database(operation, 0))
+    items = op.items[:1] if op.opcode in MOVES else op.items
+    return len(items) <= FUTILE_KEYS_MAX and any(store.peek(key) for key, _ in items) != (op.opcode in NEEDS_SOURCE)
+
+
+def run_futile(all: Databases, operation: bytes, time_ms: int, resp: int) -> bytes:
+    """Run such a write outside of the log, and return its reply."""
+    all.applies, changes = False, all.shared.changes
+    reply = _perform(all, operation, 0, time_ms, resp, asked=True, is_futile=True)
+    assert all.shared.changes == changes, "a futile write must change nothing"
+    return reply
+
+
+def _perform(
+    all: Databases, data: bytes | memoryview, at: int, time_ms: int, resp: int, asked: bool, is_futile: bool = False
+) -> bytes:
     op = op_decode(data, at)
     call = Call(_ENGINE, all, op_database(data, at), op, time_ms, resp, asked)
-    if not is_read(op.opcode):
+    if not is_read(op.opcode) and not is_futile:
         all.shared.stamp += all.shared.stamp > 0
         all.shared.feed.write = op, call.store.number
         call.store.step()

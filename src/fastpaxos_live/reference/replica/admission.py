@@ -168,6 +168,7 @@ class Admission:
         self._passes_ceiling: Callable[[Client, list[int], list[int]], bool] = lambda *_: False  # likewise
         self._lacks_slots: Callable[[Client], bool] = lambda client: False  # likewise
         self._wait_at_ceiling: Callable[[Client], bool]  # likewise
+        self.answer_futile: Callable[[Client], bool] = lambda client: False  # `Futile` sets it
         self._clustering = batches._clustering
         self._room = RoomQueue(scheduler, batches)
 
@@ -249,7 +250,8 @@ class Admission:
         verdict = self._judge_write(client, bounds)
         if verdict is not _Write.ADMITTED:
             return self._defer_write(client, verdict)
-        self._append(client, bounds)
+        if not self.answer_futile(client):
+            self._append(client, bounds)
         return True
 
     def _judge_write(self, client: Client, bounds: _WriteBounds) -> _Write:

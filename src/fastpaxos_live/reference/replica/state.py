@@ -28,6 +28,7 @@ from .eviction import Eviction
 from .feed_readers import Watchers
 from .follower_reads import FollowerReads
 from .forward import Forwarding
+from .futile import Futile
 from .handover import Pause
 from .pushes import Pushes
 from .reads import Reads
@@ -80,6 +81,7 @@ class ReplicaState:
         self.postponing = Postponing(config, clock, log, clients, scheduler, forwarding)
         workspace = partial(Workspace, config, dbs, self.access, self.tap, self.pushes)  # made for the first script
         self.scripts = Scripts(config, clock, log, dbs, scheduler, batches, admission, workspace)
+        self.futile = Futile(admission, self.scripts)
         self.waiters = Waiters(clock, log, dbs, scheduler, batches)
         self.blocking = Blocking(self.waiters, admission, self.access, self.tap, self.postponing)
         self.requests = Requests(

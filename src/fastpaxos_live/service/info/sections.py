@@ -1170,6 +1170,12 @@ replica_section = Section(
         metric="fastpaxos_reads_answered_total",
     ),
     Field(
+        "futile_writes",
+        lambda v: v.status["futile_writes"],
+        "Of these, [writes without an effect](../start/guarantees.md#reads-and-clocks) that needed no log entry.",
+        metric="fastpaxos_futile_writes_total",
+    ),
+    Field(
         "sessions", lambda v: v.status["sessions"], "Open client sessions (`FPL.SESSION`).", metric="fastpaxos_sessions"
     ),
     Field(

@@ -641,7 +641,9 @@ class Node:
         if self.replica is not None:
             self._show_rows()
             self.world.outcome.rows.update(self.replica.rows())
-            self.world.outcome.follower_reads += self.replica.status()["follower_reads"]
+            status = self.replica.status()
+            self.world.outcome.follower_reads += status["follower_reads"]
+            self.world.outcome.futile_writes += status["futile_writes"]
 
     def _show_rows(self) -> None:
         if self.world.trace.with_rows:

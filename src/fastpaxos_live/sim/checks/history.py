@@ -13,6 +13,7 @@ that
 * a request that was sent after the answer to another one comes after it; the order of a connection binds, too;
 * some replica had applied the place when the request was answered, and none had applied that of a write when it was
   sent;
+* a pop that has found nothing, or a SET NX that has found its key, is a read: it need not be in the log;
 * a blocking command that has timed out is a read that found nothing, and has waited for its time. Otherwise it is the
   one of its tries that has a reply;
 * keys and fields vanish exactly at their deadlines in log time, and that time follows the true one as well as the
@@ -44,6 +45,10 @@ from .requests import EPOCH_PLACE, FOREVER, OK, Kind, Request, database_of, with
 from .scripts import run_entry
 
 _JUDGED_ELSEWHERE = {OP_CURSOR, OP_STOPCHANGES, OP_EVICT, OP_CLOCK, OP_USERS}  # in feed.py, or no requests
+_POPS = {  # a list of the checks' own, so that a wrong row of spec/ is found
+    *(b"LPOP", b"RPOP", b"LMPOP", b"LMOVE", b"RPOPLPUSH", b"SPOP", b"ZPOPMIN", b"ZPOPMAX", b"ZMPOP"),
+    *(b"BLPOP", b"BRPOP", b"BLMPOP", b"BLMOVE", b"BRPOPLPUSH", b"BZPOPMIN", b"BZPOPMAX", b"BZMPOP"),
+}
 NEVER = 1 << 62  # a place after all others
 SLACK_MS = 50  # rounding, and the time from a candidate's promises, which give its clock, to its mastership
 
@@ -260,7 +265,8 @@ class HistoryCheck:
             before, told = on_connection.get(request.connection, (0, 0))
             least, self.shown = max(floor, before), max(shown, told)
             request.place = least
-            problem = self._write(request, operation, least) if operation else self._read(request, least)
+            is_write = operation and not is_futile(request)
+            problem = self._write(request, operation, least) if is_write else self._read(request, least)
             if problem := problem or self._early(request):
                 return f"{request}: {problem}"
             on_connection[request.connection] = request.place, max(self.shown, request.shown)
@@ -352,7 +358,7 @@ class HistoryCheck:
                 fits = self._time_left(entries[0], request.reply, request, place, min(changes - 1, last))
             elif request.parts is not None or request.kind == Kind.TYPED:
                 fits = self._parts_fit(request, dict(zip(keys, entries, strict=True)), place, min(changes - 1, last))
-            elif request.kind == Kind.SCAN:
+            elif request.kind in (Kind.SCAN, Kind.SET_NX, Kind.SETNX):
                 fits = None not in entries
             else:
                 fits = shown(request.kind, entries) == request.reply
@@ -429,13 +435,23 @@ class HistoryCheck:
                 )
         answered: dict[bytes, list] = {}
         for request, operation in zip(self.history, self.operations, strict=True):
-            if self.asked[operation] > 1 and request.answered < FOREVER and request.reply is not None:
+            is_logged = request.answered < FOREVER and request.reply is not None and not is_futile(request)
+            if self.asked[operation] > 1 and is_logged:
                 answered.setdefault(operation, []).append(request.reply)
         for operation, replies in answered.items():
             for reply in replies:
                 if writes[operation].what.count(reply) < (count := replies.count(reply)):
                     return f"{_text(operation)} was answered {reply!r} {count} times, more often than in the log"
         return None
+
+
+def is_futile(request: Request) -> bool:
+    """Return whether a write's answer says that it did nothing, and the master may have given that without the log."""
+    if request.answered == FOREVER or request.once is not None:
+        return False
+    if request.kind == Kind.TYPED:
+        return request.values[0].upper() in _POPS and request.reply in (None, [])
+    return (request.kind, request.reply) in ((Kind.SET_NX, None), (Kind.SETNX, 0))
 
 
 def _text(operation: bytes) -> str:

@@ -38,3 +38,4 @@ class Outcome:
     changes: Counter[str] = field(default_factory=Counter)  # of members that were chosen, by kind
     follower_reads: int = 0  # reads that were answered under a sub-lease
     excuses: set[Excuse] = field(default_factory=set)  # without which it might not have passed
+    futile_writes: int = 0  # writes that were answered as reads

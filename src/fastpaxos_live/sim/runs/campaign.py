@@ -54,12 +54,14 @@ class Campaign:
     changes: Counter[str] = field(default_factory=Counter)
     follower_reads: int = 0
     excuses: Counter[Excuse] = field(default_factory=Counter)  # the runs that needed each
+    futile_writes: int = 0
 
     def add(self, outcome: Outcome) -> None:
         """Add one run."""
         self.seeds += 1
         self.operations += outcome.operations
         self.follower_reads += outcome.follower_reads
+        self.futile_writes += outcome.futile_writes
         self.virtual_seconds += outcome.virtual_seconds
         self.active_seconds += outcome.active_seconds
         self.cpu_seconds += outcome.cpu_seconds

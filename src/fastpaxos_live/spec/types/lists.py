@@ -4,7 +4,7 @@ from ..properties import *
 from ..rows import *
 
 OP_LIST_PUSH = row(113, WRITES, WORDS, NEEDS_MEMORY, level=2, words=1)
-OP_LIST_POP = row(114, WRITES, WORDS, level=2, visits="list_pop")
+OP_LIST_POP = row(114, WRITES, WORDS, NEEDS_SOURCE, level=2, visits="list_pop")
 OP_LLEN = row(115, READS, WORDS, level=2)
 OP_LINDEX = row(116, READS, WORDS, level=2, words=1, visits="one")
 OP_LSET = row(117, WRITES, WORDS, NEEDS_MEMORY, level=2, words=2)
@@ -13,11 +13,13 @@ OP_LTRIM = row(119, WRITES, WORDS, level=2, words=2)
 OP_LINSERT = row(120, WRITES, WORDS, NEEDS_MEMORY, level=2, words=3, visits="all")
 OP_LREM = row(121, WRITES, WORDS, level=2, words=2, visits="all")
 OP_LPOS = row(122, READS, WORDS, level=2, words=1, visits="lpos")
-OP_LMOVE = row(123, WRITES, WORDS, NEEDS_MEMORY, MOVES, level=2, keys=2, visits="one")
-OP_LMPOP = row(124, WRITES, WORDS, SEVERAL_ITEMS, level=2, visits="lmpop")
-OP_LIST_BPOP = row(125, WRITES, WORDS, SEVERAL_ITEMS, BLOCKS, level=2, visits="one")
-OP_BLMOVE = row(126, WRITES, WORDS, NEEDS_MEMORY, MOVES, BLOCKS, level=2, keys=2, run="lmove", visits="one")
-OP_BLMPOP = row(127, WRITES, WORDS, SEVERAL_ITEMS, BLOCKS, level=2, run="lmpop", visits="lmpop")
+OP_LMOVE = row(123, WRITES, WORDS, NEEDS_MEMORY, MOVES, NEEDS_SOURCE, level=2, keys=2, visits="one")
+OP_LMPOP = row(124, WRITES, WORDS, SEVERAL_ITEMS, NEEDS_SOURCE, level=2, visits="lmpop")
+OP_LIST_BPOP = row(125, WRITES, WORDS, SEVERAL_ITEMS, BLOCKS, NEEDS_SOURCE, level=2, visits="one")
+OP_BLMOVE = row(
+    126, WRITES, WORDS, NEEDS_MEMORY, MOVES, BLOCKS, NEEDS_SOURCE, level=2, keys=2, run="lmove", visits="one"
+)
+OP_BLMPOP = row(127, WRITES, WORDS, SEVERAL_ITEMS, BLOCKS, NEEDS_SOURCE, level=2, run="lmpop", visits="lmpop")
 
 # Their flags.
 LIST_RIGHT = 1  # at the right end. LMOVE: from there to the left end, and no words name the ends

@@ -16,7 +16,7 @@ from .hashes import (
 OP_SADD = row(95, WRITES, WORDS, NEEDS_MEMORY, level=2, words=1)
 OP_SMISMEMBER = row(96, READS, WORDS, level=2, words=1)
 OP_SMOVE = row(97, WRITES, WORDS, MOVES, level=2, keys=2, words=1)
-OP_SPOP = row(98, WRITES, WORDS, level=2, visits="spop")
+OP_SPOP = row(98, WRITES, WORDS, NEEDS_SOURCE, level=2, visits="spop")
 OP_SCOMBINE = row(99, READS, WORDS, SEVERAL_ITEMS, level=2, visits="scombine")
 OP_SCOMBINESTORE = row(100, WRITES, WORDS, NEEDS_MEMORY, COPIES, level=2, keys=2, visits="scombinestore")
 OP_SINTERCARD = row(101, READS, WORDS, SEVERAL_ITEMS, level=2, visits="scombine")  # `arg`: its LIMIT

@@ -1,7 +1,7 @@
 """Sorted sets."""
 
 from ..collections import TYPE_ZSET
-from ..properties import BLOCKS, COPIES, NEEDS_MEMORY, READS, SEVERAL_ITEMS, WORDS, WRITES, row
+from ..properties import BLOCKS, COPIES, NEEDS_MEMORY, NEEDS_SOURCE, READS, SEVERAL_ITEMS, WORDS, WRITES, row
 from ..rows import DELETE, READ, WRITE, Command, Core
 from .hashes import OP_MEMBERS_SCAN, OP_RANDOM_MEMBERS
 
@@ -15,10 +15,10 @@ OP_ZCOUNT = row(139, READS, WORDS, level=2, words=2)
 OP_ZRANGE = row(140, READS, WORDS, level=2, words=2, visits="zrange")
 OP_ZRANGESTORE = row(141, WRITES, WORDS, NEEDS_MEMORY, COPIES, level=2, keys=2, words=2, visits="zrange")
 OP_ZREMRANGE = row(142, WRITES, WORDS, level=2, words=2, visits="zrange")
-OP_ZPOP = row(143, WRITES, WORDS, level=2, visits="zpop")
-OP_ZMPOP = row(144, WRITES, WORDS, SEVERAL_ITEMS, level=2, words=1, visits="zmpop")
-OP_BZPOP = row(145, WRITES, WORDS, SEVERAL_ITEMS, BLOCKS, level=2, visits="one")
-OP_BZMPOP = row(146, WRITES, WORDS, SEVERAL_ITEMS, BLOCKS, level=2, words=1, run="zmpop", visits="zmpop")
+OP_ZPOP = row(143, WRITES, WORDS, NEEDS_SOURCE, level=2, visits="zpop")
+OP_ZMPOP = row(144, WRITES, WORDS, SEVERAL_ITEMS, NEEDS_SOURCE, level=2, words=1, visits="zmpop")
+OP_BZPOP = row(145, WRITES, WORDS, SEVERAL_ITEMS, BLOCKS, NEEDS_SOURCE, level=2, visits="one")
+OP_BZMPOP = row(146, WRITES, WORDS, SEVERAL_ITEMS, BLOCKS, NEEDS_SOURCE, level=2, words=1, run="zmpop", visits="zmpop")
 OP_ZCOMBINE = row(147, READS, WORDS, SEVERAL_ITEMS, level=2, visits="zcombine")
 OP_ZCOMBINESTORE = row(148, WRITES, WORDS, NEEDS_MEMORY, COPIES, level=2, keys=2, run="zcombine", visits="zcombine")
 OP_ZINTERCARD = row(149, READS, WORDS, SEVERAL_ITEMS, level=2, visits="zcombine")

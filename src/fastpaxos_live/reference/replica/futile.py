@@ -1,0 +1,55 @@
+"""A write that will do nothing needs no log entry. docs/internals/protocol.md has the argument, under "Leases"."""
+
+from ..commands.apply import is_futile, may_be_futile, reads_expired, run_futile
+from . import connection as machine
+from .admission import Admission
+from .client import _NEEDS_TRIES, Client
+from .reads import _awaits_heartbeat
+from .scripts import GATHERING, Scripts
+
+
+class Futile:
+    """Answers such writes at the master, as reads."""
+
+    def __init__(self, admission: Admission, scripts: Scripts) -> None:
+        self.admission, self.scripts = admission, scripts
+        self.clock, self.log, self.dbs, self.replies = admission.clock, admission.log, admission.dbs, admission.replies
+        self.answered = 0
+        admission.answer_futile = self.answer
+
+    def answer(self, client: Client) -> bool:
+        """Answer an admitted write, if no write is under way and it has no effect. Return whether that is done."""
+        operation = client.data
+        if self.admission.batches.open.count or not may_be_futile(operation):
+            return False
+        if not self._is_alone(client) or not self._has_lease(client):
+            return False
+        if self.dbs.shared._is_time_held or self.admission._clustering.refusal(operation):
+            return False
+        # By the log time alone, a lock that has expired would look taken for up to a heartbeat.
+        if not is_futile(self.dbs, operation) or reads_expired(self.dbs, operation, 0, self.clock.master_ms()):
+            return False
+        client.writes += 1  # as for any write: a try that finds nothing takes that back
+        reply = run_futile(self.dbs, operation, self.clock.time_ms, client.resp)
+        client.counts.result(reply, client.command, b"", self.dbs.shared)
+        if client.waiter is None or not self.replies.take_reply(client, reply, True, 0):
+            client.replies += 1
+            client.output += reply
+        client.counts.reads += 1
+        self.answered += 1
+        self.replies.hold(client)
+        return True
+
+    def _is_alone(self, client: Client) -> bool:
+        # Whether the request overtakes no write, also none whose client has given up. Of the forwarded requests only a
+        # try is surely alone on its stream: if its reply were lost, later writes of the stream would get errors.
+        scripts = self.scripts
+        if not scripts._is_drained() or scripts.waiting or scripts.phase != GATHERING:
+            return False
+        return machine.connection_quiet(client) and (not client.peer or client.needs & _NEEDS_TRIES > 0)
+
+    def _has_lease(self, client: Client) -> bool:
+        # Whether the reply will hardly wait for a heartbeat. The check after the run is the one that counts.
+        if client.marks or _awaits_heartbeat(client):
+            return False
+        return not self.admission.config.get("quorum_reads", False) and self.log.may_read()
