@@ -132,10 +132,14 @@ class FileWatch:
         self._woken.set()
         await self._checked.wait()
 
+    def _look(self, position: int) -> tuple[bool, tuple[Damaged | None, bool]]:
+        # One job, since the way to a thread and back costs more than both looks.
+        return self._context.data_dir.directory.is_moved(), self._presence.look(position)
+
     async def _check(self) -> None:
         context, healer, healed = self._context, self._healer, self._health.healed
-        self._note_moved(await context.run(context.data_dir.directory.is_moved))
-        damage, lacks_small = await context.run(self._presence.look, self._replica.durable_position())
+        is_moved, (damage, lacks_small) = await context.run(self._look, self._replica.durable_position())
+        self._note_moved(is_moved)
         if damage is not None and await healer.is_current(damage, ANY_THREAD) and healed == self._health.healed:
             healer.report(damage)
         is_open_lost = healer.damage is not None and healer.damage.position >= self._replica.durable_position()

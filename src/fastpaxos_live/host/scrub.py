@@ -17,7 +17,7 @@ from .snapshots import Snapshots
 
 THREAD = "scrub"  # of its own, since a bad sector may hold a read for a minute
 # The least sleep after a step, in multiples of its processor time. A log of small writes needs much of that.
-BUSY_SLEEP = 49  # while the replica has requests
+BUSY_SLEEP = 199  # while the replica has requests
 IDLE_SLEEP = 9
 
 

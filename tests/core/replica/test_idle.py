@@ -4,7 +4,7 @@ import pytest
 from tests.kit.cells import Cell
 from tests.kit.solo import Solo
 
-from fastpaxos_live.spec.limits import SCRUB_BYTES, SCRUB_REST_US_MAX, SCRUB_US
+from fastpaxos_live.spec.limits import SCRUB_BYTES, SCRUB_REST_US_MAX, SCRUB_SWEEP_US, SCRUB_US
 
 
 def idle(solo: Solo, us: int) -> int:
@@ -57,6 +57,16 @@ def test_long_values_are_checked_at_their_pace_however_few_the_turns(core):
         solo.now += 10 * SCRUB_US
         solo.turn()
     assert solo.replica.checks()["sweeps"] == sweeps + 1
+
+
+def test_a_busy_replica_checks_a_small_store_once_a_second(core):
+    solo = Solo(core)
+    solo.ask("MSET " + " ".join(f"{n} v" for n in range(6000)))
+    sweeps = solo.replica.checks()["sweeps"]
+    for _ in range(3 * SCRUB_SWEEP_US // SCRUB_US):
+        solo.now += SCRUB_US
+        solo.ask("GET k")
+    assert solo.replica.checks()["sweeps"] - sweeps in (3, 4)
 
 
 def test_a_master_with_peers_keeps_its_heartbeats(core):

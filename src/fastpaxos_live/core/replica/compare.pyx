@@ -13,6 +13,8 @@ cdef struct KnownState:
 cdef struct Comparing:
     Scrubber scrubber                  # of this replica's entries
     uint64_t scrub_at                  # when it goes on
+    uint64_t began_at                  # when its present sweep began; 0: the next step begins one
+    uint64_t paused_until              # the next sweep begins no sooner, except during a state divergence
     uint64_t served                    # operations and reads, at its last step
     uint64_t served_at                 # when that number last changed
     uint64_t rests_until               # an idle replica's next sweep begins then
@@ -161,11 +163,12 @@ cdef void compare_count(ReplicaState *replica, uint32_t peer, uint32_t hash) noe
 cdef void replica_scrub(ReplicaState *replica) noexcept nogil:
     # Check some entries, now and then; more often during a state divergence. An idle replica rests after each sweep.
     cdef Comparing *c = &replica.comparing
-    cdef uint64_t late, work, sweeps
+    cdef uint64_t late, work, sweeps, took
     if c.diverged and replica.now > c.differed_at + 2 * replica.settings.log.lease_us:
         c.diverged = 0   # nothing differs any more
-    if replica.now < c.scrub_at or replica_rests(replica):
+    if replica.now < c.scrub_at or replica.now < c.paused_until and not c.diverged or replica_rests(replica):
         return
+    c.began_at = c.began_at or replica.now
     if c.diverged or not c.served_at or c.served != replica.operations + replica.reads:
         c.served, c.served_at, c.rests_until = replica.operations + replica.reads, replica.now, 0
     sweeps = c.scrubber.sweeps
@@ -175,7 +178,11 @@ cdef void replica_scrub(ReplicaState *replica) noexcept nogil:
         work = db_scrub(&replica.dbs, &c.scrubber)
         late -= 1
     c.scrub_at = replica.now + u64_max(1, work // SCRUB_BYTES) * (SCRUB_HASTE_US if c.diverged else SCRUB_US)
-    if c.scrubber.sweeps != sweeps and replica.now >= c.served_at + SCRUB_IDLE_US:
+    if c.scrubber.sweeps == sweeps:
+        return
+    took = replica.now - c.began_at   # a small store would be checked many times a second
+    c.began_at, c.paused_until = 0, c.began_at + u64_min((1 + SCRUB_PAUSE_SWEEPS) * took, SCRUB_SWEEP_US)
+    if replica.now >= c.served_at + SCRUB_IDLE_US:
         c.rests_until = replica.now + u64_min(replica.now - c.served_at, SCRUB_REST_US_MAX)
 
 

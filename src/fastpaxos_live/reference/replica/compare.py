@@ -21,7 +21,9 @@ from ...spec.limits import (
     SCRUB_HASTE_US,
     SCRUB_IDLE_US,
     SCRUB_LATE_MAX,
+    SCRUB_PAUSE_SWEEPS,
     SCRUB_REST_US_MAX,
+    SCRUB_SWEEP_US,
     SCRUB_US,
     STATES_COMPARED,
 )
@@ -40,6 +42,8 @@ class Comparing:
         self.config, self.clock, self.log, self.dbs = config, clock, log, dbs
         self.scrubber = Scrubber(dbs)
         self.scrub_at = 0
+        self._began_at = 0  # when the present sweep began; 0: the next step begins one
+        self._paused_until = 0  # the next sweep begins no sooner, except during a state divergence
         self.count_served: Callable[[], int] = int  # returns the operations and reads so far
         self._served = self._served_at = 0  # that number at the scrubber's last step, and when it last changed
         self._rests_until = 0  # an idle replica's next sweep begins then
@@ -155,8 +159,9 @@ class Comparing:
         now = self.clock.now
         if self.diverged and now > self.differed_at + 2 * self.config["lease_us"]:
             self.diverged = 0  # nothing differs any more
-        if now < self.scrub_at or self.rests():
+        if now < self.scrub_at or now < self._paused_until and not self.diverged or self.rests():
             return
+        self._began_at = self._began_at or now
         if self.diverged or not self._served_at or self._served != self.count_served():
             self._served, self._served_at, self._rests_until = self.count_served(), now, 0
         sweeps = self.scrubber.sweeps
@@ -166,7 +171,11 @@ class Comparing:
             work = self.scrubber.step()
             late -= 1
         self.scrub_at = now + max(1, work // SCRUB_BYTES) * (SCRUB_HASTE_US if self.diverged else SCRUB_US)
-        if self.scrubber.sweeps != sweeps and now >= self._served_at + SCRUB_IDLE_US:
+        if self.scrubber.sweeps == sweeps:
+            return
+        took = now - self._began_at  # a small store would be checked many times a second
+        self._began_at, self._paused_until = 0, self._began_at + min((1 + SCRUB_PAUSE_SWEEPS) * took, SCRUB_SWEEP_US)
+        if now >= self._served_at + SCRUB_IDLE_US:
             self._rests_until = now + min(now - self._served_at, SCRUB_REST_US_MAX)
 
     def rests(self) -> bool:
