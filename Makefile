@@ -145,7 +145,7 @@ fuzz: build $(VENV)/fuzzer
 SANITIZED = LD_PRELOAD="$$(gcc -print-file-name=libasan.so) $$(gcc -print-file-name=libubsan.so)" PYTHONMALLOC=malloc \
 	ASAN_OPTIONS=detect_leaks=0 UBSAN_OPTIONS=print_stacktrace=1:halt_on_error=1 PYTHONPATH=build/asan/lib
 ASAN_TESTS = tests/core tests/spec/test_machines.py tests/disk/test_restarts.py tests/server/test_edge.py
-# The tests of the edge, for runs in which each call on a client's socket is lent to an I/O thread, and delayed.
+# The tests of the edge, for runs in which each call on a client's socket is lent: to an I/O thread, or to the ring.
 LENT_TESTS = -p no:cacheprovider --numprocesses $$(nproc) --dist worksteal --reference=none -m 'not timed' -k 'not python' \
 	$(addprefix tests/server/test_,edge.py edge_closing.py edge_gone.py io_threads.py lent_sockets.py) tests/tls/test_records.py tests/cell/test_interval.py
 asan: export FPL_SIM_SEED ?= $(shell date +%s)
@@ -156,6 +156,7 @@ asan: build $(VENV)/fuzzer
 	$(SANITIZED) $(BIN)/python -m pytest --capture=no -p no:cacheprovider --numprocesses $$(nproc) --dist worksteal \
 		--reference=none --draw $(LEDGER) $(ASAN_TESTS)
 	$(SANITIZED) FPL_LEND_ALWAYS=1 $(BIN)/python -m pytest --capture=no $(LENT_TESTS)
+	$(SANITIZED) FPL_RING_ALWAYS=1 $(BIN)/python -m pytest --capture=no $(LENT_TESTS)
 	$(SANITIZED) $(BIN)/python -m tests.fuzz --seconds 10 --unguided
 	$(SANITIZED) $(BIN)/python -m fastpaxos_live sim --seeds 0:40 --jobs $$(nproc)
 	$(SANITIZED) $(BIN)/python -m fastpaxos_live sim --plan snapshots --seeds 0:10 --jobs $$(nproc)

@@ -43,10 +43,13 @@ cdef void replica_clock(ReplicaState *replica, uint64_t boot_us, uint64_t wall_m
 cdef void replica_turn(ReplicaState *replica, uint64_t boot_us, uint64_t wall_ms) noexcept nogil
 cdef uint64_t replica_wakeup(ReplicaState *replica) noexcept nogil
 
-# Clients. `space` returns where to receive to (at least 16 KiB); `fed` reports how many bytes arrived.
+# Clients. `space` returns where to receive to (at least 16 KiB), and `copy` puts bytes there that arrived elsewhere,
+# for which it needs less memory. `fed` reports how many bytes arrived.
 cdef void replica_client_open(ReplicaState *replica, uint32_t conn) noexcept nogil
 cdef char *replica_client_space(ReplicaState *replica, uint32_t conn, size_t *room) noexcept nogil
-# A hint: these bytes will be fed after those of about eight other clients.
+cdef void replica_client_copy(ReplicaState *replica, uint32_t conn, const char *data, size_t size) noexcept nogil
+# Two hints: the client will be fed after about twelve others; these bytes will be fed after those of about eight.
+cdef void replica_client_prefetch(ReplicaState *replica, uint32_t conn) noexcept nogil
 cdef void replica_client_expect(ReplicaState *replica, uint32_t conn, const char *data, size_t size) noexcept nogil
 cdef void replica_client_fed(ReplicaState *replica, uint32_t conn, size_t size) noexcept nogil
 cdef bint replica_client_wants(ReplicaState *replica, uint32_t conn) noexcept nogil

@@ -2,8 +2,8 @@
 """The compiled core: the class Replica, on top of the layers in core/.
 
 A driver feeds a replica bytes and the time, lets it take a turn, and drains bytes for clients, peers and the disk. The
-core makes no system call. The simulator drives it through the class below; the server calls the same C functions
-without the GIL, through _core.pxd.
+core does no I/O, and asks the system only for memory. The simulator drives it through the class below; the server
+calls the same C functions without the GIL, through _core.pxd.
 
 The hot path, in the order in which a write takes it:
 
@@ -89,6 +89,7 @@ cdef class Replica(LogInterface):
     def feed_log(self, data) -> int:
         consumed = LogInterface.feed_log(self, data)
         db_give_back(&self.state.dbs.shared)   # a replay has no turns
+        heap_follow()
         return consumed
 
     def start(self, uint64_t boot_us, uint64_t wall_ms):
@@ -661,6 +662,7 @@ cdef class Replica(LogInterface):
         cdef bint whole
         with nogil:
             whole = db_load_chunk(&self.state.dbs, section, version, database, data, size, count)
+        heap_follow()
         clustering_review(&self.state)
         return bool(whole)
 

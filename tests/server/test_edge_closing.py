@@ -13,7 +13,7 @@ from tempfile import TemporaryDirectory
 import pytest
 from bench.systems.disks import HANGS, Disks
 from tests.server.test_edge_gone import sockets
-from tests.server.test_io_threads import SHAKEN
+from tests.server.test_io_threads import WAYS
 
 from fastpaxos_live.server.edge.interface import LINGER_S
 from fastpaxos_live.testing import HOST, LONG_LEASE, WAIT_S, Cell, request, wait_until
@@ -28,6 +28,7 @@ KINDS = [
         pytest.param(kind, marks=pytest.mark.long)
         for kind in (
             *("cython-tls", "cython-unix", "threads-tcp", "threads-tls", "threads-unix"),
+            *("ring-tcp", "ring-unix", "singly-tcp"),
             *("python-tcp", "python-tls", "python-unix"),
         )
     ),
@@ -42,7 +43,7 @@ class Served:
         folder = Path(stack.enter_context(TemporaryDirectory()))  # the path of a socket must be short
         self.path, self.disks = str(folder / "socket"), Disks(folder, 1)
         core = "python" if edge == "python" else "cython"
-        env = self.disks.env[1] | (SHAKEN if edge == "threads" else {})
+        env = self.disks.env[1] | WAYS.get(edge, {})
         options = {"limits": limits, "lease": LONG_LEASE, "env": {1: env}, "tls": self.transport == "tls"}
         self.cell = stack.enter_context(Cell(folder, 1, core, settings={"unixsocket": self.path}, **options))
         self.admin = stack.enter_context(self.cell.client(1))

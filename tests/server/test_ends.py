@@ -13,7 +13,7 @@ from tempfile import TemporaryDirectory
 import pytest
 from tests.compat.redis_server.witness import newest
 from tests.server.ends import AFTER, BEHAVIOURS, ENDS, READERS, Case, Writer
-from tests.server.test_io_threads import SHAKEN
+from tests.server.test_io_threads import WAYS
 
 from fastpaxos_live.host.lingering import LINGER_S
 from fastpaxos_live.testing import HOST, LONG_LEASE, WAIT_S, Cell, connect, free_ports, listens, wait_until
@@ -23,6 +23,7 @@ UNDER_WAY = 3
 QUICK = ("own_close", "client_kill")
 KINDS = (
     *("cython-tcp", "cython-tls", "cython-unix", "threads-tcp", "threads-tls"),
+    *("ring-tcp", "ring-unix", "singly-tcp"),
     *("python-tcp", "python-tls", "python-unix", "follower-tcp"),
 )
 # The cases in which a cell is worse than Redis, with the seconds after which their clients get an error. The manual
@@ -85,7 +86,7 @@ class Replica(Server):
         edge, transport = kind.split("-")
         folder = Path(stack.enter_context(TemporaryDirectory()))  # the path of a socket must be short
         self.path, self.has_tls = str(folder / "socket") if transport == "unix" else None, transport == "tls"
-        options = {"lease": LONG_LEASE, "env": {1: SHAKEN if edge == "threads" else {}}, "tls": self.has_tls}
+        options = {"lease": LONG_LEASE, "env": {1: WAYS.get(edge, {})}, "tls": self.has_tls}
         core, settings = "python" if edge == "python" else "cython", {"unixsocket": self.path} if self.path else {}
         replicas = 3 if edge == "follower" else 1
         self.cell = stack.enter_context(Cell(folder, replicas, core, settings=settings, **options))

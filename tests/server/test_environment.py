@@ -66,7 +66,8 @@ def test_no_variable_is_ambiguous_or_looks_like_a_service_link() -> None:
 @pytest.mark.parametrize("table", ["limits", "lease"])
 def test_each_number_has_its_variables(table: str) -> None:
     for setting in (each for each in SETTINGS if each.table == table):
-        value = setting.field.default + (4096 if "bytes" in setting.key else 1)
+        default = setting.field.default
+        value = 0 if default is True else default + (4096 if "bytes" in setting.key else 1)
         for variable in setting.variables:
             cell = load_settings(None, "b", prefixed(**ALONE) | {variable: str(value)})
             assert getattr(getattr(cell, table), setting.field.name) == value

@@ -23,6 +23,8 @@ from fastpaxos_live.service.system import IoThreads
 from fastpaxos_live.testing import LONG_LEASE, Cell, Closed, Connection, listens, request, wait_until
 
 SHAKEN = {"FPL_LEND_ALWAYS": "1"}
+# The variables of a replica that makes its calls on clients' sockets in that way.
+WAYS = {"threads": SHAKEN, "ring": {"FPL_RING_ALWAYS": "1"}, "singly": {"FASTPAXOS_IO_URING": "false"}}
 
 
 @pytest.fixture(scope="module", params=["tcp", pytest.param("tls", marks=pytest.mark.long)])
@@ -70,9 +72,9 @@ def test_long_values_pass_between_lent_calls(cell):
         assert pipeline.execute() == [True, True, True, value, 1]
 
 
-@pytest.fixture
-def single(tmp_path):
-    with Cell(tmp_path, 1, env={1: SHAKEN}) as cell:
+@pytest.fixture(params=["threads", pytest.param("ring", marks=pytest.mark.long)])
+def single(request, tmp_path):
+    with Cell(tmp_path, 1, env={1: WAYS[request.param]}) as cell:
         yield cell
 
 

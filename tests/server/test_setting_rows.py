@@ -86,7 +86,7 @@ def test_a_row_has_the_level_of_the_first_release_that_knows_its_key():
     for setting in SETTINGS:
         keys = setting.key, setting.field.name
         levels = [level for level, lines in known.items() if lines & {f"setting {setting.table}.{key}" for key in keys}]
-        assert max(setting.use.level, 2) == min(levels, default=LEVEL_MAX), setting.key
+        assert max(setting.use.level, 2) == min(levels, default=max(known) + 1), setting.key
 
 
 def test_a_joiner_inherits_what_the_level_admits_and_learns_of_the_rest():

@@ -166,6 +166,14 @@ class Limits(Struct, frozen=True):
         'even after a loss of power. Under `fsync = "always"`, each write waits for two syncs instead of one. A '
         "replica that can't write the mark exits."),
         Use("sync-mark", level=6, parse=values.flag, may_be_tried=True)] = False
+    io_uring: Annotated[bool, Meta(
+        description="If true, a replica without I/O threads reads from many clients in one system call, and sends to "
+        "them in one, if [the kernel allows that](../measure/tune.md#the-kernel)."),
+        Use("io-uring", level=7, parse=values.flag, may_be_tried=True)] = True
+    huge_pages: Annotated[bool, Meta(
+        description="If true, a replica with at least 1 GiB of memory asks for [huge pages]"
+        "(../measure/tune.md#the-kernel) for its data."),
+        Use(level=7)] = True
 
     @property
     def busy_ms(self) -> int:

@@ -16,6 +16,7 @@ from typing import NamedTuple
 from .._api import ReplicaDriver
 from ..config.memory import PROCESS_BYTES, held_in, memory_bytes, smallest_group
 from ..host.health import Health
+from .memory import drop_pages
 
 POLL_S = 0.25
 HASTY_POLL_S = 0.01  # above half of the memory, while the store changes
@@ -36,7 +37,7 @@ STEP_BLOCKS = 16  # at most 8 MiB, or about a millisecond
 MISSES_MAX = 16  # malloc sorts only 10,000 freed chunks in a call, so its first miss proves nothing
 
 
-def give_back_in_steps() -> Iterator[None]:
+def give_back_in_steps(drop: Callable[[int, int], None] = drop_pages) -> Iterator[None]:
     """Return the free pages within the heap to the system.
 
     malloc_trim(3) does that in one call, which holds the allocator for longer than a lease if gigabytes are free. This
@@ -50,9 +51,7 @@ def give_back_in_steps() -> Iterator[None]:
         while misses < MISSES_MAX and (block := libc.malloc(ctypes.c_size_t(size))):
             blocks.append(block)
             misses += block + size > heap_end  # at once with an allocator that has no such heap
-            first, end = block + -block % mmap.PAGESIZE, block + size - (block + size) % mmap.PAGESIZE
-            if first < end:
-                libc.madvise(ctypes.c_size_t(first), ctypes.c_size_t(end - first), mmap.MADV_DONTNEED)
+            drop(block, size)
             if len(blocks) % STEP_BLOCKS == 0:
                 yield
     while blocks:
@@ -125,9 +124,10 @@ class Footprint:
     """Watches one process. `limit` returns the configured limit for data; 0: there is none."""
 
     def __init__(
-        self, loop: asyncio.AbstractEventLoop, replica: ReplicaDriver, health: Health, limit: Callable[[], int]
+        self, loop: asyncio.AbstractEventLoop, replica: ReplicaDriver, health: Health, limit: Callable[[], int],
+        drop: Callable[[int, int], None] = drop_pages,
     ) -> None:
-        self._loop, self._replica, self._health, self._limit = loop, replica, health, limit
+        self._loop, self._replica, self._health, self._limit, self._drop = loop, replica, health, limit, drop
         self._memory, self._sized_at = memory_bytes(), loop.time()
         self._capacity = Capacity(self._memory)
         self._timer: asyncio.TimerHandle | None = None
@@ -191,7 +191,7 @@ class Footprint:
         elif unused > PROCESS_BYTES + max(UNUSED_BYTES_MIN, resident // UNUSED_SHARE):
             if now >= self._ended_at + (REST_S if has_changed else self._rest_s):
                 self._rest_s = REST_S if has_changed else min(2 * self._rest_s, REST_S_MAX)
-                self._steps, self._unused = give_back_in_steps(), unused
+                self._steps, self._unused = give_back_in_steps(self._drop), unused
 
     def _apply(self, store: int) -> None:
         # The capacity only counts once the data is near it: until then it is a poor guess, and INFO shows the limit.

@@ -62,7 +62,7 @@ from .listening import _when_routed
 from .logging import DisconnectLog, RowLog, configure_logging, drain_stderr, queue_stderr
 from .loopback import Loopback
 from .members import Listening, _prepare_start, at_start, log_differences
-from .memory import give_back, request_bytes, settle
+from .memory import choose_pages, give_back, request_bytes, settle
 from .monitors import FullMemory, SlowDisk
 from .processors import ThreadUse
 from .restart import STOPS, Restart
@@ -272,6 +272,7 @@ class Process:
         self.notifier = Notifier()
         self.notifier.status("loading its data")
         self._drain: Drain | None = None  # once it stops
+        self._drop_pages = choose_pages(load_core(core), memory_bytes(), wants_huge=config.limits.huge_pages)
         storage, replica, found, *_ = self._recover(config, secret, stop, core)
         self._stop_request = stop
         self._tick_timer: asyncio.TimerHandle | None = None  # once it runs
@@ -334,7 +335,7 @@ class Process:
             RowLog(self.loop, replica),
             SlowDisk(self.loop, replica, config.lease.replica_ms),
             FullMemory(self.loop, replica, lambda: evicts(settings.values)),
-            Footprint(self.loop, replica, self.host.health, lambda: settings.number(MAXMEMORY)),
+            Footprint(self.loop, replica, self.host.health, lambda: settings.number(MAXMEMORY), self._drop_pages),
             self._disk,
         )
 
@@ -454,6 +455,7 @@ class Process:
         settings.subscribe(lambda: self.edge.sync_marks(settings["sync-mark"] == "yes"), "sync-mark")
         self.edge.start()
         settings.subscribe(lambda: self._threads.choose(settings.number("io-threads")), "io-threads")
+        settings.subscribe(lambda: self.edge.use_ring(settings["io-uring"] == "yes"), "io-uring")
         self.links.start()
         if self._config.lease.probe:
             self._prober.poll()

@@ -2,7 +2,11 @@
 
 import ctypes
 import gc
+import mmap
 import time
+from collections.abc import Callable
+from pathlib import Path
+from types import ModuleType
 
 from ..config.memory import PROCESS_BYTES, data_limit
 from ..spec.limits import GROWN_MEANWHILE
@@ -14,12 +18,43 @@ COLLECTION_S_MAX = 0.03  # of the garbage collector, in processor time
 # memory that is freed later. It also sets freed small blocks aside, until freeing a larger one has to merge them all.
 M_TRIM_THRESHOLD, M_MMAP_THRESHOLD, M_MXFAST = -1, -3, 1
 MMAP_BYTES = 1 << 20  # larger blocks are mapped separately
-TRIM_BYTES = 8 << 20  # at most this is left unused at the end of the heap
+TRIM_BYTES = 8 << 20  # at most this is left unused at the end of a heap without huge pages
+
+HUGE_PAGES = Path("/sys/kernel/mm/transparent_hugepage")
+HUGE_PAGE_BYTES = 2 << 20  # larger ones, as on ARM with pages of 64 KiB, take too long to clear
+HUGE_MEMORY_MIN = 1 << 30  # with less, the unused end of such a heap would take too much
+
+_LIBC = ctypes.CDLL(None)
 
 
 def request_bytes(memory: int) -> int:
     """Return how much a running script may take beside a full store: in its interpreter, and again for its copies."""
     return min(GROWN_MEANWHILE, max(REQUEST_BYTES_MIN, (memory - PROCESS_BYTES - data_limit(memory)) // 2))
+
+
+def allows_huge_pages(memory: int, settings: Path = HUGE_PAGES) -> bool:
+    """Return whether the kernel has huge pages that suit a process with so much memory."""
+    try:
+        mode, size = (settings / "enabled").read_text(), int((settings / "hpage_pmd_size").read_text())
+    except (OSError, ValueError):
+        return False
+    return memory >= HUGE_MEMORY_MIN and size == HUGE_PAGE_BYTES and "[never]" not in mode
+
+
+def drop_pages(block: int, size: int) -> None:
+    """Return the whole pages within a block of the allocator to the system."""
+    first, end = block + -block % mmap.PAGESIZE, block + size - (block + size) % mmap.PAGESIZE
+    if first < end:
+        _LIBC.madvise(ctypes.c_size_t(first), ctypes.c_size_t(end - first), mmap.MADV_DONTNEED)
+
+
+def choose_pages(core: ModuleType, memory: int, *, wants_huge: bool) -> Callable[[int, int], None]:
+    """Let the compiled core ask for huge pages, if they suit. Return what takes the place of `drop_pages` then."""
+    if not (wants_huge and hasattr(core, "prefer_huge_pages") and allows_huge_pages(memory)):
+        return drop_pages
+    core.prefer_huge_pages()
+    drop: Callable[[int, int], None] = core.give_back_pages
+    return drop
 
 
 class ShortCollections:

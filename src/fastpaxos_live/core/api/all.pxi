@@ -3,6 +3,7 @@ from . import _api
 
 include "../../generated/drop_names.pxi"
 include "counts.pyx"
+include "heap.pyx"
 include "log.pyx"
 include "member.pyx"
 include "ports.pyx"

@@ -9,16 +9,34 @@ cdef void replica_client_open(ReplicaState *replica, uint32_t conn) noexcept nog
 cdef enum:
     READ_BYTES_MIN = 16 << 10  # of space for a client's next bytes
     READ_GROWTH = 16           # its input grows at most by this factor at once
+    EXPECTED_BYTES = 192       # that are prefetched of each of its buffers
+
+
+cdef inline void client_reserve_input(Client *c, size_t room) noexcept nogil:
+    # Space for the rest of a long argument saves copies and calls. A client that only announces one gets little.
+    cdef size_t size = buf_size(&c.input)
+    if c.input.capacity - c.input.end < room:
+        buf_reserve(&c.input, u64_max(room, u64_min(resp_missing(&c.parser, size), (READ_GROWTH - 1) * size)))
 
 
 cdef char *replica_client_space(ReplicaState *replica, uint32_t conn, size_t *room) noexcept nogil:
     cdef Client *c = replica.clients.items[conn]
-    cdef size_t size = buf_size(&c.input), missing = resp_missing(&c.parser, size)
-    # Space for the rest of a long argument saves copies and calls. A client that only announces one gets little.
-    if c.input.capacity - c.input.end < READ_BYTES_MIN:
-        buf_reserve(&c.input, u64_max(READ_BYTES_MIN, u64_min(missing, (READ_GROWTH - 1) * size)))
+    client_reserve_input(c, READ_BYTES_MIN)
     room[0] = c.input.capacity - c.input.end
     return c.input.data + c.input.end
+
+
+cdef void replica_client_copy(ReplicaState *replica, uint32_t conn, const char *data, size_t size) noexcept nogil:
+    cdef Client *c = replica.clients.items[conn]
+    client_reserve_input(c, size)
+    memcpy(c.input.data + c.input.end, data, size)
+
+
+cdef void replica_client_prefetch(ReplicaState *replica, uint32_t conn) noexcept nogil:
+    cdef const char *c = <const char *>replica.clients.items[conn]
+    cdef size_t at
+    for at in range(0, sizeof(Client), 64):
+        db_prefetch(c + at)
 
 
 cdef void replica_client_expect(ReplicaState *replica, uint32_t conn, const char *data, size_t size) noexcept nogil:
@@ -27,10 +45,11 @@ cdef void replica_client_expect(ReplicaState *replica, uint32_t conn, const char
     cdef DbPrefetch *ahead = &replica.expected
     cdef const char *key
     cdef size_t key_size, at
-    for at in range(0, sizeof(Client), 64):
-        db_prefetch(<const char *>c + at)
-    db_prefetch(c.input.data + c.input.end)
-    db_prefetch(c.output.data + c.output.end)
+    for at in range(0, EXPECTED_BYTES, 64):
+        db_prefetch(c.input.data + c.input.end + at)
+        db_prefetch(c.output.data + c.output.end + at)
+        db_prefetch(c.request.data.data + at)
+    db_prefetch(c.parser.args)
     if store.mask >= FDB_CACHED_SLOTS and resp_peek(data, size, True, &key, &key_size):
         db_prefetch_slot(ahead, store, key, key_size)
         if ahead.slots - ahead.entries > FDB_AHEAD_ENTRIES:

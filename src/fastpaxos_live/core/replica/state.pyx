@@ -200,6 +200,7 @@ cdef void replica_turn(ReplicaState *replica, uint64_t boot_us, uint64_t wall_ms
     if db_unlikely(replica.eviction.policy):
         eviction_turn(replica)
     db_tidy(&replica.dbs)
+    heap_follow()
     spares_tidy(replica.now, replica_spare_bytes(replica))
     replica_tidy_inputs(replica)
     replica_scrub(replica)

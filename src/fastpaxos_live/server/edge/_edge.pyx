@@ -79,6 +79,7 @@ cdef extern from *:
         return ioctl(file, SIOCOUTQ, &size) ? 0 : size;
     }
     static void set_errno(int error) { errno = error; }
+    #define SEND_FLAGS (MSG_DONTWAIT | MSG_NOSIGNAL)
     """
     void set_errno(int) nogil
     uint64_t edge_boot_us() nogil
@@ -98,14 +99,16 @@ cdef extern from *:
     ssize_t recv(int, void *, size_t, int) nogil
     ssize_t send(int, const void *, size_t, int) nogil
     uint32_t EPOLLIN, EPOLLOUT, EPOLLRDHUP, EPOLLHUP, EPOLLERR
-    int EPOLL_CLOEXEC, MSG_DONTWAIT, MSG_MORE, MSG_NOSIGNAL
+    int EPOLL_CLOEXEC, MSG_DONTWAIT, MSG_MORE, SEND_FLAGS
 
 include "tls.pxi"
 include "jobs.pxi"
+include "ring.pxi"
 
 cdef enum:
     EVENTS_MAX = 256           # from the kernel in one round
-    WAIT_MS = 1                # how long a section waits for further events before it ends
+    WAIT_MS = 1                # how long a section waits for further events before it ends, ...
+    QUICK_WAKES_MIN = 5        # ... if so many events in a row have come within that time
     SECTION_US = 2000          # how long a section may take before it returns to the event loop
     PEER_READ_BYTES = 1 << 20  # from one channel in one round
     RECV_BYTES = 256 << 10     # in one call
@@ -139,6 +142,7 @@ cdef class Edge:
     cdef Log *log
     cdef Writer *writer
     cdef Jobs jobs
+    cdef Ring ring
     cdef Socket *conns
     cdef Socket links[PEERS][CHANNELS]
     cdef uint32_t conns_capacity, conns_used
@@ -147,11 +151,13 @@ cdef class Edge:
     cdef bint started, writing, halted, scheduled, yields
     cdef bint watches_turns
     cdef uint64_t standing   # the replica's, after the last turn
-    cdef uint64_t write_end, armed_us
+    cdef uint64_t write_end, armed_us, turned_us
+    cdef uint64_t quick_wakes  # the last rounds whose events came within WAIT_MS of the round before
     cdef int shortage
     cdef epoll_event events[EVENTS_MAX]
     cdef Profile profiled
     cdef char records[TLS_BUFFER_BYTES]  # on their way to or from any socket
+    cdef char arrived[JOB_BYTES]         # a short read of the loop, before the core copies it
 
     def __cinit__(self):
         cdef int peer, channel
@@ -183,6 +189,7 @@ cdef class Edge:
         self.timer = edge_timer()
         self.jobs.event = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC)
         self.jobs.is_shaken = os.environ.get("FPL_LEND_ALWAYS", "0") not in ("", "0")
+        self.ring.is_shaken = os.environ.get("FPL_RING_ALWAYS", "0") not in ("", "0")
         if self.epoll < 0 or self.timer < 0 or self.jobs.event < 0:
             raise OSError(errno, os.strerror(errno))
         if edge_add(self.epoll, self.jobs.event, <uint64_t>TAG_JOBS << 32, EPOLLIN):
@@ -282,13 +289,19 @@ cdef class Edge:
             jobs_use(&self.jobs, max(count, 3) - 1 if self.jobs.is_shaken else max(count, 1) - 1)
             jobs_free_spare(&self.jobs)
 
+    def use_ring(self, bint is_wanted):
+        self.ring.is_wanted = is_wanted
+        if is_wanted and not self.ring.is_open:
+            self.ring.is_open = uring_open(&self.ring.uring, RING_JOBS_MAX)
+
     def threads(self):
         cdef Jobs *jobs = &self.jobs
         cdef uint64_t cpu_ns = 0
         cdef uint32_t i
         for i in range(jobs.started):
             cpu_ns += jobs_cpu_ns(jobs.threads[i].thread)
-        return IoThreads(jobs.in_use + 1, jobs.reads, jobs.sends, cpu_ns / 1e9)
+        ring = "on" if edge_uses_ring(self) else "refused" if self.ring.is_wanted and not self.ring.is_open else "off"
+        return IoThreads(jobs.in_use + 1, jobs.reads, jobs.sends, cpu_ns / 1e9, ring=ring, ring_jobs=self.ring.jobs)
 
     cdef dict _profile_threads(self):
         cdef uint64_t done
@@ -448,6 +461,7 @@ cdef class Edge:
     def __dealloc__(self):
         self._close_sockets()
         jobs_free_spare(&self.jobs)
+        uring_close(&self.ring.uring)
         if self.jobs.event >= 0:
             close(self.jobs.event)
         free(self.conns)
@@ -664,15 +678,14 @@ cdef class Edge:
 
 
 cdef int edge_rounds(Edge self, bint forced, bint *again) noexcept nogil:
-    # Take rounds until nothing happens for WAIT_MS, or it is the event loop's turn. A forced round happens even without
-    # events. Return an errno or FAULT; `again`: there is more to do.
+    # Take rounds until events become rare, or it is the event loop's turn. A forced round happens even without events.
+    # Return an errno or FAULT; `again`: there is more to do.
     cdef int count, error = 0
     cdef uint64_t now, until = 0
     again[0], self.yields = forced, False
     profile_enter(&self.profiled)
     while True:
         profile_stage(&self.profiled, STAGE_IDLE)
-        # Waiting here is cheaper than in the event loop, and a peer or client that sends often sends again soon.
         count = epoll_wait(
             self.epoll, self.events, EVENTS_MAX, 0 if until == 0 or again[0] else WAIT_MS
         )
@@ -680,13 +693,16 @@ cdef int edge_rounds(Edge self, bint forced, bint *again) noexcept nogil:
         if count <= 0 and not again[0]:
             break
         now = edge_boot_us()
+        if count > 0:
+            self.quick_wakes = self.quick_wakes + 1 if now < self.turned_us + 1000 * WAIT_MS else 0
         if until == 0:
             until = now + SECTION_US
         replica_clock(self.state, now, edge_wall_ms())
         error = edge_round(self, count, again)
         if error or now >= until or self.yields:
             break
-        if count == 1 and self.events[0].data.u64 >> 32 == TAG_TIMER:   # an idle replica would wake up twice
+        # To wait here is a little cheaper than in the event loop. But a wait in vain adds a wake-up, which costs more.
+        if self.quick_wakes < QUICK_WAKES_MIN and not again[0]:
             break
         if replica_has_parts(self.state):   # the log buffers only a few snapshot frames
             break
@@ -717,6 +733,7 @@ cdef int edge_round(Edge self, int count, bint *again) noexcept nogil:
     # The turn checks the lease with a clock that was read after the requests were executed.
     now = edge_boot_us()
     replica_turn(self.state, now, edge_wall_ms())
+    self.turned_us = now
     if replica_has_fault(self.state):
         return FAULT
     if replica_has_complaints(self.state):

@@ -36,7 +36,7 @@ cdef struct Socket:
     char *rest              # bytes that count as sent, but that the kernel did not take; meanwhile it is `blocked`
     size_t rest_size
     # For lending.pxi.
-    Job *lent               # the job that a thread has for this socket, or NULL
+    Job *lent               # the job that is prepared or runs for this socket, or NULL
     Job *received           # a job that has returned, with bytes for the core; or NULL
     uint8_t reads_here      # the loop makes the next read itself: it may be long, or show the end of the input
     uint8_t sends_next      # it has had its turn to send while it was lent

@@ -86,8 +86,11 @@ class Edge(LogWriter, Protocol):
     def use_threads(self, count: int) -> None:
         """Let that many threads make the calls on clients' sockets, with the loop's. The plain edge has no others."""
 
+    def use_ring(self, is_wanted: bool) -> None:
+        """Without further threads, make many of those calls at once, if the kernel allows. The plain edge does not."""
+
     def threads(self) -> IoThreads:
-        """Return how many threads do so, and what the others have done."""
+        """Return how those calls are made, and what the other threads and the ring have done."""
 
     def yield_to(self, file: int) -> None:
         """Return to the event loop at once whenever this descriptor becomes readable, until it is closed."""

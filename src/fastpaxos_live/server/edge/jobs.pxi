@@ -22,8 +22,8 @@ cdef extern from *:
     int rand_r(unsigned int *) nogil
 
 cdef enum:
-    JOB_BYTES = 16 << 10  # the core always has room for as many
-    JOBS_EACH = 512       # of the pool, for each thread in use
+    JOB_BYTES = 16 << 10
+    JOBS_EACH = 512       # of the pool, for each thread in use, or for the ring
     JOBS_AT_ONCE = 32     # that a thread takes, and then returns together
     THREADS_MAX = 127     # besides the loop
     SHAKE_US = 200        # the longest delay of `is_shaken`
@@ -173,7 +173,7 @@ cdef void jobs_use(Jobs *jobs, uint32_t count) noexcept nogil:
 cdef inline Job *jobs_take(Jobs *jobs) noexcept nogil:
     # Return a job of the pool, or NULL if it has none.
     cdef Job *job = jobs.spare
-    if jobs.taken >= jobs.in_use * JOBS_EACH:
+    if jobs.taken >= (jobs.in_use or 1) * JOBS_EACH:
         return NULL
     if job != NULL:
         jobs.spare = job.next

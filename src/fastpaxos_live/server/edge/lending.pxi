@@ -1,15 +1,24 @@
-# Lends a client's socket to an I/O thread for one job (jobs.pxi). docs/internals/io-threads.md has the argument.
+# Lends a client's socket for one job (jobs.pxi): to an I/O thread, or without these to the ring (ring.pxi).
+# docs/internals/io-threads.md has the argument.
 #
 # A socket has at most one job. Meanwhile the loop only notes its events, and makes no call on it.
 
 cdef enum:
     LEND_SOCKETS_MIN = 8  # that are ready or lent. With fewer, waking a thread costs more than the calls
-    READS_AHEAD = 8       # clients for which the core prefetches while it runs an earlier one
+    RING_SOCKETS_MIN = 4  # that are ready. With fewer, their own calls cost less than jobs
+    READS_AHEAD = 8       # clients ahead of the one that runs, whose keys and buffers the core prefetches
+    CLIENTS_AHEAD = 12    # the same for the core's record of a client, which says where those are
+
+
+cdef inline bint edge_uses_ring(Edge self) noexcept nogil:
+    return self.ring.is_open and self.ring.is_wanted and not self.jobs.in_use
 
 
 cdef inline bint edge_may_lend(Edge self, int which) noexcept nogil:
     # Whether this stage of the round should lend the sockets of its queue.
     cdef Jobs *jobs = &self.jobs
+    if edge_uses_ring(self):
+        return self.ring.is_shaken or self.queues[which].length >= RING_SOCKETS_MIN
     return jobs.in_use and (jobs.is_shaken or self.queues[which].length + jobs.lent >= LEND_SOCKETS_MIN)
 
 
@@ -17,7 +26,9 @@ cdef Job *edge_lend(Edge self, uint32_t conn, bint sends) noexcept nogil:
     # Return a job for this client, or NULL if the loop must make the call itself.
     cdef Socket *client = &self.conns[conn]
     cdef Job *job
-    if client.hung_up or client.blocked or (client.tls != NULL and client.tls.ssl == NULL):
+    if client.hung_up or client.blocked:
+        return NULL
+    if client.tls != NULL and (client.tls.ssl == NULL or not self.jobs.in_use):   # only threads can run a session
         return NULL
     if replica_client_gets_pushes(self.state, conn):   # an invalidation must keep its order with other connections
         return NULL
@@ -35,7 +46,7 @@ cdef Job *edge_lend(Edge self, uint32_t conn, bint sends) noexcept nogil:
 
 
 cdef inline bint edge_lend_read(Edge self, uint32_t conn) noexcept nogil:
-    # Return whether a thread makes the client's next read.
+    # Return whether a job makes the client's next read.
     cdef Socket *client = &self.conns[conn]
     if client.reads_here or not client.readable or not replica_client_wants(self.state, conn):
         return False
@@ -46,7 +57,7 @@ cdef inline bint edge_lend_read(Edge self, uint32_t conn) noexcept nogil:
 
 
 cdef inline bint edge_lend_send(Edge self, uint32_t conn, const char *data, size_t size, int more) noexcept nogil:
-    # Return whether a thread sends these bytes. They count as sent from now on, like those in the kernel's buffer.
+    # Return whether a job sends these bytes. They count as sent from now on, like those in the kernel's buffer.
     cdef Job *job = edge_lend(self, conn, True) if size <= JOB_BYTES else NULL
     if job == NULL:
         return False
@@ -56,6 +67,38 @@ cdef inline bint edge_lend_send(Edge self, uint32_t conn, const char *data, size
     return True
 
 
+cdef void edge_ring_reads(Edge self, uint32_t count) noexcept nogil:
+    # Read for the first so many clients of the queue. They keep their places in it.
+    cdef uint32_t _, conn = self.queues[TO_READ].head
+    cdef Socket *client
+    for _ in range(count):
+        client = &self.conns[conn]
+        if client.file >= 0 and client.received == NULL and client.lent == NULL and not client.failed:
+            edge_lend_read(self, conn)
+        conn = client.next[<int>TO_READ]
+    edge_submit(self)
+
+
+cdef void edge_submit(Edge self) noexcept nogil:
+    # Let the prepared jobs run. Those of the ring have returned afterwards.
+    cdef JobList *jobs = &self.jobs.prepared
+    cdef bint sends
+    if not jobs.length:
+        return
+    if self.jobs.in_use:
+        jobs_submit(&self.jobs)
+        return
+    sends = jobs.head.sends
+    profile_after(&self.profiled, DOING_OTHER)
+    ring_run(&self.ring, jobs)
+    profile_after(&self.profiled, DOING_SEND if sends else DOING_RECV)
+    self.profiled.send_calls += sends
+    self.profiled.recv_calls += not sends
+    self.jobs.lent -= jobs.length
+    while jobs.length:
+        edge_end_job(self, joblist_pop(jobs))
+
+
 cdef void edge_take_back(Edge self) noexcept nogil:
     # Take the sockets of the jobs that have returned. This never calls the core, which may be gone at the end.
     cdef JobList finished = jobs_collect(&self.jobs)
@@ -63,20 +106,23 @@ cdef void edge_take_back(Edge self) noexcept nogil:
     while finished.length:
         job = joblist_pop(&finished)
         job_prefetch(job.next)
-        if job.conn == NOBODY:
-            close(sock_release(&job.socket))
-            jobs_give_back(&self.jobs, job)
-        else:
-            edge_end_job(self, job)
+        self.jobs.sends += job.sends
+        self.jobs.reads += not job.sends
+        self.profiled.send_calls += job.sends
+        self.profiled.recv_calls += not job.sends
+        edge_end_job(self, job)
 
 
 cdef inline void edge_end_job(Edge self, Job *job) noexcept nogil:
     cdef uint32_t conn = job.conn
-    cdef Socket *client = &self.conns[conn]
+    cdef Socket *client
+    if conn == NOBODY:
+        close(sock_release(&job.socket))
+        jobs_give_back(&self.jobs, job)
+        return
+    client = &self.conns[conn]
     client.lent = NULL
     if job.sends:
-        self.jobs.sends += 1
-        self.profiled.send_calls += 1
         self.profiled.send_bytes += job.size
         client.sent = job.socket.sent
         client.unheard_left = job.socket.unheard_left
@@ -84,8 +130,6 @@ cdef inline void edge_end_job(Edge self, Job *job) noexcept nogil:
         client.rest_size = job.socket.rest_size
         sock_writable(client)   # an event may have come while the loop could not use it
     else:
-        self.jobs.reads += 1
-        self.profiled.recv_calls += 1
         client.unread = job.socket.unread
         client.reads_here = job.size == 0 or job.size == JOB_BYTES
         client.readable |= client.reads_here | client.unread | client.hung_up
@@ -101,8 +145,15 @@ cdef inline void edge_end_job(Edge self, Job *job) noexcept nogil:
         edge_push(self, TO_READ, conn)
 
 
+cdef inline uint32_t edge_look_far_ahead(Edge self, uint32_t conn) noexcept nogil:
+    # Let the core prefetch its record of a client, and return the next one in the queue.
+    if self.conns[conn].received != NULL:
+        replica_client_prefetch(self.state, conn)
+    return self.conns[conn].next[<int>TO_READ]
+
+
 cdef inline uint32_t edge_look_ahead(Edge self, uint32_t conn) noexcept nogil:
-    # Let the core prefetch for a client that is read soon, and return the next one in the queue.
+    # The same for what its request needs.
     cdef Job *job = self.conns[conn].received
     if job != NULL:
         replica_client_expect(self.state, conn, job.data, job.size)
@@ -110,11 +161,10 @@ cdef inline uint32_t edge_look_ahead(Edge self, uint32_t conn) noexcept nogil:
 
 
 cdef inline void edge_feed_received(Edge self, uint32_t conn) noexcept nogil:
-    # Give the core the bytes that a thread has read.
+    # Give the core the bytes that a job has read.
     cdef Socket *client = &self.conns[conn]
     cdef Job *job = client.received
-    cdef size_t room = 0
-    memcpy(replica_client_space(self.state, conn, &room), job.data, job.size)
+    replica_client_copy(self.state, conn, job.data, job.size)
     client.received = NULL
     edge_feed(self, conn, job.size)
     jobs_give_back(&self.jobs, job)

@@ -100,6 +100,9 @@ class Edge:
     def use_threads(self, count: int) -> None:
         pass
 
+    def use_ring(self, is_wanted: bool) -> None:
+        pass
+
     def threads(self) -> IoThreads:
         return IoThreads()
 

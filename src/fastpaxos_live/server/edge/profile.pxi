@@ -117,10 +117,9 @@ cdef inline void profile_count(Profile *p, Measure measure, uint64_t value) noex
 cdef void profile_check_wait(Profile *p, uint64_t now) noexcept nogil:
     # Take out of the present lap the time in which the thread did not run. A send that wakes another process is where
     # a busy machine most often takes the processor away, so system calls would seem to cost that time.
-    cdef uint64_t cpu = profile_cpu_ns(), busy, ran, waited
-    busy = (p.since_ns if p.stage == STAGE_IDLE else now) - p.stage_ns[<int>STAGE_IDLE]
-    ran = cpu - p.checked_cpu_ns
-    if p.stage != STAGE_IDLE and p.checked_cpu_ns and busy > p.checked_busy_ns + ran:
+    cdef uint64_t cpu = profile_cpu_ns(), busy = now - p.stage_ns[<int>STAGE_IDLE], waited
+    cdef uint64_t ran = cpu - p.checked_cpu_ns
+    if p.checked_cpu_ns and busy > p.checked_busy_ns + ran:
         waited = min(busy - p.checked_busy_ns - ran, now - p.lap_ns)
         p.long_laps.waiting_ns[p.stage] += waited
         p.lap_ns += waited
@@ -129,7 +128,7 @@ cdef void profile_check_wait(Profile *p, uint64_t now) noexcept nogil:
 
 cdef inline uint64_t profile_now(Profile *p) noexcept nogil:
     cdef uint64_t now = profile_ns()
-    if now - p.lap_ns > WAIT_NS_MIN:
+    if now - p.lap_ns > WAIT_NS_MIN and p.stage != STAGE_IDLE:
         profile_check_wait(p, now)
     return now
 
@@ -154,9 +153,11 @@ cdef inline void profile_leave(Profile *p) noexcept nogil:
 cdef inline void profile_enter(Profile *p) noexcept nogil:
     cdef uint64_t worked
     if p.since_ns:
-        worked = min(profile_cpu_ns() - p.left_cpu_ns, profile_ns() - p.since_ns)
+        p.checked_cpu_ns = profile_cpu_ns()
+        worked = min(p.checked_cpu_ns - p.left_cpu_ns, profile_ns() - p.since_ns)
         p.stage_ns[<int>STAGE_OUTSIDE] += worked
         p.since_ns += worked
+        p.checked_busy_ns = p.since_ns - p.stage_ns[<int>STAGE_IDLE]
 
 
 cdef void profile_calibrate(Profile *p) noexcept nogil:

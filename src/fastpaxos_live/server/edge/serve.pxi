@@ -34,14 +34,33 @@ cdef inline void edge_queue(Edge self, uint32_t conn) noexcept nogil:
 cdef void edge_read_clients(Edge self) noexcept nogil:
     # Read once from each client that is in the queue now, until the core has enough. Clients with more to read queue
     # again.
-    cdef uint32_t _, conn, count = min(self.queues[TO_READ].length, <uint32_t>ROUND_CLIENTS)
+    cdef uint32_t some, count = min(self.queues[TO_READ].length, <uint32_t>ROUND_CLIENTS)
     cdef bint may_lend = edge_may_lend(self, TO_READ)
-    cdef bint looks_ahead = self.jobs.taken > self.jobs.lent   # some jobs have returned with bytes
-    cdef uint32_t ahead = self.queues[TO_READ].head
-    cdef Socket *client
-    for _ in range(min(count, <uint32_t>READS_AHEAD) if looks_ahead else 0):
-        ahead = edge_look_ahead(self, ahead)
+    if not may_lend or self.jobs.in_use:
+        edge_read_first(self, count, may_lend)
+        edge_submit(self)
+        return
     while count and not replica_is_busy(self.state):
+        some = min(count, <uint32_t>RING_JOBS_MAX)
+        edge_ring_reads(self, some)
+        edge_read_first(self, some, False)
+        count -= some
+
+
+cdef void edge_read_first(Edge self, uint32_t count, bint may_lend) noexcept nogil:
+    # Serve the first so many clients of the queue: feed what a job has read for one, or else read or lend.
+    cdef bint looks_ahead = self.jobs.taken > self.jobs.lent   # some jobs have returned with bytes
+    cdef uint32_t _, conn, ahead = self.queues[TO_READ].head
+    cdef uint32_t far = ahead
+    cdef Socket *client
+    if looks_ahead:
+        for _ in range(min(count, <uint32_t>CLIENTS_AHEAD)):
+            far = edge_look_far_ahead(self, far)
+        for _ in range(min(count, <uint32_t>READS_AHEAD)):
+            ahead = edge_look_ahead(self, ahead)
+    while count and not replica_is_busy(self.state):
+        if looks_ahead and count > CLIENTS_AHEAD:
+            far = edge_look_far_ahead(self, far)
         if looks_ahead and count > READS_AHEAD:
             ahead = edge_look_ahead(self, ahead)
         count -= 1
@@ -55,8 +74,6 @@ cdef void edge_read_clients(Edge self) noexcept nogil:
                 edge_queue(self, conn)
         elif client.lent == NULL and not client.failed and not (may_lend and edge_lend_read(self, conn)):
             edge_read_client(self, conn)
-    if self.jobs.prepared.length:
-        jobs_submit(&self.jobs)
 
 
 cdef inline void edge_feed(Edge self, uint32_t conn, size_t size) noexcept nogil:
@@ -74,13 +91,17 @@ cdef void edge_read_client(Edge self, uint32_t conn) noexcept nogil:
         client.readable and taken < CLIENT_READ_BYTES and replica_client_wants(self.state, conn)
         and not replica_is_busy(self.state)
     ):
-        space = replica_client_space(self.state, conn, &room)
-        room = min(room, <size_t>RECV_BYTES)
+        space, room = self.arrived, JOB_BYTES
+        if taken or client.reads_here:   # a long transfer is not copied
+            space = replica_client_space(self.state, conn, &room)
+            room = min(room, <size_t>RECV_BYTES)
         profile_after(&self.profiled, DOING_OTHER)
         size = sock_recv(client, space, room, self.records, TLS_CLIENT_RECV_BYTES)
         profile_after(&self.profiled, DOING_RECV)
         self.profiled.recv_calls += 1
         if size > 0:
+            if space == self.arrived:
+                replica_client_copy(self.state, conn, space, size)
             edge_feed(self, conn, size)
             taken += size
             if <size_t>size < room:
@@ -120,8 +141,9 @@ cdef void edge_send_clients(Edge self) noexcept nogil:
             self.conns[conn].watched = 1
             with gil:
                 self._watch(conn)
-    if self.jobs.prepared.length:
-        jobs_submit(&self.jobs)
+        if self.jobs.prepared.length == RING_JOBS_MAX and not self.jobs.in_use:
+            edge_submit(self)
+    edge_submit(self)
 
 
 cdef size_t edge_send_client(Edge self, uint32_t conn, bint may_lend) noexcept nogil:

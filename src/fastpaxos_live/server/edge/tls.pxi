@@ -92,7 +92,10 @@ cdef inline void sock_writable(Socket *s) noexcept nogil:
 
 cdef bint sock_send_all(Socket *s, const char *data, size_t size, int more) noexcept nogil:
     # Send these bytes as they are, and keep what the kernel does not take. Return False if the connection has failed.
-    cdef ssize_t sent = raw_send(s, data, size, more)
+    return sock_keep_rest(s, data, size, raw_send(s, data, size, more))
+
+
+cdef inline bint sock_keep_rest(Socket *s, const char *data, size_t size, ssize_t sent) noexcept nogil:
     if sent < 0 and errno != EAGAIN:  # a call that does not wait is never interrupted
         return False
     sent = max(sent, 0)
@@ -126,14 +129,20 @@ cdef inline void sock_drop_rest(Socket *s) noexcept nogil:
 
 
 cdef inline ssize_t raw_recv(Socket *s, char *space, size_t room) noexcept nogil:
+    return raw_received(recv(s.file, space, room, MSG_DONTWAIT))
+
+
+cdef inline ssize_t raw_received(ssize_t size) noexcept nogil:
     # A reset ends the input as a FIN does, behind the bytes that have arrived: the kernel sends one for any close with
     # unread replies.
-    cdef ssize_t size = recv(s.file, space, room, MSG_DONTWAIT)
     return 0 if size < 0 and errno == ECONNRESET else size
 
 
 cdef inline ssize_t raw_send(Socket *s, const char *data, size_t size, int more) noexcept nogil:
-    cdef ssize_t sent = send(s.file, data, size, MSG_DONTWAIT | MSG_NOSIGNAL | more)
+    return raw_sent(s, size, send(s.file, data, size, SEND_FLAGS | more))
+
+
+cdef inline ssize_t raw_sent(Socket *s, size_t size, ssize_t sent) noexcept nogil:
     if sent > 0:
         s.sent += sent
     elif sent < 0 and (errno == EPIPE or errno == ECONNRESET) and size <= s.unheard_left:

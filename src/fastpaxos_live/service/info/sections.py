@@ -766,6 +766,18 @@ cpu_section = Section(
         "Sends to clients that the I/O threads have made.",
         metric="redis_io_threaded_writes_processed_total",
     ),
+    Field(
+        "io_uring",
+        lambda v: v.io_threads.ring,
+        "`on` while the loop [serves many clients in one system call](../measure/tune.md#the-kernel), `refused` if the "
+        "kernel does not allow that, and otherwise `off`.",
+    ),
+    Field(
+        "io_uring_operations",
+        lambda v: v.io_threads.ring_jobs,
+        "Reads and sends that were made in that way.",
+        metric="fastpaxos_io_uring_operations_total",
+    ),
 )
 modules_section = Section("Modules")
 commandstats_section = Section(
