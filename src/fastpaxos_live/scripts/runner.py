@@ -56,6 +56,8 @@ class ScriptView:
         self.script, self.store_script, self.flush_scripts = catalog.script, catalog.store_script, catalog.flush_scripts
         self.libraries: Callable[[], Mapping[bytes, bytes]] = catalog.libraries
         self.store_libraries = catalog.store_libraries
+        capsule = getattr(workspace, "direct_call", None)  # of the compiled core: see core/replica/direct.pyx
+        self.direct = None if capsule is None else (capsule, workspace)
 
     @property
     def resp(self) -> int:

@@ -4,6 +4,7 @@
 
 cdef enum:
     NAMED_SLOTS_MIN = 256
+    NAMED_TAG_AT = 40   # from this bit on a slot repeats the hash, so that a probe seldom waits for another name
 
 cdef struct Partial
 
@@ -15,7 +16,7 @@ cdef struct Name:     # its key follows, padded to a multiple of eight bytes
 
 cdef struct Named:
     Buf names      # of Name, in the order in which they came
-    size_t *slots  # 1 + the offset of a name, by its hash; at most half are in use
+    size_t *slots  # 1 + the offset of a name, and its tag, by its hash; at most half are in use
     size_t mask    # their number, less 1
     size_t count
     uint64_t seed  # secret, so that a client can't choose keys with the same home
@@ -23,6 +24,14 @@ cdef struct Named:
 
 cdef inline Name *named_at(const Named *named, size_t at) noexcept nogil:
     return <Name *>(named.names.data + at)
+
+
+cdef inline size_t named_tagged(size_t at, uint64_t hash) noexcept nogil:
+    return hash >> NAMED_TAG_AT << NAMED_TAG_AT | 1 + at
+
+
+cdef inline Name *named_in(const Named *named, size_t slot) noexcept nogil:
+    return named_at(named, (slot & (<size_t>1 << NAMED_TAG_AT) - 1) - 1)
 
 
 cdef inline size_t name_bytes(size_t key_size) noexcept nogil:
@@ -38,8 +47,8 @@ cdef inline size_t *named_slot(const Named *named, uint32_t space, Text key, uin
     cdef size_t at = hash & named.mask
     cdef const Name *name
     while named.slots[at]:
-        name = named_at(named, named.slots[at] - 1)
-        if name.hash == hash and name.space == space and name.size == key.size:
+        name = named_in(named, named.slots[at])
+        if not (named.slots[at] ^ hash) >> NAMED_TAG_AT and name.space == space and name.size == key.size:
             if keys_equal(name_key(name).at, key.at, key.size):
                 break
         at = (at + 1) & named.mask
@@ -48,7 +57,7 @@ cdef inline size_t *named_slot(const Named *named, uint32_t space, Text key, uin
 
 cdef inline Name *named_find(const Named *named, uint32_t space, Text key) noexcept nogil:
     cdef size_t at = named_slot(named, space, key, xxh64(key.at, key.size, named.seed + space))[0] if named.count else 0
-    return named_at(named, at - 1) if at else NULL
+    return named_in(named, at) if at else NULL
 
 
 cdef Name *named_add(Named *named, uint32_t space, Text key, bint *is_new) noexcept nogil:
@@ -62,12 +71,12 @@ cdef Name *named_add(Named *named, uint32_t space, Text key, bint *is_new) noexc
     is_new[0] = not slot[0]
     if is_new[0]:
         buf_reserve(&named.names, name_bytes(key.size))
-        slot[0], name = 1 + named.names.end, named_at(named, named.names.end)
+        slot[0], name = named_tagged(named.names.end, hash), named_at(named, named.names.end)
         name[0] = Name(hash, space, <uint32_t>key.size, NULL)
         memcpy(name + 1, key.at, key.size)
         named.names.end += name_bytes(key.size)
         named.count += 1
-    return named_at(named, slot[0] - 1)
+    return named_in(named, slot[0])
 
 
 cdef void named_grow(Named *named) noexcept nogil:
@@ -78,7 +87,7 @@ cdef void named_grow(Named *named) noexcept nogil:
     named.slots = <size_t *>memory_zeroed((named.mask + 1) * sizeof(size_t))
     while at < named.names.end:
         name = named_at(named, at)
-        named_slot(named, name.space, name_key(name), name.hash)[0] = 1 + at
+        named_slot(named, name.space, name_key(name), name.hash)[0] = named_tagged(at, name.hash)
         at += name_bytes(name.size)
 
 

@@ -127,6 +127,7 @@ cdef void scan_run(Store *s, Scan *scan, int64_t arg) noexcept nogil:
     cdef uint64_t first = position_of(s.seed, <uint64_t>arg >> SCAN_COUNT_BITS) << SCAN_COUNT_BITS
     cdef uint64_t count = scan_count(arg)
     memset(scan, 0, sizeof(Scan))
+    buf_reserve(&scan.found, 2 * SCAN_COUNT * sizeof(Found))   # so that a usual page is not moved
     db_scan(s, scan, first, count, SCAN_BYTES_MAX, scan_slots(s, count, SCAN_SLOTS_MAX))
 
 

@@ -116,12 +116,17 @@ cdef object runner_begin(Workspace workspace, const char *op, DirectRun *run):
     # Return the Routine of the request, or None if it has none, or may be refused. Then nothing has begun.
     cdef bint is_read_only = False, may_exceed_memory = False
     cdef const Entry *entry = NULL
+    cdef Store *store = db_of(&workspace.replica.dbs, op)
     cdef int64_t keys = 0
+    cdef DbPrefetch ahead
     if workspace.interpreter is None or db_op_count(op) < SCRIPT_WORDS_MIN:
         return None
     run.words, run.count = runner_words(&workspace.request, op), db_op_count(op)
     if not integer_parse(run.words[2].at, run.words[2].size, &keys) or <uint64_t>keys > run.count - SCRIPT_WORDS_MIN:
         return None
+    ahead.slots = ahead.entries = 0
+    if keys and store.mask >= FDB_CACHED_SLOTS:   # its first key arrives while the script is found and started
+        db_prefetch_slot(&ahead, store, run.words[SCRIPT_WORDS_MIN].at, run.words[SCRIPT_WORDS_MIN].size)
     routine = runner_find(workspace, run, &is_read_only, &entry)
     if routine is None or entry == NULL:
         return None
@@ -140,6 +145,8 @@ cdef object runner_begin(Workspace workspace, const char *op, DirectRun *run):
         workspace.uses[name] = None
     workspace.charge_stored(entry.value_size)
     workspace.begin(is_read_only, may_exceed_memory)
+    if ahead.slots:
+        db_prefetch_entry(&ahead)
     return routine
 
 
@@ -157,17 +164,18 @@ cdef const Text *runner_words(Buf *words, const char *op) noexcept nogil:
 
 cdef object runner_find(Workspace workspace, DirectRun *run, bint *is_read_only, const Entry **entry):
     # Return the compiled Routine that the request names, or None. `entry` shows that it is still stored.
-    cdef bytes word = run.words[1].at[:run.words[1].size], key = b"digest"
+    cdef Text word = run.words[1]
+    cdef bytes key = b"digest"
     cdef RespName name
     resp_name(run.words[0].at, run.words[0].size, &name)
     is_read_only[0] = memchr(run.words[0].at, c'_', run.words[0].size) != NULL
     run.is_callback = resp_is(&name, b"FCALL") or resp_is(&name, b"FCALL_RO")
     if resp_is(&name, b"EVALSHA") or resp_is_long(&name, b"EVALSHA_RO"):
-        routine = workspace.by_name.get(word)
+        routine = runner_find_by_name(workspace, word)
     elif resp_is(&name, b"EVAL") or resp_is(&name, b"EVAL_RO"):
-        routine = workspace.by_source.get(word)
+        routine = workspace.by_source.get(word.at[:word.size])
     else:
-        routine = workspace.functions.get(word.lower()) if run.is_callback else None
+        routine = workspace.functions.get(word.at[:word.size].lower()) if run.is_callback else None
     if routine is None:
         return None
     if not run.is_callback:
@@ -176,6 +184,14 @@ cdef object runner_find(Workspace workspace, DirectRun *run, bint *is_read_only,
     if run.is_callback and entry[0] != NULL and db_value(entry[0])[:entry[0].value_size] != workspace.digest:
         return None
     return routine
+
+
+cdef inline object runner_find_by_name(Workspace workspace, Text name):
+    # Many requests in a row often name the same script.
+    cdef bytes last = None if workspace.last_routine is None else workspace.last_routine[ROUTINE_NAME]
+    if last is None or not text_equals(name, text_of(last, len(last))):
+        workspace.last_routine = <tuple>workspace.by_name.get(name.at[:name.size])
+    return workspace.last_routine
 
 
 cdef bint runner_call(object view, const Text *words, size_t count, int resp, Text *reply) except -1:

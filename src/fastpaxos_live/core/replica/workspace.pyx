@@ -12,6 +12,7 @@ cdef extern from *:
     void Py_INCREF(object)
     void Py_DECREF(object)
     void *PyCapsule_GetPointer(object, const char *) except NULL
+    object PyCapsule_New(void *, const char *, void *)
 
 
 cdef void workspace_init(ReplicaState *replica, object options) noexcept:
@@ -131,6 +132,7 @@ cdef class Workspace:
     cdef object interpreter, is_overdue     # the runner's, or None
     cdef DirectRunner direct                # of the interpreter
     cdef dict by_name, by_source, functions
+    cdef tuple last_routine                 # the last one found in `by_name`, or None
     cdef dict uses                          # `Catalog.uses`
     cdef set called                         # `Runner.called`
     cdef bytes digest                       # of the libraries with these functions
@@ -311,7 +313,7 @@ cdef class Workspace:
 
     cdef bytes delegate(self, method, argument):
         # Call the runner, which may replace its interpreter.
-        self.interpreter = None
+        self.interpreter = self.last_routine = None
         reply = method(argument)
         prepared, self.digest = self.runner.prepared()
         if prepared is not None:
@@ -440,7 +442,7 @@ cdef class Workspace:
     cdef bint execute_at(self, const char *op, int resp) except -1:
         cdef Databases *all = &self.replica.dbs
         if db_op_code(op) != OP_CATALOG:   # that EVAL stores its source says nothing about the script
-            self.has_tried_write |= not READS[db_op_code(op)] or PUBLISHES[db_op_code(op)]
+            self.has_tried_write |= not READS[db_op_code(op)] or PUBLISHES[db_op_code(op)] != 0
         if not self.run_command(op, resp):
             return False
         if buf_size(&self.replica.open.body) == self.base and READS[db_op_code(op)] and not self.needs_entry():
@@ -574,6 +576,11 @@ cdef class Workspace:
         self.encode(<const Text *><const char *>words, len(args), 2)
         error = self.refusal(False)
         return b"" if error == NULL else <bytes>error
+
+    @property
+    def direct_call(self):
+        cdef DirectCall call = runner_call
+        return PyCapsule_New(<void *>call, NULL, NULL)
 
     def call(self, list args not None, int resp):
         cdef bytes words = workspace_texts(args)

@@ -2,7 +2,7 @@
 """A Lua 5.1 state with the environment of Redis's scripts, and limits that no script can evade."""
 
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize, PyBytes_GET_SIZE
-from cpython.pycapsule cimport PyCapsule_New
+from cpython.pycapsule cimport PyCapsule_GetPointer, PyCapsule_New
 from libc.math cimport floor, isfinite, signbit
 from libc.setjmp cimport jmp_buf, longjmp, setjmp
 from libc.stdint cimport INT32_MAX, INT64_MIN, int32_t, int64_t, uint8_t, uint32_t, uint64_t
@@ -197,7 +197,7 @@ cdef bint is_late(Sandbox *box) noexcept with gil:
     return (<Interpreter>box.owner).is_late()
 
 
-cdef Limit answer(State *lua, Sandbox *box, Question question) noexcept with gil:
+cdef Limit answer(State *lua, Sandbox *box, Question question) noexcept:
     # Nothing in here may allocate in Lua or raise a Lua error: that would jump over Python's frames.
     cdef Interpreter interpreter = <Interpreter>box.owner
     cdef const DirectRun *run = interpreter.running
@@ -330,6 +330,8 @@ cdef class Interpreter:
             (<Text *><char *>words)[i] = text_of(PyBytes_AS_STRING(word), PyBytes_GET_SIZE(word))
         run.function, run.is_callback, run.name, run.resp = function, is_callback, name, view.resp
         run.words, run.count, run.keys, run.call = <const Text *><char *>words, len(args), keys, NULL
+        if (direct := getattr(view, "direct", None)) is not None:
+            run.call, view = <DirectCall>PyCapsule_GetPointer(direct[0], NULL), direct[1]
         return self.reply_to(&run, view)
 
     @property

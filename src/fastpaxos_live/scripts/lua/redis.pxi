@@ -13,10 +13,12 @@ cdef enum:
     LOG_WARNING = 3
     REPL_ALL = 3
 
+ctypedef Limit (*Answer)(State *, Sandbox *, Question) noexcept nogil
+
 
 cdef void ask(State *lua, Sandbox *box, Question question) noexcept nogil:
     charge(box, QUESTION_STEPS)
-    cdef Limit limit = answer(lua, box, question)
+    cdef Limit limit = (<Answer><void *>answer)(lua, box, question)  # no run gives up the GIL, so it need not be taken
     if limit != WITHIN:
         escape(box, limit)
 

@@ -9,6 +9,7 @@ cdef enum:
     COLLECT_STEP_BYTES = 8  # of memory that a collection visits in one step
     SOURCE_PIECE_BYTES = 1024
     GC_DEFAULT = 200  # per cent, for both the pause and the speed
+    EXACT_DIGITS_MAX = 15  # of an integer that is surely a double
     RANDOM_MAX = 0x7FFFFFFF
 
 
@@ -160,6 +161,22 @@ cdef int scanning(State *lua) noexcept nogil:
     return original(lua)
 
 
+cdef int base_tonumber(State *lua) noexcept nogil:
+    # Most arguments are short decimal integers. Lua would read each twice, with the slow strtod.
+    cdef size_t size = 0, i
+    cdef const char *text = NULL
+    if lua_gettop(lua) == 1 and lua_type(lua, 1) == STRING:
+        text = lua_tolstring(lua, 1, &size)
+    if not 0 < size <= EXACT_DIGITS_MAX:
+        return scanning(lua)
+    for i in range(size):
+        if not c'0' <= text[i] <= c'9':
+            return scanning(lua)
+    charge(sandbox_of(lua), size // 2)
+    lua_pushnumber(lua, <double>leading_integer(text))
+    return 1
+
+
 cdef int printing(State *lua) noexcept nogil:
     charge(sandbox_of(lua), PRINT_STEPS * lua_gettop(lua))
     return scanning(lua)
@@ -287,7 +304,7 @@ cdef void open_base(State *lua) noexcept nogil:
     wrap(lua, "pcall", base_pcall)
     wrap(lua, "unpack", base_unpack)
     wrap(lua, "tostring", printing)
-    wrap(lua, "tonumber", scanning)
+    wrap(lua, "tonumber", base_tonumber)
     wrap(lua, "collectgarbage", base_collectgarbage)
     set_function(lua, "load", base_load)
     set_function(lua, "loadstring", base_loadstring)
