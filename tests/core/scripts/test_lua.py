@@ -3,6 +3,8 @@
 import time
 from collections.abc import Mapping
 from itertools import count
+from pathlib import Path
+from resource import getpagesize
 
 import pytest
 
@@ -104,6 +106,43 @@ def test_memory(source: str) -> None:
     lua = LuaEngine()
     assert run(lua, source) == b"-ERR the script exceeded its budget of 128 MiB of memory, and has changed nothing\r\n"
     assert run(lua, "return 1") == b":1\r\n"
+
+
+def test_small_blocks_keep_their_contents_within_their_region_and_beyond() -> None:
+    # The tables take twice the region. Then half of them go, and some grow through all classes, or shrink.
+    source = """
+        local all, sum = {}, 0
+        for i = 1, 60000 do all[i] = {i, tostring(i)} end
+        for i = 1, 60000, 2 do all[i] = false end
+        collectgarbage()
+        for i = 2, 60000, 100 do for j = 3, 40 do all[i][j] = j end end
+        for i = 2, 60000, 200 do for j = 3, 40 do all[i][j] = nil end all[i].shrinks = true end
+        for i = 2, 60000, 2 do sum = sum + (all[i][1] == i and all[i][2] == tostring(i) and #all[i] or -1e9) end
+        return sum
+    """
+    lua = LuaEngine()
+    lua.cost_max *= 4
+    assert run(lua, source) == b":%d\r\n" % (30000 * 2 + 300 * 38)
+
+
+@pytest.mark.parametrize("reply", [b"+OK\r\n", None], ids=["dropped", "aborted"])
+def test_an_interpreter_gives_its_region_back(reply: bytes | None) -> None:
+    sizes = []
+    for _ in range(20):
+        lua = LuaEngine()
+        run(lua, "return redis.call('PING')", View(reply))
+        if reply:
+            lua.restart()
+        sizes.append(int(Path("/proc/self/statm").read_text().split()[0]) * getpagesize())
+    assert sizes[-1] - sizes[0] < 32 << 20
+
+
+def test_tonumber_reads_short_integers_as_lua_does() -> None:
+    texts = "0", "007", "9" * 15, "9" * 16, "9" * 30, "-0", "+1", " 1", "1 ", "1e3", "0x10", "1.5", "", "1\\0", ":"
+    lua = LuaEngine()
+    for text in texts:
+        assert run(lua, f"return tostring(tonumber('{text}')) == tostring(tonumber('{text}', 10))") == b":1\r\n", text
+    assert run(lua, f"return tonumber('{'9' * 15}')") == b":%b\r\n" % (b"9" * 15)
 
 
 def test_the_budget_of_the_view_and_the_clock_end_a_script() -> None:

@@ -13,6 +13,7 @@ from libc.string cimport (
 )
 from libc.time cimport CLOCKS_PER_SEC, clock as cpu_clock
 from posix.dlfcn cimport RTLD_NOW, dlerror, dlopen, dlsym
+from posix.mman cimport MAP_ANONYMOUS, MAP_FAILED, MAP_PRIVATE, PROT_READ, PROT_WRITE, mmap, munmap
 from posix.time cimport CLOCK_MONOTONIC_COARSE, clock_gettime, timespec
 
 from hashlib import sha1
@@ -285,7 +286,7 @@ cdef class Interpreter:
 
     def __cinit__(self, int64_t steps_max, size_t memory_max, double seconds_max, uint64_t seed, clock, log):
         cdef Job job
-        self.box.blocks.before = self.box.blocks.after = &self.box.blocks
+        open_blocks(&self.box)
         self.box.owner, self.box.memory_max, self.box.stride = <void *>self, memory_max, HOOK_STEPS
         self.steps_max, self.seconds_max, self.log = steps_max, seconds_max, log
         seed_random(&self.box, <uint32_t>seed)

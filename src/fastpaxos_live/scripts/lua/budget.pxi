@@ -1,7 +1,11 @@
 # The limits of a run, and all memory of an interpreter.
 #
 # A run that exceeds a limit is left with a longjmp of our own, past every pcall, error handler and coroutine, so no
-# script can catch it. Its Lua state is never used again: the blocks are in a list, and are freed without Lua.
+# script can catch it. Its Lua state is never used again: the blocks are in a ring or in the region, and are freed
+# without Lua.
+#
+# The collector walks through all small blocks again and again. So these lie side by side in a region of their own,
+# without headers, while that has room. Where a block lies changes nothing for a script: each counts with `block_bytes`.
 
 cpdef enum Limit:
     WITHIN = 0
@@ -28,7 +32,8 @@ cdef enum:
     SMALL_BYTES_MAX = 256  # of a block that is kept for the next one of its class
     CLASS_BYTES = 16  # by which the sizes of two classes differ
     CLASSES = SMALL_BYTES_MAX // CLASS_BYTES + 1
-    UNUSED_MAX = 4096  # such blocks that are kept
+    UNUSED_MAX = 4096  # such blocks that are kept, besides those of the region
+    REGION_BYTES = 4 << 20  # a block keeps its class there, so this much may lie idle
 
 cdef extern from *:
     """
@@ -80,7 +85,10 @@ cdef struct Sandbox:
     size_t memory_kept  # after the last full collection
     Block blocks  # the head of their ring
     void *unused[CLASSES]  # by class: a list of the small blocks that Lua has freed
-    size_t unused_count  # in all of them. They stay in the ring
+    size_t unused_count  # in all of them, but not in the region. They stay in the ring
+    char *region  # NULL: there is none
+    size_t region_cut  # its bytes that have become blocks
+    size_t region_bytes  # all of them
     char *output  # a stack of the texts that C functions are building; at the end, the result of the run
     size_t size  # bytes in it
     size_t room  # bytes of its block
@@ -188,58 +196,89 @@ cdef inline size_t class_of(size_t size) noexcept nogil:
     return (size + CLASS_BYTES - 1 - sizeof(void *)) // CLASS_BYTES
 
 
-cdef inline bint keep_unused(Sandbox *box, void *freed, size_t size) noexcept nogil:
-    # Lua's collector frees many blocks at once, which overflows the allocator's own caches.
-    if size > SMALL_BYTES_MAX or box.unused_count == UNUSED_MAX or SANITIZING:
-        return False
-    (<void **>freed)[0], box.unused[class_of(size)] = box.unused[class_of(size)], freed
-    box.unused_count += 1
-    return True
+cdef inline size_t class_bytes(size_t size) noexcept nogil:
+    return class_of(size) * CLASS_BYTES + sizeof(void *)
 
 
-cdef inline void *take_unused(Sandbox *box, size_t size) noexcept nogil:
+cdef void open_blocks(Sandbox *box) noexcept nogil:
+    # The sanitizer would not see an overflow within the region.
+    cdef void *region = MAP_FAILED
+    box.blocks.before = box.blocks.after = &box.blocks
+    if not SANITIZING:
+        region = mmap(NULL, REGION_BYTES, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0)
+    if region != MAP_FAILED:
+        box.region, box.region_bytes = <char *>region, REGION_BYTES
+
+
+cdef inline bint is_in_region(const Sandbox *box, const void *block) noexcept nogil:
+    return <size_t>block - <size_t>box.region < box.region_bytes
+
+
+cdef inline void *take_small(Sandbox *box, size_t size) noexcept nogil:
     cdef void *taken = box.unused[class_of(size)]
-    box.unused[class_of(size)] = (<void **>taken)[0]
-    box.unused_count -= 1
-    return taken
+    if taken != NULL:
+        box.unused[class_of(size)] = (<void **>taken)[0]
+        box.unused_count -= not is_in_region(box, taken)
+        return taken
+    if box.region_cut + class_bytes(size) > box.region_bytes:
+        return resize_in_ring(box, NULL, sizeof(Block) + class_bytes(size))
+    box.region_cut += class_bytes(size)
+    return box.region + box.region_cut - class_bytes(size)
 
 
-cdef void *allocate(void *sandbox, void *old, size_t old_size, size_t size) noexcept nogil:
-    cdef Sandbox *box = <Sandbox *>sandbox
-    cdef Block *block = <Block *>old - 1 if old != NULL else NULL
-    cdef size_t others = box.memory - (block_bytes(old_size) if old != NULL else 0)
-    identify_block(box)
-    if old != NULL and old_size > SHORT_BYTES_MAX and string_flag(block, old_size)[0]:
-        box.long_bytes -= old_size
-    if size == 0:
-        if block != NULL and not keep_unused(box, old, old_size):
+cdef inline void release(Sandbox *box, void *freed, size_t size) noexcept nogil:
+    # Lua's collector frees many blocks at once, which overflows the allocator's own caches.
+    cdef Block *block = <Block *>freed - 1
+    if not is_in_region(box, freed):
+        if size > SMALL_BYTES_MAX or box.unused_count == UNUSED_MAX or SANITIZING:
             block.before.after, block.after.before = block.after, block.before
             free(block)
-        box.memory = others
-        return NULL
-    if size > box.memory_max or others + block_bytes(size) > box.memory_max:
-        escape(box, MEMORY)
-    charge(box, BLOCK_STEPS + size // STEP_BYTES)
-    box.memory = others + block_bytes(size)
-    if size > SMALL_BYTES_MAX:
-        block = <Block *>realloc(block, block_bytes(size))
-    elif old == NULL and box.unused[class_of(size)] != NULL:
-        return take_unused(box, size)
-    else:
-        block = <Block *>realloc(block, sizeof(Block) + class_of(size) * CLASS_BYTES + sizeof(void *))
+            return
+        box.unused_count += 1
+    (<void **>freed)[0], box.unused[class_of(size)] = box.unused[class_of(size)], freed
+
+
+cdef void *resize_in_ring(Sandbox *box, void *old, size_t whole_size) noexcept nogil:
+    cdef Block *block = <Block *>realloc(<Block *>old - 1 if old != NULL else NULL, whole_size)
     if block == NULL:
         escape(box, MEMORY)
     if old == NULL:
         block.before, block.after = &box.blocks, box.blocks.after
     block.before.after = block
     block.after.before = block
-    if size > SHORT_BYTES_MAX:
-        string_flag(block, size)[0] = False
-        if old == NULL:
-            (<StringHeader *>(block + 1)).length = 0  # or a freed string would show through
-            box.unknown, box.unknown_size = block, size
-            set_hook(box, 1)
     return block + 1
+
+
+cdef void *allocate(void *sandbox, void *old, size_t old_size, size_t size) noexcept nogil:
+    cdef Sandbox *box = <Sandbox *>sandbox
+    cdef size_t others = box.memory - (block_bytes(old_size) if old != NULL else 0)
+    cdef void *made
+    identify_block(box)
+    if old != NULL and old_size > SHORT_BYTES_MAX and string_flag(<Block *>old - 1, old_size)[0]:
+        box.long_bytes -= old_size
+    if size == 0:
+        if old != NULL:
+            release(box, old, old_size)
+        box.memory = others
+        return NULL
+    if size > box.memory_max or others + block_bytes(size) > box.memory_max:
+        escape(box, MEMORY)
+    charge(box, BLOCK_STEPS + size // STEP_BYTES)
+    box.memory = others + block_bytes(size)
+    if size > SMALL_BYTES_MAX and not is_in_region(box, old):
+        made = resize_in_ring(box, old, block_bytes(size))
+    else:
+        made = take_small(box, size) if size <= SMALL_BYTES_MAX else resize_in_ring(box, NULL, block_bytes(size))
+        if old != NULL:
+            memcpy(made, old, min(size, old_size))
+            release(box, old, old_size)
+    if size > SHORT_BYTES_MAX:
+        string_flag(<Block *>made - 1, size)[0] = False
+        if old == NULL:
+            (<StringHeader *>made).length = 0  # or a freed string would show through
+            box.unknown, box.unknown_size = <Block *>made - 1, size
+            set_hook(box, 1)
+    return made
 
 
 cdef void free_blocks(Sandbox *box) noexcept nogil:
@@ -248,9 +287,11 @@ cdef void free_blocks(Sandbox *box) noexcept nogil:
         block = box.blocks.after
         box.blocks.after = block.after
         free(block)
+    if box.region != NULL:
+        munmap(box.region, box.region_bytes)
     box.blocks.before = &box.blocks
-    box.lua = box.output = box.unknown = NULL
-    box.memory = box.long_bytes = box.size = box.room = 0
+    box.lua = box.output = box.unknown = box.region = NULL
+    box.memory = box.long_bytes = box.size = box.room = box.region_bytes = 0
 
 
 cdef char *extend(Sandbox *box, size_t size) noexcept nogil:
