@@ -20,7 +20,7 @@ tls: false
 image:
   # .invalid is never a registry: there is no public image.
   repository: registry.invalid/fastpaxos-live
-  # Default: the chart's appVersion.
+  # A tag, a digest such as "@sha256:...", or both. Default: the chart's appVersion.
   tag: ""
   pullPolicy: ""
   # Names of Secrets.
@@ -125,6 +125,8 @@ restore:
   newClaims: false
   # An upgrade first rehearses the restore in a hook, and stops nothing if that fails. It needs a replica's resources.
   check: true
+  # The rehearsal fails after so long.
+  checkSeconds: 86400
 
 # Runs a tool once. The Job is no part of the release, so that no upgrade repeats it:
 #   helm template CHART -n NAMESPACE -f VALUES -s templates/job.yaml --set 'job.args={doctor}' | kubectl create -f -

@@ -41,6 +41,8 @@ kind: Job
 metadata: {{ include "fastpaxos.metadata" (dict "root" $ "name" $name "annotations" $hook) }}
 spec:
   backoffLimit: 0
+  # Helm's --timeout ends only its own wait, and a pod that finds no node would wait for ever.
+  activeDeadlineSeconds: {{ $restore.checkSeconds | default 86400 | int64 }}
   template:
     {{- include "fastpaxos.tool" (dict
       "root" $ "labels" "{app.kubernetes.io/name: fastpaxos-check}" "name" "check" "resources" $.Values.resources

@@ -20,7 +20,16 @@ from obstore.exceptions import AlreadyExistsError, BaseError, NotFoundError, Pre
 from obstore.store import from_url
 
 from .. import feedback
-from .bucket_errors import is_expired, is_timeout, is_transient, lacks_checksum, reason_of, status_of
+from .bucket_errors import (
+    is_expired,
+    is_timeout,
+    is_transient,
+    is_unconnected,
+    lacks_checksum,
+    reason_of,
+    refuses_credentials,
+    status_of,
+)
 from .bucket_settings import check_variables, client_options
 from .errors import StoreFailed
 
@@ -30,7 +39,11 @@ PART_BYTES, PARTS_MAX = 8 << 20, 9000  # S3 takes 10,000 parts, of at least 5 Mi
 PARTS_AT_ONCE = 2
 PAGE_NAMES = 1000
 REQUEST_S, CONNECT_S = 120, 5  # until the link is measured, a part may take two minutes: half a megabit a second
-SILENCE_S, SILENCE_MAX_S = 4.0, 32.0  # the wait for a small request, which each time-out doubles
+SILENCE_S = 4.0  # the first wait for a small request. Each time-out doubles it, up to the rest of the patience
+SILENCE_MAX_S = 32.0  # the least wait for the end of an upload in parts
+LONGEST = 64  # times SILENCE_S: no small request gets more
+UNANSWERED = 32  # times SILENCE_S: a reader's last wait for a store that takes connections, but has never answered
+NEEDED_S = 3600.0  # for which the time of a slow request is remembered
 MEASURED_BYTES, SLOWER = 256 << 10, 4  # an upload may be so many times slower than the last one of at least that size
 RETRIES, RETRY_S = 3, 10  # a request is repeated at least so often, and for so long
 PATIENCE_S = 280.0  # or so long; obstore's own attempts must end before a signature does, after five minutes
@@ -57,6 +70,9 @@ class Bucket:
         self._has_answered = False  # until then a failure is likelier a mistake in the endpoint
         self._has_served = False  # so the credentials were good once
         self._warned_at = self._renewed_at = -math.inf
+        self._needed: dict[str, tuple[float, float]] = {}  # by kind of request: the longest answer of late, and when
+        self._missed: dict[str, float] = {}  # by kind: the longest wait in vain, since the last answer
+        self._refused: tuple[float, float] | None = None  # the first and the last of a series of refused credentials
         check_variables(self._scheme)
         with self._failing(""):
             self._client(SILENCE_S)
@@ -74,6 +90,11 @@ class Bucket:
                 )
             return self._clients[silence_s, retries]
 
+    def refused_s(self) -> float:
+        """Return for how long the store has refused the credentials, without taking them once."""
+        first, last = self._refused or (0.0, 0.0)
+        return last - first
+
     @contextmanager
     def _failing(self, name: str) -> Iterator[None]:
         try:
@@ -81,43 +102,77 @@ class Bucket:
         except _FAILURES as error:
             raise StoreFailed(f"{self.url}/{name}: {reason_of(error)}") from None
 
-    def _request(self, name: str, attempt: Callable[[Any], T], sent_bytes: int = 0) -> T:
-        """Return the result of an attempt with a client, which is repeated after transient errors."""
-        began, timeouts = time.monotonic(), 0
-        for failures in count():
+    def _request(self, name: str, attempt: Callable[[Any], T], sent_bytes: int = 0, kind: str = "") -> T:
+        """Return the result of an attempt with a client, which is repeated after transient errors.
+
+        Requests of one kind take about equally long: a store lists `log/` in a minute, and reads from it at once.
+        """
+        began, timeouts, failures = time.monotonic(), 0, 0
+        first_s = self._first_wait_s(kind, sent_bytes)
+        while True:
+            sent_at = time.monotonic()
+            silence_s = self._grown_s(first_s * 2**timeouts, sent_bytes, PATIENCE_S - (sent_at - began))
             try:
-                result = attempt(self._client(self._silence_s(sent_bytes, timeouts)))
+                result = attempt(self._client(silence_s))
             except _FAILURES as error:
                 if self._adapt(error):
                     continue
+                # A time-out of the connection says nothing of how long an answer takes.
+                is_silent = is_timeout(error) and not is_unconnected(error)
+                if is_silent and sent_bytes < MEASURED_BYTES:
+                    self._missed[kind] = silence_s
                 is_patient = self._is_patient and self._has_answered
                 is_late = time.monotonic() - began >= (PATIENCE_S if is_patient else RETRY_S * self._has_answered)
+                may_be_slow = self._is_patient and not is_patient and is_silent and silence_s < UNANSWERED * SILENCE_S
+                is_spent = is_late and (failures >= RETRIES or is_patient and is_silent) and not may_be_slow
                 is_renewable = self._has_served and is_expired(error) and failures < RETRIES
-                if not (is_transient(error) or is_renewable) or failures >= RETRIES and is_late:
+                if not (is_transient(error) or is_renewable) or is_spent:
                     if timeouts:  # the link may have become slower
                         self._upload_s = _slowest_s(1)
                     raise
-                timeouts += is_timeout(error)
-                if (is_patient or self._is_patient and timeouts) and time.monotonic() >= self._warned_at + WARN_S:
+                timeouts += is_silent
+                is_notable = is_patient or self._is_patient and is_timeout(error)
+                if is_notable and time.monotonic() >= self._warned_at + WARN_S:
                     self._warned_at = time.monotonic()
                     how_long = " for up to five minutes" * is_patient
                     feedback.warn(f"trying again{how_long}: {self.url}/{name}: {reason_of(error)}")
                 if _exiting.wait(min(PAUSE_S * 2 ** min(failures, 16), PAUSE_MAX_S) * random.uniform(0.5, 1)):
                     raise
+                failures += 1
             else:
-                self._has_answered = self._has_served = True
-                break
-        return result
+                self._note_answer(kind, 0.0 if sent_bytes >= MEASURED_BYTES else time.monotonic() - sent_at)
+                return result
 
-    def _silence_s(self, sent_bytes: int, timeouts: int = 0) -> float:
-        first_s = max(SILENCE_S, sent_bytes * self._upload_s)
-        return float(min(first_s * 2**timeouts, max(SILENCE_MAX_S, _slowest_s(sent_bytes))))
+    def _first_wait_s(self, kind: str, sent_bytes: int) -> float:
+        needed_s, at = self._needed.get(kind, (0.0, 0.0))
+        known_s = max(needed_s * (time.monotonic() < at + NEEDED_S), self._missed.get(kind, 0.0))
+        return max(SILENCE_S, sent_bytes * self._upload_s, 2 * known_s)
+
+    def _grown_s(self, wanted_s: float, sent_bytes: int, rest_s: float) -> float:
+        longest_s = max(LONGEST * SILENCE_S, _slowest_s(sent_bytes))
+        if not self._is_patient or sent_bytes:
+            return min(wanted_s, longest_s)
+        # An attempt after which no longer one fits gets all that is left.
+        is_last = self._has_answered and 3 * wanted_s > rest_s
+        return min(max(rest_s, SILENCE_S) if is_last else wanted_s, longest_s)
+
+    def _note_answer(self, kind: str, took_s: float) -> None:
+        self._has_answered = self._has_served = True
+        self._refused, now = None, time.monotonic()
+        self._missed.pop(kind, None)
+        needed_s, at = self._needed.get(kind, (0.0, 0.0))
+        if 2 * took_s > needed_s or now >= at + NEEDED_S:
+            self._needed[kind] = max(took_s, needed_s * (now < at + NEEDED_S)), now
 
     def _adapt(self, error: Exception) -> bool:
         """Learn from a failure. Return whether the request has changed by that, and is worth sending again."""
         status = status_of(error)
         self._has_answered |= bool(status)
         with self._lock:
+            if refuses_credentials(error):
+                self._refused = (self._refused or (time.monotonic(),))[0], time.monotonic()
+            elif status in (404, 412) or isinstance(error, (*_ABSENT, AlreadyExistsError, PreconditionError)):
+                self._refused = None
             # Checksums are not the default, since some stores refuse them.
             if self._scheme == "s3" and lacks_checksum(error) and not self._config:
                 self._config, self._clients = {"checksum_algorithm": "sha256"}, {}
@@ -132,7 +187,7 @@ class Bucket:
             self._upload_s = SLOWER * (time.monotonic() - began) / size
 
     def _level(self, folder: str) -> Any:
-        return self._request(folder, lambda client: obstore.list_with_delimiter(client, folder or None))
+        return self._request(folder, lambda client: obstore.list_with_delimiter(client, folder or None), 0, "level")
 
     def folders(self, folder: str = "") -> list[str]:
         with self._failing(folder):
@@ -145,26 +200,30 @@ class Bucket:
                 paths = [each["path"] for each in self._level(folder)["objects"]]
             else:
                 listing = _Listing(folder, after)
-                while self._request(folder, listing.add_page):
+                while self._request(folder, listing.add_page, kind=f"list {folder.rpartition('/')[2]}"):
                     pass
                 paths = listing.paths
         # obstore promises no order.
         return sorted(name for path in paths if (name := path.removeprefix(folder).lstrip("/")) > after)
 
     def read(self, name: str, offset: int = 0, size: int | None = None) -> bytes:
-        with self._failing(name), suppress(*_ABSENT):
+        def part(client: Any) -> bytes:
             if size is None:
-                return self._request(name, lambda client: bytes(obstore.get(client, name).bytes()))[offset:]
+                return bytes(obstore.get(client, name).bytes())[offset:]
+            return bytes(obstore.get_range(client, name, start=offset, length=size))
+
+        with self._failing(name), suppress(*_ABSENT):
             try:
-                return bytes(self._request(name, lambda one: obstore.get_range(one, name, start=offset, length=size)))
+                return self._request(name, part, kind="read")
             except BaseError as error:  # a range that begins after the end is an error
-                if not is_transient(error) and status_of(error) in (0, 416) and self._size_of(name) <= offset:
+                may_be_after = size is not None and not is_transient(error) and status_of(error) in (0, 416)
+                if may_be_after and self._size_of(name) <= offset:
                     return b""
                 raise
         raise FileNotFoundError("there is no such object")
 
     def _size_of(self, name: str) -> int:
-        return self._request(name, lambda client: obstore.head(client, name))["size"]
+        return self._request(name, lambda client: obstore.head(client, name), kind="read")["size"]
 
     def create(self, name: str, data: bytes) -> bool:
         attempts = count()
@@ -176,7 +235,7 @@ class Bucket:
             self._measure(len(data), began)
 
         with self._failing(name), suppress(AlreadyExistsError, PreconditionError):
-            self._request(name, attempt, len(data))
+            self._request(name, attempt, len(data), "create")
             return True
         with suppress(FileNotFoundError):  # an attempt without an answer may have stored it
             return next(attempts) > 1 and self.read(name) == data
@@ -204,7 +263,7 @@ class Bucket:
             with self._failing(name):
                 try:
                     # Only obstore can repeat a part. The end of an upload takes a store a while, whatever the link.
-                    client = self._client(max(SILENCE_MAX_S, self._silence_s(part_bytes)), retries=True)
+                    client = self._client(max(SILENCE_MAX_S, self._first_wait_s("create", part_bytes)), retries=True)
                     obstore.put(client, name, watched(), chunk_size=part_bytes, max_concurrency=PARTS_AT_ONCE)
                 except BaseError as error:
                     self._upload_s = _slowest_s(1)
@@ -217,7 +276,7 @@ class Bucket:
 
     def remove(self, name: str) -> None:
         with self._failing(name), suppress(*_ABSENT):
-            self._request(name, lambda client: obstore.delete(client, name))
+            self._request(name, lambda client: obstore.delete(client, name), kind="remove")
 
 
 def _slowest_s(size: int) -> float:

@@ -14,9 +14,11 @@ _LIKE_A_SECRET = re.compile(
 )
 _KEYS = "check AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_SESSION_TOKEN, and restart after a change"
 _EXPIRED = r"ExpiredToken|TokenRefreshRequired"
+_WRONG_KEYS = r"InvalidAccessKeyId|SignatureDoesNotMatch|InvalidToken"
+_OF_OTHERS = r"AuthenticationFailed|invalid_grant|invalid_client"  # Azure and Google Cloud
 # The first pattern that the text of an error has gives its cure.
 _CURES = {
-    r"InvalidAccessKeyId|SignatureDoesNotMatch|InvalidToken": _KEYS,
+    _WRONG_KEYS: _KEYS,
     _EXPIRED: "restart with a new AWS_SESSION_TOKEN, or use a role, which renews itself",
     r"RequestTimeTooSkewed": "set this machine's clock",
     r"NoSuchBucket|ContainerNotFound": "create the bucket, or correct its name",
@@ -41,6 +43,11 @@ def is_timeout(error: BaseException) -> bool:
     return not status_of(error) and "kind: Timeout" in str(error)
 
 
+def is_unconnected(error: BaseException) -> bool:
+    """Return whether the request has got no connection."""
+    return re.search(r"\bConnect(Error)?\b", str(error)) is not None
+
+
 def is_transient(error: BaseException) -> bool:
     """Return whether the same request may succeed later."""
     status, text = status_of(error), str(error)
@@ -52,6 +59,11 @@ def is_transient(error: BaseException) -> bool:
 def is_expired(error: BaseException) -> bool:
     """Return whether the request's token has expired. A role gives a new client another one."""
     return re.search(_EXPIRED, str(error)) is not None
+
+
+def refuses_credentials(error: BaseException) -> bool:
+    """Return whether the store does not take the keys or the token at all. A lack of rights is another matter."""
+    return status_of(error) == 401 or re.search(f"{_WRONG_KEYS}|{_EXPIRED}|{_OF_OTHERS}", str(error)) is not None
 
 
 def lacks_checksum(error: BaseException) -> bool:

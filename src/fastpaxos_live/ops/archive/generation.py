@@ -2,7 +2,7 @@
 
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
-from concurrent.futures import Future, ThreadPoolExecutor
+from concurrent.futures import Future
 from contextlib import closing, suppress
 from itertools import count, islice
 from typing import Any, NamedTuple, TypeVar
@@ -19,6 +19,7 @@ from ...spec.limits import SEGMENT_BYTES
 from . import objects
 from .objects import BASES, ENTRIES_MAX, HEAD_BYTES, ID, NUMBER, About, Damaged, Head, Missing, name_of, roots_among
 from .store import Store
+from .threads import Pool
 
 T = TypeVar("T")
 R = TypeVar("R")
@@ -42,7 +43,7 @@ class Note(NamedTuple):
 
 def fetched(fetch: Callable[[T], R], items: Iterable[T], ahead: int = READ_AHEAD) -> Iterator["Future[R]"]:
     """Yield the result for each item, in order, while threads fetch the next ones."""
-    pool, waiting = ThreadPoolExecutor(ahead), deque[Future[R]]()
+    pool, waiting = Pool(ahead), deque[Future[R]]()
     try:
         for item in items:
             waiting.append(pool.submit(fetch, item))
@@ -51,7 +52,7 @@ def fetched(fetch: Callable[[T], R], items: Iterable[T], ahead: int = READ_AHEAD
         while waiting:
             yield waiting.popleft()
     finally:
-        pool.shutdown(wait=False, cancel_futures=True)
+        pool.close()
 
 
 def numbers_in(store: Store, cell_id: int) -> dict[int, int]:
@@ -154,7 +155,7 @@ class Generation:
         A name does not tell the size. So many threads read only a beginning, and a few read the large objects again.
         The look ahead grows with what was used, since a search often ends at its first object.
         """
-        small, large = ThreadPoolExecutor(MANY_AHEAD), ThreadPoolExecutor(READ_AHEAD)
+        small, large = Pool(MANY_AHEAD), Pool(READ_AHEAD)
         left, begun, ready = iter(firsts), deque[tuple[int, Future[Any]]](), deque[Future[tuple[Head, Span]]]()
         try:
             for ahead in count(1):
@@ -170,7 +171,7 @@ class Generation:
             yield from ready
         finally:
             for pool in small, large:
-                pool.shutdown(wait=False, cancel_futures=True)
+                pool.close()
 
     def _small_span(self, first: int) -> tuple[Head, Span] | None:
         data = self._bytes(f"log/{name_of(first)}", SMALL_BYTES)
