@@ -266,7 +266,7 @@ def versions(site: Site) -> tuple[int, list[str]]:
 
 def test_an_upgrade_a_rollback_and_an_upgrade_to_its_end(old_site: Site) -> None:
     site, db1 = old_site, old_site.machines["db1"]
-    switch, finish = steps("operate/upgrade.md", "Upgrade")
+    switch, _, finish = steps("operate/upgrade.md", "Upgrade")  # 0.1.0 has no archiver
     (to_previous,) = steps("operate/upgrade.md", "Rollback")
     previous = RELEASES[LEVEL_MAX - 1]
     assert previous in to_previous[0].line

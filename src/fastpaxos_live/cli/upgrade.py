@@ -14,7 +14,7 @@ from ..ops.health import verdict as health
 from ..ops.health.summary import role_of
 from ..ops.health.survey import surveyed
 from ..ops.remote.query import ADDRESS_HELP, Asker, Survey
-from ..ops.upgrade import SHOWN, finish, progress_of, release_of
+from ..ops.upgrade import SHOWN, finish, old_readers, progress_of, release_of
 from ..text import escape
 from .choices import seconds_option
 from .output.status import ROLE_STYLES, Columns, text
@@ -31,20 +31,25 @@ def upgrade(
     address: Annotated[str, typer.Argument(metavar="HOST:PORT", help=ADDRESS_HELP)],
     as_json: Annotated[bool, typer.Option("--json", help="Print JSON.")] = False,
     wait: Annotated[float, seconds_option("How long `finish` waits for all replicas to have the level.", 1)] = 60,
+    check_readers: Annotated[bool, typer.Option(
+        "--check-readers", help="Don't finish while an archiver or another recent reader may be too old.")] = False,
 ) -> None:
     """Show the next step of a rolling upgrade, or finish it.
 
-    `status` shows each replica's version and level, whether a rollback is possible, and what to do next. `finish`
-    raises the cell's level once all replicas run the new version. That ends rollback for good, and it does not ask
-    first. It may be repeated.
+    `status` shows each replica's version and level, whether a rollback is possible, which readers of the cell's files
+    may be too old, and what to do next. `finish` raises the cell's level once all replicas run the new version. That
+    ends rollback for good, and it does not ask first. It may be repeated.
     """
     def warn(warning: str) -> None:
         print(f"warning: {warning}", file=sys.stderr if as_json else sys.stdout, flush=True)
 
     with closing(Asker()) as asker:
         cell = Survey(asker, address)
-        result = progress_of(
-            finish(asker, cell, wait, warn) if step is Step.FINISH else health.check(lambda: surveyed(cell)))
+        if step is Step.FINISH:
+            report = finish(asker, cell, wait, warn, checks_readers=check_readers)
+        else:
+            report = health.check(lambda: surveyed(cell))
+        result = progress_of(report, old_readers(cell, report))
     if as_json:
         print(json.dumps(result, indent=2))
     elif step is Step.FINISH:

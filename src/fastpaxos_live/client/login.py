@@ -275,9 +275,9 @@ class AdminConnection(HTTPConnection):
         if self._login.trust is not None:
             self.sock = self._login.trust.context.wrap_socket(self.sock, server_hostname=self.host)
 
-    def get(self, path: str) -> HTTPResponse:
+    def get(self, path: str, agent: str = "") -> HTTPResponse:
         """Send a request, and return its response. Raises OSError, HTTPException."""
-        headers, password = {}, self._login.present_password
+        headers, password = {"User-Agent": agent} if agent else {}, self._login.present_password
         if password is not None:
             pair = os.fsencode(self._login.user) + b":" + password
             headers["Authorization"] = f"Basic {b64encode(pair).decode()}"
@@ -286,7 +286,7 @@ class AdminConnection(HTTPConnection):
         if response.status == 401 and self._login.renew(password):
             response.close()
             self.close()
-            return self.get(path)
+            return self.get(path, agent)
         return response
 
 

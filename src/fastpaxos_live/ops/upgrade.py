@@ -2,7 +2,7 @@
 
 import re
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import Any
 
 import redis
@@ -13,6 +13,7 @@ from ..text import parse_address
 from .errors import CommandFailed
 from .health.survey import surveyed
 from .health.verdict import Report, Waiting
+from .readers import QUIET_S, Reader, blind_spots, too_old
 from .remote.query import Asker, Survey, trouble_text
 
 Row = dict[str, Any]
@@ -20,27 +21,35 @@ Row = dict[str, Any]
 SHOWN = ("name", "client", "role", "version", "level", "level_needed", "level_supported")  # of a row of `status`
 
 
-def progress_of(cell: Report) -> dict[str, Any]:
-    """Return the JSON of `upgrade`, from that of `status`."""
+def progress_of(cell: Report, readers: Sequence[Reader] = ()) -> dict[str, Any]:
+    """Return the JSON of `upgrade`, from that of `status` and from `old_readers`."""
     return {
         "cell": cell["cell"],
         "master": cell["master"],
         "level": cell["level"],
         "rollback_possible": rollback_verdict(cell),
         "earliest_version": RELEASES.get(highest(cell, "level_needed")) if answering(cell) else None,
-        "next": dict(zip(("action", "replica", "text"), next_step(cell), strict=True)),
-        "warnings": _warnings(cell),
+        "next": dict(zip(("action", "replica", "text"), next_step(cell, readers), strict=True)),
+        "warnings": _warnings(cell, readers),
+        "readers": [reader.described() for reader in readers],
         "replicas": [{key: row[key] for key in SHOWN} | {"standing": row.get("standing")} for row in cell["replicas"]],
     }
 
 
-def _warnings(cell: Report) -> list[str]:
-    # What the end of the upgrade will break, until it has ended.
-    if all(row["level"] == target_of(cell) for row in answering(cell)):
-        return []
+def old_readers(survey: Survey, cell: Report) -> list[Reader]:
+    """Return the recent readers that may be too old for the end of the upgrade. Raises CommandFailed."""
+    return too_old(survey.ask()[2], target_of(cell))
+
+
+def _warnings(cell: Report, readers: Sequence[Reader]) -> list[str]:
+    # What the end of the upgrade will break, and afterwards what it has broken.
+    target = target_of(cell)
+    if all(row["level"] == target for row in answering(cell)):
+        return [reader.text(target) for reader in readers if not reader.is_replaced]
     return [
-        f"at level {target_of(cell)}, `backup`, `export` and `restore` of earlier releases can't read the cell's "
-        "snapshots, nor can `deletions` and `undo`: upgrade the program wherever these run, as in cron jobs"]
+        f"at level {target}, `archive`, `verify`, `backup`, `export`, `restore`, `deletions` and `undo` of earlier "
+        "releases can't read the cell's files: upgrade the program wherever these run, as in cron jobs",
+        *(reader.text(target) for reader in readers)]
 
 
 def answering(cell: Report) -> list[Row]:
@@ -71,7 +80,7 @@ def release_of(version: str) -> list[int]:
     return [int(number) for number in re.findall("[0-9]{1,9}", version)[:3]]
 
 
-def next_step(cell: Report) -> tuple[str, str | None, str]:
+def next_step(cell: Report, readers: Sequence[Reader] = ()) -> tuple[str, str | None, str]:
     """Return the action, the replica that it concerns, and a line for the operator."""
     up, target = answering(cell), target_of(cell)
     newest = max([__version__, *(row["version"] for row in up)], key=release_of)
@@ -87,7 +96,10 @@ def next_step(cell: Report) -> tuple[str, str | None, str]:
         row = min(shut_out or old, key=lambda row: row["role"] == "master")  # the master last: one election is enough
         return "upgrade", row["name"], f"restart {row['name']} with version {newest}"
     effect = "ends rollback" if may_roll_back(cell) else "has begun, and is not complete"
-    return "finish", None, f"run `fastpaxos-live upgrade finish {up[0]['client']}`, which {effect}"
+    command = f"fastpaxos-live upgrade finish {up[0]['client']}"
+    if may_roll_back(cell) and not all(reader.is_replaced for reader in readers):
+        return "finish", None, f"upgrade these readers, and run `{command} --check-readers`, which {effect}"
+    return "finish", None, f"run `{command}`, which {effect}"
 
 
 def obstacles(cell: Report, target: int) -> list[str]:
@@ -100,7 +112,21 @@ def obstacles(cell: Report, target: int) -> list[str]:
     ]  # fmt: skip
 
 
-def finish(asker: Asker, survey: Survey, wait_s: float, warn: Callable[[str], None] = lambda text: None) -> Report:
+def _await_readers(survey: Survey, target: int, wait_s: float) -> list[str]:
+    """Return why a reader may be too old. One that was just restarted gets the time to show that."""
+    deadline, waiting = time.monotonic() + min(wait_s, 1.5 * QUIET_S), Waiting()
+    while True:
+        infos = survey.ask()[2]
+        reasons = [reader.text(target) for reader in too_old(infos, target) if not reader.is_replaced]
+        if not (reasons := reasons or blind_spots(infos)) or time.monotonic() >= deadline:
+            return reasons
+        waiting.pause("a reader of the cell's files may be too old")
+
+
+def finish(
+    asker: Asker, survey: Survey, wait_s: float, warn: Callable[[str], None] = lambda text: None,
+    *, checks_readers: bool = False,
+) -> Report:
     """Raise the level, and return a report in which all replicas have it. Raises CommandFailed.
 
     A master that fails meanwhile may take the request with it. So it is repeated, to whichever replica is master.
@@ -117,7 +143,12 @@ def finish(asker: Asker, survey: Survey, wait_s: float, warn: Callable[[str], No
 
     if reasons := obstacles(cell, target):
         raise failed("; ".join(reasons))
-    for warning in _warnings(cell):
+    if checks_readers and not has_begun:
+        if reasons := _await_readers(survey, target, wait_s):
+            advice = "If each of these is gone or new enough, leave out --check-readers."
+            raise CommandFailed(str(failed("a reader may be too old")), "\n".join([*reasons, advice]))
+        cell, deadline = surveyed(survey), time.monotonic() + wait_s
+    for warning in _warnings(cell, old_readers(survey, cell)):
         warn(warning)
     while lacking := [row["name"] for row in cell["replicas"] if (row["level"] or 0) < target]:
         master = next((row for row in cell["replicas"] if row["name"] == cell["master"]), None)

@@ -355,6 +355,7 @@ class Process:
         admin.saving = service.saving
         admin.host = self.host
         admin.audit = service.audit
+        admin.readers = service.readers
         admin.on_backup = service.saving.note_copy
         admin.on_guess = service.access.note_admin_guess
         return admin

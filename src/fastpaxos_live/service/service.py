@@ -58,6 +58,7 @@ from .dispatch import Dispatcher, Reply
 from .info.view import Viewer
 from .peers import Peers
 from .rate_limit import LogLimit
+from .readers import Readers
 from .request import Scheduler
 from .sentinel import Sentinel
 from .settings import Settings
@@ -105,6 +106,7 @@ class Service:
         self.settings = Settings(config, me, replica.memory()["limit"], runtime.log)
         self.counters = Counters(runtime.now(), system.random_hex(40), memory_faults=host.faults.known)
         self.saving = Saving()
+        self.readers = Readers(runtime.now, lambda: replica.levels().current)
         self.failover = Failover()
         self.conditions = Conditions(runtime, system.watch_turns)
         self.peers = Peers(replica, runtime, touch)
@@ -164,6 +166,7 @@ class Service:
             denied=self.access.log.counts,
             gate=self.access.gate,
             masterless_s=self.sentinel.masterless_s,
+            readers=self.readers,
         )
 
     def _handlers(self) -> list[object]:
@@ -192,7 +195,7 @@ class Service:
             MemberCommands(host.context, cell),
             FailoverCommands(host.context, cell, self.failover),
             UpgradeCommands(host.context, cell),
-            SavingCommands(self.saving),
+            SavingCommands(self.saving, self.readers),
             ShutdownCommands(replica, runtime, system, self.saving),
             SyncCommands(host.context, system, clients, self.hub, self.access.gate, self.saving),
             ToolCommands(runtime, self.hub, self.tools, self.control, self.viewer),

@@ -24,6 +24,7 @@ from ...text import parse_address
 from ..backup.snapshot import take
 from ..errors import CommandFailed
 from ..migrate.write.target import Target
+from ..readers import TooOld, check_level
 from ..remote.identity import is_older
 from ..remote.query import Asker, members_of
 from ..remote.retries import NotYet
@@ -51,6 +52,7 @@ T = TypeVar("T")
 ROUND_S = 1.0  # so there is at most one small object a second
 RETRY_S = 0.25
 MARK_S = 30.0  # between two marks of the end
+ASK_S, ASK_MAX_S = 1.0, 600.0  # between two snapshots that it asks for, doubled while none of them helps
 LAST_ROUND_S = 8.0  # after a stop, for what the cell has committed by then
 
 
@@ -90,6 +92,7 @@ class Archiver:
         self._reading, self._keeping = ThreadPoolExecutor(1), ThreadPoolExecutor(1)
         self._shared = Shared(cell, options, self.counts, self._log, self._keeping, self._end_upkeep)
         self._trouble = ""
+        self._asks_from, self._ask_s = 0.0, ASK_S
 
     @property
     def is_complete(self) -> bool:
@@ -97,7 +100,7 @@ class Archiver:
         return self.wanted is not None and self.wanted <= self._tip and self._hash is not None
 
     def run(self) -> None:
-        """Archive until `stop` is set, and then what the cell has committed by that time. Raises OtherHistory."""
+        """Archive until `stop` is set, and then what the cell has committed by then. Raises OtherHistory, TooOld."""
         try:
             while not self.is_complete:
                 began = time.monotonic()
@@ -146,7 +149,7 @@ class Archiver:
         while True:
             try:
                 result = attempt()
-            except OtherHistory:
+            except (OtherHistory, TooOld):
                 raise
             except (CommandFailed, Gap, redis.RedisError) as error:
                 self._complain(error)
@@ -194,6 +197,8 @@ class Archiver:
             follower.leave()
             raise
         self._note_complete()
+        if self._hash is not None:
+            self._asks_from, self._ask_s = 0.0, ASK_S
         if before is not None and committed == self._tip and self._hash is not None and is_mark_due:
             self._mark(shifted(before.now_ms, before.offset_ms), before.offset_ms)
         self._keep_up()
@@ -204,6 +209,7 @@ class Archiver:
         except NotYet:
             self._check_stranger()
             raise
+        check_level(master)
         self._master_ahead_s = master["server_time_usec"] / 1e6 - time.monotonic()
         return int(master["instance_committed"])
 
@@ -349,14 +355,21 @@ class Archiver:
             return
         bases = [pair for pair in upkeep.bases(offers) if is_first or pair[1].instance > self._tip]
         if not bases:
-            take(offers[0].member.client)
-            raise NotYet(f"no replica has the entries after instance {self._tip}, so one has taken a snapshot")
+            if time.monotonic() >= self._asks_from:
+                self._ask_for_snapshot(offers[0])
+            raise NotYet(f"no replica has the entries after instance {self._tip}, so it waits for a snapshot")
         note = upkeep.copy(*max(bases, key=lambda pair: pair[1].instance), self._pause, follows_gap=not is_first)
         self.counts.base_ms = upkeep.base_ms
         if not is_first:
             self.counts.gaps += 1
             self._log.error("the archive has a gap, and goes on with a new base", after=tip, until=note.head.last)
         self._set_tip(note.head.last, note.head)
+
+    def _ask_for_snapshot(self, offer: Offer) -> None:
+        try:
+            take(offer.member.client)
+        finally:
+            self._asks_from, self._ask_s = time.monotonic() + self._ask_s, min(2 * self._ask_s, ASK_MAX_S)
 
     def _add(self, span: Span) -> None:
         """Add those of these entries that the archive lacks."""

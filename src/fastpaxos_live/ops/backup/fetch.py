@@ -26,6 +26,7 @@ from ..cluster.cells import Remote
 from ..cluster.layout import only_one, owners_in, remote_of, surveyed
 from ..errors import CommandFailed
 from ..files import lack_of_room, read, refuse_existing, sync, unwinding
+from ..readers import AGENT
 from ..remote.query import Info
 from ..words import time_text
 from .cell_files import SUFFIX, flaw_of, map_in, map_of, slots_in
@@ -177,7 +178,7 @@ def fetch(taken: Taken, directory: OsDirectory, limit: float | None = None) -> H
     try:
         with feedback.progress(size=True) as bar:
             try:
-                response = connection.get("/snapshot/new" if taken.failure else "/snapshot")
+                response = connection.get("/snapshot/new" if taken.failure else "/snapshot", AGENT)
             except OSError as error:
                 raise CommandFailed(
                     f"the admin address {taken.admin} of {taken.replica}: {error.strerror or error}") from None

@@ -23,7 +23,7 @@ TIMEOUT_S = 2.0
 # INFO fields that are text even if they are digits
 NAMES = {"cell", "cell_id", "replica", "master", "active_replicas", "heard", "lagging", "connected_replicas"}
 NUMBER = re.compile("-?[0-9]+")
-RECORD = re.compile("(member|cause)[0-9]+")  # INFO fields that consist of key=value
+RECORD = re.compile("(member|cause|reader)[0-9]+")  # INFO fields that consist of key=value
 ADMIN_URL = re.compile(r"\s*https?://([^/]*)(?:/status|/)?\s*", re.IGNORECASE)
 FIRST_VERSION = "0.1.0"  # its /status does not state one
 LEVELS = ("level", "level_needed", "level_supported")

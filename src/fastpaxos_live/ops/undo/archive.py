@@ -9,6 +9,7 @@ from ...spec.levels import LEVEL_UNDO
 from ...text import parse_address
 from ..errors import CommandFailed
 from ..migrate.write.target import Target
+from ..readers import check_level
 from ..remote.query import Asker, Info, Member, find_master, members_of
 from ..remote.retries import NotYet
 from ..words import time_text
@@ -27,6 +28,7 @@ class LiveHistory(History):
     def __init__(self, cell: Target) -> None:
         self.name, self.address = str(cell.info["cell"]), cell.given[0]
         self._master = master = cell.at_master(lambda: master_of(cell))
+        check_level(master)
         self.cell_id = int(master["cell_id"], 16)
         self.committed = int(master["instance_committed"])  # no later write was acknowledged before the command began
         members = sorted(members_of(master), key=lambda member: member.name == master["replica"])  # spare the master

@@ -11,6 +11,7 @@ from ...disk.tools.past import Past
 from ...disk.undo import BLOCK_BYTES, Manifest
 from ...text import Address
 from ..errors import CommandFailed
+from ..readers import AGENT
 
 TIMEOUT_S = 10.0
 BLOCKS_KEPT = 2  # a read of the log begins again at the write group that the last one has cut
@@ -38,7 +39,7 @@ class _AdminPort:
     def get(self, path: str) -> bytes:
         try:
             with closing(self._login.admin(self._address, self._timeout_s)) as connection:
-                response = connection.get(path)
+                response = connection.get(path, AGENT)
                 if response.status == 404:
                     raise Unreadable("its release has no `undo`: stop it, and use `fastpaxos-live replay`")
                 if response.status != 200:

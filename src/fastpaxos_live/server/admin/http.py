@@ -33,6 +33,7 @@ from ...host.saving import Saving
 from ...service.audit import Audit
 from ...service.info.sections import ALIASES, STANDINGS
 from ...service.info.view import View, assessment_of, state_checksum
+from ...service.readers import Readers
 from ...service.readiness import Readiness
 from ...service.users.gate import Gate
 from ..edge.interface import EdgeFailed
@@ -89,6 +90,7 @@ class Request(NamedTuple):
     authorities: list[str]  # "host:port" or "host", from the Host header and from an absolute target
     authorization: bytes | None = None  # that header
     client: str = ""  # its address
+    agent: str = ""  # the header User-Agent
 
 
 class Download(NamedTuple):
@@ -134,8 +136,9 @@ def parse_request(head: bytes) -> Request:
             headers = dict(event.headers)
             if path == "/" and OF_BROWSERS in headers.get(b"accept", b""):
                 path = PAGE
-            authorization = headers.get(b"authorization")
-            return Request(event.method.decode(), unquote(path), [each for each in authorities if each], authorization)
+            authorization, agent = headers.get(b"authorization"), headers.get(b"user-agent", b"").decode("latin-1")
+            authorities = [each for each in authorities if each]
+            return Request(event.method.decode(), unquote(path), authorities, authorization, agent=agent)
     except (h11.RemoteProtocolError, ValueError):
         pass
     raise BadRequest(400, "not a valid HTTP/1.1 request")
@@ -294,6 +297,7 @@ class Admin(HttpServer):
         self.host: Host | None = None  # the process sets it, for /undo
         self.on_guess: Callable[[str, bytes], None] = lambda client, user: None  # likewise, for wrong passwords
         self.audit: Audit | None = None  # likewise
+        self.readers: Readers | None = None  # likewise
         self.counters = counters
         self.directory = directory
         self.cell = cell
@@ -334,9 +338,13 @@ class Admin(HttpServer):
         elif is_from_memory and not (self.saving.failed and self.saving.is_disk_error):  # it holds up the others
             answer = 404, f"the disk has refused no snapshot: use BGSAVE and {DOWNLOAD}\n"
         elif all(map(self._is_own, request.authorities)):
+            user = user_of(self.gate, request.authorization)
+            if self.readers and (why := self.readers.admit(
+                    request.client, user, request.path, request.agent, is_of_log=undo.is_of_log(path))):
+                return response((403, f"{why}\n"), allowed)  # earlier releases show the text of no other status
             if self.audit is not None:
                 note = self.audit.note_tool if request.path == undo.PATH else self.audit.note
-                note(f"GET {request.path}", user_of(self.gate, request.authorization), request.client)
+                note(f"GET {request.path}", user, request.client)
             if request.path == undo.PATH:
                 return self.host and undo.body_of(self.host.context, path) or NONE
             if is_from_memory:

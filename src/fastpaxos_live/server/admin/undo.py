@@ -26,6 +26,12 @@ DURABLE_S, POLL_S = 2.0, 0.01  # for the applied entries to reach the disk
 _BLOCK = re.compile(r"/undo/([a-z0-9.]+)/([0-9]{1,9})")
 
 
+def is_of_log(path: str) -> bool:
+    """Return whether a path is that of a block of the log."""
+    found = _BLOCK.fullmatch(path)
+    return found is not None and file_number(kept.former if (kept := undo_name(found[1])) else found[1]) is not None
+
+
 def body_of(context: Context, path: str) -> AsyncGenerator[bytes, None] | None:
     """Return the body for a path, or None if there is no such path. That of a file which has gone is empty."""
     if path == PATH:

@@ -6,7 +6,7 @@ others begin with `fastpaxos_`.
 
 from collections import Counter
 from collections.abc import Callable, Mapping
-from urllib.parse import quote_from_bytes
+from urllib.parse import quote, quote_from_bytes
 
 from ... import __version__
 from ...codec.times import shifted
@@ -173,6 +173,16 @@ def _members(view: View) -> Fields:
             f"standing={STANDINGS[member.standing]}"
         )
         for number, member in enumerate(view.cell.replicas, 1)
+    }
+
+
+def _readers(view: View) -> Fields:
+    return {
+        f"reader{number}": (
+            f"host={who.host},user={quote(who.user[:64])},path={who.path},version={who.version},level={reader.level},"
+            f"idle={age_s},slowed={int(reader.is_slowed)}"
+        )
+        for number, (who, reader, age_s) in enumerate(view.readers.recent() if view.readers else (), 1)
     }
 
 
@@ -931,6 +941,17 @@ cell_section = Section(
         lambda v: v.levels.needed,
         "The level that a release must support to open this replica's data. It is above `level` while an upgrade is "
         "being finished.",
+    ),
+    Field(
+        "readers",
+        lambda v: len(v.readers.recent()) if v.readers else 0,
+        "How many programs have read this replica's files in the last 25 hours, such as the archiver and `backup`.",
+    ),
+    Field(
+        "readerN",
+        _readers,
+        "The `host`, `user`, `path`, `version` and `level` of each, the seconds since its last request (`idle`), and "
+        "whether it is `slowed` for asking for snapshots in vain. One that states no version has the cell's level.",
     ),
     Field(
         "members",

@@ -28,6 +28,7 @@ from ...spec.commands import COMMANDS
 from ...spec.limits import SCRIPTS_AT, USERS_AT
 from ..cell import Cell
 from ..counters import Counters
+from ..readers import Readers
 from ..settings import Settings
 from ..system import IoThreads, System, Usage
 from ..tools.tools import Tools
@@ -108,6 +109,7 @@ class View:
     now: float = 0.0  # by the runtime's clock
     masterless_s: int = -1  # as `Sentinel.masterless_s`, while no master is known
     transfer: Progress | None = None  # while this replica needs a peer's snapshot
+    readers: Readers | None = None
 
     @cached_property
     def slots(self) -> defaultdict[int, Slots]:
@@ -172,6 +174,7 @@ class Viewer:
         denied: Mapping[str, int],
         gate: Gate,
         masterless_s: Callable[[], int] = lambda: -1,
+        readers: Readers | None = None,
     ) -> None:
         self._host = host
         self._system = system
@@ -186,6 +189,7 @@ class Viewer:
         self._denied = denied
         self._gate = gate
         self._masterless_s = masterless_s
+        self._readers = readers
         self._secret_step = None if system.secret is None else Secret.of(system.secret).step
 
     def view(self) -> View:
@@ -228,6 +232,7 @@ class Viewer:
             silent_cells=agent.silent(),
             is_moving=agent.is_moving(),
             callers=agent.callers(),
+            readers=self._readers,
             needs_map=self._cell.config.cluster or agent.is_claimed,
             fsync=host.tuning.in_force if host.tuning else self._settings[FSYNC_POLICY],
             values=self._settings.values,
