@@ -5,7 +5,7 @@ from ipaddress import IPv6Address
 from typing import NamedTuple
 from urllib.parse import parse_qsl, unquote
 
-from .messages import InputError, hide_passwords, quoted
+from .messages import HIDDEN, InputError, hide_passwords, quoted
 
 REDIS_PORT = 6379  # of a URL without a port
 SCHEMES = {"redis": "redis", "valkey": "redis", "rediss": "rediss", "valkeys": "rediss", "unix": "unix"}
@@ -96,7 +96,10 @@ def parse_url(text: str) -> Url:
 
 
 def _refusal(text: str, reason: str) -> InputError:
-    return InputError(f"{quoted(hide_passwords(text))} is not an address: {reason}")
+    shown = hide_passwords(text)
+    if "@" in shown and HIDDEN not in shown.rpartition("@")[0]:  # a lone word before the host may be a password, too
+        shown = f"{HIDDEN}@{shown.rpartition('@')[2]}"
+    return InputError(f"{quoted(shown)} is not an address: {reason}")
 
 
 def _parts(text: str, in_url: bool) -> list[str]:
