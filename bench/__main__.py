@@ -9,7 +9,8 @@ import typer
 
 from .cli import capacity, capturing, pages, profiling, regressions, settings, systems, targets
 from .cli.help import ALL, WithGroups, with_brief_help
-from .places import PROGRAM
+from .cli.options import with_data_dir
+from .places import CALLED_AS, PROGRAM
 
 AGAIN_S = 0.05
 Command = Callable[..., None]
@@ -61,6 +62,7 @@ FURTHER: dict[str, dict[Command, str]] = {
 }
 SECTIONS = FIRST | FURTHER
 PRESETS_OF_BESIDE: tuple[Command, ...] = settings.quick, systems.scripts, systems.collections, systems.tls
+WITHOUT_DATA: tuple[Command, ...] = capturing.capture, targets.workloads, pages.report, pages.tables
 EXAMPLES = (
     "sweep --quick", "sweep --quick --sync 1ms --delay 1ms --load 50x16 --value-bytes 4KiB", "table1 --quick",
     "sweep --quick --workload sessions --config cell.toml", "profile --quick always,4KiB,50x16",
@@ -99,7 +101,9 @@ def _application() -> typer.Typer:
     )  # fmt: skip
     for command in (*(one for commands in SECTIONS.values() for one in commands), *PRESETS_OF_BESIDE):
         examples = "\n".join(line for line in EXAMPLES if line.split()[0] == _name(command))
-        made.command(_name(command), cls=WithGroups, epilog=examples)(command)
+        made.command(_name(command), cls=WithGroups, epilog=examples)(
+            command if command in WITHOUT_DATA else with_data_dir(command)
+        )
     return made
 
 
@@ -120,11 +124,13 @@ def main(arguments: Sequence[str] | None = None, program: str = PROGRAM) -> None
     """Run the command line. SIGTERM ends it as Ctrl-C does, with all children."""
     handler = signal.signal(signal.SIGTERM, lambda number, _: sys.exit(128 + number))
     hook, sys.unraisablehook = sys.unraisablehook, _interrupted_again
+    called_as = CALLED_AS.set(program)
     try:
         app(arguments, prog_name=program)
     finally:
         signal.signal(signal.SIGTERM, handler)
         sys.unraisablehook = hook
+        CALLED_AS.reset(called_as)
 
 
 if __name__ == "__main__":

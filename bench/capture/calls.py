@@ -2,8 +2,7 @@
 
 from collections import Counter
 from collections.abc import Iterator
-from dataclasses import dataclass
-from hashlib import sha1
+from dataclasses import dataclass, replace
 
 from fastpaxos_live.spec.commands import COMMANDS
 from fastpaxos_live.spec.syntax import Argument
@@ -14,8 +13,8 @@ from .traffic import EVALS, OTHER, REQUEST_WORDS_MAX, TOO_LONG, TOO_MANY, Line, 
 SERVER = "about the connection or the server"
 BEYOND = "reach beyond their keys"
 UNFIT = "can't be modelled"
-SCRIPTS = "scripts without their source, whose calls are replayed"
-NOT_ON_DATA = (SERVER, BEYOND, SCRIPTS)
+SCRIPTS = "scripts that call nothing that can be replayed"
+NOT_ON_DATA = (SERVER, BEYOND)
 
 BRACKETS = frozenset(("multi", "exec", "discard", "unwatch"))
 _BEYOND = frozenset("keys scan randomkey flushall flushdb swapdb move migrate".split())
@@ -42,6 +41,7 @@ class Call:
     name: str
     words: list[Word]
     meanings: list[Argument]
+    script: int = 0  # the number of the script that has made it, within its request
 
     def keys(self) -> list[str]:
         """Return its keys."""
@@ -63,50 +63,43 @@ class Seen:
 
     calls: list[Call]
     weight: float
-    script: str = ""  # "source" or "calls": the first if the script's source was seen, and it may be one again
+    script: str = ""  # "source": it is a script; "calls": it is a transaction with scripts
     is_repeat: bool = False  # as in `Sampled`
+    at: int = 0  # its place in the traffic
+    database: int = 0
+    script_bytes: int = 0  # of the EVAL or the like, if it is a script
 
 
 def seen_in(traffic: Traffic, left_out: Counter[tuple[str, str]]) -> Iterator[Seen]:
     """Yield the requests that can be replayed, and count the other commands by name and reason."""
-    sources = _digests(traffic)
     for sort, stratum in traffic.strata.items():
         if not stratum.sample:
             left_out.update({(name.strip(), TOO_MANY): stratum.count * sort.count(name) for name in sort})
         weight = stratum.count / max(1, len(stratum.sample))
-        for lines, is_repeat in stratum.sample:
-            calls, script, reasons = _request(sort, lines, sources)
+        for (lines, is_repeat), place in zip(stratum.sample, stratum.places, strict=True):
+            calls, script, reasons = _request(sort, lines)
             for name, why in reasons:
                 left_out[name, why] += weight  # type: ignore[assignment]
             if calls:
-                yield Seen(calls, weight, script, is_repeat)
+                sizes = [word.size for word in words_of(lines[0]) or ()] if script == "source" else []
+                yield Seen(calls, weight, script, is_repeat, *place, sum(size + len(str(size)) + 5 for size in sizes))
 
 
-def _digests(traffic: Traffic) -> set[str]:
-    # Returns the SHA-1 of each script that was loaded, or sent with its source.
-    found = set()
-    for sort, at in (("script",), 2), *((sort, 1) for sort in traffic.strata if sort[0] in ("eval", "eval_ro")):
-        for lines, _ in traffic.strata[sort].sample if sort in traffic.strata else ():
-            if (words := words_of(lines[0])) and len(words) > at:
-                found.add(words[at].digest or sha1(words[at].text.encode("latin-1")).hexdigest())
-    return found
-
-
-def _request(sort: Sort, lines: list[Line], sources: set[str]) -> tuple[list[Call], str, list[tuple[str, str]]]:
+def _request(sort: Sort, lines: list[Line]) -> tuple[list[Call], str, list[tuple[str, str]]]:
     names, every = [name.strip() for name in sort], [*map(words_of, lines)]
     if None in every or sum(len(words or ()) for words in every) > REQUEST_WORDS_MAX:
         return [], "", [(name, _by_name(name) or TOO_LONG) for name in names]
-    calls, script, reasons = [], "", []
-    for name, words in zip(names, filter(None, every), strict=True):
+    calls, scripts, reasons = [], [], []
+    for written, name, words in zip(sort, names, filter(None, every), strict=True):
         if name in EVALS:
-            is_known = name in ("eval", "eval_ro") or len(words) > 1 and words[1].text.lower() in sources
-            script = "source" if is_known and sort[0] == name else "calls"
-            reasons += [(name, SCRIPTS)] * (script == "calls")
+            scripts.append(name)
         elif isinstance(found := _by_name(name) or _call(name, words), Call):
-            calls.append(found)
+            calls.append(replace(found, script=len(scripts)) if written != name else found)
         else:
             reasons.append((name, found))
-    return calls, script, reasons + [(names[0], UNFIT)] * (script == "source" and not calls)
+    calling = {call.script for call in calls} - {0}
+    reasons += [(name, SCRIPTS) for number, name in enumerate(scripts, 1) if number not in calling]
+    return calls, "source" if sort[0] in EVALS else "calls" if calling else "", reasons
 
 
 def _by_name(name: str) -> str:

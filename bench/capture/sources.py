@@ -1,14 +1,18 @@
 """Where the lines of MONITOR come from: a server, or a file. No message quotes them."""
 
+import fcntl
 import os
 import re
 import select
 import signal
 import socket
 import ssl
+import sys
+import termios
 import time
 from collections.abc import Callable, Iterator
-from contextlib import closing, contextmanager
+from contextlib import closing, contextmanager, suppress
+from dataclasses import dataclass, replace
 from math import inf
 from pathlib import Path
 
@@ -17,8 +21,10 @@ from fastpaxos_live.testing import request
 from fastpaxos_live.text import Address, InputError, escape
 from fastpaxos_live.text.files import open_bytes
 
-from ..load import driver
+from ..load import driver, real
 from ..load.errors import LoadError
+from ..load.real import Counts
+from .asking import Ask, Asking
 from .traffic import Lines, Traffic
 
 BEHIND_MAX_S = 1.0  # what a monitor has not read takes the server's memory
@@ -50,26 +56,74 @@ def read(name: str, say: Say, progress: Say) -> tuple[Traffic, float]:
         )
     if strange:
         say(f"{strange:,} lines are not those of MONITOR, and are left out; the first is line {lines.first_strange}")
+    if traffic.steps_back:
+        say(
+            f"the time steps back at {traffic.steps_back:,} of the lines, as between the outputs of two servers. Lines "
+            f"with the same time count as simultaneous, which makes {traffic.span_s:.3g} s: check `rate` in the file"
+        )
     return traffic, traffic.span_s
+
+
+@dataclass
+class Heard:
+    """Some traffic, and what its server has told besides."""
+
+    traffic: Traffic
+    seconds: float
+    real: Counts | None = None
+    stored_keys: int = 0
+    ask: Ask | None = None
 
 
 def listen(address: Place, login: Login, seconds: float, say: Say, progress: Say) -> tuple[Traffic, float]:
     """Return the traffic of a server for so long, or until it has to stop, and its seconds. Raises LoadError."""
+    with hearing(address, login, seconds, say, progress, asks=False) as heard:
+        return heard.traffic, heard.seconds
+
+
+@contextmanager
+def hearing(address: Place, login: Login, seconds: float, say: Say, progress: Say, asks: bool) -> Iterator[Heard]:
+    """Listen as `listen` does. If it `asks`, the server's keys can be asked for until the context ends."""
     traffic = Traffic()
     with closing(_connect(address, login)) as sock:
-        try:
-            if _is_follower(sock):
+        with closing(Asking(sock)) as first:
+            # Other servers have no such section, and the user may have no right to INFO.
+            if re.search(r"^replica_role:(?!master)", first.info(b"replica"), re.M):
                 say(
                     f"{address} is not the master of its cell, so it shows only the requests of its own clients. For "
                     "those of all, give --config, or the addresses of all replicas with commas between them"
                 )
+            before = first.info() if asks else ""
+        try:
             _begin(sock, address)
         except OSError as error:
             raise driver.failure(address, error) from None
         with _Listener(sock, traffic, say).interruptible() as listener:
-            listened_s = listener.run(seconds, progress)
+            heard = Heard(traffic, listener.run(seconds, progress))
     traffic.end()
-    return traffic, listened_s
+    if not (asks and traffic.commands):
+        yield heard
+        return
+    try:
+        sock = _connect(address, login)
+    except LoadError:
+        say("the server takes no connection for questions, so sizes, hits and growth are guesses")
+        yield heard
+        return
+    with closing(sock), closing(Asking(sock)) as asking:
+        after = real.parsed(asking.info())
+        counts = real.between(real.parsed(before), after, max(heard.seconds, 0.001), 1)
+        if counts is None or not listener.has_all:
+            why = "the server does not tell its counters" if counts is None else "the capture has not heard all"
+            say(f"{why}, so hits and growth are guesses, and a replay can't be compared with the traffic")
+        elif counts.bytes_out is not None:  # they include what this capture has got
+            heard.real = replace(
+                counts, bytes_out=max(0, counts.bytes_out - listener.received_bytes - len(before) - 16)
+            )
+        heard.stored_keys, heard.ask = real.keys_in(after), asking.keys
+        yield heard
+        if asking.has_failed:
+            say("the server has refused a question about a key, so the remaining sizes are guesses")
 
 
 def _connect(address: Place, login: Login) -> socket.socket:
@@ -81,16 +135,6 @@ def _connect(address: Place, login: Login) -> socket.socket:
         sock.connect(str(address))
         driver.log_in(sock, address, login)
     return sock
-
-
-def _is_follower(sock: socket.socket) -> bool:
-    # Other servers have no such section, and the user may have no right to INFO.
-    sock.settimeout(REPLY_S)
-    sock.sendall(request(b"INFO", b"replica"))
-    with sock.makefile("rb") as replies:
-        size = re.fullmatch(rb"\$(\d{1,6})\r\n", replies.readline(1000))
-        text = replies.read(int(size[1]) + 2) if size else b""
-    return re.search(rb"^replica_role:(?!master)", text, re.M) is not None
 
 
 def _begin(sock: socket.socket, address: Place) -> None:
@@ -109,6 +153,8 @@ class _Listener:
     """Reads from a monitoring connection, and ends it as soon as it could become a burden."""
 
     def __init__(self, sock: socket.socket, traffic: Traffic, say: Say) -> None:
+        self.received_bytes = 0
+        self.has_all = True  # the server's counters can be taken for those of the lines that were read
         self._sock = sock
         self._traffic = traffic
         self._say = say
@@ -120,6 +166,7 @@ class _Listener:
         """Let Ctrl-C end the listening, and disconnect before Ctrl-Z stops the process."""
 
         def suspend(*_: object) -> None:
+            self.has_all = False
             self._end("disconnected before the stop, since a monitor that does not read fills the server's memory")
             signal.signal(signal.SIGTSTP, signal.SIG_DFL)
             os.kill(os.getpid(), signal.SIGTSTP)
@@ -135,6 +182,10 @@ class _Listener:
     def _end(self, why: str) -> None:
         if self._ended_s == inf:
             self._ended_s = time.monotonic()
+            with suppress(OSError):
+                unread = fcntl.ioctl(self._sock.fileno(), termios.FIONREAD, bytes(4))
+                self.received_bytes += (size := int.from_bytes(unread, sys.byteorder))
+                self.has_all &= size <= max(PIECE_BYTES, self.received_bytes // 20)
             # A handler may run within a call on the socket, so its descriptor must stay. Unread bytes reset the peer.
             with open(os.devnull) as nothing:
                 os.dup2(nothing.fileno(), self._sock.fileno())
@@ -149,6 +200,7 @@ class _Listener:
             data, before = self._receive(), self._traffic.commands
             now_s = time.monotonic()
             if now_s - heard_s > BEHIND_MAX_S + POLL_S:
+                self.has_all = False
                 self._end(f"disconnected, since the capture was over {BEHIND_MAX_S:g} s behind the server")
             lines.feed(data)
             if self._traffic.commands > before:
@@ -169,10 +221,12 @@ class _Listener:
             if not (isinstance(self._sock, ssl.SSLSocket) and self._sock.pending()):
                 select.select([self._sock], [], [], POLL_S)
             if data := self._sock.recv(PIECE_BYTES):
+                self.received_bytes += len(data)
                 return data
         except (BlockingIOError, ssl.SSLWantReadError):
             return b""
         except OSError:
             pass
+        self.has_all &= self._ended_s != inf
         self._end("the server has ended the connection")
         return b""

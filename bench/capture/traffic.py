@@ -5,6 +5,7 @@ import re
 from collections import Counter
 from dataclasses import dataclass, field
 from hashlib import sha1
+from itertools import compress
 from random import Random
 from typing import NamedTuple
 
@@ -23,17 +24,20 @@ OPEN_BYTES_MAX = 16 << 20
 CLIENTS_MAX = 10_000
 REPEATS_MAX = 3  # of a key by a client, in a row; if it stays with that key for longer, it is taken to choose it again
 PAUSE_MAX_S = 60.0  # a longer one, or a step back, is taken for the joint between two recordings
+STEP_BACK_S = 0.1  # a shorter one is no joint
+RECORDINGS_MAX = 10_000  # whose times are kept
 
 OTHER = "other"  # any name that is not known: it may be the secret one of a renamed command
 EVALS = frozenset(("eval", "eval_ro", "evalsha", "evalsha_ro", "fcall", "fcall_ro"))
 TOO_LONG, TOO_MANY, INCOMPLETE = "too long", "too rare", "seen without their beginning or end"
 
-_HEAD = re.compile(rb'(\d{1,12}\.\d{1,9}) \[\d+ (.{1,200}?)\] (?="([^"]{0,40}))')
+_HEAD = re.compile(rb'(\d{1,12}\.\d{1,9}) \[(\d{1,9}) (.{1,200}?)\] (?="([^"]{0,40}))')
 _HEAD_BYTES = 400
 _FIRST_ARGUMENT = re.compile(rb'"\w{1,40}" "([^"]{0,400})"')
 _WORD = re.compile(rb'"((?:[^"\\]++|\\x[0-9a-fA-F]{2}|\\[\\"nrtab])*+)"(?: |\Z)')
 _CUT = re.compile(rb"\.\.\. \((\d{1,10}) more bytes\)\Z")  # as a cell ends a long argument
 _MODULE = re.compile(rb"(?:json|ft|bf|cf|ts|cms|topk|tdigest|graph)\.[a-z]{2,16}")
+_WAITING = frozenset(name for name, command in COMMANDS.items() if "blocking" in command.flags.split()) | {"watch"}
 _NAMES = {spelled.encode(): name for name in COMMANDS for spelled in (name, name.upper())}
 
 
@@ -81,6 +85,7 @@ class Stratum:
     chance: float = 1.0
     sample: list[Sampled] = field(default_factory=list)
     size: int = 0
+    places: list[tuple[int, int]] = field(default_factory=list)  # of each of `sample`: its number, and its database
 
 
 @dataclass
@@ -102,7 +107,12 @@ class Traffic:
         self.clients: set[bytes] = set()
         self.commands = 0
         self.last_s = 0.0  # the server's time in the last line
-        self.span_s = 0.0
+        self.span_s = 0.0  # the time that the recordings cover, once they have ended
+        self.steps_back = 0
+        self.lines_of: Counter[bytes] = Counter()  # by client
+        self.waiting: set[bytes] = set()  # clients that block or watch, so that they can't be shared
+        self._recordings: list[list[float]] = []  # their first and last times
+        self._database = 0
         self._random = Random(0)
         self._size = self._open_size = 0
         self._transactions: dict[bytes, _Open] = {}
@@ -114,11 +124,8 @@ class Traffic:
         """Take a line without its end, or only the beginning of one. Return whether it is one of MONITOR."""
         if not (head := _HEAD.search(line, 0, _HEAD_BYTES)) or is_whole and not line.endswith(b'"'):
             return False
-        stamp, client, spelled = head.groups()
-        now_s = float(stamp)
-        if 0 < now_s - self.last_s < PAUSE_MAX_S and self.commands:
-            self.span_s += now_s - self.last_s
-        self.last_s = now_s
+        stamp, database, client, spelled = head.groups()
+        self._note_time(float(stamp))
         self.commands += 1
         name = _NAMES.get(spelled) or _name_of(spelled)
         body = line[head.end() :] if is_whole else None
@@ -129,6 +136,10 @@ class Traffic:
             self._end_script()
         if len(self.clients) < CLIENTS_MAX:
             self.clients.add(client)
+            self.lines_of[client] += 1
+            if name in _WAITING:
+                self.waiting.add(client)
+        self._database = int(database)
         begun = self._transactions.get(client) if self._transactions else None
         if name in ("multi", "watch") or begun and (begun.is_queuing or name == "unwatch"):
             self._add_to_transaction(client, name, body)
@@ -146,6 +157,18 @@ class Traffic:
         self._end_script()
         for client in list(self._transactions):
             self._drop(self._close(self._transactions.pop(client)), INCOMPLETE)
+        self.span_s, covered_s = 0.0, 0.0
+        for first_s, last_s in sorted(self._recordings):  # those of two servers may have the same times
+            self.span_s += max(0.0, last_s - max(first_s, covered_s))
+            covered_s = max(covered_s, last_s)
+
+    def _note_time(self, now_s: float) -> None:
+        step_s, self.last_s = now_s - self.last_s, now_s
+        self.steps_back += step_s <= -STEP_BACK_S
+        if self._recordings and -STEP_BACK_S < step_s < PAUSE_MAX_S or len(self._recordings) >= RECORDINGS_MAX:
+            self._recordings[-1][1] = max(self._recordings[-1][1], now_s)
+        else:
+            self._recordings.append([now_s, now_s])
 
     def _is_repeat(self, client: bytes, body: bytes | None) -> bool:
         # The first argument stands for the key, since a split into words would take too long.
@@ -209,6 +232,7 @@ class Traffic:
         stratum.count += 1
         if stratum.chance == 1 or self._random.random() < stratum.chance:
             stratum.sample.append(Sampled(lines := [*map(_compact, lines)], is_repeat))
+            stratum.places.append((self.commands, self._database))
             stratum.size += (size := _cost(lines))
             self._size += size
             while self._size > SAMPLE_BYTES_MAX:
@@ -217,7 +241,8 @@ class Traffic:
     def _halve(self, stratum: Stratum) -> None:
         self._size -= stratum.size
         stratum.chance /= 2
-        stratum.sample = [one for one in stratum.sample if self._random.random() < 0.5]
+        stays = [self._random.random() < 0.5 for _ in stratum.sample]
+        stratum.sample, stratum.places = [*compress(stratum.sample, stays)], [*compress(stratum.places, stays)]
         stratum.size = sum(_cost(one.lines) for one in stratum.sample)
         self._size += stratum.size
 

@@ -2,6 +2,7 @@
 
 from dataclasses import replace
 from functools import partial
+from pathlib import Path
 from typing import Annotated, Any
 
 import typer
@@ -40,6 +41,9 @@ from .options import (
     shape_of,
 )
 from .running import REDIS, fail, run, warn
+from .settings import _draw as draw
+
+DRAWN_S = 5.0  # a shorter load gets no picture
 
 
 def load(
@@ -76,6 +80,7 @@ def load(
     load: OneLoad = "",
     seed: Annotated[int | None, typer.Option(min=0, help="Draw other keys than each run does without it.")] = None,
     warm_up: Annotated[float | None, seconds_option("First run for so long without measuring.", 0.05)] = None,
+    overlap: targets.Overlap = None,
 ) -> None:
     """Load a server or a cluster, in a closed loop or at a fixed rate, and record a histogram of latencies.
 
@@ -95,7 +100,8 @@ def load(
 
     asked = targets.workload_of(
         workload, command, reads or None, zipf=zipf, threads=threads, rate=typed("rate", rate),
-        keys=typed("keys", keys), value_bytes=typed("value_bytes", value_bytes),
+        keys=typed("keys", keys), value_bytes=typed("value_bytes", value_bytes), overlap=overlap,
+        clients=typed("clients", clients),
     )  # fmt: skip
     assert asked is not None
     parts = (part if is_typed(name) or not context else None for name, part in (("clients", clients), ("depth", depth)))
@@ -108,7 +114,13 @@ def load(
         addresses, login = reach(address, config, password_file, tls_dir)
         places = [Address(host, port)] if port else login.addresses(addresses)
     measure = partial(load_run.run_workload, places, login, asked, length, wait, seed=seed, warm_up_s=warm_up or 0.0)
-    _judge_load(run(measure, load_run.show, as_json, out, ()), bool(reads) and not asked.fill, strict)
+    _judge_load(_drawn(run(measure, load_run.show, as_json, out, ()), out), bool(reads) and not asked.fill, strict)
+
+
+def _drawn(result: dict[str, Any], out: Path) -> dict[str, Any]:
+    if result["settings"]["seconds"] >= DRAWN_S:
+        draw(result, out)
+    return result
 
 
 def _is_typed(context: typer.Context | None, name: str) -> bool:

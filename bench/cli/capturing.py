@@ -5,6 +5,8 @@ import os
 import re
 import shlex
 import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
 from dataclasses import replace
 from pathlib import Path
 from typing import Annotated
@@ -24,18 +26,23 @@ from ..capture.traffic import Traffic
 from ..load import workload_file
 from ..load.errors import LoadError
 from ..load.measuring import Steps
-from ..places import PROGRAM
+from ..places import program
 from ..runs.load import master_among
 from . import targets
 from .running import _check_writable, fail, warn
 
 FILE = Path("capture.toml")
 _FILE_NAME = re.compile(r"/|\.(?:txt|log|out|gz|xz|bz2)\Z")
-_MISTYPED = re.compile(r":.*[@=]|:\d+/\d*\Z")  # an address: the error about a missing file would quote its password
+# An address: the error about a missing file would quote its password.
+_MISTYPED = re.compile(r"\A[^:]*+:.*[@=]|:\d++/\d*\Z|@[^/@]*\Z(?<![.]txt|[.]log|[.]out)(?<![.][gx]z)")
 COST = (
     "listening to {address} for {seconds:g} s with MONITOR, which changes no setting. Meanwhile each request costs the "
     "server more, so a busy Redis may lose half of its throughput, and a cell more. All requests come to this machine "
     "with their values. Ctrl-C ends it early."
+)
+ASKING = (
+    " It also asks for INFO, and for the type and size of up to 1,000 of the keys that it has seen, without their "
+    "values and without touching their idle times; --no-ask leaves that out."
 )
 
 
@@ -50,6 +57,7 @@ def capture(
     config: targets.Config = None,
     password_file: targets.PasswordFile = None,
     tls_dir: targets.TlsDir = None,
+    ask: Annotated[bool, typer.Option("--ask/--no-ask", help="Ask a server for its counters and some sizes.")] = True,
 ) -> None:
     """Write a workload that resembles the traffic of a Redis, a Valkey or a cell, without its values and ids.
 
@@ -65,32 +73,34 @@ def capture(
         fail(f"{escape(str(out))} exists, and may have been edited: remove it, or choose another --out", 2)
     _check_writable(out)
     try:
-        with targets.refusing():
-            traffic, listened_s = _traffic(source, seconds, config, password_file, tls_dir)
-            model = Model(traffic, words)
-            found = _write(model, traffic, listened_s, out)
+        with targets.refusing(), _hearing(source, seconds, config, password_file, tls_dir, ask) as heard:
+            model = Model(heard.traffic, words, heard.real, heard.ask, heard.stored_keys)
+            found = _write(model, heard.traffic, heard.seconds, out)
     except (LoadError, OSError) as error:
         fail(str(error), 1)
     if as_json:
         print(json.dumps(found | {"file": str(out)}))
         return
     print(*text.report(found), "", sep="\n")
-    print(f"Read and edit {escape(str(out))}, and then: {PROGRAM} sweep --quick --workload {shlex.quote(str(out))}")
+    print(f"Read and edit {escape(str(out))}, and then: {program()} sweep --quick --workload {shlex.quote(str(out))}")
 
 
-def _traffic(
-    source: str, seconds: float, config: Path | None, password_file: Path | None, tls_dir: Path | None
-) -> tuple[Traffic, float]:
+@contextmanager
+def _hearing(
+    source: str, seconds: float, config: Path | None, password_file: Path | None, tls_dir: Path | None, asks: bool
+) -> Iterator[sources.Heard]:
     path = Path(os.path.expanduser(source))
     looks_like_file = not is_url(source) and _FILE_NAME.search(source) and not _MISTYPED.search(source)
     is_file = source == STANDARD or source and not path.is_socket() and (looks_like_file or os.path.isfile(path))
     server = None if is_file else _server(source, config, password_file, tls_dir)
     if server:
-        print(COST.format(address=server[0], seconds=seconds), file=sys.stderr)
+        print(COST.format(address=server[0], seconds=seconds) + ASKING * asks, file=sys.stderr)
     with Steps(1, Console(stderr=True)) as step:
         if server:
-            return sources.listen(*server, seconds, warn, step.rename)
-        return sources.read(str(path), warn, step.rename)
+            with sources.hearing(*server, seconds, warn, step.rename, asks) as heard:
+                yield heard
+        else:
+            yield sources.Heard(*sources.read(str(path), warn, step.rename))
 
 
 def _server(

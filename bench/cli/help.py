@@ -12,7 +12,8 @@ UNGROUPED_MAX = 14  # options that are still one list
 OTHERS = "Other options"
 # The titles of groups, each with the names of its parameters.
 GROUPS = {
-    "The load": "workload command reads load shape clients depth value_bytes keys zipf rate threads program wait seed",
+    "The load": "workload command reads load shape clients depth overlap value_bytes keys zipf rate threads program "
+    "wait seed",
     "The cell's settings": "fsync batch_requests batch_bytes window io_threads core",
     "Offered rates": "rates p99",
     "How long": "quick rounds seconds sample_seconds warm_up twice",

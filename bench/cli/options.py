@@ -1,10 +1,13 @@
 """The options that several commands share, and their parsers."""
 
 import re
+from collections.abc import Callable
 from contextlib import suppress
+from functools import wraps
+from inspect import Parameter, signature
 from math import inf
 from pathlib import Path
-from typing import Annotated
+from typing import Annotated, Any
 
 import typer
 
@@ -13,8 +16,9 @@ from fastpaxos_live.text.messages import InputError
 from fastpaxos_live.text.units import parse_duration
 
 from ..load.redis_benchmark import Shape
+from ..report import results
 from ..runs import grid
-from .running import fail
+from .running import _check_writable, fail
 
 DELAY_MAX_MS = 100  # the default lease is too short for much more
 
@@ -58,6 +62,23 @@ Sync = Annotated[
     float,
     typer.Option(parser=_milliseconds, metavar="MS", help="Emulate a disk for each process, with syncs of so many ms."),
 ]
+DataDir = Annotated[Path | None, typer.Option(metavar="DIR", help="Put the cells' data here, to measure this disk.")]
+
+
+def with_data_dir(command: Callable[..., None]) -> Callable[..., None]:
+    """Return the command with the option --data-dir."""
+
+    @wraps(command)
+    def run(data_dir: Path | None, **given: Any) -> None:
+        if data_dir:
+            _check_writable(data_dir := data_dir.expanduser(), "--data-dir")
+        with results.data_in(data_dir):
+            command(**given)
+
+    own, added = signature(command), Parameter("data_dir", Parameter.KEYWORD_ONLY, default=None, annotation=DataDir)
+    run.__signature__ = own.replace(parameters=[*own.parameters.values(), added])  # type: ignore[attr-defined]
+    run.__annotations__ = {**command.__annotations__, "data_dir": DataDir}
+    return run
 
 
 def parse_size(text: str) -> int:

@@ -82,6 +82,7 @@ def profile(
     allow_unconfined: targets.AllowUnconfined = False,
     clients: Clients = None,
     depth: Depth = None,
+    overlap: targets.Overlap = None,
 ) -> None:
     """Profile one row of a sweep: the work of master and follower, and a flame graph with zoom and search.
 
@@ -93,7 +94,8 @@ def profile(
     address = next((word for word in words if _ADDRESS.fullmatch(word.lower())), "")
     words = [word for word in words if word and word != address]
     visit = targets.visit_of(address, config, password_file, tls_dir, False, False, allow_unconfined)
-    requests = targets.workload_of(workload, command, reads, keys=keys, zipf=zipf, rate=rate, threads=threads)
+    given = {"keys": keys, "zipf": zipf, "rate": rate, "threads": threads}
+    requests = targets.workload_of(workload, command, reads, **given, overlap=overlap, clients=clients)
     with targets.refusing():
         show = partial(profile_run.show, earlier=read_earlier(against) if against else None)
     try:

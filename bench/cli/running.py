@@ -77,12 +77,12 @@ def run(
     return result
 
 
-def _check_writable(out: Path) -> None:
+def _check_writable(out: Path, option: str = "--out") -> None:
     """Fail before the measurement if its result could not be saved. This creates no directory."""
     try:
         tempfile.TemporaryFile(dir=next(path for path in (out, *out.parents) if path.exists())).close()
     except OSError as error:
-        fail(f"can't write to {out}: {error.strerror}; choose another --out", 1)
+        fail(f"can't write to {out}: {error.strerror}; choose another {option}", 1)
 
 
 @contextmanager

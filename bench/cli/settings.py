@@ -58,6 +58,7 @@ Rates = Annotated[
 P99 = Annotated[
     float, typer.Option(parser=parse_latency, metavar="MS", help="The aim for --rate, or for the offered rates.")
 ]
+Explain = Annotated[bool, typer.Option("--explain", help="Also print how the figures were measured.")]
 Program = Annotated[
     str, typer.Option("--run", metavar="PROGRAM", help="Your own load: a command line with {host} and {port}.")
 ]
@@ -115,19 +116,19 @@ def sweep_(
     allow_unconfined: targets.AllowUnconfined = False,
     clients: Clients = None,
     depth: Depth = None,
+    overlap: targets.Overlap = None,
+    explain: Explain = False,
 ) -> None:
     """Compare batch limits and fsync policies: curves of throughput and p99, and advice.
 
     It starts its own cell. With an address or --config it measures a running one, whose settings return by themselves.
     """
     allowed = allow_settings, allow_relaxed_fsync, allow_unconfined
-    visit = targets.visit_of(address, config, password_file, tls_dir, *allowed)
-    if visit and (core or delay or sync):
-        fail("--core, --delay and --sync are for the sweep's own cell, not for a running one", 2)
-    asked = targets.workload_of(workload, command, reads, keys=keys, zipf=zipf, rate=rate, threads=threads)
+    visit = _checked(targets.visit_of(address, config, password_file, tls_dir, *allowed), bool(core or delay or sync))
+    given = {"keys": keys, "zipf": zipf, "rate": rate, "threads": threads}
+    asked = targets.workload_of(workload, command, reads, **given, overlap=overlap, clients=clients)
     load = _loads(load, clients, depth, asked)
-    if program:
-        _check_program(program, bool(asked or load or value_bytes or rates and _offers(rates, p99)), core)
+    _check_program(program, bool(program and (asked or load or value_bytes or rates and _offers(rates, p99))), core)
     usual = _usual(sweep.QUICK if quick or visit else sweep.FULL, asked, bool(workload or command))
     grid = sweep.Grid(
         parse_sizes(batch_bytes) if batch_bytes else (),
@@ -146,9 +147,15 @@ def sweep_(
     seconds = seconds or (_quick_seconds(replace(grid, fsync=grid.fsync or usual.fsync)) if quick else 0.5)
     count, limit_s = rounds or (QUICK_ROUNDS_MAX if quick else 6), sweep.QUICK_S if quick and not rounds else inf
     offers = None if program else sweep.Offers((), p99) if asked and asked.rate else _offers(rates, p99)
-    options = _words(command, workload=workload or None, reads=reads, keys=keys, zipf=zipf, rate=rate, threads=threads)
+    options = _words(command, overlap, workload=workload or None, reads=reads, **given)
     measure = partial(_sweep, visit, grid, count, seconds, delay, limit_s, offers, workload, options)
-    _draw(run(measure, sweep.show, as_json, out, (), sync_ms=sync), out)
+    _draw(run(measure, partial(sweep.show, explains=explain), as_json, out, (), sync_ms=sync), out)
+
+
+def _checked(visit: Visit | None, has_own_options: bool) -> Visit | None:
+    if visit and has_own_options:
+        fail("--core, --delay and --sync are for the sweep's own cell, not for a running one", 2)
+    return visit
 
 
 def _loads(load: str | None, clients: int | None, depth: int | None, asked: Workload | None) -> str:
@@ -157,11 +164,12 @@ def _loads(load: str | None, clients: int | None, depth: int | None, asked: Work
     return load_of(load, clients, depth, asked.shape if asked else Shape(50, 1))
 
 
-def _words(commands: Sequence[str] | None, **options: str | float | None) -> list[str]:
+def _words(commands: Sequence[str] | None, overlap: bool | None, **options: str | float | None) -> list[str]:
     """Return the options of a workload as they are typed."""
     pairs = [*(("command", one) for one in commands or ()), *options.items()]
     texts = ((name, f"{value:.12g}" if isinstance(value, float) else value) for name, value in pairs)
-    return [word for name, text in texts if text is not None for word in (f"--{name}", str(text))]
+    words = [word for name, text in texts if text is not None for word in (f"--{name}", str(text))]
+    return words if overlap is None else [*words, "--overlap" if overlap else "--no-overlap"]
 
 
 def _usual(grid: sweep.Grid, asked: Workload | None, has_own_shape: bool) -> sweep.Grid:
@@ -208,6 +216,8 @@ def _cores(core: Core | None, usual: Sequence[str]) -> Sequence[str]:
 
 
 def _check_program(line: str, has_other_load: bool, core: Core | None) -> None:
+    if not line:
+        return
     if has_other_load or core not in (None, Core.compiled):
         fail("--run brings its own load, and needs the compiled core: leave out the options for loads and cores", 2)
     try:

@@ -33,6 +33,9 @@ Keys = Annotated[int | None, typer.Option(min=1, max=KEYS_MAX, help="Number of k
 Zipf = Annotated[float | None, typer.Option(min=0, max=10, help="Skew of the keys, such as 0.99; 0: uniform.")]
 Rate = Annotated[float | None, typer.Option(min=0, max=1e9, help="Requests/s to offer; 0: closed loop.")]
 Threads = Annotated[int | None, typer.Option(min=1, max=THREADS_MAX, help="Threads of the load generator.")]
+Overlap = Annotated[
+    bool | None, typer.Option("--overlap/--no-overlap", help="Send without waiting for earlier replies, as Node does.")
+]
 
 AddressArgument = Annotated[
     str, typer.Argument(metavar="[HOST:PORT]", help="A running cell: a replica's client address, or a list of them.")
@@ -63,7 +66,11 @@ def refusing() -> Iterator[None]:
 
 
 def workload_of(name: str, commands: list[str] | None, reads: float | None, **options: float | None) -> Workload | None:
-    """Return the workload of these options; None without any. `options` replace the fields that they name."""
+    """Return the workload of these options; None without any. `options` replace the fields that they name.
+
+    `clients` only replaces the number in a file, since a caller may have several loads.
+    """
+    clients = options.pop("clients", None)
     given = {key: value for key, value in options.items() if value is not None}
     if bool(name) + bool(commands) + (reads is not None) > 1:
         fail("--workload, --command and --reads each say what the requests are: give one of them", 2)
@@ -71,9 +78,10 @@ def workload_of(name: str, commands: list[str] | None, reads: float | None, **op
         return None
     with refusing():
         if name:
-            found = workload_file.read(name, warn)
+            found = workload_file.read(name, warn, given | ({"clients": clients} if clients else {}))
         elif commands:
             found = Workload(tuple(map(_request_of, commands)), name="commands")
+            workload_file.name_constants(found, warn)
         else:
             found = replace(plain(reads or 0), name=f"{reads:.0%} GETs" if reads else "")
     found = replace(found, **given)  # type: ignore[arg-type]

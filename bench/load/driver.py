@@ -3,6 +3,7 @@
 import os
 import socket
 import ssl
+from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing, contextmanager, suppress
@@ -23,16 +24,19 @@ from fastpaxos_live.spec.cluster import SLOTS_OF_CLUSTER
 from fastpaxos_live.testing import request
 from fastpaxos_live.text import Address, escape
 
-from . import generator
+from . import generator, real, ycsb
 from .generator import BUFFERS_MAX, CONNECT_S, Kind, Measured
 from .reconnection import Reconnection
 from .redis_benchmark import LoadError, _SetupError
-from .workload import DIGITS, FIELDS, KEY, RANGED, Request, Words, Workload, encode, first_key, rendered
+from .workload import DIGITS, FIELDS, KEY, KEY_BYTES, RANGED, Request, Words, Workload, encode, first_key, rendered
 
 FILL_S = 60.0  # for the replies to one pipeline
 FILL_KEYS = 500  # in a pipeline, ...
 FILL_BYTES = 1 << 20  # ... which also ends at this size
 CLUSTER_KEYS_MAX = 10**7  # a cell of a cluster gets a table of its keys
+OVERLAP_MAX = 1 << 16  # requests under way at a rate, if they overlap; ...
+OVERLAP_CLOSED = 256  # ... and in a closed loop
+NEW_BYTES_MAX = 256 << 20  # of the new keys of a request. Then they are used again, or a peak would fill the memory.
 _OPENSSL = ("SSL_read", "SSL_write", "ERR_clear_error")
 
 
@@ -68,6 +72,7 @@ class Driver:
 
     def prepare(self, workload: Workload, before: Callable[[int, int], None] = lambda keys, size: None) -> None:
         """Load the scripts and write the data. `before` gets the keys so far, and the bytes that are sent next."""
+        check(workload)
         done = 0
         for name in workload.all_keyspaces():
             self._counters_of(workload, name)[:] = bytes(generator.COUNTERS_BYTES)
@@ -86,6 +91,19 @@ class Driver:
                             _execute(connection, "fill", text, count * len(commands))
                             done += count
 
+    def info(self) -> dict[str, int]:
+        """Return the numbers in INFO, summed over the servers; none if one does not tell them."""
+        found: Counter[str] = Counter()
+        try:
+            for server in self._servers:
+                with self._control(server) as connection:
+                    connection.send_command("INFO")
+                    reply = connection.read_response()
+                found.update(real.parsed(reply.decode("latin-1") if isinstance(reply, bytes) else str(reply)))
+        except LoadError:
+            return {}
+        return dict(found)
+
     def _counters_of(self, workload: Workload, keyspace: str) -> bytearray:
         # New keys stay new from one measurement to the next.
         data = first_key(workload.requests[0].commands), keyspace
@@ -99,15 +117,22 @@ class Driver:
         wait_replicas: int = 0,
         bytes_max: int = 0,
         reconnects: bool = False,
+        step_s: float = 0.0,
+        slow_ms: float = 0.0,
     ) -> Measured:
         """Run the workload for that long, or until it has sent about `bytes_max`. Its requests are the rows.
 
-        Unless it `reconnects`, it ends with its last connection.
+        Unless it `reconnects`, it ends with its last connection. The last two are as for `run` of loadgen.pyx.
         """
         check(workload)
         shape, stop = workload.shape, bytearray(1)
         options: dict[str, Any] = {"depth": shape.depth, "keys": workload.keys, "seconds": seconds, "stop": stop}
-        options["under_way"] = shape.clients * shape.depth
+        options |= {
+            "overlap": overlap_of(workload, slow_ms),
+            "step_s": step_s,
+            "slow_ms": slow_ms if workload.rate else 0,
+        }
+        options["under_way"] = shape.clients * shape.depth * options["overlap"]
         if wait_replicas:
             options["tail"] = request(b"WAIT", b"%d" % wait_replicas, b"%d" % generator.WAIT_MS)
             options["tail_min"] = wait_replicas
@@ -130,8 +155,12 @@ class Driver:
 
     def _threads(self, workload: Workload) -> Iterator[tuple[Server, list[socket.socket], list[Kind], float]]:
         # Yields the server and the connections of each thread, their requests, and their share of the load.
-        parts = [(server, *self._kinds(server, workload)) for server in self._servers]
-        parts = [part for part in parts if part[2]]
+        mixes = [workload]
+        if workload.overlap and workload.rate and workload.shape.clients >= 2 * len(self._servers):
+            # Clients that share a connection block on another one, or all their requests would wait.
+            mixes = [_only(workload, may_block) for may_block in (False, True)]
+        parts = [(server, *self._kinds(server, mix)) for server in self._servers for mix in mixes]
+        parts, taken = [part for part in parts if part[2]], dict.fromkeys(self._servers, 0)
         shares = np.array([share for _, _, share in parts])
         clients = workload.shape.clients
         if clients < len(parts):
@@ -140,12 +169,13 @@ class Driver:
         raise_file_limit(2 * clients, len(os.listdir("/proc/self/fd")), warns=False)
         counts = 1 + np.diff(np.rint(np.cumsum([0, *shares / shares.sum()]) * (clients - len(parts)))).astype(int)
         for (server, kinds, share), count in zip(parts, counts, strict=True):
-            sockets = self._sockets[server]
-            while len(sockets) < count:
+            sockets, begin = self._sockets[server], taken[server]
+            taken[server] += count
+            while len(sockets) < begin + count:
                 sockets.append(connect(server.address, self._login))
             threads = min(count, max(1, workload.threads // len(parts)))
             for first in range(threads):
-                mine = sockets[first:count:threads]
+                mine = sockets[begin + first : begin + count : threads]
                 yield server, mine, kinds, float(share / shares.sum() * len(mine) / count)
 
     def _kinds(self, server: Server, workload: Workload) -> tuple[list[Kind], float]:
@@ -154,13 +184,15 @@ class Driver:
         for one in workload.requests:
             space = spaces[one.keyspace]
             text, fields = encode(one.commands, workload.size_of(one), space.keys)
-            table = generator.skewed(space.keys, space.zipf) if space.zipf else b""
+            table = _table(space.keys, space.zipf, space.scrambled)
+            shares = one.new_keys, one.misses, NEW_BYTES_MAX // (len(text) + KEY_BYTES + _varying_bytes(fields))
             weight, counters = one.weight, self._counters_of(workload, one.keyspace)
             if server.slots:
-                table, share = _own_table(server, first_key(one.commands), space.keys, space.zipf)
+                table, share = _own_table(server, first_key(one.commands), space.keys, space.zipf, space.scrambled)
+                shares = 0.0, 0.0, 1  # such keys would be in any slot
                 weight *= share if first_key(one.commands) else 1 / len(self._servers)
             packed = generator.fields_of(fields)
-            kinds.append(Kind(text, packed, len(one.commands), weight, table, space.keys, counters))
+            kinds.append(Kind(text, packed, len(one.commands), weight, table, space.keys, counters, *shares))
         total = sum(kind.share for kind in kinds)
         return [kind._replace(share=kind.share / (total or 1)) for kind in kinds], total
 
@@ -246,11 +278,38 @@ def failure(address: Address | Path, error: Exception) -> LoadError:
 
 
 def check(workload: Workload) -> None:
-    """Raise LoadError if the requests under way would need more than BUFFERS_MAX bytes."""
+    """Raise LoadError if the requests under way, or all commands together, would need more than BUFFERS_MAX bytes."""
     shape = workload.shape
     if (asked := shape.clients * shape.depth * workload.longest_bytes()) > BUFFERS_MAX:
         size = max(map(workload.size_of, workload.requests))
         raise _SetupError(f"{shape} with values of {size} bytes needs {asked >> 20} MiB of buffers")
+    if (asked := workload.written_bytes()) > BUFFERS_MAX:
+        raise _SetupError(f"the commands of the workload have {asked >> 20:,} MiB; at most {BUFFERS_MAX >> 20:,} fit")
+
+
+def overlap_of(workload: Workload, slow_ms: float = 0.0) -> int:
+    """Return how many pipelines each client may have under way.
+
+    If `slow_ms` is too slow anyway, a longer backlog would only burden the server during the next measurement.
+    """
+    if not workload.overlap:
+        return 1
+    wanted = int(4 * workload.rate * slow_ms / 1000) if slow_ms or not workload.rate else OVERLAP_MAX
+    requests = min(max(wanted, OVERLAP_CLOSED), OVERLAP_MAX, BUFFERS_MAX // 4 // workload.longest_bytes())
+    return max(2, requests // (workload.shape.clients * workload.shape.depth))
+
+
+def _only(workload: Workload, may_block: bool) -> Workload:
+    requests = (one if one.may_block == may_block else replace(one, weight=0) for one in workload.requests)
+    return replace(workload, requests=tuple(requests))
+
+
+def _table(keys: int, zipf: float, is_scrambled: bool) -> bytes:
+    return ycsb.scrambled(keys) if is_scrambled else generator.skewed(keys, zipf) if zipf else b""
+
+
+def _varying_bytes(fields: Sequence[tuple[int, ...]]) -> int:
+    return sum(field[3] for field in fields if field[1] == generator.FIELD_DATA)
 
 
 def _routed(server: Server, commands: Sequence[Words]) -> Iterator[tuple[Words, ...]]:
@@ -300,11 +359,11 @@ def _tls_options(sockets: Sequence[socket.socket]) -> dict[str, Any]:
 
 
 @lru_cache(maxsize=256)
-def _own_table(server: Server, key: str, keys: int, zipf: float) -> tuple[bytes, float]:
+def _own_table(server: Server, key: str, keys: int, zipf: float, is_scrambled: bool) -> tuple[bytes, float]:
     # Returns `Kind.table` for a request with that first key, and the share of such requests that the server gets.
     if keys > CLUSTER_KEYS_MAX:
         raise _SetupError(f"a load on a cluster has at most {CLUSTER_KEYS_MAX:,} keys")
-    drawn = np.frombuffer(generator.skewed(keys, zipf), np.uint32) if zipf else np.arange(keys)
+    drawn = np.frombuffer(table, np.uint32) if (table := _table(keys, zipf, is_scrambled)) else np.arange(keys)
     own = _owned(server, key, drawn) if key else drawn
     return own.astype(np.uint32).tobytes(), len(own) / len(drawn)
 

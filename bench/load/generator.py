@@ -7,7 +7,7 @@ protocol: see zookeeper.py.
 import dataclasses
 import socket
 from binascii import crc_hqx
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, replace
@@ -41,6 +41,7 @@ FIELD_WORDS = 5  # of a field: its offset, its meaning, the ends of its range, a
 COUNTERS_BYTES = 16
 PERCENTS = {"p50_ms": 50, "p99_ms": 99, "p999_ms": 99.9}
 KINDS_MAX = 64
+COARSE_BITS = 2  # a bucket of `Measured.timeline` joins four of the others
 
 SKEWED_SAMPLES = 1 << 20
 SKEWED_TIMES_MAX = 32  # for many keys the table is up to so many times as long, or it would lack most of the rare ones
@@ -65,6 +66,9 @@ class Kind(NamedTuple):
     table: bytes  # an array of 32-bit keys to draw from; empty: all keys are equally likely
     keys: int = 0  # 0: as many as the load has
     counters: bytearray | None = None  # of new and sequential keys, if these go on from earlier runs or other threads
+    new_share: float = 0.0  # of its requests, whose key is a new one
+    miss_share: float = 0.0  # ... and whose key is one that nothing has written
+    new_max: int = 1  # after so many new keys, they are used again
 
 
 @dataclass(frozen=True)
@@ -120,6 +124,13 @@ class Measured:
     errors_by_kind: Sequence[int] = ()
     misses_by_kind: Sequence[int] = ()
     is_gone: bool = False  # the server stopped answering, and had not come back at the end
+    sent_bytes: int = 0
+    received_bytes: int = 0
+    silence_ns: int = 0  # the longest time without a good reply
+    served: np.ndarray[Any, Any] | None = None  # at a rate: all good replies, by their latency from the sending on
+    timeline: np.ndarray[Any, Any] | None = None  # by step and for the time after the end: coarse buckets, and failures
+    slow_at_ms: np.ndarray[Any, Any] | None = None  # the monotonic times in which requests were due that took too long
+    slow_counts: np.ndarray[Any, Any] | None = None  # ... and how many were in each
 
     @cached_property
     def answered(self) -> int:
@@ -143,7 +154,7 @@ class Measured:
             self, counts=self.counts[rows], max_ns=self.max_ns[rows], ages=ages,
             late=0 if ages is None else int(ages.sum()), errors=sum(self.errors_by_kind[rows]),
             misses=sum(self.misses_by_kind[rows]), errors_by_kind=self.errors_by_kind[rows],
-            misses_by_kind=self.misses_by_kind[rows],
+            misses_by_kind=self.misses_by_kind[rows], served=None,
         )  # fmt: skip
 
     def percentile_ms(self, percent: float, rows: slice = slice(None)) -> float:
@@ -154,6 +165,12 @@ class Measured:
         answered = counts if self.ages is None else counts - self.ages.sum(axis=0)
         rank = self._rank(percent)
         return max(self._ranked_ms(counts, rank), self._ranked_ms(answered, rank))
+
+    def served_ms(self, percent: float) -> float:
+        """Return a percentile without the time that requests have waited in the generator."""
+        if self.served is None or self.is_bound(percent):
+            return self.percentile_ms(percent)
+        return self._ranked_ms(self.served, self._rank(percent))
 
     def is_bound(self, percent: float) -> bool:
         """Return whether a percentile falls on a request without a good reply, so that it is only a lower bound."""
@@ -189,7 +206,8 @@ class Measured:
     def figures(self) -> "Figures":
         """Return the figures for a row of a result."""
         counts = {"samples": int(self.counts.sum()), "errors": self.errors, "late": self.late, "misses": self.misses}
-        return Figures({"rps": self.rps, **self.latencies(), **counts, "generator_cpu": self.cpu_share}, self)
+        served = {} if self.served is None else {"served_p99_ms": self.served_ms(99)}
+        return Figures({"rps": self.rps, **self.latencies(), **served, **counts, "generator_cpu": self.cpu_share}, self)
 
 
 class Figures(dict[str, float]):
@@ -222,8 +240,12 @@ def joined(parts: Sequence[Measured]) -> Measured:
     def sums(rows: Iterable[Sequence[int]]) -> list[int]:
         return [sum(each) for each in zip(*rows, strict=False)]
 
+    def combined(name: str, how: Callable[[list[Any]], Any]) -> Any:
+        arrays = [array for part in parts if (array := getattr(part, name)) is not None]
+        return how(arrays) if arrays else None
+
     elapsed_s = sum(part.elapsed_s for part in parts)
-    ages = [part.ages for part in parts if part.ages is not None]
+    totals = "errors", "misses", "late", "lost", "sent_bytes", "received_bytes"
     return replace(
         parts[0],
         counts=np.sum([part.counts for part in parts], axis=0),
@@ -231,11 +253,13 @@ def joined(parts: Sequence[Measured]) -> Measured:
         elapsed_s=elapsed_s,
         cpu_share=sum(part.cpu_share * part.elapsed_s for part in parts) / (elapsed_s or 1),
         first_error=next((part.first_error for part in parts if part.first_error), ""),
-        ages=np.sum(ages, axis=0) if ages else None,
+        silence_ns=max(part.silence_ns for part in parts),
+        **{name: combined(name, sum) for name in ("ages", "served", "timeline")},
+        **{name: combined(name, np.concatenate) for name in ("slow_at_ms", "slow_counts")},
         errors_by_kind=sums(part.errors_by_kind for part in parts),
         misses_by_kind=sums(part.misses_by_kind for part in parts),
         is_gone=any(part.is_gone for part in parts),
-        **{name: sum(getattr(part, name) for part in parts) for name in ("errors", "misses", "late", "lost")},
+        **{name: sum(getattr(part, name) for part in parts) for name in totals},
     )
 
 
@@ -313,6 +337,8 @@ def run_loop(sockets: Sequence[socket.socket], kinds: Sequence[Kind], **options:
     options = {"seed": next(SEEDS)} | options
     found = loadgen.run(descriptors, kinds=list(kinds), drain_seconds=DRAIN_S, **options)
     as_they_are = {field.name: found[field.name] for field in dataclasses.fields(Measured) if field.name in found}
+    if (slow := found["slow"]) is not None:
+        as_they_are |= {"slow_at_ms": found["start_ns"] / 1e6 + slow.nonzero()[0], "slow_counts": slow[slow > 0]}
     return Measured(
         lowest_ns=loadgen.lowest(),
         elapsed_s=found["elapsed_ns"] / 1e9,

@@ -7,6 +7,7 @@ A connection sends a burst of `depth` requests at once and waits for all their r
 * Fixed rate (open loop): burst i is due at start + i * depth / rate. It is sent then, or as soon as a connection is
   free, and latency counts from when it was due. A server that stalls can't hide the stall by getting fewer requests
   during it (coordinated omission).
+* Overlap: a connection has several bursts under way, as that of a client in Node has. Its replies come in order.
 * A request that is never answered, since its connection is lost or the run ends, is counted apart, with its age.
 * A request may consist of several commands. It is answered with the last reply, and fails if any has an error in it.
 * A burst may be a transaction: then MULTI comes before it, EXEC after it, and a request is answered with its result.
@@ -19,7 +20,7 @@ from cpython.exc cimport PyErr_CheckSignals
 from libc.errno cimport EAGAIN, EINTR, EPROTO, errno
 from libc.stdint cimport int64_t, uint8_t, uint32_t, uint64_t
 from libc.stdlib cimport calloc, free, malloc
-from libc.string cimport memchr, memcpy, memset
+from libc.string cimport memchr, memcpy, memmove, memset
 
 import numpy as np
 
@@ -68,6 +69,9 @@ cdef enum:
     SUB_BITS = 7
     SUB = 1 << SUB_BITS
     BUCKETS = (64 - SUB_BITS) * SUB + SUB
+    COARSE_BITS = 2  # a step of the timeline joins four buckets, ...
+    COARSE = 1088  # ... up to 18 minutes. After these it has its failures.
+    TOGETHER_MAX = 64  # bursts that are overdue, and go to one connection in one call
     KINDS_MAX = 64
     FAILED = KINDS_MAX  # in place of a kind: its reply was an error
     KEY_DIGITS = 12
@@ -120,6 +124,9 @@ ctypedef struct Kind:
     const uint32_t *table  # keys to draw from, each as often as it is popular; NULL: all are equally likely
     size_t table_count
     Counters *counters
+    double new_share  # of the requests, whose key is a new one
+    double miss_share  # ... and whose key is one that nothing has written
+    uint64_t new_max  # after so many new keys, they are used again
     uint64_t *counts  # latencies of good replies
     uint64_t *ages  # of the requests that were never answered
     uint64_t max_ns
@@ -134,6 +141,11 @@ ctypedef struct OpenSsl:
     void (*clear_error)() noexcept nogil
 
 
+ctypedef struct Burst:
+    int64_t since_ns  # its latency counts from then
+    int64_t sent_ns  # later than that if it has waited in the generator
+
+
 ctypedef struct Conn:
     int fd
     void *ssl  # NULL: no TLS
@@ -145,10 +157,13 @@ ctypedef struct Conn:
     bint is_mute  # it has been lost, and has had no reply since
     bint wants_out
     uint32_t passed  # lines of the tail's replies
-    uint32_t unanswered  # replies of this burst still to come, including the tail's
+    Burst *bursts  # a ring of those under way, ...
+    uint8_t *ring  # ... and the kinds of their requests
+    uint32_t oldest
+    uint32_t under_way
+    uint32_t unanswered  # replies of the oldest burst still to come, including the tail's
     uint32_t at  # index of the request that the next reply answers
-    int64_t since_ns
-    uint8_t *kinds
+    uint8_t *kinds  # the oldest burst's part of the ring
     uint8_t *out
     size_t out_bytes
     size_t out_sent
@@ -169,6 +184,8 @@ ctypedef struct Run:
     uint32_t idle_from
     uint32_t idle_count
     uint32_t depth
+    uint32_t overlap  # bursts that a connection may have under way
+    size_t burst_bytes  # of the longest one
     Kind kinds[KINDS_MAX]
     uint32_t kind_count
     int only_kind  # the one that has the whole share, or -1
@@ -193,6 +210,18 @@ ctypedef struct Run:
     uint32_t lost
     int64_t first_ns  # when the first reply came; 0: none has
     int64_t last_ns
+    int64_t full_ns  # when all connections last had as many bursts under way as may overlap
+    int64_t good_ns  # when the last good reply came
+    int64_t silence_ns  # the longest time without one
+    uint64_t sent_bytes
+    uint64_t received_bytes
+    uint64_t *served  # at a rate, the latencies from the sending on
+    uint32_t *timeline  # for each step and for the time after the end, coarse latencies; NULL: not wanted
+    uint32_t steps
+    int64_t step_ns
+    uint32_t *slow  # for each millisecond, the requests that were due in it and took longer than `slow_ns`
+    size_t slow_count
+    uint64_t slow_ns
     char first_error[LINE_BYTES]
     uint8_t *inbox
 
@@ -225,13 +254,32 @@ def lowest():
     return (index - (shift << np.uint64(SUB_BITS))) << shift
 
 
-cdef inline void record(Run *run, uint8_t kind, int64_t now_ns, int64_t since_ns) noexcept nogil:
-    cdef uint64_t latency = <uint64_t> (now_ns - since_ns) if now_ns > since_ns else 0
+cdef inline uint32_t *step_at(const Run *run, int64_t now_ns) noexcept nogil:
+    cdef int64_t step = run.steps if now_ns >= run.end_ns else (now_ns - run.start_ns) // run.step_ns
+    return run.timeline + min(step, <int64_t> run.steps) * (COARSE + 1)
+
+
+cdef inline void end_silence(Run *run, int64_t now_ns) noexcept nogil:
+    run.silence_ns = max(run.silence_ns, now_ns - run.good_ns)
+    run.good_ns = now_ns
+
+
+cdef inline void record(Run *run, uint8_t kind, int64_t now_ns, const Conn *conn) noexcept nogil:
+    """Count a good reply to a request of the connection's oldest burst."""
+    cdef const Burst *burst = &conn.bursts[conn.oldest]
+    cdef uint64_t latency = <uint64_t> (now_ns - burst.since_ns) if now_ns > burst.since_ns else 0
     cdef Kind *of = &run.kinds[kind]
     of.counts[bucket_of(latency)] += 1
     of.sum_ns += latency
     if latency > of.max_ns:
         of.max_ns = latency
+    end_silence(run, now_ns)
+    if run.timeline != NULL:
+        step_at(run, now_ns)[min(bucket_of(latency) >> COARSE_BITS, <uint32_t> (COARSE - 1))] += 1
+    if run.period_ns:
+        run.served[bucket_of(now_ns - burst.sent_ns)] += 1
+        if run.slow_count and latency > run.slow_ns:
+            run.slow[min(<size_t> ((burst.since_ns - run.start_ns) // 1000000), run.slow_count - 1)] += 1
 
 
 cdef void record_unanswered(Run *run, uint8_t kind, int64_t now_ns, int64_t since_ns) noexcept nogil:
@@ -241,6 +289,8 @@ cdef void record_unanswered(Run *run, uint8_t kind, int64_t now_ns, int64_t sinc
     of.ages[bucket_of(age)] += 1
     of.sum_ns += age
     of.max_ns = max(of.max_ns, age)
+    if run.timeline != NULL:
+        step_at(run, since_ns)[<int> COARSE] += 1
 
 
 cdef inline uint64_t draw(Run *run) noexcept nogil:
@@ -251,12 +301,16 @@ cdef inline uint64_t draw(Run *run) noexcept nogil:
     return run.random * 0x2545F4914F6CDD1DULL
 
 
+cdef inline double draw_share(Run *run) noexcept nogil:
+    return (draw(run) >> 11) * (1.0 / (1ULL << 53))
+
+
 cdef inline uint8_t draw_kind(Run *run) noexcept nogil:
     cdef uint8_t kind = 0
     cdef double share
     if run.only_kind >= 0:
         return run.only_kind
-    share = (draw(run) >> 11) * (1.0 / (1ULL << 53))
+    share = draw_share(run)
     while kind < run.kind_count - 1 and share >= run.kinds[kind].below:
         kind += 1
     return kind
@@ -264,6 +318,14 @@ cdef inline uint8_t draw_kind(Run *run) noexcept nogil:
 
 cdef inline uint64_t draw_key(Run *run, const Kind *kind) noexcept nogil:
     return kind.table[(draw(run) >> 32) % kind.table_count] if kind.table != NULL else draw(run) % kind.keys
+
+
+cdef uint64_t draw_own_key(Run *run, const Kind *kind) noexcept nogil:
+    """Return the key of a request that has shares of new or of missing keys. The latter have the highest numbers."""
+    cdef double share = draw_share(run)
+    if share < kind.new_share:
+        return kind.keys + __sync_fetch_and_add(&kind.counters.new_keys, 1) % kind.new_max
+    return 999999999999ULL - draw_key(run, kind) if share < kind.new_share + kind.miss_share else draw_key(run, kind)
 
 
 cdef uint64_t draw_latest_key(Run *run, const Kind *kind) noexcept nogil:
@@ -328,7 +390,7 @@ cdef inline uint8_t *put_request(Run *run, const Kind *kind, uint8_t *out) noexc
     cdef uint64_t drawn = 0
     cdef const Field *field
     cdef size_t copied = 0, i
-    keys[<int> FIELD_KEY] = draw_key(run, kind)
+    keys[<int> FIELD_KEY] = draw_own_key(run, kind) if kind.new_share or kind.miss_share else draw_key(run, kind)
     for i in range(kind.field_count):
         field = &kind.fields[i]
         memcpy(out, kind.request + copied, field.at - copied)
@@ -373,14 +435,31 @@ cdef void watch(Run *run, uint32_t index, bint out) noexcept nogil:
     run.conns[index].wants_out = out
 
 
-cdef void give_up_burst(Run *run, Conn *conn, int64_t now_ns) noexcept nogil:
+cdef inline void await_oldest(const Run *run, Conn *conn) noexcept nogil:
+    conn.kinds = conn.ring + <size_t> conn.oldest * run.depth
+    conn.unanswered = run.depth + (1 if run.tail_bytes else 0) + (1 + run.depth if run.head_bytes else 0)
+    conn.at = conn.passed = conn.owed = 0
+
+
+cdef bint next_burst(const Run *run, Conn *conn) noexcept nogil:
+    """Be done with the oldest burst of a connection, and return whether another one is under way."""
+    conn.unanswered = 0
+    if conn.under_way:
+        conn.under_way -= 1
+        conn.oldest = conn.oldest + 1 if conn.oldest + 1 < run.overlap else 0
+    if conn.under_way:
+        await_oldest(run, conn)
+    return conn.under_way != 0
+
+
+cdef void give_up_bursts(Run *run, Conn *conn, int64_t now_ns) noexcept nogil:
     """Count the requests under way on a connection as unanswered: leaving them out would flatter the server."""
     cdef uint32_t i
-    if conn.unanswered:
+    while conn.unanswered or next_burst(run, conn):
         for i in range(0 if run.tail_bytes and not run.head_bytes else conn.at, run.depth):
             if conn.kinds[i] != FAILED and not (i == conn.at and conn.owed and conn.has_failed):
-                record_unanswered(run, conn.kinds[i], now_ns, conn.since_ns)
-    conn.unanswered = 0
+                record_unanswered(run, conn.kinds[i], now_ns, conn.bursts[conn.oldest].since_ns)
+        conn.unanswered = 0
 
 
 cdef void lose(Run *run, uint32_t index) noexcept nogil:
@@ -388,7 +467,7 @@ cdef void lose(Run *run, uint32_t index) noexcept nogil:
     cdef Conn *conn = &run.conns[index]
     if conn.is_open:
         epoll_ctl(run.epoll, EPOLL_CTL_DEL, conn.fd, NULL)
-        give_up_burst(run, conn, clock_ns(CLOCK_MONOTONIC))
+        give_up_bursts(run, conn, clock_ns(CLOCK_MONOTONIC))
         run.connected -= 1
         run.lost += 1
         run.busy -= conn.is_busy
@@ -403,6 +482,7 @@ cdef void flush(Run *run, uint32_t index) noexcept nogil:
         sent = transfer(run, conn, conn.out + conn.out_sent, conn.out_bytes - conn.out_sent, True)
         if sent > 0:
             conn.out_sent += sent
+            run.sent_bytes += sent
         elif errno == EAGAIN:
             if not conn.wants_out:
                 watch(run, index, True)
@@ -414,9 +494,23 @@ cdef void flush(Run *run, uint32_t index) noexcept nogil:
         watch(run, index, False)
 
 
-cdef void burst(Run *run, uint32_t index, int64_t since_ns) noexcept nogil:
-    cdef Conn *conn = &run.conns[index]
-    cdef uint8_t *out = conn.out
+cdef bint has_room(const Run *run, Conn *conn) noexcept nogil:
+    """Return whether a connection can take another burst, and make room for that in its output."""
+    cdef size_t last = (run.overlap - 1) * run.burst_bytes  # where the last burst may begin
+    if conn.under_way == run.overlap:
+        return False
+    if conn.under_way == 0 or conn.out_sent == conn.out_bytes:
+        conn.out_bytes = conn.out_sent = 0
+    elif conn.out_bytes > last:
+        memmove(conn.out, conn.out + conn.out_sent, conn.out_bytes - conn.out_sent)
+        conn.out_bytes, conn.out_sent = conn.out_bytes - conn.out_sent, 0
+    return conn.out_bytes <= last
+
+
+cdef void add_burst(Run *run, Conn *conn, int64_t since_ns, int64_t now_ns) noexcept nogil:
+    """Put a burst into the output of a connection that has room."""
+    cdef uint8_t *out = conn.out + conn.out_bytes
+    cdef size_t place = (conn.oldest + conn.under_way) % run.overlap
     cdef uint32_t i
     cdef uint8_t kind
     if run.head_bytes:
@@ -424,22 +518,22 @@ cdef void burst(Run *run, uint32_t index, int64_t since_ns) noexcept nogil:
         out += run.head_bytes
     for i in range(run.depth):
         kind = draw_kind(run)
-        conn.kinds[i] = kind
+        conn.ring[place * run.depth + i] = kind
         out = put_request(run, &run.kinds[kind], out)
     if run.tail_bytes:
         memcpy(out, run.tail, run.tail_bytes)
         out += run.tail_bytes
     conn.out_bytes = out - conn.out
-    conn.out_sent = 0
-    conn.unanswered = run.depth + (1 if run.tail_bytes else 0) + (1 + run.depth if run.head_bytes else 0)
-    conn.at = conn.passed = conn.owed = 0
-    conn.since_ns = since_ns
-    conn.is_busy = True
-    run.busy += 1
+    # What waits behind a whole overlap waits for the server, not for the generator.
+    conn.bursts[place] = Burst(since_ns, since_ns if since_ns < run.full_ns else now_ns)
+    conn.under_way += 1
+    if conn.under_way == 1:
+        await_oldest(run, conn)
+        conn.is_busy = True
+        run.busy += 1
     run.bursts += 1
     if run.bursts == run.bursts_max:
         run.end_ns = min(run.end_ns, since_ns)
-    flush(run, index)
 
 
 cdef inline int64_t due_ns(Run *run) noexcept nogil:
@@ -447,24 +541,35 @@ cdef inline int64_t due_ns(Run *run) noexcept nogil:
     return run.start_ns + <int64_t> (run.bursts * run.period_ns)
 
 
+cdef inline bint is_due(Run *run, int64_t now_ns) noexcept nogil:
+    return due_ns(run) <= now_ns and due_ns(run) < run.end_ns
+
+
 cdef void send_due(Run *run, int64_t now_ns) noexcept nogil:
-    cdef int64_t due = due_ns(run)
-    cdef uint32_t index
-    while run.idle_count and due <= now_ns and due < run.end_ns:
+    cdef uint32_t index, together
+    cdef Conn *conn
+    while run.idle_count and is_due(run, now_ns):
         index = run.idle[run.idle_from]
         run.idle_from = (run.idle_from + 1) % run.count
         run.idle_count -= 1
-        run.conns[index].is_queued = False
-        if run.conns[index].is_open:
-            burst(run, index, due)
-            due = due_ns(run)
+        conn, together = &run.conns[index], 0
+        conn.is_queued = False
+        while conn.is_open and together < TOGETHER_MAX and is_due(run, now_ns) and has_room(run, conn):
+            add_burst(run, conn, due_ns(run), now_ns)
+            together += 1
+        if together:
+            flush(run, index)
+            if conn.is_open and conn.under_way < run.overlap:
+                use(run, index, now_ns)
 
 
 cdef void use(Run *run, uint32_t index, int64_t now_ns) noexcept nogil:
-    """Send the next burst over a connection that awaits no reply, or queue it as idle."""
+    """Send as many bursts as a connection has room for, or queue it as idle."""
+    cdef Conn *conn = &run.conns[index]
     if run.period_ns == 0:
-        if now_ns < run.end_ns or run.bursts < run.count:
-            burst(run, index, now_ns)
+        while (now_ns < run.end_ns or (run.bursts < run.count and not conn.under_way)) and has_room(run, conn):
+            add_burst(run, conn, now_ns, now_ns)
+        flush(run, index)
     elif not run.conns[index].is_queued:
         run.conns[index].is_queued = True
         run.idle[(run.idle_from + run.idle_count) % run.count] = index
@@ -482,6 +587,8 @@ cdef void fail(Run *run, Conn *conn, uint32_t first, uint32_t end) noexcept nogi
     for i in range(first, min(end, run.depth)):
         if conn.kinds[i] != FAILED:
             run.kinds[conn.kinds[i]].errors += 1
+            if run.timeline != NULL:
+                step_at(run, conn.bursts[conn.oldest].since_ns)[<int> COARSE] += 1
 
 
 cdef void answered_part(Run *run, Conn *conn, bint good, int64_t number, int64_t now_ns) noexcept nogil:
@@ -492,7 +599,7 @@ cdef void answered_part(Run *run, Conn *conn, bint good, int64_t number, int64_t
         conn.unanswered = 0
     elif conn.unanswered < run.depth:
         if good:
-            record(run, conn.kinds[conn.at], now_ns, conn.since_ns)
+            record(run, conn.kinds[conn.at], now_ns, conn)
         else:
             fail(run, conn, conn.at, conn.at + 1)
         conn.at += 1
@@ -510,7 +617,7 @@ cdef void answered(Run *run, Conn *conn, bint good, int64_t number, int64_t now_
             fail(run, conn, conn.at, conn.at + 1)
             conn.kinds[conn.at] = FAILED
         elif run.tail_bytes == 0:
-            record(run, conn.kinds[conn.at], now_ns, conn.since_ns)
+            record(run, conn.kinds[conn.at], now_ns, conn)
         conn.at += 1
         return
     if not good or number < run.tail_min:
@@ -518,7 +625,7 @@ cdef void answered(Run *run, Conn *conn, bint good, int64_t number, int64_t now_
         return
     for i in range(run.depth):
         if conn.kinds[i] != FAILED:
-            record(run, conn.kinds[i], now_ns, conn.since_ns)
+            record(run, conn.kinds[i], now_ns, conn)
 
 
 cdef void take_element(Run *run, Conn *conn, char kind, int64_t number, int64_t now_ns) noexcept nogil:
@@ -592,7 +699,7 @@ cdef bint take_resp(Run *run, Conn *conn, const uint8_t *data, size_t size, int6
     cdef const uint8_t *line_end
     cdef size_t passed
     while data < end:
-        if conn.unanswered == 0:
+        if conn.unanswered == 0 and not next_burst(run, conn):
             return False  # a reply without a request
         if conn.skip:
             passed = min(conn.skip, <size_t> (end - data))
@@ -659,12 +766,17 @@ cdef void receive(Run *run, uint32_t index) noexcept nogil:
     run.first_ns = run.first_ns or now_ns
     run.last_ns = now_ns
     conn.is_mute = False
-    if conn.unanswered == 0 and good:
+    run.received_bytes += got
+    if not good:
+        lose(run, index)
+        return
+    if conn.unanswered == 0 and not next_burst(run, conn):
         conn.is_busy = False
         run.busy -= 1
+    if conn.under_way < run.overlap:
+        if run.overlap > 1 and run.idle_count == 0:
+            run.full_ns = now_ns
         use(run, index, now_ns)
-    elif not good:
-        lose(run, index)
 
 
 # --- the loop
@@ -708,7 +820,7 @@ cdef bint attach(Run *run, uint32_t index, int fd, size_t ssl) except False:
         raise OSError(errno, "epoll_ctl")
     conn.fd, conn.ssl = fd, <void *> ssl
     conn.is_open, conn.wants_out = True, False
-    conn.skip = conn.line_bytes = 0
+    conn.skip = conn.line_bytes = conn.out_bytes = conn.out_sent = 0
     run.connected += 1
     return True
 
@@ -731,7 +843,7 @@ cdef bint drive(Run *run, int64_t drain_ns, object reconnect) except -1 nogil:
     cdef bint spin = 0 < run.period_ns < SPIN_NS
     cdef uint32_t index
     cdef int tick_ms
-    run.last_ns = run.start_ns
+    run.last_ns = run.good_ns = run.start_ns
     for index in range(run.count):
         use(run, index, clock_ns(CLOCK_MONOTONIC))
     while run.connected or run.may_reconnect:
@@ -774,7 +886,8 @@ cdef void count_unanswered(Run *run) noexcept nogil:
     cdef int64_t now_ns = clock_ns(CLOCK_MONOTONIC)
     cdef uint32_t index, _i
     for index in range(run.count):
-        give_up_burst(run, &run.conns[index], now_ns)
+        give_up_bursts(run, &run.conns[index], now_ns)
+    end_silence(run, max(run.good_ns, now_ns if run.busy else min(now_ns, run.end_ns)))
     while run.period_ns and due_ns(run) < run.end_ns:
         for _i in range(run.depth):
             record_unanswered(run, draw_kind(run), now_ns, due_ns(run))
@@ -794,6 +907,7 @@ cdef bint allocate(Run *run, list descriptors, list sessions) except False:
     cdef uint32_t index
     for index in range(run.kind_count):
         largest = max(largest, run.kinds[index].size_max)
+    run.burst_bytes = run.head_bytes + run.depth * largest + run.tail_bytes
     run.epoll = epoll_create1(EPOLL_CLOEXEC)
     run.timer = timerfd_create(CLOCK_MONOTONIC, TFD_NONBLOCK | TFD_CLOEXEC)
     run.count = <uint32_t> len(descriptors)
@@ -808,9 +922,10 @@ cdef bint allocate(Run *run, list descriptors, list sessions) except False:
     event.data.u64 = TIMER
     epoll_ctl(run.epoll, EPOLL_CTL_ADD, run.timer, &event)
     for index in range(run.count):
-        run.conns[index].kinds = <uint8_t *> calloc(run.depth, 1)
-        run.conns[index].out = <uint8_t *> malloc(run.head_bytes + run.depth * largest + run.tail_bytes)
-        if run.conns[index].kinds == NULL or run.conns[index].out == NULL:
+        run.conns[index].bursts = <Burst *> calloc(run.overlap, sizeof(Burst))
+        run.conns[index].ring = <uint8_t *> calloc(run.overlap, run.depth)
+        run.conns[index].out = <uint8_t *> malloc(run.overlap * run.burst_bytes)
+        if run.conns[index].bursts == NULL or run.conns[index].ring == NULL or run.conns[index].out == NULL:
             raise MemoryError
         attach(run, index, descriptors[index], sessions[index] if sessions else 0)
     return True
@@ -820,7 +935,8 @@ cdef void release(Run *run) noexcept:
     cdef uint32_t index
     if run.conns != NULL:
         for index in range(run.count):
-            free(run.conns[index].kinds)
+            free(run.conns[index].bursts)
+            free(run.conns[index].ring)
             free(run.conns[index].out)
     free(run.conns)
     free(run.idle)
@@ -856,8 +972,10 @@ cdef bint take_kinds(Run *run, list kinds, char *counts, Counters *own_counters)
     if not 0 < len(kinds) <= KINDS_MAX:
         raise ValueError(f"a load has 1 to {KINDS_MAX} kinds of requests")
     run.only_kind = -1
-    for request, fields, replies, share, table, keys, counters in kinds:
+    for request, fields, replies, share, table, keys, counters, *shares in kinds:
         kind = &run.kinds[run.kind_count]
+        kind.new_share, kind.miss_share, kind.new_max = shares or (0, 0, 1)
+        kind.new_max = max(kind.new_max, <uint64_t> 1)
         kind.request, kind.size = <const uint8_t *> <char *> request, len(request)
         take_fields(kind, fields)
         kind.keys = keys or run.keys
@@ -877,10 +995,25 @@ cdef bint take_kinds(Run *run, list kinds, char *counts, Counters *own_counters)
     return True
 
 
+cdef dict take_times(Run *run, double seconds):
+    """Give a run its tables by time, as far as it wants them, and return them."""
+    cdef bytearray served = bytearray(BUCKETS * sizeof(uint64_t))
+    cdef bytearray timeline = bytearray((run.steps + 1) * (COARSE + 1) * sizeof(uint32_t) if run.steps else 0)
+    cdef bytearray slow = bytearray((<size_t> (1000 * seconds) + 1) * sizeof(uint32_t) if run.slow_ns else 0)
+    run.served = <uint64_t *> <char *> served
+    run.timeline = <uint32_t *> <char *> timeline if run.steps else NULL
+    run.slow, run.slow_count = <uint32_t *> <char *> slow, len(slow) // sizeof(uint32_t)
+    return {
+        "served": np.frombuffer(served, np.uint64) if run.period_ns else None,
+        "timeline": np.frombuffer(timeline, np.uint32).reshape(-1, COARSE + 1) if run.steps else None,
+        "slow": np.frombuffer(slow, np.uint32) if run.slow_ns else None,
+    }
+
+
 def run(list descriptors, *, list kinds, uint32_t depth, uint64_t keys, double rate, double seconds,
         double drain_seconds, uint64_t seed, bytes head=b"", bytes tail=b"", int64_t tail_min=0, bint zookeeper=False,
         uint32_t tail_passed=0, list sessions=None, tuple openssl=(), uint64_t bursts_max=0, bytearray stop=None,
-        reconnect=None, uint64_t under_way=0):
+        reconnect=None, uint64_t under_way=0, uint32_t overlap=1, double step_s=0, double slow_ms=0):
     """Load a server over connected sockets; return a mapping of the measurements, which are by kind of request.
 
     `kinds` are those of generator.py. `rate` 0 is the closed loop. With TLS, `sessions` has the `SSL *` of each socket,
@@ -890,6 +1023,8 @@ def run(list descriptors, *, list kinds, uint32_t depth, uint64_t keys, double r
 
     With `reconnect` it outlasts its connections. That function gets the number of the lost ones and the descriptor of
     one, and returns at once: another descriptor with its `SSL *` or 0, or else None.
+
+    With `step_s` the result has a `timeline`, and with `slow_ms` it has `slow`; see `Run`.
     """
     cdef Run r
     cdef bytearray counts = bytearray(2 * len(kinds) * BUCKETS * sizeof(uint64_t))  # a memoryview is slow to compile
@@ -914,6 +1049,10 @@ def run(list descriptors, *, list kinds, uint32_t depth, uint64_t keys, double r
     r.tail_passed = tail_passed
     r.period_ns = min(depth * 1e9 / rate, 1e18) if rate else 0  # the time of the second burst must fit into 64 bits
     r.random = seed * 2 + 1
+    r.overlap = 1 if zookeeper else max(overlap, <uint32_t> 1)
+    r.step_ns, r.slow_ns = <int64_t> (step_s * 1e9), <uint64_t> (slow_ms * 1e6)
+    r.steps = <uint32_t> (seconds / step_s + 0.999) if r.step_ns > 0 else 0
+    times = take_times(&r, seconds)
     try:
         allocate(&r, descriptors, sessions)
         cpu_ns = clock_ns(CLOCK_THREAD_CPUTIME_ID)
@@ -929,7 +1068,9 @@ def run(list descriptors, *, list kinds, uint32_t depth, uint64_t keys, double r
         release(&r)
     latencies, ages = np.frombuffer(counts, dtype=np.uint64).reshape(2, r.kind_count, BUCKETS)
     errors, misses = [r.kinds[i].errors for i in range(r.kind_count)], [r.kinds[i].misses for i in range(r.kind_count)]
-    return {
+    return times | {
+        "start_ns": r.start_ns, "silence_ns": r.silence_ns,
+        "sent_bytes": r.sent_bytes, "received_bytes": r.received_bytes,
         "counts": latencies + ages, "ages": ages, "late": int(ages.sum()), "lost": r.lost, "is_gone": is_gone,
         "max_ns": [r.kinds[i].max_ns for i in range(r.kind_count)],
         "sum_ns": [r.kinds[i].sum_ns for i in range(r.kind_count)],

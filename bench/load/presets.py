@@ -3,6 +3,7 @@
 from .ycsb import workload_text
 
 _RECORDS = {"recordcount": "20000", "threadcount": "50", "updateproportion": "0", "insertproportion": "0.05"}
+_SKEW = "\n# Keys follow Zipf's law, so the hottest has 9 %. With `scrambled = true` it has 4 %, as in YCSB."
 _FIELDS = " ".join(f"field{number} __data__" for number in range(10))
 _READ = "HGETALL bench:user:__key__"
 _UPDATE = "HSET bench:user:__key__ field0 __data__"
@@ -10,7 +11,7 @@ _UPDATE = "HSET bench:user:__key__ field0 __data__"
 
 def _ycsb(about: str, read_percent: int, other: str) -> str:
     text = f"""\
-# {about}
+# {about}{_SKEW}
 clients = 50
 keys = 20_000
 zipf = 0.99
@@ -33,7 +34,7 @@ PRESETS = {
         _RECORDS | {"requestdistribution": "latest"},
     ),
     "ycsb-e": workload_text(
-        "YCSB's workload E: records are added, and ranges of up to 100 are read.",
+        "YCSB's workload E: records are added, and ranges of up to 100 are read." + _SKEW,
         _RECORDS
         | {"requestdistribution": "zipfian", "readproportion": "0", "scanproportion": "0.95"}
         | {"maxscanlength": "100"},

@@ -5,6 +5,7 @@ import re
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from hashlib import sha1
+from itertools import islice
 from random import Random
 
 from fastpaxos_live._keys import full_name
@@ -14,6 +15,7 @@ from fastpaxos_live.spec.commands import COMMANDS
 
 from . import generator
 from .arguments import command_of, meanings
+from .real import Counts
 from .redis_benchmark import KEYS, VALUE_BYTES, Shape
 from .sizes import parse_size
 
@@ -54,6 +56,7 @@ class Keyspace:
     keys: int = KEYS
     zipf: float = 0.0
     fill: tuple[Words, ...] = ()
+    scrambled: bool = False  # its keys are drawn as by YCSB's `zipfian`, in place of `zipf`
 
 
 @dataclass(frozen=True)
@@ -66,6 +69,8 @@ class Request:
     name: str = ""
     script: str = ""  # the source that its EVALSHA needs
     keyspace: str = ""
+    new_keys: float = 0.0  # the share of such requests whose KEY is a new one
+    misses: float = 0.0  # ... and whose KEY is one that nothing has written
 
     @classmethod
     def of_script(cls, source: str, keys: Sequence[str], arguments: Sequence[str]) -> "Request":
@@ -75,6 +80,11 @@ class Request:
 
     def __str__(self) -> str:
         return self.name or " + ".join(dict.fromkeys(full_name(words).upper() for words in self.commands))
+
+    @property
+    def may_block(self) -> bool:
+        """Whether any of its commands may wait for data."""
+        return any("blocking" in COMMANDS[words[0].lower()].flags.split() for words in self.commands)
 
     @property
     def may_write(self) -> bool:
@@ -97,6 +107,9 @@ class Workload:
     setup: tuple[Words, ...] = ()  # commands that run once
     fill: tuple[Words, ...] = ()  # commands that run once for each key, after those
     keyspaces: tuple[Keyspace, ...] = ()  # besides its own
+    overlap: bool = False  # a client does not wait for its replies before it sends more
+    scrambled: bool = False  # as in `Keyspace`
+    real: Counts | None = None  # what the server counted while this was captured
 
     @property
     def may_write(self) -> bool:
@@ -111,7 +124,8 @@ class Workload:
 
     def all_keyspaces(self) -> dict[str, Keyspace]:
         """Return its own keys and the other keyspaces, by name."""
-        return {one.name: one for one in (Keyspace("", self.keys, self.zipf, self.fill), *self.keyspaces)}
+        own = Keyspace("", self.keys, self.zipf, self.fill, self.scrambled)
+        return {one.name: one for one in (own, *self.keyspaces)}
 
     def without_data(self) -> "Workload":
         """Return the same requests, without the commands that run before them."""
@@ -124,6 +138,12 @@ class Workload:
     def longest_bytes(self) -> int:
         """Return about the size of the longest request."""
         return max(_length(request.commands, self.size_of(request)) for request in self.requests)
+
+    def written_bytes(self) -> int:
+        """Return about the size of all its commands, each taken once."""
+        first = [self.setup, *(one.fill for one in self.all_keyspaces().values())]
+        requests = sum(_length(request.commands, self.size_of(request)) for request in self.requests)
+        return requests + sum(_length(commands, self.value_bytes) for commands in first)
 
     def unconfined(self) -> list[str]:
         """Return the commands that may change more than the keys that they name, in upper case."""
@@ -256,25 +276,30 @@ def _is_writing_script(name: str) -> bool:
 
 
 def _key_positions(words: Words) -> list[int]:
-    # An argument is a key if COMMAND GETKEYS would show a change of it.
     command = command_of(words)
     if command and command.keys[0] and not command.has_movable_keys() and command.key_flags != "not_key":
         return [*command.key_positions(len(words))] if command.fits(len(words)) else []
     sample = [os.fsencode(_PLACEHOLDER.sub("1", word)) for word in words]
-    found = []
-    for at in range(1, len(words)):
-        marked = _MARK.encode() + sample[at]
-        try:
-            keys = keys_and_uses([*sample[:at], marked, *sample[at + 1 :]])
-        except CommandError:
-            continue
-        if any(key == marked for key, _ in keys):
-            found.append(at)
-    return found
+    keys = _keys_of(sample)
+    # An argument is a key if COMMAND GETKEYS would show a change of it. All are tried at once, unless that fails since
+    # a count or an option looks like a key.
+    marks = {at: b"%b%d" % (_MARK.encode(), at) for at in range(1, len(words)) if sample[at] in keys}
+    if shown := _keys_of([marks.get(at, word) for at, word in enumerate(sample)]):
+        return [at for at, mark in marks.items() if mark in shown]
+    if found := meanings([*map(os.fsdecode, sample)]):
+        return [at for at in marks if found[at].type == "key"]
+    return [at for at, mark in islice(marks.items(), 64) if mark in _keys_of([*sample[:at], mark, *sample[at + 1 :]])]
+
+
+def _keys_of(request: list[bytes]) -> set[bytes]:
+    try:
+        return {key for key, _ in keys_and_uses(request)}
+    except CommandError:
+        return set()
 
 
 def _with_prefix(words: Words, prefix: str) -> Words:
-    keys = _key_positions(words)
+    keys = set(_key_positions(words))
     return tuple(prefix + word if at in keys else word for at, word in enumerate(words))
 
 

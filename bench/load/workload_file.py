@@ -5,6 +5,7 @@ import re
 import tomllib
 from collections.abc import Callable, Mapping
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 from typing import Annotated, Any, TypeVar
 
@@ -19,6 +20,7 @@ from fastpaxos_live.text.toml import convert, explain, read_toml
 from . import ycsb
 from .generator import KINDS_MAX
 from .presets import PRESETS
+from .real import Counts
 from .redis_benchmark import KEYS, VALUE_BYTES, Shape
 from .sizes import parse_size
 from .workload import DATA, FIELDS, RANGED, Keyspace, Request, Words, Workload, range_of
@@ -29,6 +31,16 @@ KEYS_MAX = 10**12
 ZIPF_KEYS_MAX = 10**8  # the table of a skewed distribution is computed from all keys
 THREADS_MAX = 256
 CLIENTS_MAX = 10_000
+WORDS_MAX = 1 << 20  # that the repetitions of a file may make
+NTH = "__nth__"
+_TIMES = re.compile(r"__times:(\d{1,9})__")
+# Such as __key_, _key_, __key2__, ${key} or <key>. A hash tag such as {key} is meant as it is.
+_NAMES = r"(?:(?:other|new|next|latest)[_-]?)?key|data|rand[_-]?int|int"
+_LIKE_PLACEHOLDER = re.compile(
+    rf"__(?:{_NAMES})(?![a-z])\w{{0,20}}|(?<![a-z0-9])_?(?:{_NAMES})__|(?<![a-z0-9])_(?:{_NAMES})_(?![a-z0-9])"
+    rf"|(?:\$\{{|<|\{{\{{)(?:{_NAMES})[}}>]|__[a-z0-9][\w:-]{{0,40}}?__",
+    re.IGNORECASE,
+)
 
 # After these, a connection no longer gets one reply in RESP2 for each command, or has another database or user.
 _UNFIT = frozenset(
@@ -59,6 +71,8 @@ class _Top(Struct):
     value_bytes: _Size = VALUE_BYTES
     setup: _Texts = []
     fill: _Texts = []
+    overlap: bool = False
+    scrambled: bool = False
 
 
 _ONLY_ON_TOP = {*_Top.__struct_fields__, "depth", "load"} - {"value_bytes"}
@@ -79,23 +93,59 @@ class _Request(Struct):
     value_bytes: _Size | None = None
     name: str = ""
     keyspace: str = ""
+    new_keys: Annotated[float, _number(0, 1)] = 0.0
+    misses: Annotated[float, _number(0, 1)] = 0.0
 
 
-def read(name: str, say: Callable[[str], None] = lambda text: None) -> Workload:
+_Count = Annotated[int, Meta(ge=0, le=10**18)] | None
+_Growth = Annotated[int, Meta(ge=-(10**18), le=10**18)] | None
+
+
+class _Real(Struct):
+    seconds: Annotated[float, _number(0.001, 1e9)] = 1.0
+    requests: Annotated[int, Meta(ge=1, le=10**18)] = 1
+    commands: _Count = None
+    bytes_in: _Count = None
+    bytes_out: _Count = None
+    hits: _Count = None
+    misses: _Count = None
+    added_keys: _Growth = None
+    added_bytes: _Growth = None
+
+
+def read(
+    name: str, say: Callable[[str], None] = lambda text: None, options: Mapping[str, float] | None = None
+) -> Workload:
     """Return the workload in a file, or else the preset of that name. Raises InputError.
 
-    The file may also be one of YCSB. `say` then gets a line if that has properties without an effect.
+    The file may also be one of YCSB. `say` gets a line about properties without an effect, and about words that only
+    look like placeholders. `options` replace the keys that they name before anything is checked.
     """
     path = Path(os.path.expanduser(name))
     preset = name.strip().lower().replace("_", "-")
     if preset in PRESETS and not os.path.isfile(path):
-        return _File(PRESETS[preset], preset, Path()).workload(preset)
+        return _File(PRESETS[preset], preset, Path()).workload(preset, options)
     if not os.path.lexists(path) and re.fullmatch(r"[\w -]{2,}", name):
         known = did_you_mean(preset, list(PRESETS)) or f"; the presets are {', '.join(PRESETS)}"
         raise InputError(f"{quoted(name)} is neither a file nor a preset{known}")
     text = read_text(path, FILE_BYTES_MAX)
-    text = ycsb.translated(text, escape(name), say) if ycsb.is_ycsb(text) else text
-    return _File(text, escape(name), path.parent).workload(escape(path.stem))
+    text = ycsb.translated(text, escape(name), say, options) if ycsb.is_ycsb(text) else text
+    found = _File(text, escape(name), path.parent).workload(escape(path.stem), options)
+    name_constants(found, say)
+    return found
+
+
+def name_constants(workload: Workload, say: Callable[[str], None]) -> None:
+    """Say which words look like placeholders, but are sent as they are."""
+    lists = [workload.setup, *(one.fill for one in workload.all_keyspaces().values())]
+    lists += [one.commands for one in workload.requests]
+    known = re.compile("|".join([RANGED.pattern, DATA, *FIELDS]))
+    words = dict.fromkeys(word for commands in lists for words in commands for word in words)
+    if found := [*dict.fromkeys(one for word in words for one in _LIKE_PLACEHOLDER.findall(known.sub(" ", word)))]:
+        say(f"sent as constants: {', '.join(map(quoted, found[:5]))}; the placeholders are such as __key__ and {DATA}")
+    for request in workload.requests:
+        if inside := known.search(request.script):
+            say(f"{inside[0]} is a constant within a script: put it into `script_keys` or `script_args`")
 
 
 def parse(text: str, name: str) -> Workload:
@@ -117,6 +167,7 @@ def parse_command(text: str) -> Words:
         ) from None
     if not words:
         raise InputError("a command is empty")
+    words = _repeated(words)
     name = full_name(words)
     if name not in _BY_FULL_NAME:
         raise InputError(f"unknown command {quoted(name.upper())}{did_you_mean(name, list(_BY_FULL_NAME))}")
@@ -128,6 +179,17 @@ def parse_command(text: str) -> Words:
     return words
 
 
+def _repeated(words: Words) -> Words:
+    # The words after __times:3__ come three times, with 1, 2 and 3 for NTH.
+    at, found = next(((at, found) for at, word in enumerate(words) if (found := _TIMES.fullmatch(word))), (0, None))
+    if not at or not found:
+        return words
+    rest, times = words[at + 1 :], int(found[1])
+    if times * max(len(rest), sum(map(len, rest)) // 32) > WORDS_MAX or not rest:
+        raise InputError(f"{found[0]} repeats the words after it, up to {WORDS_MAX:,} short ones in all")
+    return (*words[:at], *(word.replace(NTH, str(nth + 1)) for nth in range(times) for word in rest))
+
+
 def check_transactions(commands: tuple[Words, ...]) -> None:
     """Raise InputError unless each MULTI among the commands of a request has its end."""
     marks = "".join({"multi": "(", "exec": ")", "discard": ")"}.get(words[0].lower(), "") for words in commands)
@@ -137,7 +199,7 @@ def check_transactions(commands: tuple[Words, ...]) -> None:
 
 def _check_placeholders(words: Words) -> None:
     known = [*FIELDS, DATA]
-    for word in words:
+    for word in dict.fromkeys(word for word in words if "__" in word):
         rest = re.sub("|".join([RANGED.pattern, *known]), " ", word)
         for name in re.findall(r"__[A-Za-z]+(?:_[A-Za-z]+)*__|__(?:int|data):.*?(?:__|$)", rest):
             examples = ", ".join([*known, "__int:1-60__", "__data:100-4K__"])
@@ -172,8 +234,9 @@ class _File:
         self._text = text
         self._label = label
         self._directory = directory  # where the files of scripts are
+        self._repeated = 0  # about the words that the commands so far have beyond their text
 
-    def workload(self, name: str) -> Workload:
+    def workload(self, name: str, options: Mapping[str, float] | None = None) -> Workload:
         """Return the workload, under that name. Raises InputError."""
         try:
             tables = read_toml(self._text)
@@ -183,7 +246,11 @@ class _File:
         if not isinstance(sections, list) or not all(isinstance(section, dict) for section in sections):
             raise InputError(f"{self._where(0, 'request')}: each request is a table under [[request]]")
         keyspaces = self._keyspaces(tables.pop("keyspace", {}))
+        real = self._real(tables.pop("real", None))
         self._respell(tables)
+        tables |= dict(options or {}) | ({"scrambled": False} if "zipf" in (options or {}) else {})
+        if len(sections) > KINDS_MAX:
+            raise InputError(f"{self._where(KINDS_MAX + 1)}: a workload has at most {KINDS_MAX} requests")
         top = self._converted(tables, _Top, 0, dict.fromkeys(_Request.__struct_fields__, "[[request]]"))
         requests = tuple(self._request(section, number) for number, section in enumerate(sections, 1))
         names = [one.name for one in keyspaces]
@@ -193,9 +260,7 @@ class _File:
                 raise InputError(f"{self._where(number, 'keyspace')}: no [keyspace.{request.keyspace}]{known}")
         if not any(request.weight for request in requests):
             raise InputError(f"{self._label}: expected a [[request]] with a `command`, and a weight above 0")
-        if len(requests) > KINDS_MAX:
-            raise InputError(f"{self._where(KINDS_MAX + 1)}: a workload has at most {KINDS_MAX} requests")
-        if top.zipf and top.keys > ZIPF_KEYS_MAX:
+        if (top.zipf or top.scrambled) and top.keys > ZIPF_KEYS_MAX:
             raise InputError(f"{self._where(0, 'keys')}: with `zipf`, there are at most {ZIPF_KEYS_MAX:,} keys")
         return Workload(
             tuple(request for request in requests if request.weight),
@@ -209,7 +274,20 @@ class _File:
             setup=self._commands(top.setup, 0, "setup"),
             fill=self._commands(top.fill, 0, "fill"),
             keyspaces=keyspaces,
+            overlap=top.overlap,
+            scrambled=top.scrambled,
+            real=real,
         )
+
+    def _real(self, section: Any) -> Counts | None:
+        if section is None:
+            return None
+        if not isinstance(section, dict) or not {"seconds", "requests"} <= section.keys():
+            raise InputError(f"{self._where(0, 'real')}: [real] is a table with `seconds`, `requests` and other counts")
+        try:
+            return Counts(**structs.asdict(convert(section, _Real, "[real]")))
+        except InputError as error:
+            raise InputError(f"{self._where(0, 'real')}: {error}") from None
 
     def _keyspaces(self, sections: Any) -> tuple[Keyspace, ...]:
         if not isinstance(sections, dict) or not all(name and isinstance(sections[name], dict) for name in sections):
@@ -250,7 +328,10 @@ class _File:
         else:
             request = self._script(found, number)
         name = escape(found.name) or request.name
-        return replace(request, weight=found.weight, value_bytes=found.value_bytes, name=name, keyspace=found.keyspace)
+        if found.new_keys + found.misses > 1:
+            raise InputError(f"{self._where(number, 'misses')}: `new_keys` and `misses` are shares of at most 1 in all")
+        same = "weight", "value_bytes", "keyspace", "new_keys", "misses"
+        return replace(request, name=name, **{key: getattr(found, key) for key in same})
 
     def _script(self, found: _Request, number: int) -> Request:
         for key in "script_keys", "script_args":
@@ -270,7 +351,7 @@ class _File:
         # In a text of several lines, each line is a command.
         lines = texts.strip().splitlines() if isinstance(texts, str) else texts
         try:
-            commands = tuple(parse_command(line) for line in lines if line.strip() or len(lines) == 1)
+            commands = tuple(self._command(line) for line in lines if line.strip() or len(lines) == 1)
             check_transactions(commands)
         except InputError as error:
             raise InputError(f"{self._where(number, key)}: {error}") from None
@@ -278,22 +359,29 @@ class _File:
             raise InputError(f"{self._where(number, key)}: a command is empty")
         return commands
 
+    def _command(self, line: str) -> Words:
+        words = parse_command(line)
+        self._repeated += max(len(words), sum(map(len, words)) // 32) if _TIMES.search(line) else 0
+        if self._repeated > WORDS_MAX + len(self._text):
+            raise InputError(f"the repetitions of a file make at most {WORDS_MAX:,} short words")
+        return words
+
     def _converted(self, table: dict[str, Any], kind: type[S], number: int | str, homes: Mapping[str, str]) -> S:
         # Converts key by key, since each has its own line.
         values = {}
         for key, value in table.items():
-            where = self._where(number, key)
+            where = partial(self._where, number, key)  # it reads the whole text, so only an error may call it
             if key == "value_bytes" and isinstance(value, str):
                 try:
                     value = parse_size(value)
                 except ValueError as error:
-                    raise InputError(f"{where}: value_bytes {escape(str(error))}") from None
+                    raise InputError(f"{where()}: value_bytes {escape(str(error))}") from None
             if key in ("request", "requests") and isinstance(value, dict | list):
-                raise InputError(f"{where}: each request is a table under [[request]]")
+                raise InputError(f"{where()}: each request is a table under [[request]]")
             try:
                 values[key] = structs.asdict(convert({key: value}, kind, "", homes))[key]
             except InputError as error:
-                raise InputError(f"{where}: {str(error).lstrip(': ')}") from None
+                raise InputError(f"{where()}: {str(error).lstrip(': ')}") from None
         return kind(**values)
 
     def _where(self, number: int | str, key: str = "") -> str:
@@ -307,6 +395,6 @@ class _File:
         if number > len(heads):  # they are written in one array or table
             return self._where(0, "keyspace" if "keyspace" in head else "request")
         first = heads[number - 1] if number else 0
-        begins = re.compile(rf"\s*\[*\s*[\"']?{re.escape(key)}[\"']?\s*[=.\]]")
+        begins = re.compile(rf"\s*+\[*+\s*+[\"']?{re.escape(key)}[\"']?\s*[=.\]]")
         found = next((at for at in range(first, len(lines)) if key and begins.match(lines[at])), first)
         return f"{self._label}, line {found + 1}"

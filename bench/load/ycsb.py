@@ -7,10 +7,19 @@ import json
 import math
 import re
 from collections.abc import Callable, Iterator, Mapping
+from functools import lru_cache
+
+import numpy as np
 
 from fastpaxos_live.text import InputError, quoted
 
+from .generator import SKEWED_SAMPLES, SKEWED_TIMES_MAX
+
 ZIPF = 0.99  # YCSB's constant
+ITEMS, ZETA = 10**10, 26.46902820178302  # its `zipfian` draws from so many ranks, whose weights have this sum
+FNV_BASIS, FNV_PRIME = np.uint64(0xCBF29CE484222325), np.uint64(1099511628211)
+# The options of the command line, and the properties that they replace.
+OPTIONS = {"keys": "recordcount", "rate": "target", "value_bytes": "fieldlength", "clients": "threadcount"}
 FIELDS_MAX = 1000
 RECORD, INDEX = "bench:user:", "bench:index"
 DEFAULTS = {
@@ -44,29 +53,63 @@ end
 return records
 """
 _OWN_PROPERTY = re.compile(r"^[ \t\f]*(?:recordcount|operationcount|[a-z]+proportion|workload)[ \t\f]*[=: \t]", re.M)
+_REMARK = re.compile(r"(?:^|\s)(?:#|//)")
 _PROPERTY = re.compile(r"((?:[^=:\s\\]|\\.)*)\s*[=:]?\s*(.*)", re.S)
 
 
 def is_ycsb(text: str) -> bool:
     """Return whether a file is one of YCSB's, and none in TOML."""
-    has_requests = re.search(r"^\s*\[*\s*\W?request\b", text, re.M)
+    has_requests = re.search(r"^[^\w\n#!]*+request\b|^[^\S\n]*+[#!]request\b", text, re.M)
     return bool(_OWN_PROPERTY.search(text.replace("\r", "\n"))) and not has_requests
 
 
-def translated(text: str, label: str, say: Callable[[str], None]) -> str:
-    """Return such a file as the text of a workload. `say` gets what has no effect. Raises InputError."""
+@lru_cache(maxsize=4)
+def scrambled(keys: int) -> bytes:
+    """Return an array of 32-bit keys, in which each occurs as often as YCSB's ScrambledZipfianGenerator draws it.
+
+    That hashes ranks of Zipf's law over ten billion items, so its hottest key has about 4 % whatever the keys.
+    """
+    samples, parts = SKEWED_SAMPLES * min(SKEWED_TIMES_MAX, -(-8 * keys // SKEWED_SAMPLES)), []
+    two = 1 + 0.5**ZIPF
+    eta = (1 - (2 / ITEMS) ** (1 - ZIPF)) / (1 - two / ZETA)
+    for at in range(0, samples, SKEWED_SAMPLES):
+        shares = (np.arange(at, at + SKEWED_SAMPLES) + 0.5) / samples
+        others = ITEMS * (eta * shares - eta + 1) ** (1 / (1 - ZIPF))
+        ranks = np.where(shares * ZETA < two, shares * ZETA >= 1, others).astype(np.uint64)
+        hashes = np.full(len(ranks), FNV_BASIS)
+        for shift in range(0, 64, 8):
+            hashes = (hashes ^ ranks >> np.uint64(shift) & np.uint64(255)) * FNV_PRIME
+        drawn = np.abs(hashes.view(np.int64)) % (keys + 1)
+        parts.append(drawn[drawn < keys].astype(np.uint32).tobytes())
+    return b"".join(parts)
+
+
+def translated(text: str, label: str, say: Callable[[str], None], options: Mapping[str, float] | None = None) -> str:
+    """Return such a file as the text of a workload. `say` gets what has no effect. Raises InputError.
+
+    `options` are those of the command line, and replace properties.
+    """
     found, lines = {}, {}
     for number, line in _logical_lines(text):
         parts = _PROPERTY.fullmatch(line)
         assert parts is not None
-        found[parts[1]], lines[parts[1]] = parts[2].strip(), number
+        found[parts[1]], lines[parts[1]] = _value(parts[2]), number
     if ignored := [name for name in found if name not in DEFAULTS]:
         say(f"{label}: without effect here: {', '.join(map(quoted, ignored))}")
+    found |= {OPTIONS[name]: f"{value:.0f}" for name, value in (options or {}).items() if name in OPTIONS}
+    if "zipf" in (options or {}) and found.get("requestdistribution", "").lower() not in KEYS:
+        found["requestdistribution"] = "uniform"
     try:
-        return workload_text(f"From {label}.", found)
+        return workload_text(f"From {label}.", found, scrambles=True)
     except _Unfit as error:
         name, why = error.args
         raise InputError(f"{label}{f', line {lines[name]}' if name in lines else ''}: {name} {why}") from None
+
+
+def _value(text: str) -> str:
+    # YCSB's ports allow a remark after a value, quotes around it, and marks between its thousands.
+    text = _REMARK.split(text, maxsplit=1)[0].strip().rstrip(";").strip("\"'")
+    return re.sub("[_,]", "", text) if re.fullmatch(r"[1-9]\d{0,2}(?:_\d{3})+|[1-9]\d{0,2}(?:,\d{3})+", text) else text
 
 
 def _logical_lines(text: str) -> Iterator[tuple[int, str]]:
@@ -93,7 +136,7 @@ class _Properties:
 
     def number(self, name: str, least: float = 0, most: float = 1e9) -> float:
         text = self._values[name]
-        value = float(text) if re.fullmatch(r"\+?(\d+\.?\d*|\.\d+)([eE][-+]?\d+)?", text, re.ASCII) else math.nan
+        value = float(text) if re.fullmatch(r"\+?(\d++\.?\d*|\.\d+)([eE][-+]?\d+)?", text, re.ASCII) else math.nan
         if not least <= value <= most:
             raise _Unfit(name, f"{f'is {quoted(text)}' if text else 'is missing'}: expected {least:,} to {most:,.0f}")
         return value
@@ -114,10 +157,10 @@ class _Properties:
         return text
 
 
-def workload_text(about: str, given: Mapping[str, str]) -> str:
-    """Return the file of the workload with these properties."""
+def workload_text(about: str, given: Mapping[str, str], scrambles: bool = False) -> str:
+    """Return the file of the workload with these properties. Only if it `scrambles` is `zipfian` that of YCSB."""
     of = _Properties(given)
-    of.choice("workload", "coreworkload")
+    of.choice("workload", "coreworkload", "core")
     distribution, size = of.choice("requestdistribution", *KEYS), of.count("fieldlength", 0, 32 << 20)
     key, count, name = KEYS[distribution], of.count("fieldcount", 1, FIELDS_MAX), of.word("fieldnameprefix")
     is_constant = of.choice("fieldlengthdistribution", "constant", "uniform") == "constant"
@@ -144,6 +187,7 @@ def workload_text(about: str, given: Mapping[str, str]) -> str:
         "value_bytes": size,
     }
     lines = [f"# {about}", *(f"{name} = {value}" for name, value in top.items())]
+    lines += ["scrambled = true"] * (scrambles and distribution == "zipfian")
     lines.append(f"fill = {_listed(insert('__key__'))}")
     for what, weight in weights.items():
         lines += ["", "[[request]]", f'name = "{what}"', bodies[what], f"weight = {weight!r}"] * bool(weight)

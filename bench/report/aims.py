@@ -6,9 +6,12 @@ from typing import Any
 from .choice import load_text
 from .intervals import has_samples
 from .latencies import p99_text
+from .likeness import is_unlike
 from .results import Row
 
 SHORTFALL = 0.9  # a share of the offered rate below which a miss is also one of the rate
+ANSWERS = {True: ("Yes", "keeps"), False: ("No", "misses"), None: ("Unknown", "may keep")}
+MACHINE_SHARE = 0.5  # of the slow requests, from which on the machine is named
 
 
 def about_aim(result: dict[str, Any]) -> Iterator[str]:
@@ -18,12 +21,79 @@ def about_aim(result: dict[str, Any]) -> Iterator[str]:
     for row in rows:
         aim = f"{row['rate']:,.0f} requests/s with a p99 of {result['settings']['p99_ms']:,g} ms"
         what = f"{aim}, at {load_text(row)}" if row is rows[0] else "that aim"
-        answer, verb = {True: ("Yes", "keeps"), False: ("No", "misses"), None: ("Unknown", "may keep")}[row["is_kept"]]
+        answer, verb = ANSWERS[row["is_kept"]]
         head = f"{answer}: " * (row is rows[0])
         yield f'{head}"{row["fsync"]}" {verb} {what}: {_evidence(row, result["settings"]["p99_ms"])}.'
+    if rows and (cure := _cure(rows[0])):
+        yield cure
+    if rows and result["settings"].get("overlap") and rows[0]["is_kept"]:
+        yield "That holds if requests overlap on a connection. If your clients wait for each reply, use --no-overlap."
+
+
+def answer(result: dict[str, Any]) -> str:
+    """Return the answer to the aim in one line; "" without an aim."""
+    advice = result.get("advice", {})
+    if (row := next((row for row in advice.get("aim", ()) if row["fsync"] == advice["fsync"]), None)) is None:
+        return ""
+    word, verb = ANSWERS[row["is_kept"]]
+    aim = f"{row['rate']:,.0f} requests/s with a p99 of {result['settings']['p99_ms']:,g} ms"
+    doubts = ["the replay is unlike its traffic"] * is_unlike(result)
+    doubts += ["the machine has paused"] * (not row["is_kept"] and _machine_share(_last_window(row)) >= MACHINE_SHARE)
+    return f'{word}: "{row["fsync"]}" {verb} {aim}' + f" (uncertain: {', and '.join(doubts)})" * bool(doubts)
+
+
+def _cure(row: Row) -> str:
+    if row.get("limited_by") == "connections":
+        return (
+            "If your clients share connections among requests, as in Node, use --overlap. If they wait for each reply, "
+            "they need more connections: try more --clients."
+        )
+    return "Give the generator an idle processor, or more --threads." * (row.get("limited_by") == "generator")
+
+
+def _last_window(row: Row) -> Row:
+    return dict(row.get("overlapping_window") or row.get("long_window") or row)
+
+
+def _machine_share(window: Row) -> float:
+    return float(window.get("paused_requests", 0) / max(1, window.get("slow_requests", 0)))
+
+
+def about_tail(result: dict[str, Any]) -> Iterator[str]:
+    """Yield whose fault the miss of the advised policy is: that of its aim, or of the next rate above its highest."""
+    advice = result["advice"]
+    kept = advice.get("highest_rates", {}).get(policy := advice.get("fsync"), 0)
+    rows = [*advice.get("aim", ()), *result.get("rate_rows", ())]
+    missed = [row for row in rows if row["fsync"] == policy and not row.get("is_kept") and row["rate"] > kept]
+    if not missed:
+        return
+    row = min(missed, key=lambda row: row["rate"])
+    window, where = _last_window(row), f'At {row["rate"]:,.0f}/s under "{row["fsync"]}"'
+    share = _machine_share(window)
+    if share >= MACHINE_SHARE and 100 * window["slow_requests"] > window["samples"]:
+        rest = window["slow_requests"] - window["paused_requests"]
+        names = {"stolen_ms": "the hypervisor took", "throttled_ms": "the cgroup's quota held back"}
+        causes = "".join(f"; {name} {window[key]:,.0f} ms" for key, name in names.items() if window.get(key, 0) >= 1)
+        yield (
+            f"{where}, this machine is to blame for {share:.0%} of the slow requests: it also stopped a process that "
+            f"only sleeps, {window['pauses']:,.0f} times and for up to {window['longest_pause_ms']:,.0f} ms{causes}."
+            + " The others alone would miss the aim, too."
+            * (100 * rest > window["samples"])
+        )
+    elif row.get("is_kept") is False and window.get("slow_requests"):
+        yield f"{where}, the cell is to blame: this machine's own pauses explain {share:.0%} of the slow requests."
+    elif "limited_by" in row and not advice.get("aim"):
+        yield f"{where}, the requests waited in the generator, so the cell may keep more. {_cure(row)}"
 
 
 def _evidence(row: Row, p99_ms: float) -> str:
+    if "limited_by" in row:
+        own = row.get("long_window", row)
+        waited = "for a free connection" if row["limited_by"] == "connections" else "for the generator itself"
+        text = f"its p99 was {p99_text(own)}, but the requests waited {waited}"
+        if row["limited_by"] == "connections" and "overlapping_window" in row:
+            text += f", and when they overlapped it was {p99_text(row['overlapping_window'])}"
+        return text
     if row["is_kept"] is None:
         return "there are too few samples for a p99, so use more --rounds or --seconds"
     found = row.get("long_window", row)
@@ -50,7 +120,7 @@ def about_rates(result: dict[str, Any]) -> Iterator[str]:
 
 def _highest_text(rows: Sequence[Row], policy: str, rate: float, p99_ms: float) -> str:
     if not rate:
-        is_open = any(row.get("is_kept", False) is None for row in rows)
+        is_open = any(row.get("is_kept", False) is None and "limited_by" not in row for row in rows)
         return f'none under "{policy}"' + " (but some have too few samples to tell)" * is_open
     # A reader takes all lower rates for safe, so name one that was not.
     missed = [row["rate"] for row in rows if has_samples(99, row["samples"]) and row["p99_ms"] > p99_ms]

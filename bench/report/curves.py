@@ -1,12 +1,11 @@
 """The curves of a sweep, with a line for each fsync policy: by the size of batches, by load, and by offered rate."""
 
 from collections.abc import Callable, Sequence
-from math import inf
 from statistics import quantiles
 
 from .choice import load_text, setting_text
 from .figures import Axis, Lines, Series
-from .intervals import has_samples
+from .latencies import shown
 from .results import Row
 
 RATE = Axis("requests/s", log=True)
@@ -70,7 +69,7 @@ def _series(rows: Sequence[Row], place: Callable[[Row], float], key: str) -> lis
     found = []
     for look, policy in enumerate(dict.fromkeys(row["fsync"] for row in rows)):
         mine = sorted((row for row in rows if row["fsync"] == policy), key=place)
-        mine = [row for row in mine if key != "p99_ms" or has_samples(99, row.get("samples", inf))]
+        mine = [row for row in mine if shown(row, key) is not None]
         x, y = [place(row) for row in mine], [row[key] for row in mine]
         ranges = [middle_half(row, key) for row in mine]
         found.append(Series(policy, x, y, list(map(setting_text, mine)), look=(look, look), y_ranges=ranges))

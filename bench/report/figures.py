@@ -3,14 +3,17 @@
 plotly draws them for the page, matplotlib for the PNGs.
 """
 
+import html
 import math
-from collections.abc import Iterable, Sequence
-from dataclasses import dataclass
+from collections.abc import Callable, Iterable, Sequence
+from dataclasses import dataclass, replace
+from functools import wraps
 from pathlib import Path
 from textwrap import wrap
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, ParamSpec
 
 Number = float | None  # None: a gap
+P = ParamSpec("P")
 
 # Okabe and Ito's colours, which colour-blind readers can distinguish; each has its own marker.
 COLOURS = ("#0072B2", "#D55E00", "#009E73", "#CC79A7", "#E69F00", "#56B4E9", "#000000", "#8C6D1F")
@@ -27,7 +30,7 @@ DASHES = (("solid", "-"), ("dash", "--"), ("dot", ":"), ("dashdot", "-."))  # fo
 LOOKS = {
     "compiled": 0, "reference": 1, "redis alone": 2, "paper, 2006": 6, "compiled, 5 replicas": 0,
     "reference, 5 replicas": 1, "compiled, 3 replicas": 8, "reference, 3 replicas": 9, "Paxos (2006, 5 servers)": 6,
-    "3DB (2006, 5 servers)": 7,
+    "3DB (2006, 5 servers)": 7, "Paxos, derived from its rate": 14,
 }  # fmt: skip
 PNG_DPI = 150
 
@@ -213,7 +216,7 @@ def to_html(figure: Figure) -> str:
     """Return a <div> that needs plotly's script on the page."""
     import plotly.graph_objects as go
 
-    drawing = go.Figure()
+    drawing, figure = go.Figure(), _as_text(figure)
     height = {Dots: _plotly_dots, Lines: _plotly_lines, HeatMap: _plotly_heat_map}[type(figure)](go, drawing, figure)
     drawing.update_layout(
         template="none", height=height, margin={"l": 12, "r": 16, "t": 8, "b": 8}, paper_bgcolor="white",
@@ -224,8 +227,22 @@ def to_html(figure: Figure) -> str:
         axis.update(automargin=True, gridcolor=GRID, zeroline=False, title={"standoff": 10})
     config = {"responsive": True, "displaylogo": False, "modeBarButtonsToRemove": ["select2d", "lasso2d"]}
     config["showSendToCloud"] = False  # that button would upload the results to plotly's service
-    html = drawing.to_html(full_html=False, include_plotlyjs=False, config=config, div_id=f"figure-{figure.name}")
-    return str(html)
+    return str(drawing.to_html(full_html=False, include_plotlyjs=False, config=config, div_id=f"figure-{figure.name}"))
+
+
+def _plain(text: str) -> str:
+    # plotly reads tags and entities in each text, and its own fields in the template of a tooltip.
+    return html.escape(text, quote=False).replace("%{", "&#37;{")
+
+
+def _as_text(figure: Figure) -> Figure:
+    # The labels and names of dots are escaped where they are drawn, since the former are wrapped first.
+    if isinstance(figure, Lines):
+        series = [replace(one, name=_plain(one.name), texts=[*map(_plain, one.texts)]) for one in figure.series]
+        return replace(figure, series=series, x_labels=[*map(_plain, figure.x_labels)])
+    if isinstance(figure, HeatMap):
+        return replace(figure, x_labels=[*map(_plain, figure.x_labels)], y_labels=[*map(_plain, figure.y_labels)])
+    return figure
 
 
 def _plotly_axis(axis: Axis, values: Sequence[Number]) -> dict[str, Any]:
@@ -242,13 +259,13 @@ def _legend_room(names: Sequence[str]) -> int:
 
 
 def _plotly_dots(go: Any, drawing: Any, figure: Dots) -> int:
-    labels = ["<br>".join(wrap(label, LABEL_COLUMNS)) for label in figure.labels]
+    labels = ["<br>".join(map(_plain, wrap(label, LABEL_COLUMNS))) for label in figure.labels]
     for (name, values), mark in zip(figure.values.items(), _marks(figure), strict=True):
         marker = {"size": 11, **mark.for_plotly()}
         drawing.add_trace(
             go.Scatter(
-                x=_shown(figure.axis, values), y=labels, name=name, mode="markers", marker=marker,
-                hovertemplate="%{y}<br>%{x:,.4~g}<extra>" + name + "</extra>",
+                x=_shown(figure.axis, values), y=labels, name=_plain(name), mode="markers", marker=marker,
+                hovertemplate="%{y}<br>%{x:,.4~g}<extra>" + _plain(name) + "</extra>",
             )
         )  # fmt: skip
     drawing.update_xaxes(**_plotly_axis(figure.axis, _all(figure.values.values())))
@@ -305,6 +322,19 @@ def _plotly_heat_map(go: Any, drawing: Any, figure: HeatMap) -> int:
 
 
 # --- matplotlib
+def _without_mathematics(draw: Callable[P, Path]) -> Callable[P, Path]:
+    # matplotlib takes what is between two dollar signs for a formula, and fails on a wrong one.
+    @wraps(draw)
+    def plainly(*arguments: P.args, **options: P.kwargs) -> Path:
+        import matplotlib
+
+        with matplotlib.rc_context({"text.parse_math": False, "axes.formatter.use_mathtext": False}):
+            return draw(*arguments, **options)
+
+    return plainly
+
+
+@_without_mathematics
 def to_png(figure: Figure | Bars, directory: Path) -> Path:
     """Write NAME.png and return its path."""
     import matplotlib.figure
@@ -320,8 +350,9 @@ def to_png(figure: Figure | Bars, directory: Path) -> Path:
     return path
 
 
+@_without_mathematics
 def panels_to_png(title: str, rows: Sequence[Sequence[Dots | Lines]], path: Path) -> Path:
-    """Write rows of figures as one picture, and return its path. They share the legend of the first one."""
+    """Write rows of figures as one picture, and return its path. They share one legend."""
     import matplotlib.figure
 
     height = 0.9 + sum(_png_height(row[0]) - 0.6 if isinstance(row[0], Dots) else 3.0 for row in rows)
@@ -334,7 +365,9 @@ def panels_to_png(title: str, rows: Sequence[Sequence[Dots | Lines]], path: Path
             _png_lines(drawing, axes, figure)
         axes.set_title(figure.title, loc="left", fontsize=10, color=INK)
         axes.spines[["top", "right"]].set_visible(False)
-    del drawing.legends[1:]
+    named = {name: mark for axes in places.flat for mark, name in zip(*axes.get_legend_handles_labels(), strict=True)}
+    drawing.legends.clear()
+    drawing.legend(named.values(), named, loc="outside lower center", ncols=min(4, len(named) or 1), frameon=False)
     drawing.suptitle("\n".join(wrap(title, 115)), x=0.01, ha="left", fontsize=11, color=INK)
     drawing.savefig(path, dpi=PNG_DPI)
     return path

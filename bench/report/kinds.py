@@ -12,11 +12,10 @@ from typing import Any
 from fastpaxos_live.ops.profile.labels import stage_label
 
 from . import curves as curves_of
-from . import paper
-from .aims import about_aim, about_rates
+from . import latencies, likeness, paper, seconds
+from .aims import about_aim, about_rates, about_tail
 from .choice import all_rows, more_text
 from .figures import SERIES_MAX, Axis, Dots, Figure, Lines, Number, Series, short
-from .intervals import has_samples
 from .machine import _busy_remark, emulation
 from .results import Row
 from .tables import GAP, Result, Table, parts_of
@@ -57,6 +56,11 @@ def inner(row: Row, *keys: str) -> Any:
     for key in keys:
         found = found.get(key) if isinstance(found, dict) else None
     return found
+
+
+def drawn(row: Any, key: str) -> Number:
+    """Return a figure of a row for a picture; None if it is no number, or if the row withholds it."""
+    return number(latencies.shown(row, key)) if isinstance(row, dict) else None
 
 
 def figure_text(value: Any) -> str:
@@ -165,7 +169,7 @@ def _contest_figures(kind: str) -> Callable[[Sequence[Result]], list[list[Figure
 
         def dots(key: str, title: str, axis: Axis) -> Figure:
             found = {
-                _system(runs[-1], name): [number(inner(row, "results", name, key)) for row in rows]
+                _system(runs[-1], name): [drawn(inner(row, "results", name), key) for row in rows]
                 for name in names_in(rows, "results")
             }
             return Dots(f"{kind}-{key}", title, labels, found, axis)
@@ -239,7 +243,7 @@ def table1_dots(rows: Sequence[Row]) -> list[Dots]:
         lines: dict[str, dict[str, Number]] = {}
         for row in some:
             values = {name: number(row.get(other)) for name, other in theirs.items()}
-            values[f"{row.get('core')}, {row.get('replicas')} replicas"] = number(row.get(key))
+            values[f"{row.get('core')}, {row.get('replicas')} replicas"] = drawn(row, key)
             size = int(number(row.get("value_bytes")) or 0)
             lines.setdefault(paper.label(row.get("workers", 0), size), {}).update(values)
         names = dict.fromkeys(name for of in lines.values() for name in of if of[name])
@@ -252,8 +256,9 @@ def table1_dots(rows: Sequence[Row]) -> list[Dots]:
         dots("figure", title, unit, [row for row in rows if row.get("unit") == unit], figures | {paxos: "paper_figure"})
         for unit, title in (("ops/s", "Ops/s throughput (more is better)"), ("KB/s", "KB/s throughput"))
     ]
-    found.append(dots("mean_ms", "Mean latency (less is better)", "ms", rows, {paxos: "paper_mean_ms"}))
-    return [one for one in (*found, dots("p99_ms", "p99 (the paper has none)", "ms", rows, {})) if one.values]
+    derived = {"Paxos, derived from its rate": "paper_mean_ms"}
+    found.append(dots("mean_ms", "Mean latency (the paper prints none)", "ms", rows, derived))
+    return [one for one in (*found, dots("p99_ms", "p99, where there are enough writes", "ms", rows, {})) if one.values]
 
 
 # --- sweep
@@ -275,8 +280,9 @@ def _sweep_points(result: Result) -> dict[str, Number]:
 
 def advice_sentences(result: Result) -> list[str]:
     """Return all sentences of a sweep's advice."""
-    sentences = [*about_aim(result), *result["advice"]["sentences"], result["advice"].get("result")]
-    sentences += about_rates(result)
+    has_aim, tail = bool(result["advice"].get("aim")), [*about_tail(result)]
+    sentences = [*about_aim(result), *tail * has_aim, *likeness.sentences(result), *result["advice"]["sentences"]]
+    sentences += [result["advice"].get("result"), *about_rates(result), *tail * (not has_aim)]
     if any(control.get("differs") for control in result.get("controls", ())):
         sentences.append("The control differed from an equal setting, so doubt all small differences of this run.")
     return [str(sentence) for sentence in sentences if sentence]
@@ -333,7 +339,7 @@ def batch_curves(rows: Sequence[Row]) -> list[list[Lines]]:
         limits, series = sorted({row["batch_bytes"] for row in shown}), []
         for line, mine in _groups(shown, line_name).items():
             mine.sort(key=lambda row: row["batch_bytes"])
-            x, y = [limits.index(row["batch_bytes"]) for row in mine], [row[key] for row in mine]
+            x, y = [limits.index(row["batch_bytes"]) for row in mine], [drawn(row, key) for row in mine]
             texts = [f"{_setting(row)}: {figure_text(row.get('batch_operations'))} writes a batch" for row in mine]
             series.append(Series(line, x, y, texts, y_ranges=[curves_of.middle_half(row, key) for row in mine]))
         labels = [bytes_text(limit) for limit in limits]
@@ -354,7 +360,7 @@ def batch_curves(rows: Sequence[Row]) -> list[list[Lines]]:
 def sweep_curves(rows: Sequence[Row]) -> list[Lines]:
     """Return throughput against p99 for each core and size of values: a colour for each policy, dashes for limits."""
     rows = [row for row in rows if min(number(row.get(key)) or 0 for key in ("rps", "p99_ms")) > 0]
-    rows = [row for row in rows if has_samples(99, number(row.get("samples")) or math.inf)]
+    rows = [row for row in rows if drawn(row, "p99_ms")]
     policies, limits = list(_groups(rows, lambda row: figure_text(row.get("fsync")))), list(_groups(rows, _setting))
     panels = _groups(rows, lambda row: f"{_core(row)} core" + (
         f", values of {bytes_text(row.get('value_bytes'))}" * (row.get("value_bytes") != 0)))
@@ -542,7 +548,7 @@ def _scale_figures(runs: Sequence[Result]) -> list[list[Figure]]:
         curves: list[Figure] = [
             Lines(
                 f"scale-{axis}-{key}", f"{unit} against {title}",
-                [Series(name, x, [number(inner(row, *place)) for row in mine]) for name, place in series.items()],
+                [Series(name, x, [drawn(inner(row, *at), of) for row in mine]) for name, (*at, of) in series.items()],
                 Axis(title, log=axis != "replicas"), Axis(unit, log=True),
             )
             for key, unit, series in shown
@@ -709,6 +715,10 @@ KINDS = {
     "sweep": Kind(
         "Sweep", "Batch limits, fsync policy and I/O threads under many loads.",
         "requests/s", True, _sweep_points, _tables, _sweep_figures,
+    ),
+    "load": Kind(
+        "Load", "A workload on a running server, second by second.",
+        "requests/s", True, _no_points, _tables, lambda runs: [[*pair] for pair in seconds.figures(runs)],
     ),
     "profile": Kind(
         "Profile", "Where the master's loop spends its time, in one row of a sweep.",

@@ -1,11 +1,9 @@
 """Latencies as text: only with enough samples, and as a bound where requests got no good reply."""
 
 from collections.abc import Iterable, Iterator, Sequence
-from math import inf
 
-from ..load.generator import PERCENTS
-from .intervals import has_samples
 from .results import Row
+from .withholding import withheld
 
 FLAWS = {"errors": "errors", "late": "no reply", "misses": "misses"}  # keys of a row, and their headings
 
@@ -14,7 +12,12 @@ def latency_text(row: Row, key: str, form: str) -> str:
     """Return a percentile of a row, or its longest latency."""
     if key in row.get("bounds", ()):
         return f">{row[key]:{form}}" if row[key] else "failed"
-    return f"{row[key]:{form}}" if _has_samples(row, key) else "-"
+    return "-" if shown(row, key) is None else f"{row[key]:{form}}"
+
+
+def shown(row: Row, key: str) -> float | None:
+    """Return a figure of a row for a table or a picture; None if the row lacks or withholds it."""
+    return None if key in row.get("withheld", withheld(row)) else row.get(key)
 
 
 def p99_text(row: Row) -> str:
@@ -25,14 +28,10 @@ def p99_text(row: Row) -> str:
 
 def latency_notes(rows: Sequence[Row], keys: Iterable[str]) -> Iterator[str]:
     """Yield the notes that these latencies of the rows need."""
-    texts = [latency_text(row, key, "g") for key in keys for row in rows]
+    texts = [latency_text(row, key, "g") for key in keys for row in rows if key in row]
     if "-" in texts:
         yield "-: too few samples for that percentile; measure for longer"
     if any(text.startswith(">") for text in texts):
         yield ">: a lower bound, since a request that fails or gets no reply counts as slower than all others"
     if any(row.get("misses") for row in rows):
         yield "misses: replies that are nil or empty, as for missing keys; they cost a server less than values"
-
-
-def _has_samples(row: Row, key: str) -> bool:
-    return key not in PERCENTS or has_samples(PERCENTS[key], row.get("samples", inf))

@@ -4,6 +4,7 @@ import os
 import platform
 import statistics
 import subprocess
+import tempfile
 import time
 from collections.abc import Iterator
 from importlib.metadata import PackageNotFoundError, version
@@ -13,6 +14,7 @@ from typing import Any
 
 import fastpaxos_live
 from fastpaxos_live import _busy
+from fastpaxos_live.text import escape
 
 from ..places import CHECKOUT
 from ..systems import builds, hardware
@@ -35,6 +37,8 @@ def describe(directory: Path) -> dict[str, Any]:
         "memory_bytes": os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES"),
         "busy_share": busy_share,
         "file_system": file_system(directory),
+        "directory": str(directory.resolve()),
+        "device": _mount_of(directory)[0],
         "fdatasync_us_p50": p50,
         "fdatasync_us_p99": p99,
         "python": platform.python_version(),
@@ -114,17 +118,26 @@ def processor() -> str:
 
 def file_system(directory: Path) -> str:
     """Return the type of the file system that holds `directory`."""
-    mounts = [line.split()[1:3] for line in Path("/proc/mounts").read_text().splitlines()]
-    path = str(directory.resolve())
-    holding = [m for m in mounts if path == m[0] or path.startswith(m[0].rstrip("/") + "/")]
-    return max(holding, key=lambda m: len(m[0]))[1]
+    return _mount_of(directory)[2]
+
+
+def _mount_of(directory: Path) -> list[str]:
+    # Returns the device, the mount point and the type. Of two mounts in one place, the later one counts.
+    lines = os.fsdecode(Path("/proc/mounts").read_bytes()).splitlines()
+    mounts = [[word.replace("\\040", " ") for word in line.split(" ")[:3]] for line in reversed(lines)]
+    return max((one for one in mounts if directory.resolve().is_relative_to(one[1])), key=lambda one: len(one[1]))
+
+
+def place(result: dict[str, Any]) -> str:
+    """Return the directory and the device that a run measured, as the end of a line; "" for a result of a release."""
+    directory, device = (result["machine"].get(key) for key in ("directory", "device"))
+    return escape(f", in {directory} on {device}") if directory else ""
 
 
 def sync_latency_us(directory: Path) -> tuple[int, int]:
     """Return the median and 99th percentile of a small append with fdatasync to a preallocated file."""
-    path = directory / "sync"
-    samples = [taken // 1000 for taken in islice(syncs_ns(path, SYNC_BYTES), SYNC_SAMPLES)]
-    path.unlink()
+    with tempfile.TemporaryDirectory(prefix="sync-", dir=directory) as own:
+        samples = [taken // 1000 for taken in islice(syncs_ns(Path(own, "sync"), SYNC_BYTES), SYNC_SAMPLES)]
     return int(statistics.median(samples)), sorted(samples)[SYNC_SAMPLES * 99 // 100]
 
 
@@ -169,7 +182,8 @@ def lines(result: dict[str, Any]) -> list[str]:
     return [
         *filter(None, [emulation(result)]),
         f"{facts['processors']} x {facts['processor']}, {facts['memory_bytes'] / 2**30:.0f} GiB, {facts['system']}",
-        f"{disk}, fdatasync of a small append: {facts['fdatasync_us_p50']} us (p99 {facts['fdatasync_us_p99']} us)",
+        f"{disk}, fdatasync of a small append: {facts['fdatasync_us_p50']} us (p99 {facts['fdatasync_us_p99']} us)"
+        + place(result),
         f"Python {facts['python']}{cython}, uvloop {facts['uvloop']}{_beside(result)}",
         f"fastpaxos_live {facts['fastpaxos_live']}{build(result)}{commit}",
     ]

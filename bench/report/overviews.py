@@ -1,8 +1,8 @@
-"""The pictures that sum up a sweep, or the paper's table 1."""
+"""The pictures that sum up a sweep, a load, or the paper's table 1."""
 
 from pathlib import Path
 
-from . import machine, paper
+from . import machine, paper, seconds
 from .figures import panels_to_png
 from .kinds import Result, sweep_curves, sweep_panels, table1_dots
 
@@ -11,6 +11,9 @@ def draw(result: Result, directory: Path) -> list[Path]:
     """Write KIND.png, and for a sweep of a second core sweep-CORE.png; return the paths. Raises OSError."""
     remarks = "".join(f" ({text})" for text in (machine.emulation(result), machine._busy_remark(result)) if text)
     rows = result["rows"]
+    if result["kind"] == "load":
+        title = f"The load {result['settings'].get('workload', '')}".strip() + remarks
+        return [panels_to_png(title, [pair], directory / "load.png") for pair in seconds.figures([result])]
     if result["kind"] == "table1":
         title = f'Table 1 of "Paxos Made Live": workers x size of their writes, with {paper.database_text(result)}. '
         title += f"The paper has five servers; here the replicas share one machine{remarks}"

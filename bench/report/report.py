@@ -25,7 +25,7 @@ from .kinds import (
     kind_of,
     run_name,
 )
-from .machine import _beside, _busy_remark, _rivals, build, emulation
+from .machine import _beside, _busy_remark, _rivals, build, emulation, place
 from .printed import Show, printed
 from .tables import NUMBER_COLUMNS as NUMBER_COLUMNS
 from .tables import parts_of
@@ -142,7 +142,9 @@ def read(paths: Sequence[Path]) -> list[Result]:
     for path in paths:
         for file in sorted([*path.glob("*.json"), *path.glob("runs/*.json")]) if path.is_dir() else [path]:
             result = _load(file)
-            found.setdefault((result["kind"], str(result.get("date")), str(result.get("commit"))), result)
+            # Loads may run side by side, so only their figures tell them apart.
+            rows = str(result["rows"]) if result["kind"] == "load" else ""
+            found.setdefault((result["kind"], str(result.get("date")), str(result.get("commit")), rows), result)
     if not found:
         raise ReportError(f"no results in {', '.join(map(str, paths))}: run another command of bench first")
     return list(found.values())
@@ -184,7 +186,7 @@ def machine_line(result: Result) -> str:
 def disk_line(result: Result) -> str:
     """Return the speed of the disk when the run began."""
     p50, p99 = (figure_text(result["machine"].get(f"fdatasync_us_{name}")) for name in ("p50", "p99"))
-    return f"fdatasync of a small append {p50} \u00b5s (p99 {p99} \u00b5s)"
+    return f"fdatasync of a small append {p50} \u00b5s (p99 {p99} \u00b5s){place(result)}"
 
 
 # --- comparing runs

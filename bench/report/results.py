@@ -2,18 +2,20 @@
 
 import fcntl
 import json
+import os
 import shutil
 import sys
 import tempfile
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from datetime import datetime
+from itertools import count
 from pathlib import Path
 from typing import Any
 
 from .. import places
-from . import machine
+from . import machine, withholding
 
 BUILD, OUT = places.BUILD, places.OUT
 _LOCK = "running"  # in the directory of a run, which holds a lock on it
@@ -32,20 +34,32 @@ class Facts:
 
 def facts(directory: Path) -> Facts:
     """Return the facts of this machine; `directory` is on the disk to measure."""
+    directory.mkdir(parents=True, exist_ok=True)
     return Facts(machine.describe(directory), machine.commit(), datetime.now().astimezone().isoformat("T", "seconds"))
+
+
+@contextmanager
+def data_in(directory: Path | None) -> Iterator[None]:
+    """Put the data of the runs below that directory meanwhile, in place of BUILD."""
+    global BUILD
+    usual, BUILD = BUILD, directory.absolute() if directory else BUILD
+    try:
+        yield
+    finally:
+        BUILD = usual
 
 
 @contextmanager
 def workspace() -> Iterator[tuple[Path, Facts]]:
     """Yield a temporary directory for the data of a run, and the facts of its machine and disk."""
-    BUILD.mkdir(exist_ok=True)
+    BUILD.mkdir(parents=True, exist_ok=True)
     for left in filter(_is_abandoned, sorted(BUILD.glob("bench-" + "?" * 8))):
         print(f"bench: {left} has the data of a run that was killed, which you can delete", file=sys.stderr)
     temporary = tempfile.TemporaryDirectory(prefix="bench-", dir=BUILD)
     try:
         with temporary as name, open(Path(name, _LOCK), "w") as lock:
             fcntl.flock(lock, fcntl.LOCK_EX)
-            yield Path(name), facts(Path(name))
+            yield Path(name), facts(BUILD)
     finally:
         shutil.rmtree(temporary.name, ignore_errors=True)  # Ctrl-C may have hit the removal
 
@@ -84,13 +98,22 @@ def result(kind: str, facts: Facts, settings: dict[str, Any], rows: Sequence[Row
 
 
 def save(result: dict[str, Any], out: Path) -> Path:
-    """Write OUT/KIND.json and, for comparisons of runs, OUT/runs/KIND-DATE.json; return the first path."""
+    """Write OUT/KIND.json and, for comparisons of runs, OUT/runs/KIND-DATE.json; return the first path.
+
+    It first marks the percentiles that are withheld.
+    """
+    withholding.mark(result)
     text = json.dumps(result, indent=1) + "\n"
     stamp = result["date"].replace(":", "")
     (out / "runs").mkdir(parents=True, exist_ok=True)
-    (out / "runs" / f"{result['kind']}-{stamp}.json").write_text(text)
+    for number in count(1):  # several runs may begin in one second
+        own = out / "runs" / f"{result['kind']}-{stamp}{f'-{number}' * (number > 1)}.json"
+        with suppress(FileExistsError), own.open("x") as file:
+            file.write(text)
+            break
     path = out / f"{result['kind']}.json"
-    path.write_text(text)
+    (whole := out / f".{own.stem}").write_text(text)
+    os.replace(whole, path)
     return path
 
 

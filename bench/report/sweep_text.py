@@ -1,25 +1,27 @@
 """The result of a sweep as text: a table for each load, the conditions of the run, and last the advice."""
 
+import shlex
 from collections.abc import Iterator, Sequence
 from functools import partial
 from typing import Any
 
 from rich.console import Console
 
-from ..places import PROGRAM
+from ..places import BUILD, program
 from ..systems import distance
-from . import choice, intervals
+from . import choice, intervals, likeness
+from .aims import answer
 from .kinds import advice_table, bytes_text
 from .latencies import FLAWS, latency_notes, latency_text
 from .results import Row
-from .tables import Parts, Printer, Table
+from .tables import Parts, Printer, Table, print_notes
 
 WIDE_COLUMNS = 110  # a narrower terminal gets the ratios without their intervals
 COUNTED = {"batch_operations": "writes\na batch", "syncs_per_s": "syncs\n/s"}
 
 
-def tables(result: dict[str, Any], is_wide: bool = True) -> Parts:
-    """Yield the tables, the notes and the advice."""
+def tables(result: dict[str, Any], is_wide: bool = True, explains: bool = True) -> Parts:
+    """Yield the tables, the notes and the advice; if it `explains`, also the notes on the method."""
     rows = choice.all_rows(result)
     policies = list(dict.fromkeys(row["fsync"] for row in rows))
     for core, load in dict.fromkeys((row["core"], choice.load_text(row)) for row in rows):
@@ -27,23 +29,26 @@ def tables(result: dict[str, Any], is_wide: bool = True) -> Parts:
         yield _table(sorted(mine, key=lambda row: policies.index(row["fsync"])), is_wide)
     if result.get("rate_rows"):
         yield _rates_table(result["rate_rows"])
-    yield from (*distance.lines(result), *_notes(result))
+    yield from (*likeness.tables(result), *distance.lines(result))
+    yield from _method(result) if explains else ["--explain also prints how these figures were measured"]
+    yield from _notes(result)
     if not (advice := advice_table(result)):  # a result of a release
         yield from (chosen["why"] for chosen in result["choice"])
         return
     settings = result["settings"].keys()
     if not {"program", "cell"} & settings and ("workload" not in settings or "workload_options" in settings):
         example = next(row["name"] for row in rows if choice.load_text(row) == choice.load_text(result["rows"][-1]))
-        yield f"to profile a row: {PROGRAM} profile --quick {example}{_options(result)}"
+        yield f"to profile a row: {program()} profile --quick {example}{_options(result)}"
     yield advice
 
 
-def show(result: dict[str, Any], console: Console) -> None:
-    """Print the result."""
-    Printer(partial(tables, is_wide=console.width >= WIDE_COLUMNS))(result, console)
+def show(result: dict[str, Any], console: Console, explains: bool = True) -> None:
+    """Print the result, and last the answer to its aim."""
+    Printer(partial(tables, is_wide=console.width >= WIDE_COLUMNS, explains=explains))(result, console)
+    print_notes(console, *["", answer(result)] * bool(answer(result)))
 
 
-def _notes(result: dict[str, Any]) -> Iterator[str]:
+def _method(result: dict[str, Any]) -> Iterator[str]:
     settings, controls = result["settings"], result.get("controls", ())
     yield (
         "A baseline has the same policy and the default limits, or else the first; policies are compared with the "
@@ -61,14 +66,23 @@ def _notes(result: dict[str, Any]) -> Iterator[str]:
         yield f"control: measured once more in each round, the first setting has {span} times its own rate{stalls}"
     if result.get("rate_rows"):
         yield "at an offered rate, latency counts from when a request was due; a long window confirms the highest rate"
+    if "syncs_per_s" in result["rows"][0]:
+        yield "syncs: all of the master's, also those for snapshots and new log files"
+
+
+def _notes(result: dict[str, Any]) -> Iterator[str]:
+    settings, paused = result["settings"], result.get("pauses", {})
+    if paused.get("pauses"):
+        yield (
+            f"the machine itself paused for {paused['paused_ms'] / paused['watched_ms']:.1%} of the time, and for up "
+            f"to {paused['longest_pause_ms']:,.0f} ms at once; the figures include that"
+        )
     if "program" in settings:
         yield "rates are the master's operations; a p99 is that of batches, from their proposal to their replies"
     rows = [*choice.all_rows(result), *result.get("rate_rows", ())]
     yield from latency_notes(rows, ["p99_ms"])
     if repeats := sum(row.get("repeats", 0) for row in rows):
         yield f"the master changed in {repeats} windows, which were repeated: the figures lack those pauses"
-    if "syncs_per_s" in result["rows"][0]:
-        yield "syncs: all of the master's, also those for snapshots and new log files"
     yield settings["where"]
 
 
@@ -76,6 +90,8 @@ def _options(result: dict[str, Any]) -> str:
     options = {"--sync": result["machine"].get("emulated_sync_ms"), "--delay": result["settings"]["delay_ms"]}
     workload = result["settings"].get("workload_options")
     text = "".join(f" {name} {ms:g}" for name, ms in options.items() if ms)
+    if (directory := result["machine"].get("directory")) not in (None, str(BUILD.resolve())):
+        text += f" --data-dir {shlex.quote(directory)}"
     return f"{text} {workload}" if workload else text
 
 

@@ -19,8 +19,9 @@ from ..load import generator
 from ..load.generator import Load
 from ..load.measuring import Steps, medians, steady
 from ..load.redis_benchmark import LoadError, Shape
-from ..report import machine, results
-from ..report.tables import new_table, print_notes
+from ..report import results
+from ..report.latencies import latency_text
+from ..report.tables import Parts, Printer, Table, print_notes
 from ..systems import builds, commits
 from ..systems.contestants import REPLICAS, SHIPPED, Workload, master_port
 
@@ -178,20 +179,22 @@ def slower(result: dict[str, Any], least: float) -> list[str]:
     return [f"{_name(row)} ({_range(row)})" for row in result["rows"] if row["high"] < least]
 
 
-def show(result: dict[str, Any], console: Console) -> None:
-    """Print rates, ratios and intervals."""
+def tables(result: dict[str, Any]) -> Parts:
+    """Yield rates, ratios and intervals."""
     settings = result["settings"]
     title = f"requests/s, median of {settings['pairs']} pairs of fresh cells, {settings['seconds']:g} s each"
-    table = new_table(title, "clients x pipeline", THIS, THAT, "this / that", "95 %", "p99 ms", "p99 ms of that")
+    table = Table.headed(title, "clients x pipeline", THIS, THAT, "this / that", "95 %", "p99 ms", "p99 ms of that")
     for row in result["rows"]:
         ours, theirs = (row["results"][name] for name in (THIS, THAT))
         table.add_row(
             _name(row), f"{ours['rps']:,.0f}", f"{theirs['rps']:,.0f}", f"{row['ratio']:.3f}", _range(row),
-            f"{ours['p99_ms']:.3g}", f"{theirs['p99_ms']:.3g}",
+            latency_text(ours, "p99_ms", ".3g"), latency_text(theirs, "p99_ms", ".3g"),
         )  # fmt: skip
-    console.print(table)
     that, kinds = f"that: {settings[THAT]}; {settings['where']}", builds.remark(settings.get("builds", {}))
-    print_notes(console, that, *kinds, settings["interval"], *machine.lines(result))
+    yield from (table, that, *kinds, settings["interval"])
+
+
+show = Printer(tables)
 
 
 def _name(row: results.Row) -> str:

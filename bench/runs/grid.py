@@ -9,6 +9,7 @@ from itertools import product
 from fastpaxos_live.config.cell import ConfigError, Limits, convert
 
 from ..load import generator
+from ..load.driver import OVERLAP_CLOSED
 from ..load.redis_benchmark import VALUE_BYTES, Shape
 from ..load.sizes import parse_size as parse_size
 from ..load.sizes import short_size
@@ -61,22 +62,30 @@ class Load:
     workload: Workload | None = None
     program: str = ""  # a command line
     rate: float = 0.0  # requests a second that are offered; 0: as many as the cell answers
+    overlap: bool = False  # its requests overlap, even if those of its workload do not
 
     def __str__(self) -> str:
         if self.program:
             return "the program's load"
         name = f"{self.workload.name} " if self.workload and self.workload.name else ""
-        return f"{name}{self.shape} of {self.value_bytes} B"
+        return f"{name}{self.shape}{' overlapping' * self.overlaps} of {self.value_bytes} B"
+
+    @property
+    def overlaps(self) -> bool:
+        """Whether a client sends without waiting for its replies."""
+        return self.overlap or bool(self.workload and self.workload.overlap)
 
     @property
     def requests_under_way(self) -> int:
         """The most requests that a batch can get."""
-        return UNKNOWN_BYTES if self.program else self.shape.clients * self.shape.depth
+        least = OVERLAP_CLOSED * self.overlaps
+        return UNKNOWN_BYTES if self.program else max(self.shape.clients * self.shape.depth, least)
 
     def as_workload(self) -> Workload:
         """Return the workload with this load's shape, sizes and rate."""
         workload = self.workload or replace(plain(), keys=keys_for(self.value_bytes))
-        return filled(replace(workload, shape=self.shape, value_bytes=self.value_bytes, rate=self.rate))
+        workload = replace(workload, shape=self.shape, value_bytes=self.value_bytes)
+        return filled(replace(workload, rate=self.rate, overlap=self.overlaps))
 
     @property
     def bytes_under_way(self) -> int:

@@ -4,6 +4,7 @@ from collections.abc import Callable, Sequence
 from contextlib import closing
 from dataclasses import replace
 from functools import partial
+from math import inf
 from typing import Any, NamedTuple
 
 import redis
@@ -15,13 +16,14 @@ from fastpaxos_live.testing import HOST
 from fastpaxos_live.text import Address, parse_address
 from fastpaxos_live.text import escape as escape_text
 
-from ..load import generator, redis_benchmark
+from ..load import generator, real, redis_benchmark
 from ..load.driver import Driver, Server, check, failure
 from ..load.generator import CONNECT_S, RELATIVE_ERROR, Load, Measured
 from ..load.measuring import Steps, medians
 from ..load.redis_benchmark import Shape
 from ..load.workload import Workload, plain
-from ..report import results
+from ..report import likeness, results
+from ..report import seconds as by_second
 from ..report.latencies import FLAWS, latency_notes, latency_text
 from ..report.tables import Parts, Printer, Table
 from ..systems import contestants
@@ -54,13 +56,20 @@ def run_workload(
     def measure(say: Callable[[str], None]) -> Measured:
         with closing(Driver(servers, login, seed)) as driver:
             driver.prepare(workload, lambda keys, _: say(f"writing the data: {keys:,} keys"))
+            send = partial(driver.measure, workload, wait_replicas=wait_replicas, reconnects=True)
             if warm_up_s:
                 say("warming up")
-                driver.measure(workload, warm_up_s, wait_replicas=wait_replicas, reconnects=True)
+                send(warm_up_s)
             say(f"{workload.shape} for {seconds:g} s")
-            return driver.measure(workload, seconds, wait_replicas=wait_replicas, reconnects=True)
+            before = driver.info() if workload.real else {}
+            measured = send(seconds, step_s=by_second.step_s(seconds))
+            if workload.real:
+                more["likeness"] = real.compared(workload.real, real.of_replay(before, driver.info(), measured))
+            return measured
 
-    found = _run(servers[0].address, workload, seconds, wait_replicas, measure, console)
+    more: dict[str, Any] = {}
+    warm_up_s = warm_up_s or real.WARM_UP_S * bool(workload.real)
+    found = _run(servers[0].address, workload, seconds, wait_replicas, measure, console) | more
     found["settings"] |= {"cells": len(servers), "seed": seed, "warm_up_s": warm_up_s}
     return found
 
@@ -121,7 +130,6 @@ def _run(
     measure: Callable[[Callable[[str], None]], Measured],
     console: Console,
 ) -> dict[str, Any]:
-    results.BUILD.mkdir(exist_ok=True)
     facts = results.facts(results.BUILD)
     with Steps(1, console) as step:
         step.rename(f"{workload.shape} for {seconds:g} s")
@@ -145,8 +153,10 @@ def _run(
         "workload": workload.name,
         "zipf": workload.zipf,
         "threads": workload.threads,
+        "overlap": workload.overlap,
     }
-    more = {"first_error": found.first_error, "misses": found.misses, "lost_connections": found.lost}
+    more: dict[str, Any] = {"first_error": found.first_error, "misses": found.misses, "lost_connections": found.lost}
+    more |= {"longest_silence_ms": found.silence_ns / 1e6, "timeline": by_second.rows_of(found, seconds)}
     return results.result("load", facts, settings, rows, **more, is_server_gone=found.is_gone)
 
 
@@ -181,20 +191,31 @@ def tables(result: dict[str, Any]) -> Parts:
         return
     rate = f"{settings['rate']:,.12g} requests/s offered" if settings["rate"] else "closed loop"
     name, cells = settings.get("workload", ""), settings.get("cells", 1)
-    title = f"{name} {settings['clients']} x {settings['depth']}, {rate}".strip() + f", {cells} cells" * (cells > 1)
+    shape = f"{settings['clients']} x {settings['depth']}{', overlapping' * settings.get('overlap', False)}"
+    title = f"{name} {shape}, {rate}".strip() + f", {cells} cells" * (cells > 1)
     times = {"p50_ms": "p50 ms", "p99_ms": "p99 ms", "p999_ms": "p99.9 ms", "max_ms": "max ms"}
     table = Table.headed(title, "", "requests/s", *times.values(), *FLAWS.values())
     for row in rows:
         figures = (*(latency_text(row, key, ".3f") for key in times), *(f"{row.get(key, 0):,}" for key in FLAWS))
         table.add_row(row["requests"], f"{row['rps']:,.0f}", *figures)
-    yield table
+    yield from (*by_second.tables(result), table, *likeness.tables(result))
     since, busy = "when a request was due" if settings["rate"] else "when it was sent", rows[0]["generator_cpu"]
     yield (
         f"latency counts from {since}, and is at most {settings['relative_error']:.1%} off; "
         f"{result['lost_connections']} connections lost; the generator took {busy:.0%} of a processor"
         + (", so it may be the limit: try --threads" if busy > 0.9 and not settings["rate"] else "")
     )
-    yield from latency_notes(rows, times)
+    yield from latency_notes([*rows, *result.get("timeline", ())], times)
+    if "longest_silence_ms" in result:
+        yield f"the longest time without a good reply: {result['longest_silence_ms']:,.1f} ms"
+    if rows[0].get("served_p99_ms", inf) < rows[0]["p99_ms"] / 2 - 1:
+        cure = "if your clients would not, use --overlap or more --clients"
+        cure = "give it an idle processor, or more --threads" if settings["overlap"] else cure
+        yield (
+            f"from their sending on, requests had a p99 of {rows[0]['served_p99_ms']:,.3f} ms. For the rest they "
+            f"waited in the generator{' for a free connection' * (not settings['overlap'])}: {cure}"
+        )
+    yield from likeness.sentences(result)
 
 
 show = show_compared = Printer(tables, names_machine=False)

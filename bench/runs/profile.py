@@ -186,9 +186,9 @@ def _functions(root: Node) -> list[Row]:
     ]
 
 
-def tables(result: dict[str, Any]) -> Parts:
+def tables(result: dict[str, Any], earlier: Mapping[str, Profile] | None = None) -> Parts:
     """Yield the kinds of work, the commands, the stages, and the functions with the most samples."""
-    for work in work_tables(by_role(result)) if "replicas" in result else ():
+    for work in work_tables(by_role(result), earlier) if "replicas" in result else ():
         yield from_rich(work, f"the loop's time by {work.columns[0].header}")
     yield from _details(result)
 
@@ -202,8 +202,6 @@ def _details(result: dict[str, Any]) -> Parts:
 
 
 def show(result: dict[str, Any], console: Console, earlier: Mapping[str, Profile] | None = None) -> None:
-    """Print those tables, the first two as `fastpaxos-live profile` does, and last the files."""
-    for work in work_tables(by_role(result), earlier) if "replicas" in result else ():
-        console.print(work, "")
+    """Print those tables, and last the files."""
     files = [f"flame graph: {result['flame']}", f"for speedscope: {result['speedscope']}"] if "flame" in result else []
-    print_parts([*_details(result), *machine.lines(result), *files], console)
+    print_parts([*tables(result, earlier), *machine.lines(result), *files], console)

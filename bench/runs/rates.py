@@ -2,6 +2,7 @@
 
 import time
 from collections.abc import Callable, Sequence
+from dataclasses import replace
 from typing import Any
 
 from ..report import intervals
@@ -13,6 +14,7 @@ KEPT_SHARE = 0.95  # of an offered rate, which the cell must answer
 LONG_WINDOWS = 16  # the long window is so many times as long as the others, ...
 LONG_S = 10.0  # ... but beyond this, only twice as long
 SAMPLES_MIN = 100 * intervals.BEYOND_MIN  # for a p99
+SPINNING_RATE = 40_000  # of pipelines; above it, the generator takes a whole processor even if it has little to do
 
 
 def long_s(seconds: float) -> float:
@@ -25,12 +27,20 @@ def is_in_time(row: Row, p99_ms: float) -> bool:
     return row["p99_ms"] <= p99_ms and "p99_ms" not in row.get("bounds", ()) and not row.get("repeats")
 
 
+def is_of_generator(row: Row, point: Point, p99_ms: float) -> bool:
+    """Return whether a miss may be the generator's: it has held the requests back, or had no time to read replies."""
+    is_exhausted = row.get("generator_cpu", 0) > 0.9 and point.load.rate / point.load.shape.depth < SPINNING_RATE
+    is_served = is_in_time(row | {"p99_ms": row.get("served_p99_ms", row["p99_ms"])}, p99_ms)
+    return not is_in_time(row, p99_ms) and (is_served or (is_exhausted and not row.get("repeats")))
+
+
 class Confirmations:
     """The long windows of a sweep."""
 
     def __init__(self, p99_ms: float) -> None:
         self._p99_ms = p99_ms
         self._found: dict[tuple[str, float], Row] = {}  # by policy and rate
+        self._overlapping: dict[tuple[str, float], Row] = {}
 
     def take(
         self, measure: Measure, points: Sequence[Point], seconds: float, deadline: float, step: Callable[[str], None]
@@ -51,26 +61,56 @@ class Confirmations:
                     step(f"confirming {mine[-1].load.rate:,.0f}/s under {policy}")
                     if self._is_confirmed(measure, mine.pop(), seconds):
                         mine.clear()
+        for policy in dict.fromkeys(point.setting.fsync for point in points):
+            rows = [(self.judged(point), point) for point in points if point.setting.fsync == policy]
+            missed = [pair for pair in rows if pair[0]["rate"] > highest([row for row, _ in rows])[policy]]
+            row, point = min(missed, key=lambda pair: pair[0]["rate"], default=({}, points[0]))
+            has_time = time.monotonic() < deadline or not self._overlapping
+            if row.get("limited_by") == "connections" and has_time:
+                step(f"{point.load.rate:,.0f}/s under {policy}, overlapping")
+                overlapping = Point(point.setting, replace(point.load, overlap=True))
+                self._overlapping[policy, point.load.rate] = self._long_window(measure, overlapping, row, seconds)
 
     def _is_confirmed(self, measure: Measure, point: Point, seconds: float) -> bool:
-        short, rate = point.row(), point.load.rate
+        found = self._found[point.setting.fsync, point.load.rate] = self._long_window(
+            measure, point, point.row(), seconds
+        )
+        return bool(found["is_kept"])
+
+    def _long_window(self, measure: Measure, point: Point, short: Row, seconds: float) -> Row:
+        rate = point.load.rate
         seconds = long_s(turns.window_s(point.setting, seconds))
-        seconds = max(seconds, min(LONG_S, (SAMPLES_MIN - short["samples"]) / rate))
+        seconds = max(seconds, min(LONG_S, (SAMPLES_MIN - short["samples"] * bool(point.runs)) / rate))
         figures, measured = measure(point, seconds)
         found = {**figures, "seconds": seconds, "bounds": measured.bounds()}
         # A lax p99 would let a queue grow unseen. The spread of the latencies may stretch the replies, but no more.
-        has_no_backlog = found["rps"] >= KEPT_SHARE * rate * seconds / (seconds + short["p99_ms"] / 1000)
-        is_kept = has_no_backlog and is_in_time(found, self._p99_ms)
-        self._found[point.setting.fsync, rate] = found | {"is_kept": is_kept}
-        return is_kept
+        has_no_backlog = found["rps"] >= KEPT_SHARE * rate * seconds / (
+            seconds + min(short["p99_ms"], self._p99_ms) / 1000
+        )
+        return found | {"is_kept": has_no_backlog and is_in_time(found, self._p99_ms)}
 
     def judged(self, point: Point) -> Row:
-        """Return the row of a point with its long window, and `is_kept`, which is None if that is unknown."""
-        row, long = point.row(), self._found.get((point.setting.fsync, point.load.rate))
+        """Return the row of a point with its long window, and `is_kept`, which is None if that is unknown.
+
+        It is also unknown if the row is `limited_by` the "generator", or by its "connections". A window in which the
+        requests overlap settles the latter: if the cell misses the aim there, too, it would with any clients.
+        """
+        key = point.setting.fsync, point.load.rate
+        row, long, overlapping = point.row(), self._found.get(key), self._overlapping.get(key)
         is_kept = long["is_kept"] if long else None if is_in_time(row, self._p99_ms) else False
         if is_kept and long and not intervals.has_samples(99, row["samples"] + long["samples"]):
             is_kept = None
-        return row | {"is_kept": is_kept} | ({"long_window": long} if long else {})
+        last = overlapping or long or row
+        if is_kept is False and (last.get("is_kept") or self._is_of_generator(last, point)):
+            is_free = point.load.overlaps or (overlapping and not overlapping["is_kept"])
+            is_kept, row = None, row | {"limited_by": "generator" if is_free else "connections"}
+        windows = {"long_window": long, "overlapping_window": overlapping}
+        return row | {"is_kept": is_kept} | {name: window for name, window in windows.items() if window}
+
+    def _is_of_generator(self, row: Row, point: Point) -> bool:
+        # A backlog within a lax p99 is the generator's queue, unless the requests overlap.
+        has_queue = is_in_time(row, self._p99_ms) and row.get("served_p99_ms", row["p99_ms"]) < row["p99_ms"] / 2
+        return has_queue or is_of_generator(row, point, self._p99_ms)
 
 
 def highest(rows: Sequence[Row]) -> dict[str, float]:

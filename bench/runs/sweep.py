@@ -14,7 +14,7 @@ from typing import Any
 
 from rich.console import Console
 
-from ..load import driver
+from ..load import driver, pauses
 from ..load.measuring import Steps
 from ..load.redis_benchmark import Shape
 from ..report import advice, choice, intervals, results, sweep_text
@@ -72,6 +72,7 @@ class _Sweep:
     tables: list[Table] = field(default_factory=list)
     offered: list[Table] = field(default_factory=list)
     aimed: list[Point] = field(default_factory=list)  # for a workload with a rate: the advised point of each policy
+    more: dict[str, Any] = field(default_factory=dict)  # further keys of the result
     confirmations: rates.Confirmations = field(init=False)
 
     def __post_init__(self) -> None:
@@ -83,7 +84,10 @@ class _Sweep:
 
     def measure(self, cell: Windows, core: str, deadline: float, step: Steps) -> None:
         """Measure all points of one core, and if it is the first one, the offered rates."""
-        cell.say = step.rename
+        cell.say, cell.slow_ms = step.rename, self.offers.p99_ms if self.offers else 0.0
+        if self.grid.workload and self.grid.workload.real and not self.tables:
+            step("comparing the replay with its traffic")
+            self.more["likeness"] = cell.likeness(self.grid.loads()[0])
         tables = [self._table(cell, core, load, step) for load in self.grid.loads()]
         points = sum(len(table.due()) for table in tables)
         for table in tables:
@@ -109,6 +113,7 @@ class _Sweep:
             step.expect(len(policies))
             judged = self.offered[0].finished() if has_offers else self.aimed
             self.confirmations.take(cell.take, judged, seconds, deadline, step)
+        self.more["pauses"] = pauses.together([self.more.get("pauses", {}), cell.pauses])
 
     def _table(self, cell: Windows, core: str, load: Load, step: Steps) -> Table:
         # A first window warms the cell up, and shows the latency, and which limits of the ladder can cut a batch.
@@ -154,7 +159,7 @@ class _Sweep:
         delay_ms, fsync = self.described["delay_ms"], self.grid.base.fsync
         found = _result(facts, points, self.seconds, delay_ms, self.default, self.where, fsync)
         found["settings"] |= self.described
-        found |= {"controls": controls, "rate_rows": rate_rows}
+        found |= {"controls": controls, "rate_rows": rate_rows, **self.more}
         if self.offers is not None and (rate_rows or self.aimed):
             found["settings"]["p99_ms"] = self.offers.p99_ms
             found["advice"] |= {"highest_rates": rates.highest(rate_rows)} if rate_rows else {}
@@ -255,6 +260,7 @@ def _result(
         "default_window": default[1],
         "risk": intervals.RISK,
         "where": "all processes and the load share this machine; the settings of one cell take turns",
+        "overlap": load.overlaps,
         **({"program": load.program} if load.program else {}),
         **({"workload": load.workload.name} if load.workload and load.workload.name else {}),
     }

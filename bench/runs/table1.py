@@ -15,11 +15,12 @@ from rich.console import Console
 
 from fastpaxos_live.testing import Cell
 
-from ..load.generator import Load
+from ..load.generator import PERCENTS, Load
 from ..load.measuring import Steps, medians
 from ..load.redis_benchmark import Shape
 from ..report import paper, results
-from ..report.intervals import _deviation_text, has_samples
+from ..report.intervals import _deviation_text
+from ..report.latencies import latency_text, shown
 from ..report.results import Row
 from ..report.tables import Parts, Printer, Table, _rounds_text
 from ..systems import distance, patient
@@ -278,6 +279,7 @@ def _row(line: paper.Line, replicas: int, core: str, runs: list[Figures]) -> Row
         "keys": _load(line).keys,
         "requests": round(of["requests"]),
         "rps_of_rounds": [run["rps"] for run in runs],
+        "derived": ["paper_mean_ms"],  # the paper prints no latency
         "note": "",
     }
 
@@ -286,7 +288,6 @@ def tables(result: dict[str, Any]) -> Parts:
     """Yield throughput, its ratios and latency, then the conditions of the run."""
     settings, has_snapshots = result["settings"], any("snapshots" in row for row in result["rows"])
     yield from (table(result["rows"]) for table in (_throughput, _ratios, _latency, _snapshots))
-    fewest = min(map(_samples, result["rows"]))
     slow = sum(min(row["rps_of_rounds"]) < max(row["rps_of_rounds"]) / 2 for row in result["rows"])
     yield (
         f"{_rounds_text(settings)} \N{PLUS-MINUS SIGN} their standard deviation; fsync {settings['fsync']}; "
@@ -295,7 +296,7 @@ def tables(result: dict[str, Any]) -> Parts:
     yield settings["where"]
     yield "Paxos, 3DB: the paper's Chubby of about 2006, on five servers. A range: with and without a snapshot"
     yield f"*: {settings['latency_of_the_paper']}"
-    if not has_samples(99.9, fewest):
+    if any(shown(row, key) is None for row in result["rows"] for key in PERCENTS):
         yield "-: too few writes for that percentile"
     if slow:
         yield f"the machine had slow minutes: in {slow} of the rows, a round has under half of the best rate"
@@ -361,14 +362,8 @@ def _snapshots(rows: list[Row]) -> Table:
     return table
 
 
-def _samples(row: Row) -> int:
-    return row.get("samples", row["requests"])  # a release took its percentiles from single rounds
-
-
 def _times(row: Row) -> tuple[str, str]:
-    percents = {"p50_ms": 50, "p99_ms": 99, "p999_ms": 99.9}
-    texts = (f"{row[key]:.2f}" if has_samples(percent, _samples(row)) else "-" for key, percent in percents.items())
-    return f"{row['mean_ms']:.2f}", " / ".join(texts)
+    return f"{row['mean_ms']:.2f}", " / ".join(latency_text(row, key, ".2f") for key in PERCENTS)
 
 
 show = Printer(tables)

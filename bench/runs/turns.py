@@ -12,7 +12,7 @@ from random import Random
 from statistics import fmean, median
 from typing import Any
 
-from ..load import generator
+from ..load import generator, pauses
 from ..load.generator import Measured
 from ..load.measuring import Steps
 from ..report import choice, intervals
@@ -68,7 +68,7 @@ class Point:
         rps = fmean([run["rps"] for run in self.runs], [one.elapsed_s for one in self.histograms])
         repeats = sum(run.get("repeats", 0) for run in self.runs)
         more = {"rps": rps, "mean_ms": together.mean_ms, "bounds": together.bounds(), "repeats": repeats}
-        return {**together.figures(), **more}
+        return {**together.figures(), **more, **pauses.together(self.runs)}
 
     def of_rounds(self, rounds: Sequence[int]) -> "Point":
         """Return the point with only those of these rounds that it has."""

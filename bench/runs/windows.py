@@ -4,7 +4,7 @@ import os
 import sys
 import time
 from collections.abc import Callable
-from contextlib import ExitStack
+from contextlib import ExitStack, closing
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -15,7 +15,7 @@ from fastpaxos_live.ops.remote.query import fetch
 from fastpaxos_live.testing import Cell, wait_until
 from fastpaxos_live.text import parse_address
 
-from ..load import build
+from ..load import build, pauses, real
 from ..load.generator import Measured
 from ..load.program import Program, counted
 from ..load.redis_benchmark import LoadError, _SetupError
@@ -29,6 +29,7 @@ from .turns import Point
 
 WARM_UP_S = 0.05
 START_S = 30.0  # for a program to send its first write
+COMPARED_RATES = 300.0, 5000.0  # between these a replay has enough requests, and leaves the cell at ease
 STARTS_MAX = 5  # of a program, for one window
 
 _Data = tuple[Workload | None, int]  # a workload, and the size of its values
@@ -60,6 +61,9 @@ class Windows:
         """`own` is the setting that the cell has without a trial. The workloads' keys get the prefix."""
         self.cell = cell
         self.say: Callable[[str], None] = lambda text: None  # gets the progress of long preparations
+        self.slow_ms = 0.0  # at a rate, a window counts the requests that take longer, and those that pauses explain
+        self.pauses: dict[str, float] = {}  # of the machine, in all windows so far
+        self._witness = stack.enter_context(closing(pauses.Witness()))
         self._stack = stack
         self._own = values_of(own)
         self._prefix = prefix
@@ -79,6 +83,21 @@ class Windows:
         before = self.cell.repeats
         figures, found = self.cell.at_master(name, lambda: self._window(point, seconds, name, is_cold))
         return figures | {"repeats": self.cell.repeats - before}, found
+
+    def likeness(self, load: Load) -> list[dict[str, Any]]:
+        """Return the rows of `real.compared` for a load whose workload has real figures, at about their rate."""
+        counts = load.workload.real if load.workload else None
+        assert counts is not None
+        rate = min(max(counts.requests / counts.seconds, COMPARED_RATES[0]), COMPARED_RATES[1])
+        self._prepare(load := replace(load, rate=rate))
+        cell, workload = self.cell, self._workloads[load]
+
+        def replay() -> real.Counts:
+            cell.load(workload, real.WARM_UP_S, "the comparison")
+            before, measured = cell.info(), cell.load(workload, real.CHECK_S, "the comparison")
+            return real.of_replay(before, cell.info(), measured)
+
+        return real.compared(counts, cell.at_master("the comparison", replay))
 
     def _prepare(self, load: Load) -> None:
         if load.program:
@@ -113,15 +132,19 @@ class Windows:
             light = (
                 replace(workload, shape=replace(workload.shape, depth=1)) if point.setting.batch_requests else workload
             )
-            cell.load(light, min(seconds, WARM_UP_S), name)
+            cell.load(light, min(seconds, WARM_UP_S), name, self.slow_ms)
+        self._witness.take()
         before, syncs, began = cell.info(), self._syncs(), time.monotonic()
         if self._program is None:
-            found = cell.load(self._workloads[point.load], seconds, name)
+            found = cell.load(self._workloads[point.load], seconds, name, self.slow_ms)
             figures = found.figures()
         else:
             found, rate = self._watch(self._program, min(seconds, PART_S))
             figures = found.figures() | {"rps": rate}
         after, synced, elapsed_s = cell.info(), self._syncs(), time.monotonic() - began
+        stops, taken = self._witness.take()
+        figures |= taken | pauses.figures(found, stops, 1000 * began, 1000 * (began + elapsed_s), self.slow_ms)
+        self.pauses = pauses.together([self.pauses, figures])
         operations, batches = (after[key] - before[key] for key in ("operations_applied", "instance_applied"))
         figures |= {"mean_ms": found.mean_ms, "batch_operations": operations / max(1, batches)}
         if syncs is not None and synced is not None:

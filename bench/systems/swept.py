@@ -165,8 +165,8 @@ class SweptCell:
             )
         return allowed
 
-    def load(self, workload: Workload, seconds: float, name: str) -> Measured:
-        """Run a workload for that long, or longer if nothing is answered in that time."""
+    def load(self, workload: Workload, seconds: float, name: str, slow_ms: float = 0.0) -> Measured:
+        """Run a workload for that long, or longer if nothing is answered in that time. `slow_ms` is the driver's."""
         under_way = workload.shape.clients * workload.shape.depth * workload.longest_bytes()
         parts: list[Measured] = []
         part_s = min(seconds, PART_S)
@@ -179,7 +179,7 @@ class SweptCell:
             memory: Any = self.master.info("memory")
             allowed = self.allowed_bytes(memory, under_way) if workload.may_write else 0
             try:
-                parts.append(self._driver.measure(workload, part_s, bytes_max=allowed).flawless(name))
+                parts.append(self._driver.measure(workload, part_s, bytes_max=allowed, slow_ms=slow_ms).flawless(name))
                 is_answered = True
             except generator._Unanswered as error:  # a busy machine may not even run the generator in so short a time
                 if part_s > PART_S:

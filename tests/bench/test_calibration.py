@@ -12,7 +12,7 @@ from math import inf
 import numpy as np
 import pytest
 from bench.__main__ import app
-from bench.load import generator
+from bench.load import generator, pauses
 from bench.load.driver import Driver, Server
 from bench.load.measuring import Steps, medians
 from bench.load.redis_benchmark import Shape
@@ -244,3 +244,72 @@ def test_a_request_of_several_commands_fails_once():
         found = driver.measure(both, 0.1)
         driver.close()
     assert (found.answered, found.errors, found.late) == (1, 9, 0)
+
+
+# --- overlap, and the generator's own queue
+def test_requests_that_overlap_on_one_connection_do_not_wait_for_each_other(load):
+    script = Script(delay_s=0.1, reply=lambda _, words: b"-ERR\r\n" if words[0] == b"SET" else b"$1\r\nv\r\n")
+    with Scripted(script) as server:
+        row = load(server, "--rate 400 --clients 1 --reads 0.7 --overlap --seconds 0.25")[1]["rows"]
+    sets = sum(event.words[0] == b"SET" for event in server.record)
+    assert [(one["samples"], one["errors"]) for one in row] == [(100 - sets, sets), (0, sets), (100 - sets, 0)]
+    assert 100 <= row[2]["p50_ms"] < 1000, "one after the other, they would take 10 s"
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("rate", [0, 200])
+def test_overlapping_requests_that_a_death_takes_are_all_counted(load, rate):
+    with Scripted(Script(delay_s=0.2, death_at=30, dead_s=0.2)) as server:
+        code, result, _ = load(server, f"--rate {rate} --clients 1 --overlap --value-bytes 64K --seconds 1")
+    row, good = result["rows"][0], sum(event.is_good for event in server.record)
+    assert (
+        (code, row["samples"] - row["late"]) == (0, good) and row["late"] >= 31 and (not rate or row["samples"] == 200)
+    )
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("script", "is_kept", "limited_by"), [(Script(delay_s=0.05), None, "connections"), (Script(rate=100), False, None)]
+)
+def test_a_miss_in_the_generators_queue_is_no_no(script, is_kept, limited_by):
+    point, confirmations = turns.Point(BASE, Load(100, Shape(2, 1), rate=200)), rates.Confirmations(300)
+    with Scripted(script) as server:
+        figures, measured = windows_of(server)(point, 1)
+        point.runs, point.histograms = [figures], [measured]
+        confirmations.take(windows_of(server), [point], 0.1, inf, lambda text: None)
+    row = confirmations.judged(point)
+    assert (row["is_kept"], row.get("limited_by")) == (is_kept, limited_by) and row["served_p99_ms"] < 300 < row[
+        "p99_ms"
+    ]
+
+
+@pytest.mark.long
+def test_a_pause_is_in_the_longest_silence_and_in_its_second(load, tmp_path):
+    with Scripted(Script(death_at=250, dead_s=0.6)) as server:
+        _, result, said = load(server, "--rate 200 --clients 4 --seconds 5")
+    assert 600 <= result["longest_silence_ms"] < 1500 and "the longest time without a good reply" in said
+    seconds = result["timeline"]
+    assert [bool(one["failed"]) for one in seconds] == [False, True, False, False, False]
+    assert max(one["max_ms"] for one in seconds[1:3]) > 500 and (tmp_path / "figures/load.png").exists()
+
+
+@pytest.mark.parametrize(("stops", "share"), [([], 0), ([(100, 115), (200, 215)], 1), ([(140, 155)], 0)])
+def test_only_slow_requests_near_the_machines_pauses_are_theirs(stops, share):
+    at_ms = np.array([101.0, 102, 103, 201, 202, 203])
+    measured = generator.Measured(np.array([0, 1]), np.array([[600, 0]]), [1], 0.3, 0, 0, "", 0, 0, 0)
+    found = pauses.figures(replace(measured, slow_at_ms=at_ms, slow_counts=np.full(6, 2)), stops, 0, 300, 10)
+    assert (found["slow_requests"], found["paused_requests"]) == (12, 12 * share)
+    always = replace(measured, slow_at_ms=np.arange(301.0), slow_counts=np.full(301, 2))
+    assert pauses.figures(always, stops, 0, 300, 10)["paused_requests"] == 0, "an overload is the cell's"
+
+
+@pytest.mark.long
+def test_loads_side_by_side_write_nothing_in_common_and_name_their_disk(tmp_path):
+    with Scripted() as server:
+        words = f"load {server.address} --rate 50 --clients 1 --seconds 0.2 --data-dir {tmp_path}/data --out {tmp_path}"
+        command = [sys.executable, "-m", "bench", *words.split()]
+        loads = [subprocess.Popen(command, cwd=ROOT, stdout=subprocess.DEVNULL) for _ in range(3)]
+        assert [one.wait() for one in loads] == [0] * 3
+    results = [json.loads(path.read_text()) for path in tmp_path.glob("runs/*.json")]
+    assert [one["machine"]["directory"] for one in results] == [str(tmp_path / "data")] * 3
+    assert f"in {tmp_path}/data on " in " ".join(machine.lines(results[0])) and not [*(tmp_path / "data").iterdir()]

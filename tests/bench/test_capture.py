@@ -136,7 +136,7 @@ def test_a_cells_traffic_is_replayed_without_errors_and_without_its_secrets(tmp_
             _, written, workload = capture(b"".join(takewhile(lambda one: b"the end" not in one, monitored)))
         assert not any(secret in written for secret in (MARK, NUMBER, NUMBER[:4]))
         assert "100% of those on data" in written and "reach beyond their keys: " in written
-        assert 'redis.call("PEXPIRE", KEYS[1], "7300000")' in written and "whose source was not seen" in written
+        assert 'redis.call("PEXPIRE", KEYS[1], "7300000")' in written and written.count("script = ") == 2
         before = set(client.keys())
         with closing(Driver([Server(address)], login)) as sender:
             sender.prepare(workload)
@@ -288,7 +288,9 @@ def test_the_clients_of_a_unix_socket_are_not_taken_for_one(capture):
     assert workload.shape.clients == 50 and any("Unix socket" in guess for guess in found["guessed"])
 
 
-@pytest.mark.parametrize("source", ["me:{}@h:1/0", "redis:/:{}@h:1", "h:1,password=a/{}=,ssl=True"])
+@pytest.mark.parametrize(
+    "source", ["me:{}@h:1/0", "redis:/:{}@h:1", "h:1,password=a/{}=,ssl=True", "{}@h:1", "a/{}@h:1", "{}@h"]
+)
 def test_a_mistyped_address_is_refused_without_its_password(source, tmp_path, capsys):
     assert app(["capture", source.format(MARK), "--out", str(tmp_path)], standalone_mode=False) == 2
     said = capsys.readouterr().err
@@ -360,7 +362,7 @@ def monitor(send, path=None, got=None):
 
 
 @pytest.mark.parametrize("scheme", ["redis", "unix"])
-def test_a_capture_logs_in_and_sends_nothing_but_info_and_monitor(tmp_path, capsys, scheme):
+def test_a_capture_that_may_not_ask_logs_in_and_sends_nothing_but_info_and_monitor(tmp_path, capsys, scheme):
     def send(client):
         client.sendall(f"+{line('AUTH', MARK)}+{line('GET', 'k')}".encode())
         client.shutdown(socket.SHUT_WR)
@@ -368,7 +370,8 @@ def test_a_capture_logs_in_and_sends_nothing_but_info_and_monitor(tmp_path, caps
 
     got = []
     with monitor(send, str(tmp_path / "s") if scheme == "unix" else None, got) as (address, ended):
-        code = app(["capture", f"{scheme}://:{MARK}@{address}", "--out", str(tmp_path)], standalone_mode=False)
+        words = ["capture", f"{scheme}://:{MARK}@{address}", "--no-ask", "--out", str(tmp_path)]
+        code = app(words, standalone_mode=False)
         assert not code and ended.wait(WAIT_S)
     assert got == [request(b"AUTH", b"default", MARK.encode()), request(b"INFO", b"replica"), b""]
     said = capsys.readouterr()

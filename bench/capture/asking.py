@@ -1,0 +1,115 @@
+"""What a capture asks a live server besides MONITOR: its counters, and the sizes of a few keys.
+
+It reads no value, and leaves idle times as they are. No message quotes a reply, since an error may name a key.
+"""
+
+import re
+import socket
+import time
+from collections.abc import Callable, Sequence
+from typing import NamedTuple
+
+from fastpaxos_live.testing import request
+
+from ..load import real
+
+ASKED_MAX = 1000  # keys
+ASKING_S = 5.0  # after which no further key is asked for
+REPLY_S = 10.0
+KEY_BYTES = 56  # of MEMORY USAGE that are neither the key nor its contents, about
+_LENGTHS = {"string": b"STRLEN", "hash": b"HLEN", "list": b"LLEN", "set": b"SCARD", "zset": b"ZCARD", "stream": b"XLEN"}
+# What an element takes besides its bytes, by the encoding of its collection. The others are compact.
+_OVERHEADS = {"hashtable": 40, "skiplist": 90}
+_COMPACT_BYTES = 3
+_CELL_BYTES = 8
+
+
+class Stored(NamedTuple):
+    """A key, as the server describes it."""
+
+    type: str  # "none" if it does not exist
+    bytes: int = 0  # of its contents, with their overhead
+    length: int | None = None  # None: it could not be asked for without touching the key
+    overhead: int = 0  # of each element
+
+
+Ask = Callable[[Sequence[tuple[int, str]]], list[Stored]]  # keys, each after its database
+
+
+class Asking:
+    """A connection for questions. Once one has failed, it asks no more."""
+
+    def __init__(self, sock: socket.socket) -> None:
+        sock.settimeout(REPLY_S)
+        self.has_failed = False
+        self._sock = sock
+        self._replies = sock.makefile("rb")
+        self._may_measure: bool | None = None  # lengths, which are accesses unless the server is told otherwise
+        self._is_cell = self._counts_uses = False
+        self._database = self._asked = 0
+        self._deadline_s = 0.0
+
+    def close(self) -> None:
+        """Let go of the socket, which stays open."""
+        self._replies.close()
+
+    def _call(self, *words: bytes) -> bytes | None:
+        # Returns None for a refusal, and b"" for nil.
+        try:
+            self._sock.sendall(request(*words))
+            line = self._replies.readline(1000)
+            if size := re.fullmatch(rb"\$(\d{1,6})\r\n", line):
+                return self._replies.read(int(size[1]) + 2)[:-2]
+        except OSError:
+            line = b""
+        self.has_failed |= not line.endswith(b"\n") or line[:1] not in b"+-:$"
+        return None if self.has_failed or line[:1] == b"-" else b"" if line[:1] == b"$" else line[1:].strip()
+
+    def info(self, *sections: bytes) -> str:
+        """Return the text of INFO; "" if it is refused."""
+        text = "" if self.has_failed else (self._call(b"INFO", *sections) or b"").decode("latin-1")
+        self._is_cell |= real.is_cell(real.parsed(text))
+        self._counts_uses |= re.search(r"^maxmemory_policy:\w+-l[rf]u", text, re.M) is not None
+        return text
+
+    def keys(self, asked: Sequence[tuple[int, str]]) -> list[Stored]:
+        """Describe as many of these keys as the server and the bounds allow, from the first one on."""
+        if self._may_measure is None and not self.has_failed:
+            self._deadline_s = time.monotonic() + ASKING_S
+            is_heeded = not (self._is_cell and self._counts_uses)
+            self._may_measure = self._call(b"CLIENT", b"NO-TOUCH", b"ON") == b"OK" and is_heeded
+        found = []
+        for database, key in asked:
+            if self.has_failed or self._asked >= ASKED_MAX or time.monotonic() > self._deadline_s:
+                break
+            self._asked += 1
+            if (one := self._key(database, key.encode("latin-1"))) is None:
+                self.has_failed = True
+            else:
+                found.append(one)
+        return found
+
+    def _key(self, database: int, key: bytes) -> Stored | None:
+        if database != self._database and self._call(b"SELECT", b"%d" % database) is None:
+            return None
+        self._database = database
+        if (kind := self._call(b"TYPE", key)) is None:
+            return None
+        if (name := kind.decode("latin-1")) not in _LENGTHS:
+            return Stored("none")
+        length = _number(self._call(_LENGTHS[name], key)) if self._may_measure else None
+        if name == "string" and length is not None:
+            return Stored(name, length, length)
+        if (usage := self._call(b"MEMORY", b"USAGE", key)) is None and length is None:
+            return None
+        if usage == b"" or length == 0:  # it has gone meanwhile, or is an empty stream
+            return Stored("none")
+        overhead = _CELL_BYTES
+        if not self._is_cell and name != "string":
+            encoding = (self._call(b"OBJECT", b"ENCODING", key) or b"").decode("latin-1")
+            overhead = _OVERHEADS.get(encoding, _COMPACT_BYTES)
+        return Stored(name, max(0, (_number(usage) or 0) - len(key) - KEY_BYTES), length, overhead)
+
+
+def _number(reply: bytes | None) -> int | None:
+    return int(reply) if reply and reply.isdigit() and len(reply) < 19 else None

@@ -1,0 +1,113 @@
+"""The machine's own pauses beside a measurement, and how much of its tail they explain.
+
+A hypervisor or a container's quota stops all processes now and then. A process that only sleeps sees that, while a
+pause of the cell alone does not touch it. Stolen time and the cgroup's counters then tell who has taken the time.
+"""
+
+import os
+import re
+import subprocess
+import sys
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from pathlib import Path
+
+import numpy as np
+
+from .generator import Measured
+
+NAP_MS = 2.0
+PAUSE_MS = 3.0  # a sleeper that wakes later than this was held up
+SUMS = ("pauses", "paused_ms", "stolen_ms", "throttled_ms", "watched_ms", "slow_requests", "paused_requests")
+LONGEST = "longest_pause_ms"
+# It prints each pause, and ends with its input. It answers a byte with an empty line, after all pauses before that.
+_SLEEPER = f"""
+import os, select, time
+before = time.monotonic() * 1000
+while True:
+    is_asked, now = select.select([0], [], [], {NAP_MS / 1000})[0], time.monotonic() * 1000
+    if now - before > {NAP_MS + PAUSE_MS}:
+        os.write(1, b"%.2f %.2f\\n" % (before + {NAP_MS / 2}, now))
+    if is_asked and not (os.read(0, 1) and os.write(1, b"\\n")):
+        break
+    before = time.monotonic() * 1000
+"""
+
+Pause = tuple[float, float]  # its beginning and its end, in ms of the monotonic clock
+
+
+class Witness:
+    """A process that only sleeps, until it is closed."""
+
+    def __init__(self) -> None:
+        command, pipe = [sys.executable, "-I", "-S", "-c", _SLEEPER], subprocess.PIPE
+        self._process = subprocess.Popen(command, stdin=pipe, stdout=pipe, stderr=subprocess.DEVNULL)
+        self._counters = _counters()
+
+    def close(self) -> None:
+        """End the process."""
+        self._process.kill()
+        self._process.communicate()
+
+    def take(self) -> tuple[list[Pause], dict[str, float]]:
+        """Return the pauses since the last call, and what the system's counters have added."""
+        assert self._process.stdin is not None and self._process.stdout is not None
+        pauses = []
+        with suppress(BrokenPipeError):  # Ctrl-C reaches it, too
+            os.write(self._process.stdin.fileno(), b"?")
+            while words := self._process.stdout.readline().split():
+                pauses.append((float(words[0]), float(words[1])))
+        before, self._counters = self._counters, _counters()
+        return pauses, {name: value - before.get(name, value) for name, value in self._counters.items()}
+
+
+def _counters() -> dict[str, float]:
+    found = {}
+    with suppress(OSError, IndexError, ValueError), open("/proc/stat") as stat:
+        found["stolen_ms"] = 1000 * int(stat.readline().split()[8]) / os.sysconf("SC_CLK_TCK")
+    with suppress(OSError):
+        for line in Path("/proc/self/cgroup").read_text().splitlines():
+            _, controllers, place = line.split(":", 2)
+            if not controllers or "cpu" in controllers.split(","):
+                root = Path("/sys/fs/cgroup", controllers)
+                own = root / place.lstrip("/")
+                # A quota may be on any level above, and a container may see only its own.
+                levels = [own, *(one for one in own.parents if one.is_relative_to(root))]
+                found["throttled_ms"] = found.get("throttled_ms", 0) + sum(map(_throttled_ms, levels))
+    return found
+
+
+def _throttled_ms(cgroup: Path) -> float:
+    with suppress(OSError):
+        if found := re.search(r"^throttled_(usec|time) (\d+)", (cgroup / "cpu.stat").read_text(), re.M):
+            return int(found[2]) / (1e3 if found[1] == "usec" else 1e6)
+    return 0.0
+
+
+def figures(
+    measured: Measured, pauses: Sequence[Pause], began_ms: float, ended_ms: float, slow_ms: float
+) -> dict[str, float]:
+    """Return the figures of the pauses in a window. `paused_requests` are those of its slow ones that they explain.
+
+    Those were due in a pause or next to it, and exceed the number that is slow in as much time elsewhere.
+    """
+    lengths = [end - begin for begin, end in pauses]
+    found = {"pauses": len(pauses), "paused_ms": sum(lengths), LONGEST: max(lengths, default=0.0)}
+    found["watched_ms"] = ended_ms - began_ms
+    if measured.slow_at_ms is None or measured.slow_counts is None:
+        return found
+    is_near = np.zeros(int(ended_ms - began_ms) + 1, bool)
+    for begin, end in pauses:
+        if 2 * (end - begin) >= slow_ms - measured.percentile_ms(50):  # a shorter one makes no request that slow
+            first, last = begin - slow_ms - 1, 2 * end - begin  # a backlog takes a while, too
+            is_near[max(0, int(first - began_ms)) : max(0, int(last - began_ms) + 1)] = True
+    places = np.clip((measured.slow_at_ms - began_ms).astype(int), 0, len(is_near) - 1)
+    slow, near = int(measured.slow_counts.sum()), int(measured.slow_counts[is_near[places]].sum())
+    by_chance = (slow - near) * is_near.sum() / (~is_near).sum() if not is_near.all() else near
+    return found | {"slow_requests": slow, "paused_requests": max(0.0, float(near - by_chance))}
+
+
+def together(windows: Sequence[Mapping[str, float]]) -> dict[str, float]:
+    """Return the figures of the pauses in several windows."""
+    found = {key: sum(one.get(key, 0) for one in windows) for key in SUMS if any(key in one for one in windows)}
+    return found | {LONGEST: max(one.get(LONGEST, 0) for one in windows)} if found else {}

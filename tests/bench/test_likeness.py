@@ -1,0 +1,158 @@
+"""What keeps a replay like its traffic, and what a capture asks a server for that."""
+
+import json
+import threading
+from contextlib import closing, contextmanager
+from dataclasses import replace
+from random import Random
+
+import pytest
+from bench.__main__ import app
+from bench.capture.asking import Asking
+from bench.load import driver, real, workload_file
+from bench.load.driver import Driver, Server
+from bench.load.real import Counts
+from bench.report import likeness
+from tests.bench.test_capture import MARK, line
+from tests.bench.test_capture import capture as capture
+from tests.bench.test_replay import fresh_redis
+
+from fastpaxos_live.client.login import Login
+from fastpaxos_live.testing import HOST, LONG_LEASE, Cell, connect, wait_until
+from fastpaxos_live.text import Address
+
+
+def lines_of(requests):
+    return [line(*map(str, words), at=at / 1000, client=client) for at, (client, *words) in enumerate(requests)]
+
+
+@contextmanager
+def replayed(workload, directory, seconds=0.3):
+    with fresh_redis(directory) as port, connect(port) as client:
+        with closing(Driver([Server(Address(HOST, port))])) as sender:
+            sender.prepare(workload)
+            yield client, sender.measure(replace(workload, rate=20_000, overlap=True), seconds).flawless("the replay")
+
+
+def test_what_is_bounded_in_the_traffic_is_bounded_in_the_replay(capture, tmp_path):
+    requests = []
+    for n in range(400):
+        chat, entry, job = f"chat:{n // 20}", f"17-{n}", "j" * (n % 9 + 1)
+        commands = (
+            f"RPUSH {chat} v; LRANGE {chat} 0 -1; XADD orders * f v; XREADGROUP GROUP g c COUNT 9 STREAMS orders >; "
+            f"XACK orders g {entry}; XDEL orders {entry}; LPUSH active {job}; LREM active -1 {job}"
+        )
+        requests += [(f"h:{n % 8}", *one.split()) for one in commands.split(";")]
+    workload = capture(lines_of(requests))[2]
+    with replayed(workload, tmp_path / "redis") as (client, found):
+        assert found.answered > 4000 and max(map(client.llen, client.keys("capture:chat:*"))) <= 20
+        assert client.xlen("capture:orders") < 200 and client.xinfo_groups("capture:orders")[0]["pending"] < 100
+        assert len({*client.lrange("capture:active", 0, -1)}) == 1, "LREM must find what was pushed"
+
+
+def test_new_keys_are_told_from_old_ones_that_are_first_seen(capture):
+    def shares(new_share):
+        random, requests = Random(1), []
+        for n in range(3000):
+            key = f"session:{100_000 + n if n % 5 == 0 and random.random() < new_share else random.randrange(3000)}"
+            requests.append((f"h:{n % 9}", *(["GET", key] if n % 5 else ["SET", key, "v"])))
+        return {one.commands[0][0]: one.new_keys for one in capture(lines_of(requests))[2].requests}
+
+    assert shares(0) == {"GET": 0, "SET": 0} and shares(0.5) == {"GET": 0, "SET": pytest.approx(0.5, abs=0.15)}
+
+
+def test_a_script_stays_one_whenever_the_capture_began(capture, tmp_path):
+    def requests(first):
+        for n in range(30):
+            yield "h:1", *(first if n == 0 else ("EVALSHA", "ab" * 20)), 1, f"limit:{n}", "x" * 300
+            yield "lua", "INCR", f"limit:{n}"
+            yield from (
+                ("h:2", "MULTI"),
+                ("h:2", "EVALSHA", "cd" * 20, 0),
+                ("lua", "SET", "last", "v"),
+                ("h:2", "EXEC"),
+            )
+
+    workload = capture(lines_of(requests(("EVALSHA", "ab" * 20))))[2]
+    assert workload.requests == capture(lines_of(requests(("EVAL", "return 1" + " " * 5000))))[2].requests
+    assert {" ".join(words[0] for words in one.commands) for one in workload.requests} == {"EVALSHA", "MULTI EVAL EXEC"}
+    with replayed(workload, tmp_path / "redis", 0.05) as (client, _):
+        assert client.get("capture:last") == b"x" and client.keys("capture:limit:*")
+
+
+@pytest.mark.parametrize(
+    ("clients", "more", "overlap"), [(1, [], True), (12, [], False), (1, [("h:0", "BLPOP", "queue", 1)], False)]
+)
+def test_a_capture_says_whether_it_takes_connections_for_shared(capture, clients, more, overlap):
+    found, _, workload = capture(lines_of([(f"h:{n % clients}", "GET", "k") for n in range(48)] + more))
+    assert workload.overlap == overlap and f"overlap = {json.dumps(not overlap)}" in " ".join(found["guessed"])
+
+
+def test_the_outputs_of_two_servers_in_one_file_have_the_rate_of_both(tmp_path, capsys):
+    (file := tmp_path / "both.log").write_text("".join(2 * lines_of([("h:1", "GET", "k")] * 1001)))
+    assert not app(["capture", str(file), "--out", str(tmp_path), "--json"], standalone_mode=False)
+    said = capsys.readouterr()
+    assert json.loads(said.out)["rate"] == 2000 and "the time steps back" in said.err
+
+
+@contextmanager
+def server_of(kind, directory):
+    """Yield the port of a server that knows idle times."""
+    if kind == "redis":
+        with fresh_redis(directory / "redis") as port:
+            yield port
+    else:
+        with Cell(directory, 1, lease=LONG_LEASE, fsync="never") as cell:
+            cell.client(cell.master()).config_set("maxmemory-policy", "allkeys-lru")
+            yield cell.ports[1]
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("kind", ["redis", "cell"])
+def test_sizes_are_found_without_touching_idle_times(tmp_path, kind):
+    with server_of(kind, tmp_path) as port, connect(port) as client:
+        client.set("page", "v" * 20_000), client.sadd("set", *(f"member{n:06}" for n in range(300)))
+        wait_until(lambda: client.object("idletime", "set") >= 2, "an idle time")
+        with driver.connect(Address(HOST, port), Login()) as sock, closing(Asking(sock)) as asking:
+            asking.info()
+            page, members, missing = asking.keys([(0, "page"), (0, "set"), (1, "page")])
+        assert min(client.object("idletime", key) for key in ("page", "set")) >= 2
+    assert page.bytes == pytest.approx(20_000, rel=0.25) and missing.type == "none"
+    assert members.bytes / (12 + members.overhead) == pytest.approx(300, rel=0.35)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(("rights", "has_counts"), [("+monitor", False), ("+monitor +info", True)])
+def test_a_refusal_leaves_the_guesses_and_names_no_key(tmp_path, capsys, rights, has_counts):
+    with fresh_redis(tmp_path / "redis") as port, connect(port) as client:
+        client.execute_command("ACL", "SETUSER", "listener", "on", f">{MARK}", *rights.split())
+        client.set(f"page:{MARK}", "v" * 5000)
+        done = threading.Event()
+        reader = threading.Thread(
+            target=lambda: [client.get(f"page:{MARK}") for _ in iter(lambda: done.wait(0.01), True)]
+        )
+        reader.start()
+        try:
+            words = ["capture", f"redis://listener:{MARK}@{HOST}:{port}", "--seconds", "0.5", "--out", str(tmp_path)]
+            assert not app(words, standalone_mode=False)
+        finally:
+            done.set(), reader.join()
+    said, written = "".join(capsys.readouterr()), (tmp_path / "capture.toml").read_text()
+    assert MARK not in said + written and "__data:100__" in written and "remaining sizes are guesses" in said
+    assert bool(workload_file.read(str(tmp_path / "capture.toml")).real) == has_counts
+
+
+@pytest.mark.parametrize(
+    ("changes", "said"),
+    [
+        ({}, "The replay is like the real traffic"),
+        ({"added_keys": 510, "added_bytes": 1_200_000}, "The replay is like the real traffic"),
+        ({"bytes_out": 10**5}, "with 0.01 times the bytes out. So a server may keep up with less"),
+        ({"hits": 1000, "misses": 0}, "heavier than the real traffic, with a hit rate of 1.00 for 0.80"),
+        ({"added_keys": 0}, "lighter than the real traffic, with less growth of keys"),
+        ({"hits": None}, "not compared: hit rate"),
+    ],
+)  # fmt: skip
+def test_a_difference_is_named_with_its_direction(changes, said):
+    counts = Counts(10, 1000, 1000, 10**6, 10**7, 800, 200, 500, 10**6)
+    assert said in " ".join(likeness.sentences({"likeness": real.compared(counts, replace(counts, **changes))}))
