@@ -4,6 +4,9 @@ import shutil
 import signal
 import subprocess
 import sys
+from concurrent.futures import ThreadPoolExecutor
+from threading import Event, Thread
+from types import SimpleNamespace
 
 import pytest
 from tests.kit.archives import KEY, SECRET
@@ -11,9 +14,11 @@ from tests.kit.buckets import CLOSED, CUT, LOST, SLOW_DOWN, UNANSWERED, URL, buc
 
 from fastpaxos_live.cli.application import run
 from fastpaxos_live.ops import feedback
+from fastpaxos_live.ops.archive import archiver, service
+from fastpaxos_live.ops.archive.generation import fetched
 from fastpaxos_live.ops.archive.service import check_store
 from fastpaxos_live.ops.archive.store import StoreFailed, open_store
-from fastpaxos_live.testing import HOST, WAIT_S, free_ports, wait_until
+from fastpaxos_live.testing import HOST, WAIT_S, Cell, free_ports, wait_until
 
 buckets = pytest.importorskip("fastpaxos_live.ops.archive.bucket")
 
@@ -114,10 +119,95 @@ def test_the_archiver_and_a_wrong_endpoint_get_a_few_attempts(bucket, warnings, 
 
 def test_a_reader_says_that_its_first_request_has_no_answer(bucket, warnings, monkeypatch):
     monkeypatch.setattr(buckets, "SILENCE_S", 0.05)
+    monkeypatch.setattr(buckets, "UNANSWERED", 8)
     bucket.fault = lambda request: LOST
     with pytest.raises(StoreFailed, match="timed out"):
         open_store(URL).folders()
     assert "trying again" in warnings[0] and "timed out" in warnings[0]
+
+
+def slow_listings(bucket, store, monkeypatch, needed_s):
+    """Let each request take that long, by a clock that only they move. Return the waits that they were given."""
+    clock, waits, real = SimpleNamespace(now=0.0), [], store._client
+
+    def client(silence_s):
+        waits.append(silence_s)
+        clock.now += min(silence_s, needed_s)
+        bucket.fault = lambda request: LOST if silence_s < needed_s else None
+        return real(0.02 if silence_s < needed_s else WAIT_S)
+
+    monkeypatch.setattr(buckets, "time", SimpleNamespace(monotonic=lambda: clock.now))
+    monkeypatch.setattr(store, "_client", client)
+    return waits
+
+
+@pytest.mark.parametrize(("needed_s", "has_answered"), [(35, True), (200, True), (119, False)])
+def test_a_reader_waits_for_a_slow_listing_and_remembers_it(bucket, warnings, monkeypatch, needed_s, has_answered):
+    bucket.objects["shop/c/g/log/1"], store = b"", open_store(URL)
+    if has_answered:
+        store.folders()
+    waits = slow_listings(bucket, store, monkeypatch, needed_s)
+    assert store.names("c/g/log") == ["1"] and waits[:4] == [4, 8, 16, 32]
+    waits.clear()
+    assert store.names("c/g/log") == ["1"] and min(waits) >= needed_s
+    waits.clear()
+    store.read("c/g/log/1")
+    assert waits[0] == 4
+
+
+def test_the_archiver_waits_longer_at_its_next_attempt(bucket, monkeypatch):
+    waits = slow_listings(bucket, store := open_store(URL, is_patient=False), monkeypatch, 35)
+    with pytest.raises(StoreFailed, match="timed out"):
+        store.names("c/g/log")
+    assert store.names("c/g/log") == [] and waits == [4, 8, 16, 32, 64]
+
+
+@pytest.mark.parametrize(("fault", "counts"), [
+    (refusal(403, "InvalidAccessKeyId"), True), (refusal(400, "ExpiredToken"), True),
+    (refusal(403, "AccessDenied"), False), (refusal(403, "QuotaExceeded"), False), (SLOW_DOWN, False),
+])  # fmt: skip
+def test_only_refused_credentials_count_and_only_until_they_are_taken(bucket, monkeypatch, fault, counts):
+    monkeypatch.setattr(buckets, "RETRY_S", 0)
+    store, bucket.fault = open_store(URL, is_patient=False), lambda request: fault
+    for _ in range(2):
+        with pytest.raises(StoreFailed):
+            store.create("a", b"")
+    assert (store.refused_s() > 0) == counts
+    bucket.fault = lambda request: None
+    with pytest.raises(FileNotFoundError):
+        store.read("a")
+    assert store.refused_s() == 0
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("is_supervised", [True, False])
+def test_a_supervised_archiver_ends_when_its_keys_are_revoked(bucket, tmp_path, monkeypatch, is_supervised):
+    monkeypatch.setattr(service, "REFUSED_S", 1)
+    monkeypatch.setattr(archiver, "LAST_ROUND_S", 0)
+    with Cell(tmp_path, 1) as cell, ThreadPoolExecutor(1) as pool:
+        store, stop = open_store(URL, is_patient=False), Event()
+        running = service.Service(cell.addresses(), store, archiver.Options(), is_supervised=is_supervised)
+        bucket.fault = lambda request: refusal(403, "InvalidAccessKeyId")
+        result = pool.submit(running.run, stop)
+        try:
+            wait_until(lambda: result.done() or store.refused_s() > 4, "the refusals")
+        finally:
+            stop.set()
+    assert ("has refused the credentials" in str(result.exception())) == is_supervised
+
+
+@pytest.mark.parametrize("most", [0, 2])
+def test_reading_ahead_makes_do_with_the_threads_that_it_gets(monkeypatch, most):
+    left, start = iter(range(most)), Thread.start
+
+    def start_if_left(thread):
+        if next(left, None) is None:
+            raise RuntimeError("can't start new thread")
+        start(thread)
+
+    monkeypatch.setattr(Thread, "start", start_if_left)
+    failed, *others = fetched(lambda number: 12 // number, range(5), 64)
+    assert isinstance(failed.exception(), ZeroDivisionError) and [one.result() for one in others] == [12, 6, 4, 3]
 
 
 def test_a_listing_goes_on_where_it_has_failed(bucket):

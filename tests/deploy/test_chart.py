@@ -15,6 +15,7 @@ from tests.kit.programs import require_tool
 
 from fastpaxos_live import __version__
 from fastpaxos_live.cli.restore import GENERATION_MAX
+from fastpaxos_live.config.environment import SUPERVISED
 from fastpaxos_live.spec.cluster import CELLS_MAX
 from fastpaxos_live.spec.limits import REPLICAS_MAX
 
@@ -253,6 +254,17 @@ def test_a_restore_is_rehearsed_before_an_upgrade_stops_the_cell() -> None:
         args[f"check-restore-{cell}"].remove("--dry-run")
         assert [args[f"check-restore-{cell}"]] == [args[name] for name in args if name.startswith(f"restore-{cell}")]
         assert "persistentVolumeClaim" not in str(pods_in(objects)[f"check-restore-{cell}"])
+        assert specs(objects, "Job")[f"check-restore-{cell}"]["activeDeadlineSeconds"] == 86400
+
+
+@pytest.mark.long(but=1)
+@pytest.mark.parametrize(("tag", "joint"), [(f"@sha256:{'a' * 64}", ""), (f"1.2@sha256:{'a' * 64}", ":")])
+def test_an_image_may_be_named_by_its_digest(tag: str, joint: str) -> None:
+    pods = pods_in(render(image={"repository": "repo", "tag": tag}, archive={"url": "s3://backups/shop"}))
+    containers = {name: pod["spec"]["containers"][0] for name, pod in pods.items()}
+    assert {one["image"] for one in containers.values()} == {f"repo{joint}{tag}"}
+    supervised = {"name": SUPERVISED, "value": "true"}
+    assert [name for name, one in containers.items() if supervised in one["env"]] == ["archiver"]
 
 
 def test_an_archive_is_verified_regularly_but_not_during_a_restore(everything: Objects) -> None:

@@ -32,7 +32,8 @@ imagePullSecrets:
 
 {{/* The fields that all containers share. */}}
 {{- define "fastpaxos.container" -}}
-image: {{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}
+{{- $tag := .Values.image.tag | default .Chart.AppVersion -}}
+image: {{ .Values.image.repository }}{{ if not (hasPrefix "@" $tag) }}:{{ end }}{{ $tag }}
 {{- with .Values.image.pullPolicy }}
 imagePullPolicy: {{ . }}
 {{- end }}
@@ -121,7 +122,7 @@ topologySpreadConstraints:
 {{/*
 The pod template of the archiver or of a Job. It takes a dict of root, labels, name, args, resources and restartPolicy.
 With `replica`, the pod has that replica's volume and settings; with `rehearses`, the settings and an empty directory.
-With `metrics`, it has that port.
+With `metrics`, it is the archiver, and has that port.
 The labels must not be those of a replica, which the Services and the disruption budgets select.
 */}}
 {{- define "fastpaxos.tool" -}}
@@ -155,6 +156,10 @@ spec:
         {{- end }}
       env:
         {{- include "fastpaxos.login" .root | nindent 8 }}
+        {{- if .metrics }}
+        # It ends if the bucket refuses its keys for minutes, and so gets those that the Secret has by then.
+        - {name: FASTPAXOS_ARCHIVE_SUPERVISED, value: "true"}
+        {{- end }}
         {{- if or .replica .rehearses }}
         {{- include "fastpaxos.settings" .root | indent 8 }}
         {{- else }}

@@ -8,12 +8,14 @@ from typing import Annotated, Any
 
 import typer
 
+from ..config.environment import SUPERVISED
 from ..ops.archive.archiver import Options
 from ..ops.archive.service import Service
 from ..ops.archive.store import open_store
+from ..ops.errors import CommandFailed
 from ..ops.remote.query import ADDRESS_HELP
 from ..server.logging import configure_logging
-from ..text import InputError, parse_address
+from ..text import InputError, escape, parse_address
 from ..text.hosts import ANY
 from .choices import seconds_option
 
@@ -44,6 +46,14 @@ def archive(
         str | None, typer.Option(metavar="HOST:PORT", help="Serve metrics for Prometheus at this address.")
     ] = None,
     one_cell: Annotated[bool, typer.Option("--one-cell", help="Archive no other cell of a cluster.")] = False,
+    supervised: Annotated[
+        bool,
+        typer.Option(
+            "--supervised",
+            envvar=SUPERVISED,
+            help="Exit with 1 once the bucket has refused the keys for 3 minutes, or if a stop may leave writes out.",
+        ),
+    ] = False,
 ) -> None:
     """Copy each write of a cell or cluster to a directory or a bucket, within seconds, until it is stopped.
 
@@ -55,13 +65,23 @@ def archive(
     listens = None if metrics is None else parse_address(ANY + metrics if metrics.startswith(":") else metrics)
     store, stop = open_store(url, is_patient=False), Event()
     configure_logging()
-    service = Service(address, store, Options(keep or 0.0, base_every), one_cell)
+    service = Service(address, store, Options(keep or 0.0, base_every), one_cell, is_supervised=supervised)
     before = {each: signal.signal(each, lambda *_: stop.set()) for each in (signal.SIGTERM, signal.SIGINT)}
     try:
         service.run(stop, listens)
+    except CommandFailed as error:
+        if service.is_stuck:
+            print(escape(f"fastpaxos-live: {error}"), file=sys.stderr)
+            _exit_now(1)
+        raise
     finally:
         for each, handler in before.items():
             signal.signal(each, handler)
-    if service.is_stuck:  # Python would wait for that thread's request
-        sys.stderr.flush()
-        os._exit(0)
+    if service.is_stuck:
+        _exit_now(0)
+
+
+def _exit_now(code: int) -> None:
+    # Python would wait for the request of a thread.
+    sys.stderr.flush()
+    os._exit(code)

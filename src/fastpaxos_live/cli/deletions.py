@@ -7,6 +7,7 @@ from typing import Annotated, Any
 import typer
 
 from ..ops.archive.reading import StoredHistory, histories_at, is_archive, of_running, searched
+from ..ops.archive.wholeness import warn_of_lacks
 from ..ops.errors import CommandFailed
 from ..ops.remote.query import ADDRESS_HELP
 from ..ops.undo.deletions import LARGE_KEYS, Deletion, Search
@@ -42,6 +43,8 @@ def deletions(
     searches = [Search(history, moment, keys) for history in (histories[:1] if is_of_one else histories)]
     for search in searches:
         search.run()
+    if not one_cell and archive is None:  # otherwise `of_running` has compared it with the running cluster
+        warn_of_lacks({one.archive: one.share for one in searches if isinstance(one.archive, StoredHistory)})
     found = sorted(((one, each.archive) for each in searches for one in each.found), key=lambda pair: pair[0].time_ms)
     earliest_ms = max(search.archive.earliest_ms for search in searches)
     if as_json:

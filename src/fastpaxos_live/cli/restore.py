@@ -75,7 +75,8 @@ def restore(
     moment = moment_in(str(file), until, archive_in(file) is not None)
     target, config = _destination(data, config, name, replicas, port)
     data, cell, one = target
-    with unwinding(), _backup(file, moment, target, discard_newer) as (source, url, archived):
+    lacks: list[str] = []
+    with unwinding(), _backup(file, moment, target, discard_newer, lacks) as (source, url, archived):
         job = Restore(source, time.time(), discard_newer=discard_newer, generation=generation)
         job.follow(max(archived, default=0))
         if generation in archived:
@@ -95,7 +96,7 @@ def restore(
         "data": str(data), "keys": keys, "instance": job.handle.instance, "time": time_text(time_ms),
         "generation": job.generation >> RANDOM_BITS, **({"needs_repair": True} if needs_repair else {}),
         "settings": inherited, "settings_ignored": ignored, **({"history": url} if url else {}),
-        **({"dry_run": True} if dry_run else {}),
+        **({"dry_run": True} if dry_run else {}), **({"warnings": lacks} if lacks else {}),
     }  # fmt: skip
     if needs_repair:
         print(_NEEDS_REPAIR, file=sys.stderr)
@@ -151,9 +152,12 @@ def _print_for_others(url: str | None, job: Restore) -> None:
 
 @contextmanager
 def _backup(
-    file: Path, moment: Moment, target: Destination, discard_newer: bool
+    file: Path, moment: Moment, target: Destination, discard_newer: bool, lacks: list[str]
 ) -> Iterator[tuple[ReadFile, str | None, set[int]]]:
-    """Yield the backup, and for an archive its history and the cell's generations. Cheap checks come first."""
+    """Yield the backup, and for an archive its history and the cell's generations. Cheap checks come first.
+
+    What an archive lacks of the cell's cluster is said, and added to `lacks`.
+    """
     if (url := archive_in(file)) is None:
         _refuse_directory(file)
         target.check()
@@ -168,7 +172,9 @@ def _backup(
     target.check_id(history.cell_id)
     if not discard_newer:
         target.check_older(history.instance_near(moment))
-    with backup_of(history, moment) as path, read(path) as source:
+    with backup_of(history, moment, lacks.append) as path, read(path) as source:
+        for lack in lacks:
+            feedback.warn(f"warning: {lack}")
         yield source, history.url, generations_beside(history)
 
 

@@ -10,6 +10,7 @@ import typer
 from ..disk.names import META
 from ..disk.tools.verify import Verified
 from ..ops import feedback
+from ..ops.archive.reading import with_cure
 from ..ops.archive.verifying import of_archive
 from ..ops.backup.cell_files import is_of_cluster
 from ..ops.backup.verify import of_backup, of_cluster, of_replica
@@ -24,16 +25,19 @@ def verify(
         metavar="DIR|FILE|URL", parser=file_or_url,
         help="The data directory of one replica, a backup, or an archive; - reads standard input.")],
     as_json: Annotated[bool, typer.Option("--json", help="Print JSON.")] = False,
+    one_cell: Annotated[
+        bool, typer.Option("--one-cell", help="Check only the cells that are there, not that a cluster is whole.")
+    ] = False,
 ) -> None:
     """Check every byte of a stopped replica, of a backup or of an archive, and change nothing.
 
     The exit code is 1 if anything is damaged or missing. An archive is replayed, which needs the memory of a replica.
     """
     if (url := archive_in(directory)) is not None:
-        return _verify_archive(url, as_json)
+        return _verify_archive(url, as_json, one_cell)
     is_replicas = str(directory) != STANDARD and directory.is_dir() and not any(directory.glob("*.manifest"))
     is_clusters = is_replicas and is_of_cluster(directory) and not (directory / META).exists()
-    found = (of_cluster if is_clusters else of_replica if is_replicas else of_backup)(directory)
+    found = of_cluster(directory, one_cell) if is_clusters else (of_replica if is_replicas else of_backup)(directory)
     if as_json:
         print(json.dumps(described(directory, found), indent=2))
     elif not found.damages:
@@ -49,8 +53,8 @@ def verify(
         raise CommandFailed(f"{place}: {first.what}", more)
 
 
-def _verify_archive(url: str, as_json: bool) -> None:
-    found = of_archive(url)
+def _verify_archive(url: str, as_json: bool, one_cell: bool) -> None:
+    found = of_archive(url, one_cell)
     if as_json:
         summary = Verified(None, found.files, found.size, found.instances, False, found.damages, not found.damages)
         histories = [
@@ -70,7 +74,7 @@ def _verify_archive(url: str, as_json: bool) -> None:
         feedback.warn(f"warning: {warning}")
     if found.damages:
         sys.stdout.flush()
-        first, *others = (f"{each.file}: {each.what}" for each in found.damages)
+        first, *others = with_cure([f"{each.file}: {each.what}" for each in found.damages])
         raise CommandFailed(first, "\n".join(others))
 
 

@@ -32,7 +32,8 @@ OF_ANY_REPLICA = ("FASTPAXOS_CORE", "FASTPAXOS_LOG_LEVEL")
 OF_ONE_REPLICA = (
     CONFIG, NAME, "FASTPAXOS_NEW", "FASTPAXOS_RESTART", "FASTPAXOS_LOG_FORMAT", "FASTPAXOS_JOIN", "FASTPAXOS_ADDRESS")
 CELL = "FASTPAXOS_CELL"  # the address for tools that are given none
-OF_TOOLS = (CELL, USER, PASSWORD, f"{PASSWORD}_FILE", CA_FILE, CERT_FILE, KEY_FILE)
+SUPERVISED = "FASTPAXOS_ARCHIVE_SUPERVISED"  # for units: after a rollback, the flag would keep `archive` from starting
+OF_TOOLS = (CELL, SUPERVISED, USER, PASSWORD, f"{PASSWORD}_FILE", CA_FILE, CERT_FILE, KEY_FILE)
 # What Kubernetes and Docker's links define for a service or container whose name begins with "fastpaxos".
 LINKS = re.compile(r"_(SERVICE_HOST|SERVICE_PORT(_\w+)?|PORT(_\d+_(TCP|UDP|SCTP)(_\w+)?)?)\Z|\AFASTPAXOS_(\w+_)?ENV_")
 

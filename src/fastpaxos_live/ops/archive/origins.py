@@ -84,8 +84,8 @@ def last_founding(generation: Generation, notes: Sequence[Note]) -> tuple[int, i
     return latest, 0
 
 
-def _leap_ms(epoch: int) -> int:
-    # A restore or recovery sets the epoch to the end of its second (codec/stamps.py).
+def leap_ms(epoch: int) -> int:
+    """Return the time of the restore or recovery that has set an epoch to the end of its second (codec/stamps.py)."""
     return 1000 * (epoch // EPOCHS) if epoch // EPOCHS >= LEAP_S_MIN else 0
 
 
@@ -93,7 +93,7 @@ def began_at_replica(past: Past, epoch: int) -> int:
     """Return when the generation of a running replica began, at the latest. `epoch` is that of its master, or 0."""
     meta, now_ms = past.meta, past.manifest.now_ms + past.manifest.offset_ms
     recovered_ms = meta.origin or meta.generation >> RANDOM_BITS if is_recovered(meta.generation) else 0
-    return min(filter(None, (now_ms, recovered_ms, _leap_ms(epoch))), default=0)
+    return min(filter(None, (now_ms, recovered_ms, leap_ms(epoch))), default=0)
 
 
 def began_in_archive(generation: Generation, number: int, notes: Sequence[Note], founding: int, entry_ms: int) -> int:
@@ -106,7 +106,7 @@ def began_in_archive(generation: Generation, number: int, notes: Sequence[Note],
     if stated := [note.about.began_ms for note in notes if note.about.began_ms]:
         return min(stated)
     recovered_ms = number >> RANDOM_BITS if is_recovered(number) else 0
-    return min(filter(None, (entry_ms, recovered_ms, _leap_ms(_last_epoch(generation, notes[-1])))), default=0)
+    return min(filter(None, (entry_ms, recovered_ms, leap_ms(_last_epoch(generation, notes[-1])))), default=0)
 
 
 def _last_epoch(generation: Generation, note: Note) -> int:

@@ -5,7 +5,7 @@ import re
 import time
 from bisect import bisect_right
 from collections import defaultdict
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import closing, suppress
 from functools import cached_property
 
@@ -24,13 +24,19 @@ from ..words import time_text
 from .generation import Generation, Note, numbers_in
 from .objects import ID, Damaged, Missing, name_of
 from .origins import began_in_archive, founded_ms, is_other_founding, last_founding
-from .store import is_url, open_store
+from .store import Store, is_url, open_store
 from .writes import Written, last_write
 
 CATCH_UP_S, POLL_S = 10.0, 0.25  # for the latest entries of a running cell
 UNSEEN_MS = 35_000  # for which a cell may have run after the end of its history, which is marked every 30 s
 
 _BELOW = re.compile(rf"(.*?)/({ID.pattern})(?:/({ID.pattern}))?/*")
+
+
+def with_cure(troubles: Sequence[str]) -> list[str]:
+    """Return these lines about objects, and advice if a later release may have written one of them."""
+    is_unknown = any(re.search("this program (reads|can't apply)", line) for line in troubles)
+    return [*troubles, *["If the cell has a later version than this program, use that version."] * is_unknown]
 
 
 def is_archive(text: str) -> bool:
@@ -42,13 +48,21 @@ def is_archive(text: str) -> bool:
     return False
 
 
+def _absolute(url: str) -> str:
+    return url.strip() if is_url(url) or "://" in url else os.path.abspath(os.path.expanduser(url))
+
+
+def is_whole_archive(url: str, store: Store) -> bool:
+    """Return whether a URL names all of the store of its generations, and not one cell or history in it."""
+    return open_store(_absolute(url)).url == store.url
+
+
 def generations_at(url: str) -> list[Generation]:
     """Return the generations at a URL, which may end with the folder of a cell or of one generation.
 
     Raises CommandFailed if there is none, and InputError.
     """
-    url = url.strip() if is_url(url) or "://" in url else os.path.abspath(os.path.expanduser(url))
-    store = open_store(url)
+    store = open_store(url := _absolute(url))
     found = [
         Generation(store, int(cell, 16), number)
         for cell in filter(ID.fullmatch, store.folders())
@@ -192,24 +206,26 @@ class StoredHistory(History):
 
     def _unreached(self, next_ms: int, troubles: list[str]) -> CommandFailed:
         advice = f"; the next moment that it has is '{time_text(next_ms)}'" * bool(next_ms)
-        return CommandFailed(f"the archive of cell {self.name} does not lead there{advice}", "\n".join(troubles))
+        more = "\n".join(with_cure(troubles))
+        return CommandFailed(f"the archive of cell {self.name} does not lead there{advice}", more)
 
     def _passed_over(self, troubles: list[str]) -> None:
         for trouble in troubles:
             feedback.warn(f"{trouble}; an earlier base has served instead")
 
 
-def histories_at(url: str) -> dict[int, list[StoredHistory]]:
+def histories_at(url: str, warn: Callable[[str], None] | None = None) -> dict[int, list[StoredHistory]]:
     """Return the histories of each cell in an archive, by its id. Raises CommandFailed, InputError."""
     found, unusable, generations = defaultdict(list), [], generations_at(url)
+    warn = warn or feedback.warn
     for generation in generations:
         notes, damages = generation.notes()
         for damage in damages:
-            feedback.warn(f"{generation.url}: {damage}")
+            warn(f"{generation.url}: {damage}")
         if notes:
             found[generation.cell_id].append(StoredHistory(generation, notes))
             continue
-        feedback.warn(f"{generation.url} is left out: it has no complete base")
+        warn(f"{generation.url} is left out: it has no complete base")
         if generation.names("log"):
             unusable.append(generation)
     if not found:
@@ -294,6 +310,14 @@ def chosen(histories: Sequence[StoredHistory], moment: Moment | None = None) -> 
         else "lacks that moment. It has these histories"
     )
     raise _listing(f"the archive of cell {histories[0].name} {text}", having or histories)
+
+
+def candidates(histories: Sequence[StoredHistory], moment: Moment) -> list[StoredHistory]:
+    """Return in silence the history that `chosen` takes, or those that it lists, the latest first."""
+    having = [one for one in reversed(by_beginning(histories)) if one.has(moment)]
+    if moment == Moment():
+        return having if len(having) > 1 and dispute(having) else having[:1]
+    return [ran] if len(having) > 1 and (ran := _running_at(having, moment)) else having
 
 
 def _unrivalled(found: StoredHistory, histories: Sequence[StoredHistory], moment: Moment) -> StoredHistory:

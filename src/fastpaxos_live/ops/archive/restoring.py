@@ -2,15 +2,14 @@
 
 import shutil
 import tempfile
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing, contextmanager, suppress
 from pathlib import Path
 
 from ...codec.times import shifted
 from ...disk.snapshots import snapshot_name
-from ...disk.tools.past import Replay
 from ...disk.tools.replay import Moment, save
-from ...disk.tools.slots import MAP_KEY, RECORD_KEY, Share
+from ...disk.tools.slots import RECORD_KEY
 from ...host.cluster.slots import Range, Ranges, slots_text
 from ...host.cluster.state import Map
 from ...peers.lineage import RANDOM_BITS, is_restored
@@ -19,12 +18,14 @@ from ...spec.cluster import ClusterRecord
 from ...spec.formats import packing
 from ...spec.limits import INSTANCE_MAX, USERS_AT
 from .. import feedback
-from ..backup.cell_files import SUFFIX, flaw_of, map_in, map_of, slots_in
+from ..backup.cell_files import SUFFIX, flaw_of, map_in, slots_in
 from ..errors import CommandFailed
 from ..files import lack_of_room
 from ..words import size_text, time_text
 from .generation import numbers_in
 from .reading import StoredHistory, by_beginning, chosen, histories_at
+from .wholeness import Part, lacks_among, lacks_beside, warn_of_lack
+from .wholeness import map_in as _map_in
 
 AHEAD_MS = 365 * 86_400_000  # by which the generation of a recovery may be ahead of the clock
 
@@ -77,12 +78,17 @@ def backup_at(url: str, cell_id: int | None, moment: Moment) -> Iterator[tuple[P
 
 
 @contextmanager
-def backup_of(history: StoredHistory, moment: Moment) -> Iterator[Path]:
-    """Yield a temporary file with the state at a moment that the history has. Raises CommandFailed."""
+def backup_of(history: StoredHistory, moment: Moment, warn: Callable[[str], None] | None = None) -> Iterator[Path]:
+    """Yield a temporary file with the state at a moment that the history has. Raises CommandFailed.
+
+    `warn` first gets all that the archive lacks of the cell's cluster.
+    """
     with _folder() as folder:
         instance, map, given_ms = _save(history, moment, folder)
         if map is not None and map.gifts and moment.instance == INSTANCE_MAX:
             _check_gifts(history, map, given_ms, moment)
+        if map is not None and warn is not None:
+            lacks_beside(Part(history, map), moment).tell(warn)
         yield folder / snapshot_name(instance)
 
 
@@ -94,23 +100,25 @@ def backups_at(url: str, moment: Moment) -> Iterator[Path]:
     """
     found = histories_at(url)
     if len(found) == 1:
-        with backup_of(_usable(next(iter(found.values())), moment), moment) as path:
+        with backup_of(_usable(next(iter(found.values())), moment), moment, warn_of_lack) as path:
             yield path
         return
     if moment.instance < INSTANCE_MAX:
         raise _several_cells(found)
     with _folder() as folder:
-        paths = []
+        paths, parts = [], []
         for cell_id, histories in found.items():  # some may have joined later, or left earlier
             if not any(one.has(moment) for one in histories):
                 continue
             with suppress(_NotFounded):
-                instance, map, _ = _save(_usable(histories, moment), moment, folder)
+                instance, map, _ = _save(history := _usable(histories, moment), moment, folder)
+                parts += [Part(history, map)] if map else []
                 path = (folder / snapshot_name(instance)).rename(folder / f"{cell_id:016x}{SUFFIX}")
                 if map is not None and slots_in(map):
                     paths.append(path)
                 else:
                     path.unlink()
+        lacks_among(parts, found, moment).tell(warn_of_lack)
         if not paths:
             raise _several_cells(found)
         if flaw := flaw_of({path: map_in(path) for path in paths}):
@@ -155,19 +163,16 @@ def _check_room(history: StoredHistory, moment: Moment, folder: Path) -> None:
         )
 
 
-def _map_in(state: Replay) -> Map | None:
-    return map_of(Share(state.replica.get(MAP_KEY, USERS_AT) or b""))
-
-
 def _check_gifts(source: StoredHistory, map: Map, given_ms: int, moment: Moment) -> None:
     """Fail if the cell has given slots away that their new cell has not taken at that moment.
 
     A restore of both would discard the keys on either side. A slot that both claim is safe: a repair takes the later.
+    If the archive has nothing of the new cell, that one comes from elsewhere or is lost, and `lacks_beside` says so.
     """
     found = histories_at(source.generation.store.url)
     for gift in map.gifts:
         given = [one for one in map.ranges if (one.owner, one.revision) == (gift.target, gift.revision)]
-        if given and not _has_taken(found.get(gift.target, ()), given, moment):
+        if given and gift.target in found and not _has_taken(found[gift.target], given, moment):
             target = cell.name if (cell := map.cell(gift.target)) else f"{gift.target:#x}"
             slots = slots_text(tuple((one.first, one.last) for one in given), 4)
             safe = f"--until '{time_text(given_ms - 1)}'" if given_ms else "an earlier --until"

@@ -1,19 +1,23 @@
 """Checks every object of an archive, and that the log leads from each base to the state of the next."""
 
 import re
+import time
 from dataclasses import dataclass, field
 
 from ...disk.reconstruct import Damage
 from ...disk.tools.past import BadBase, Gap
 from ...disk.tools.replay import Moment
+from ...host.cluster.state import Map
 from .. import feedback
 from ..undo.history import Start
 from ..words import time_text
 from .generation import Generation, Note
 from .objects import BASES, HEAD_BYTES, ID, NUMBER, Damaged, Missing, name_of
-from .reading import StoredHistory, dispute, generations_at, linked
+from .reading import UNSEEN_MS, StoredHistory, dispute, generations_at, histories_at, is_whole_archive, linked
+from .wholeness import Lacks, lacks_at_end, map_in
 
 ATTEMPTS = 3
+SETTLE_S = 3.0  # for an archiver to store both sides of a move or a repair
 
 _NAMES = {"log": NUMBER, "note": NUMBER, BASES: NUMBER, "end": re.compile(rf"{NUMBER.pattern}\.{NUMBER.pattern}")}
 
@@ -29,10 +33,14 @@ class Findings:
     remarks: list[str] = field(default_factory=list)
     histories: list[StoredHistory] = field(default_factory=list)
     warnings: list[str] = field(default_factory=list)
+    maps: list[tuple[str, Map | None]] = field(default_factory=list)  # by the URL of a history, at its end
 
 
-def of_archive(url: str) -> Findings:
-    """Check an archive. This needs the memory of a replica. Raises CommandFailed, InputError."""
+def of_archive(url: str, one_cell: bool = False) -> Findings:
+    """Check an archive, and unless `one_cell` that it has all of a cluster. Raises CommandFailed, InputError.
+
+    This needs the memory of a replica.
+    """
     found, generations = Findings(), generations_at(url)
     store = generations[0].store
     for folder in "", *{f"{one.cell_id:016x}" for one in generations}:
@@ -46,7 +54,31 @@ def of_archive(url: str) -> Findings:
         histories = linked([one for one in found.histories if one.cell_id == cell_id])
         if why := dispute(histories):
             found.warnings.append(f"`restore` needs the URL of one history, or --until: {why}")
+    if not one_cell and not found.damages and any(map for _, map in found.maps):
+        if not is_whole_archive(url, store):
+            found.warnings.append(f"this is a part of a cluster's archive: `verify {store.url}` checks all of it")
+        else:
+            _check_cluster(store.url, found)
     return found
+
+
+def _check_cluster(url: str, found: Findings) -> None:
+    # The cells were replayed one after the other, while slots may have moved. So a flaw counts only if it lasts.
+    known, flaws, ends = dict(found.maps), None, {one.url: one.committed for one in found.histories}
+    for _ in range(ATTEMPTS):
+        lacks = lacks_at_end(histories := histories_at(url, lambda line: None), known)
+        if not lacks.flaws or lacks.flaws == flaws:
+            break
+        if max(one.latest_ms for each in histories.values() for one in each) > 1000 * time.time() - UNSEEN_MS:
+            time.sleep(SETTLE_S)
+        now = {one.url: one.committed for each in histories_at(url, lambda line: None).values() for one in each}
+        known, flaws = {url: map for url, map in known.items() if now.get(url) == ends[url]}, lacks.flaws
+    else:
+        lacks = Lacks(
+            [], lacks.doubts + [f"the cluster has changed at each look; at the last, {one}" for one in flaws or ()]
+        )
+    found.damages += [Damage(url, 0, flaw) for flaw in lacks.flaws]
+    found.warnings += lacks.doubts
 
 
 def _checked(generation: Generation) -> Findings:
@@ -158,4 +190,6 @@ class _Check:
             else:
                 self._damage(error)
             return None
+        if following is None:
+            self._found.maps.append((history.url, map_in(state)))
         return state.replica.status()["state_sum"]

@@ -31,11 +31,11 @@ def of_backup(path: Path) -> Verified:
         return Verified(None, 1, file.size, handle.instance, False, [], True)
 
 
-def of_cluster(directory: Path) -> Verified:
-    # Checks each file, and then that they have each slot once. Raises CommandFailed.
+def of_cluster(directory: Path, one_cell: bool = False) -> Verified:
+    # Checks each file, and then unless `one_cell` that they have each slot once. Raises CommandFailed.
     found = {path: of_backup(path) for path in sorted(copies_in(directory))}
     damages = [damage._replace(file=path.name) for path, one in found.items() for damage in one.damages]
-    if not damages and (flaw := flaw_of({path: map_in(path) for path in backups_in(directory)})):
+    if not damages and not one_cell and (flaw := flaw_of({path: map_in(path) for path in backups_in(directory)})):
         damages.append(Damage("", 0, f"it is not the backup of a whole cluster: {flaw}"))
     size, instances = sum(one.size for one in found.values()), sum(one.instances for one in found.values())
     return Verified(None, len(found), size, instances, False, damages, not damages)

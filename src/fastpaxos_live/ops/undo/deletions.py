@@ -11,6 +11,8 @@ from typing import Any, NamedTuple
 from ..._core import LOSS_RULES, Losses
 from ...disk.tools.past import Gap, Replay
 from ...disk.tools.replay import Moment
+from ...disk.tools.slots import MAP_KEY, Share
+from ...spec.limits import USERS_AT
 from .. import feedback
 from .files import Unreadable
 from .history import History, Start
@@ -80,6 +82,7 @@ class Search:
         before = [base.instance for *_, base in archive.starts if self._since.has(base.instance, base.time_ms)]
         self._seen = max(before, default=archive.oldest.instance)
         self._left = [*archive.starts]
+        self.share: Share | None = None  # of its cluster, if a replay has reached the end
 
     def run(self) -> None:
         """Search up to the present. Where one source ends, go on with another."""
@@ -115,5 +118,6 @@ class Search:
             state.advance_to(self._since)
             state.replayer.watch(self._runs.losses)
             state.advance_to(Moment())
+            self.share = Share(state.replica.get(MAP_KEY, USERS_AT) or b"")
         finally:
             self._seen = max(self._seen, state.instance)
