@@ -141,7 +141,7 @@ def slow_listings(bucket, store, monkeypatch, needed_s):
     return waits
 
 
-@pytest.mark.parametrize(("needed_s", "has_answered"), [(35, True), (200, True), (119, False)])
+@pytest.mark.parametrize(("needed_s", "has_answered"), [(35, True), (150, True), (119, False)])
 def test_a_reader_waits_for_a_slow_listing_and_remembers_it(bucket, warnings, monkeypatch, needed_s, has_answered):
     bucket.objects["shop/c/g/log/1"], store = b"", open_store(URL)
     if has_answered:
@@ -206,8 +206,9 @@ def test_reading_ahead_makes_do_with_the_threads_that_it_gets(monkeypatch, most)
         start(thread)
 
     monkeypatch.setattr(Thread, "start", start_if_left)
-    failed, *others = fetched(lambda number: 12 // number, range(5), 64)
-    assert isinstance(failed.exception(), ZeroDivisionError) and [one.result() for one in others] == [12, 6, 4, 3]
+    results = fetched(lambda number: 12 // number, range(5), 64)
+    assert isinstance(next(results).exception(), ZeroDivisionError)
+    assert [one.result() for one in results] == [12, 6, 4, 3]
 
 
 def test_a_listing_goes_on_where_it_has_failed(bucket):
