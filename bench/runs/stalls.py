@@ -12,10 +12,12 @@ from typing import Any
 
 from rich.console import Console
 
+from fastpaxos_live import _core
 from fastpaxos_live._core import Probe
 from fastpaxos_live.codec import ops
 from fastpaxos_live.codec.frames import value_encode
-from fastpaxos_live.server.memory import give_back
+from fastpaxos_live.config.memory import memory_bytes
+from fastpaxos_live.server.memory import choose_pages, give_back
 from fastpaxos_live.spec import operations
 from fastpaxos_live.spec.formats import OPERATIONS
 from fastpaxos_live.spec.levels import LEVEL_MAX
@@ -39,6 +41,7 @@ FLUSH = ops.op_encode(operations.OP_FLUSH, 0, 0, [])
 def run(keys: int, console: Console) -> dict[str, Any]:
     """Measure all phases with that many keys, each with its own store, and the allocator set as in a replica."""
     give_back()
+    choose_pages(_core, memory_bytes(), wants_huge=True)
     results.BUILD.mkdir(exist_ok=True)
     facts = results.facts(results.BUILD)
     rows: list[Row] = []

@@ -662,7 +662,6 @@ cdef class Replica(LogInterface):
         cdef bint whole
         with nogil:
             whole = db_load_chunk(&self.state.dbs, section, version, database, data, size, count)
-        heap_follow()
         clustering_review(&self.state)
         return bool(whole)
 

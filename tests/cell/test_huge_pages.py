@@ -14,7 +14,7 @@ from fastpaxos_live.config.memory import memory_bytes
 from fastpaxos_live.server.memory import allows_huge_pages
 from fastpaxos_live.testing import LONG_LEASE, Cell, Connection, request, wait_until
 
-AHEAD = 42 * MIB  # of the heap's end may be unused
+AHEAD = 26 * MIB  # of the heap's end may be unused
 SMALL = bytes(1000)
 
 # The product asks for none there, which the first test covers.

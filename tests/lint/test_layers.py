@@ -64,13 +64,14 @@ OUTSIDE_WORLD = {
 }  # fmt: skip
 READS_ENVIRONMENT = {"_select"}  # chooses the core by FASTPAXOS_CORE
 C_LIBRARY = {"libc.stdint", "libc.stdio", "libc.stdlib", "libc.string"}
-NO_IO = "from posix.mman cimport MADV_DONTNEED, MADV_HUGEPAGE, madvise\n"  # manages memory, as free() does
+NO_IO = "from posix.mman cimport MADV_DONTNEED, MADV_HUGEPAGE, MADV_NOHUGEPAGE, madvise\n"  # as free() does, too
 NO_CALL = "from posix.unistd cimport _SC_PAGESIZE, sysconf\n"  # the C library has that without asking the kernel
 AT_THE_END = (  # a time limit for the last line of a process
     "from libc.signal cimport SIGALRM, signal as set_signal_handler\nfrom posix.unistd cimport alarm\n")
 EXACT_MATH = re.compile(r"from libc.math cimport ((fabs|isinf|isnan|sqrt)(, )?)+\n")  # the same on every machine
 C_HEADERS = {"sanitizer/asan_interface.h", "stdint.h", "stddef.h", "stdio.h", "stdlib.h", "string.h"}
 C_HEADERS |= {"immintrin.h", "arm_neon.h"}  # vector instructions
+C_HEADERS |= {"malloc.h"}  # the settings of the allocator
 # Files that only one core has. Python has all of core/base built in.
 C_ONLY = {
     "replica/runner", "replica/direct",  # a short way around scripts/runner.py
@@ -83,7 +84,7 @@ C_ONLY = {
     "api/losses", "api/replayer", "store/salvage",  # for tools, which always use the compiled core
     "api/deferred",  # the reference has this in replica/transaction
     "replica/invariants",  # of debugging builds
-    "store/block", "store/edit",  # Python manages its own memory
+    "api/heap", "store/block", "store/edit",  # Python manages its own memory
     "store/tree", "store/tree_change", "store/tree_check", "store/tree_node", "store/tree_pack",  # and has no tree
     "store/bulk",  # the reference adds members one by one
     "api/collection_probe",

@@ -117,7 +117,8 @@ def survived(units: Collection[Collection[int]], cut: Collection[Link], quorum: 
 
 def plain(text: str) -> str:
     """Return another process's text as one printable line that INFO can carry."""
-    return "".join(c if c.isprintable() else "?" for c in text).replace(",", ";").replace("=", " ")
+    printable = text if text.isprintable() else "".join(c if c.isprintable() else "?" for c in text)
+    return printable.replace(",", ";").replace("=", " ")
 
 
 def _time_text(wall_ms: int, now_ms: int) -> str:

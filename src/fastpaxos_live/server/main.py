@@ -272,7 +272,6 @@ class Process:
         self.notifier = Notifier()
         self.notifier.status("loading its data")
         self._drain: Drain | None = None  # once it stops
-        self._drop_pages = choose_pages(load_core(core), memory_bytes(), wants_huge=config.limits.huge_pages)
         storage, replica, found, *_ = self._recover(config, secret, stop, core)
         self._stop_request = stop
         self._tick_timer: asyncio.TimerHandle | None = None  # once it runs
@@ -407,6 +406,7 @@ class Process:
             stop.check()
             self.notifier.progress()
 
+        self._drop_pages = choose_pages(load_core(core), memory_bytes(), wants_huge=config.limits.huge_pages)
         with answering_probes(self._listening.bindings["admin"]._replace(role=""), certificates=self._certificates):
             try:
                 return self.host.recover(

@@ -2,7 +2,8 @@
 
 def prefer_huge_pages() -> None:
     """Ask for huge pages for the heap, once it has grown. This holds until the process ends."""
-    heap.small_until = memory_heap_end() + HEAP_STEP_BYTES
+    heap.end = memory_heap_end()
+    heap.small_until = heap.end + HEAP_SMALL_BYTES
 
 
 def give_back_pages(size_t block, size_t size) -> None:

@@ -22,7 +22,10 @@ cdef extern from *:
 cdef enum:
     HUGE_BYTES_MIN = 8 << 20  # the processor caches the addresses of about this much memory in small pages
     HUGE_PAGE_BYTES = 2 << 20
-    HEAP_STEP_BYTES = 32 << 20  # a heap that has grown by this much gets huge pages, and grows in such steps
+    HEAP_SMALL_BYTES = 32 << 20  # a heap that has grown by more gets huge pages
+    # It then grows in such steps, of which the first huge page stays small. Longer ones would hold large tables, which
+    # the allocator clears at once, unlike those that it maps.
+    HEAP_STEP_BYTES = 16 << 20
     HEAP_SLACK_BYTES = 8 << 20  # it shrinks when this much more is unused at its end
 
 # The loop mostly waits for memory, so a server asks for huge pages for its heap. But the kernel would fill the gaps of
@@ -30,10 +33,11 @@ cdef enum:
 cdef struct Heap:
     size_t huge_from     # the heap may have huge pages from here on; 0: none were asked for
     size_t advised_from  # the request holds from here on
-    size_t end           # as heap_follow last saw it
+    size_t end           # as heap_follow last saw it; the highest address if it never asks
     size_t small_until   # the end from which on it asks; 0: it never does
 
 cdef Heap heap
+heap.end = <size_t>-1
 
 # The C library knows this from the start of the process: 4 KiB on x86-64, and 4, 16 or 64 KiB on ARM.
 cdef size_t page_bytes = <size_t>sysconf(_SC_PAGESIZE)
@@ -58,6 +62,8 @@ cdef inline void *memory_resize(void *old, size_t size) noexcept nogil:
     cdef void *block = memory_try(old, size)
     if block == NULL:
         memory_lacking(size)
+    if <size_t>block + size > heap.end:
+        heap_follow()
     return block
 
 
@@ -83,19 +89,21 @@ cdef void pages_prefer_huge(void *block, size_t size) noexcept nogil:
 
 
 cdef inline void heap_follow() noexcept nogil:
-    # Ask for huge pages for what the heap has grown by. That must precede its first use, so run this often.
+    # Ask for huge pages for what the heap has grown by. That must precede its first use. Allocations run this, and
+    # so does each turn, since the heap may also shrink, or grow for others.
     if heap.small_until and memory_heap_end() != heap.end:
         heap_advise(memory_heap_end())
 
 
 cdef void heap_advise(size_t end) noexcept nogil:
-    cdef size_t top = (end + page_bytes - 1) & ~(page_bytes - 1)
+    cdef size_t first, top = (end + page_bytes - 1) & ~(page_bytes - 1)
     if not heap.huge_from and end > heap.small_until:
         heap_keep_ahead(HEAP_STEP_BYTES, HEAP_SLACK_BYTES)
         heap.huge_from = heap.advised_from = top
     heap.huge_from, heap.advised_from = min(heap.huge_from, top), min(heap.advised_from, top)
-    if heap.huge_from and end > heap.end:
-        madvise(<void *>heap.advised_from, top - heap.advised_from, MADV_HUGEPAGE)
+    first = max(heap.advised_from, heap.end & ~(page_bytes - 1))
+    if heap.huge_from and first < top:
+        madvise(<void *>first, top - first, MADV_HUGEPAGE)
     heap.end = end
 
 
