@@ -4,7 +4,7 @@ A replay draws its requests independently, from a fixed set of keys. That keeps 
 growth and misses are shares of their own: estimated from the order of the sample, and scaled to the server's counters.
 """
 
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
 from math import sqrt
 
@@ -15,17 +15,32 @@ BASE_MIN = 20  # uses from which it follows how many keys are seen for the first
 GROWTH_MIN = 10  # keys; fewer are noise
 
 
+def _in_order(kinds: Sequence[Kind]) -> list[tuple[Kind, int]]:
+    # Returns each instance as its kind and its number there.
+    instances = ((kind, place) for kind in kinds for place in range(len(kind.places)))
+    return sorted(instances, key=lambda pair: pair[0].places[pair[1]])
+
+
+def _first_writes(kinds: Sequence[Kind]) -> Iterator[tuple[Kind, int, Family]]:
+    # Yields the instances that are the first to write a key. Only they can have made it.
+    written: set[tuple[Family, str]] = set()
+    for kind, place in _in_order(kinds):
+        for family, name in kind.drawn(place) - written:
+            if family in kind.created:
+                written.add((family, name))
+                yield kind, place, family
+
+
 def births(kinds: Sequence[Kind]) -> dict[tuple[Kind, Family], float]:
     """Return the share of a kind's requests that make a key of a family, or a member of a single collection.
 
     A write may be the first use of a key that had existed unseen. So only the second half of the sample counts, and
     only what exceeds the first uses by other requests; without those, what a shuffled sample would have.
     """
-    order = sorted((at, number, place) for number, kind in enumerate(kinds) for place, at in enumerate(kind.places))
+    order = _in_order(kinds)
     known: set[tuple[Family, str]] = set()
     uses, chosen, firsts = (Counter[tuple[Kind, Family]]() for _ in range(3))
-    for position, (_, number, place) in enumerate(order):
-        kind = kinds[number]
+    for position, (kind, place) in enumerate(order):
         for family, name in kind.drawn(place):
             if 2 * position >= len(order):
                 uses[kind, family] += 1
@@ -59,7 +74,8 @@ def set_growth(kinds: Sequence[Kind], born: dict[tuple[Kind, Family], float], re
     wanted = real.added_keys + sum(kind.weight for kind in kinds for one in kind.deleted if _stays(one))
     wanted *= wanted >= GROWTH_MIN
     estimate = sum(kind.weight * kind.new_keys * count for kind, count in making.items())
-    room = {kind: 1 - kind.new_keys for kind in making if any(map(_stays, kind.created))}
+    firsts = Counter(kind for kind, _, family in _first_writes(kinds) if _stays(family))
+    room = {kind: max(0.0, min(1, n / making[kind] / len(kind.places)) - kind.new_keys) for kind, n in firsts.items()}
     all_room = sum(kind.weight * share * making[kind] for kind, share in room.items())
     for kind in making:
         if wanted <= estimate:
@@ -79,11 +95,16 @@ def set_misses(kinds: Sequence[Kind], real: Counts | None) -> None:
     lookups = {kind: [*kind.lookups()] for kind in kinds}
     wanted = (1 - real.hit_rate) * sum(kind.weight * len(of) for kind, of in lookups.items())
     likely: dict[Kind, tuple[float, float]] = {}  # how likely it is the one that misses, and its lookups
+    refills: dict[Family, float] = defaultdict(float)  # a cache writes the key that it has just missed
+    for kind, place, family in _first_writes(kinds):
+        refills[family] += kind.repeats[place] * kind.weight / len(kind.places)
     for kind, families in lookups.items():
         drawn = [family for family in families if not family.is_single and not family.is_absent]
         wanted -= kind.weight * (sum(family.is_absent for family in families) + kind.new_keys * len(drawn))
         if drawn and not kind.created and not kind.deleted:
-            likely[kind] = max(_signs_of_misses(drawn[0], kinds)), kind.weight * len(drawn)
+            reads = sum(one.weight for one, of in lookups.items() if drawn[0] in of)
+            absent = 0.0 if drawn[0] in refills or drawn[0].present is None else 1 - drawn[0].present
+            likely[kind] = max(0.001, absent, min(1.0, refills.get(drawn[0], 0) / reads)), kind.weight * len(drawn)
     low, high = 0.0, 1000.0
     for _ in range(40):
         middle = (low + high) / 2
@@ -91,12 +112,3 @@ def set_misses(kinds: Sequence[Kind], real: Counts | None) -> None:
         low, high = (middle, high) if is_short else (low, middle)
     for kind, (chance, _) in likely.items():
         kind.misses = min(1.0, low * chance)
-
-
-def _signs_of_misses(family: Family, kinds: Sequence[Kind]) -> Iterator[float]:
-    yield 0.001
-    if writing := [kind for kind in kinds if family in kind.created]:  # a cache writes the key that it has just missed
-        written = sum(kind.weight * sum(kind.repeats) / len(kind.repeats) for kind in writing)
-        yield min(1.0, written / sum(kind.weight for kind in kinds if family in kind.lookups()))
-    elif family.present is not None:
-        yield 1 - family.present

@@ -34,7 +34,7 @@ OTHER_KEY = "__other_key__"
 ELEMENTS = 10  # of each list of a pattern with many keys, if the server has not told
 BACKLOG = 1000  # ... and of a single list or stream
 ASKED_KEYS = 24  # of each family
-GROUPS_MAX = 8  # of a stream
+GROUPS_MAX = 8  # of streams; more share these
 LIFETIME_S = 3600  # of keys that must not expire in a replay
 KEPT = ":kept"  # the end of the keys that are read in place of those that are deleted
 BLOCK_MS = 2  # a wait for data counts as latency, so it must stay below a usual aim; Redis 7.0 rounds 1 ms down to 0
@@ -322,6 +322,7 @@ def _families(seen: Sequence[Seen], allowed: Collection[str]) -> dict[tuple[str,
             of_key[key] = kind = "counter"
         of_pattern[patterns[key]][kind] += 1
     families: dict[tuple[str, str], Family] = {}
+    groups: dict[str, int] = {}  # of all streams, since one request may read several
     found, named = {}, set()
     for call, request in ((call, one) for one in seen for call in one.calls):
         for key in call.keys():
@@ -337,7 +338,7 @@ def _families(seen: Sequence[Seen], allowed: Collection[str]) -> dict[tuple[str,
             family.databases[key] = request.database
             family.commands.add(call.name)
         if keys := call.keys():
-            _note_contents(call, [found[call.name, key] for key in keys], keys[0])
+            _note_contents(call, [found[call.name, key] for key in keys], keys[0], groups)
     return found
 
 
@@ -346,7 +347,7 @@ def _suits_counter(call: Call) -> bool:
     return call.name in _ON_COUNTERS and all(re.fullmatch(r"-?[0-9]{1,18}", text) for text in values)
 
 
-def _note_contents(call: Call, families: Sequence[Family], key: str) -> None:
+def _note_contents(call: Call, families: Sequence[Family], key: str, groups: dict[str, int]) -> None:
     family, member = families[0], ""
     for word, meaning in zip(call.words, call.meanings, strict=True):
         if meaning.name in _MEMBERS or meaning.name == "element" and family.type == "hll":
@@ -357,8 +358,8 @@ def _note_contents(call: Call, families: Sequence[Family], key: str) -> None:
             family.sizes.append(word.size)
             family.field_sizes[member].append(word.size)
         elif meaning.name == "group":
-            for one in families:  # those of one request must have the group under the same name
-                one.groups[word.text] = family.groups.get(word.text, 1 + len(family.groups) % GROUPS_MAX)
+            for one in families:
+                one.groups[word.text] = groups.setdefault(word.text, 1 + len(groups) % GROUPS_MAX)
 
 
 def _name(family: Family, taken: Collection[str]) -> str:

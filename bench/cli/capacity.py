@@ -112,9 +112,15 @@ def load(
     asked = asked if fill else asked.without_data()
     with targets.refusing():
         addresses, login = reach(address, config, password_file, tls_dir)
-        places = [Address(host, port)] if port else login.addresses(addresses)
+        places = [_address(host, port)] if port else login.addresses(addresses)
     measure = partial(load_run.run_workload, places, login, asked, length, wait, seed=seed, warm_up_s=warm_up or 0.0)
     _judge_load(_drawn(run(measure, load_run.show, as_json, out, ()), out), bool(reads) and not asked.fill, strict)
+
+
+def _address(host: str, port: int) -> Address:
+    if "@" in host:
+        fail("--host takes a host without a user or a password: use --password-file", 2)
+    return Address(host, port)
 
 
 def _drawn(result: dict[str, Any], out: Path) -> dict[str, Any]:

@@ -26,7 +26,7 @@ from . import targets
 from .options import AsJson, Clients, Delay, Depth, Out, Seconds, Sync, load_of, parse_size
 from .running import REDIS, fail, need_checkout, run
 
-_ADDRESS = re.compile(r"(?!.*(?:interval|\d ?x ?\d+|set):)(?:.*://.*|.*:\d+)")  # other words are parts of a row
+_ADDRESS = re.compile(r".*@.*|(?!.*(?:interval|\d ?x ?\d+|set):)(?:.*://.*|.*:\d+)")  # others are parts of a row
 _COST_LOADS = ", ".join(cost_run.LOADS)
 
 

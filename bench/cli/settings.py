@@ -164,7 +164,7 @@ def _loads(load: str | None, clients: int | None, depth: int | None, asked: Work
     return load_of(load, clients, depth, asked.shape if asked else Shape(50, 1))
 
 
-def _words(commands: Sequence[str] | None, overlap: bool | None, **options: str | float | None) -> list[str]:
+def _words(commands: Sequence[str] | None, overlap: bool | None = None, **options: str | float | None) -> list[str]:
     """Return the options of a workload as they are typed."""
     pairs = [*(("command", one) for one in commands or ()), *options.items()]
     texts = ((name, f"{value:.12g}" if isinstance(value, float) else value) for name, value in pairs)

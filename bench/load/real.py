@@ -111,11 +111,15 @@ FIGURES = {
 
 
 def compared(real: Counts, replay: Counts) -> list[dict[str, Any]]:
-    """Return a row for each figure. Its `replay_is` is "lighter" or "heavier" if they differ much, or else ""."""
+    """Return a row for each figure. Its `replay_is` is "lighter" or "heavier" if they differ much, or else "".
 
-    def row(figure: str, theirs: float | None, ours: float | None, differs: bool) -> dict[str, Any]:
-        direction = "" if not differs else "lighter" if (ours or 0) < (theirs or 0) else "heavier"
-        return {"figure": figure, "real": theirs, "replay": ours, "replay_is": direction}
+    `may_be_noise` marks a growth that differs by more than FACTOR, but by less than it wanders anyway.
+    """
+
+    def row(figure: str, theirs: float | None, ours: float | None, differs: bool, noise: float = 0) -> dict[str, Any]:
+        is_noise = differs and _gap(theirs, ours) <= noise
+        direction = "" if not differs or is_noise else "lighter" if (ours or 0) < (theirs or 0) else "heavier"
+        return {"figure": figure, "real": theirs, "replay": ours, "replay_is": direction, "may_be_noise": is_noise}
 
     rows = [row("rps", *(one.requests / one.seconds if one.seconds else None for one in (real, replay)), False)]
     for name, figure in FIGURES.items():
@@ -124,17 +128,19 @@ def compared(real: Counts, replay: Counts) -> list[dict[str, Any]]:
             None if count is None else figure.requests * count / one.requests
             for count, one in zip(counts, (real, replay), strict=True)
         )
-        differs = theirs is not None and ours is not None and bool(figure.noun)
-        if theirs is not None and ours is not None and differs:
-            noise = figure.noise * figure.requests * sqrt(real.requests**-2 + replay.requests**-2)
-            if name == "added_bytes":
-                noise += WRITTEN_NOISE * (real.bytes_in or 0) / real.requests
-            is_close = theirs * ours > 0 and 1 / FACTOR <= ours / theirs <= FACTOR
-            differs = not is_close and abs(ours - theirs) > noise
-        rows.append(row(name, theirs, ours, differs))
+        noise = figure.noise * figure.requests * sqrt(real.requests**-2 + replay.requests**-2)
+        if name == "added_bytes":
+            noise += WRITTEN_NOISE * (real.bytes_in or 0) / real.requests
+        rows.append(row(name, theirs, ours, bool(figure.noun) and _is_far(theirs, ours), noise))
     theirs, ours = real.hit_rate, replay.hit_rate
     rows.insert(4, row("hit_rate", theirs, ours, None not in (theirs, ours) and _gap(theirs, ours) > HIT_RATE_GAP))
     return rows
+
+
+def _is_far(real: float | None, replay: float | None) -> bool:
+    if real is None or replay is None or real == replay:
+        return False
+    return not (real * replay > 0 and 1 / FACTOR <= replay / real <= FACTOR)
 
 
 def _gap(first: float | None, second: float | None) -> float:

@@ -248,10 +248,12 @@ class _File:
         keyspaces = self._keyspaces(tables.pop("keyspace", {}))
         real = self._real(tables.pop("real", None))
         self._respell(tables)
-        tables |= dict(options or {}) | ({"scrambled": False} if "zipf" in (options or {}) else {})
+        given = dict(options or {}) | ({"scrambled": False} if "zipf" in (options or {}) else {})
+        tables = {key: value for key, value in tables.items() if key not in given}
         if len(sections) > KINDS_MAX:
             raise InputError(f"{self._where(KINDS_MAX + 1)}: a workload has at most {KINDS_MAX} requests")
         top = self._converted(tables, _Top, 0, dict.fromkeys(_Request.__struct_fields__, "[[request]]"))
+        top = structs.replace(top, **given)
         requests = tuple(self._request(section, number) for number, section in enumerate(sections, 1))
         names = [one.name for one in keyspaces]
         for number, request in enumerate(requests, 1):

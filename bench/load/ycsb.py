@@ -19,7 +19,7 @@ ZIPF = 0.99  # YCSB's constant
 ITEMS, ZETA = 10**10, 26.46902820178302  # its `zipfian` draws from so many ranks, whose weights have this sum
 FNV_BASIS, FNV_PRIME = np.uint64(0xCBF29CE484222325), np.uint64(1099511628211)
 # The options of the command line, and the properties that they replace.
-OPTIONS = {"keys": "recordcount", "rate": "target", "value_bytes": "fieldlength", "clients": "threadcount"}
+OPTIONS = {"keys": "recordcount", "rate": "target", "clients": "threadcount"}
 FIELDS_MAX = 1000
 RECORD, INDEX = "bench:user:", "bench:index"
 DEFAULTS = {
@@ -87,7 +87,7 @@ def scrambled(keys: int) -> bytes:
 def translated(text: str, label: str, say: Callable[[str], None], options: Mapping[str, float] | None = None) -> str:
     """Return such a file as the text of a workload. `say` gets what has no effect. Raises InputError.
 
-    `options` are those of the command line, and replace properties.
+    The properties that `options` of the command line replace are not checked, and get any valid value.
     """
     found, lines = {}, {}
     for number, line in _logical_lines(text):
@@ -96,7 +96,7 @@ def translated(text: str, label: str, say: Callable[[str], None], options: Mappi
         found[parts[1]], lines[parts[1]] = _value(parts[2]), number
     if ignored := [name for name in found if name not in DEFAULTS]:
         say(f"{label}: without effect here: {', '.join(map(quoted, ignored))}")
-    found |= {OPTIONS[name]: f"{value:.0f}" for name, value in (options or {}).items() if name in OPTIONS}
+    found |= {OPTIONS[name]: "1" for name in options or () if name in OPTIONS}
     if "zipf" in (options or {}) and found.get("requestdistribution", "").lower() not in KEYS:
         found["requestdistribution"] = "uniform"
     try:

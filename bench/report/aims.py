@@ -24,10 +24,10 @@ def about_aim(result: dict[str, Any]) -> Iterator[str]:
         answer, verb = ANSWERS[row["is_kept"]]
         head = f"{answer}: " * (row is rows[0])
         yield f'{head}"{row["fsync"]}" {verb} {what}: {_evidence(row, result["settings"]["p99_ms"])}.'
-    if rows and (cure := _cure(rows[0])):
-        yield cure
-    if rows and result["settings"].get("overlap") and rows[0]["is_kept"]:
-        yield "That holds if requests overlap on a connection. If your clients wait for each reply, use --no-overlap."
+        if row is rows[0] and _cure(row):
+            yield _cure(row)
+        if row is rows[0] and row["is_kept"] and result["settings"].get("overlap"):
+            yield "That holds if requests overlap on a connection. If clients wait for each reply, use --no-overlap."
 
 
 def answer(result: dict[str, Any]) -> str:

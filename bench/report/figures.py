@@ -415,9 +415,8 @@ def _png_lines(drawing: Any, axes: Any, figure: Lines) -> None:
         if series.x_ranges or series.y_ranges:
             errors = _errors(series.y, series.y_ranges), _errors(series.x, series.x_ranges)
             axes.errorbar(series.x, series.y, *errors, fmt="none", ecolor=style["color"], elinewidth=0.8, alpha=0.45)
-        points = [
-            (x, y) for x, y in zip(series.x, series.y, strict=True) if _on(figure.x, x) and _on(figure.y, y)
-        ]
+        pairs = zip(series.x, series.y, strict=True)
+        points = [(x, y) if _on(figure.x, x) and _on(figure.y, y) else (math.nan, math.nan) for x, y in pairs]  # a gap
         axes.plot(
             [x for x, _ in points], [y for _, y in points], label=None if series.muted else series.name, markersize=5,
             drawstyle="steps-post" if figure.stepped else "default", **style,

@@ -639,6 +639,11 @@ def _catchup_points(result: Result) -> dict[str, Number]:
     return {f"by {row.get('source')}": number(row.get("seconds")) for row in result["rows"]}
 
 
+def _load_points(result: Result) -> dict[str, Number]:
+    name = inner(result, "settings", "workload") or "SETs and GETs"
+    return {f"{name}: {row.get('requests')}": number(row.get("rps")) for row in result["rows"][:1]}
+
+
 def _no_points(result: Result) -> dict[str, Number]:
     return {}
 
@@ -718,7 +723,7 @@ KINDS = {
     ),
     "load": Kind(
         "Load", "A workload on a running server, second by second.",
-        "requests/s", True, _no_points, _tables, lambda runs: [[*pair] for pair in seconds.figures(runs)],
+        "requests/s", True, _load_points, _tables, lambda runs: [[*pair] for pair in seconds.figures(runs)],
     ),
     "profile": Kind(
         "Profile", "Where the master's loop spends its time, in one row of a sweep.",

@@ -15,7 +15,8 @@ def tables(result: dict[str, Any]) -> Iterator[Table]:
     if rows := result.get("likeness"):
         table = Table.headed("The captured traffic and its replay", "", "real", "replay", "", name="likeness")
         for row in rows:
-            table.add_row(TITLES[row["figure"]], _text(row["real"]), _text(row["replay"]), row["replay_is"])
+            remark = "differs, or noise" if row.get("may_be_noise") else row["replay_is"]
+            table.add_row(TITLES[row["figure"]], _text(row["real"]), _text(row["replay"]), remark)
         yield table
 
 
@@ -39,7 +40,10 @@ def sentences(result: dict[str, Any]) -> Iterator[str]:
             )
     if rows and not is_unlike(result):
         unknown = [TITLES[row["figure"]] for row in rows[2:] if (row["real"] is None) != (row["replay"] is None)]
+        noisy = " and ".join(FIGURES[row["figure"]].noun for row in rows if row.get("may_be_noise"))
         yield (
-            f"The replay is like the real traffic: bytes and growth within a factor of {FACTOR:g} or their noise, and "
-            f"the hit rate within {HIT_RATE_GAP:g}" + f" (not compared: {', '.join(unknown)})" * bool(unknown) + "."
+            f"The replay is like the real traffic, within a factor of {FACTOR:g} and a hit rate of {HIT_RATE_GAP:g}"
+            + f" (not compared: {', '.join(unknown)})" * bool(unknown)
+            + f", but for the {noisy}, where so short a time can't tell a difference from noise" * bool(noisy)
+            + "."
         )

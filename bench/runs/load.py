@@ -208,7 +208,7 @@ def tables(result: dict[str, Any]) -> Parts:
     yield from latency_notes([*rows, *result.get("timeline", ())], times)
     if "longest_silence_ms" in result:
         yield f"the longest time without a good reply: {result['longest_silence_ms']:,.1f} ms"
-    if rows[0].get("served_p99_ms", inf) < rows[0]["p99_ms"] / 2 - 1:
+    if max(rows[0].get("served_p99_ms", inf), result.get("longest_silence_ms", 0)) < rows[0]["p99_ms"] / 2:
         cure = "if your clients would not, use --overlap or more --clients"
         cure = "give it an idle processor, or more --threads" if settings["overlap"] else cure
         yield (

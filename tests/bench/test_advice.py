@@ -242,4 +242,4 @@ def test_the_report_finds_a_sweep_by_its_out_and_begins_with_the_advice(tmp_path
     results.save(result := sweep._result(results.facts(tmp_path), points(curve(300), 0, grid), 0.1, 0.0), tmp_path)
     assert not app(["report", "--out", str(tmp_path)], standalone_mode=False)
     page = (tmp_path / "report.html").read_text()
-    assert page.index(escape(result["advice"]["command"])) < page.index(">Sweep</h2>")
+    assert page.index(escape(result["advice"]["sentences"][0])) < page.index(">Sweep</h2>")

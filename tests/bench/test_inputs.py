@@ -2,6 +2,7 @@
 
 import numpy as np
 import pytest
+from bench.__main__ import app
 from bench.load import driver, workload_file, ycsb
 from bench.load.errors import LoadError
 from bench.load.workload import Request, Workload
@@ -73,6 +74,12 @@ def test_all_that_a_file_sends_has_a_bound(read):
     with pytest.raises(InputError, match="line 1: the repetitions"):
         read(f'fill = ["RPUSH k __times:600000__ v", "RPUSH k __times:600000__ v"]\n{GET}')
     assert read(f'fill = "SADD k __times:2__ m__nth__"\n{GET}')[0].fill == (("SADD", "k", "m1", "m2"),)
+
+
+@pytest.mark.parametrize("words", ["load {}@h:1", "load --port 1 --host {}@h", "sweep {}@h:1", "profile {}@h"])
+def test_no_command_repeats_a_password_before_a_host(words, capsys):
+    assert app(words.format("zqsecret").split(), standalone_mode=False) == 2
+    assert "zqsecret" not in "".join(capsys.readouterr())
 
 
 def test_a_picture_withholds_what_its_result_withholds():

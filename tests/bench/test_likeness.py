@@ -156,3 +156,9 @@ def test_a_refusal_leaves_the_guesses_and_names_no_key(tmp_path, capsys, rights,
 def test_a_difference_is_named_with_its_direction(changes, said):
     counts = Counts(10, 1000, 1000, 10**6, 10**7, 800, 200, 500, 10**6)
     assert said in " ".join(likeness.sentences({"likeness": real.compared(counts, replace(counts, **changes))}))
+
+
+def test_a_growth_that_differs_within_its_noise_is_named_as_that():
+    rows = real.compared(Counts(10, 1000, added_keys=15), Counts(10, 1000, added_keys=2))
+    [said] = likeness.sentences({"likeness": rows})
+    assert "but for the growth of keys, where so short a time can't tell" in said

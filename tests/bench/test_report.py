@@ -71,6 +71,7 @@ def rows_of(factor: float) -> dict[str, list[results.Row]]:
              "idle": {"bytes": 150 * cells}, "publish": {"alone": {"bytes": 260 * cells}}} for cells in (1, 2)
         ],
         "move": [{"data": "a list", "moves": [{"pause_ms": 9}], "median": {"pause_ms": 9 / factor, "longest_ms": 12}}],
+        "load": [{"requests": "all", "rps": 6543 * factor}],
         "catchup": [{"source": "log", "seconds": 7.5 / factor, "ratio": 1.2}],
         "snapshot": [
             {**load, "megabytes": size, "results": {"with": {"p99_ms": 3}, "without": {"p99_ms": 2}},
