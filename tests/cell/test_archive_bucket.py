@@ -110,6 +110,7 @@ def test_the_site_is_lost_after_many_faults(server, tmp_path, capsys):
         second.wait_for(cell)
         wait_until(lambda: second.metric("lag_seconds") < 2, "the archiver")
         counter.advance(500)
+        wait_until(lambda: len(histories_at(URL)[4711][0].notes) > 2, "a third base", 120)
         lost = time.time()
         cell.kill()
         counter.is_done = True

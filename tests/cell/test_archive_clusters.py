@@ -9,7 +9,7 @@ from threading import Event
 
 import pytest
 from structlog.testing import capture_logs
-from tests.cell.test_archive import now
+from tests.cell.test_archive import now, restore
 from tests.cell.test_archive_histories import serving
 from tests.kit import clusters
 from tests.kit.archives import Archiver, Tools
@@ -158,6 +158,20 @@ class World:
             self.old_site.append(old)
         self.write()
 
+    def in_place(self):
+        """Restore one cell at its addresses. An archiver that is given it finds the others, which still serve."""
+        n, *others = self.random.sample([*self.cells], len(self.cells))
+        self.history_of(n)
+        self.archiver.stop()
+        (cell := self.cells[n]).kill()
+        restore(self.tool, self.url, cell)
+        self.start(cell)
+        self.archiver = Running(self, cell)
+        self.cells[others[0]].client(1).set(clusters.key_in(clusters.slots_of(self.cells[others[0]])), 1)
+        self.history_of(others[0])
+        self.tool.text("cluster", "repair", *self.cells.values())
+        self.write()
+
     def unarchived(self):
         """Move one cell and write to it, while only another one is archived."""
         n, *others = self.random.sample([*self.cells], len(self.cells))
@@ -192,7 +206,7 @@ class World:
         self.write()
 
 
-EVENTS = "new_site", "mistake", "one_elsewhere", "unarchived", "join", "leave"
+EVENTS = "new_site", "mistake", "one_elsewhere", "in_place", "unarchived", "join", "leave"
 
 
 @pytest.fixture
@@ -220,7 +234,7 @@ def test_the_archiver_of_a_new_site_leaves_the_old_one_alone(worlds, order):
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("event", ["one_elsewhere", "unarchived"])
+@pytest.mark.parametrize("event", ["one_elsewhere", "in_place", "unarchived"])
 def test_a_cell_moves(worlds, event):
     with worlds() as world:
         getattr(world, event)()
