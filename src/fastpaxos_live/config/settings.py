@@ -171,8 +171,8 @@ class Limits(Struct, frozen=True):
         "them in one, if [the kernel allows that](../measure/tune.md#the-kernel)."),
         Use("io-uring", level=7, parse=values.flag, may_be_tried=True)] = True
     huge_pages: Annotated[bool, Meta(
-        description="If true, a replica with at least 1 GiB of memory asks for [huge pages]"
-        "(../measure/tune.md#the-kernel) for its data."),
+        description="If true, a replica with at least 1 GiB of memory asks for "
+        "[huge pages](../measure/tune.md#the-kernel) for its data."),
         Use(level=7)] = True
 
     @property
