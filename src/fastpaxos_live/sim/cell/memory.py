@@ -7,8 +7,8 @@ from ...disk.files import UNFINISHED
 from ...disk.memory_faults import Fault, text_of
 from ...disk.names import snapshot_instance
 from ...spec.eviction import POLICY_VOLATILE
-from ...spec.formats import FAULT_START
-from ...spec.limits import CHECKED_BYTES, DATABASES_MAX, GROWN_ENTRY, GROWN_SHARE
+from ...spec.formats import FAULT_START, FAULT_STATE
+from ...spec.limits import CHECKED_BYTES, DATABASES_MAX, GROWN_ENTRY, GROWN_SHARE, STATES_COMPARED
 from ..checks.excuses import Excuse
 from ..checks.invariants import Violation
 from .environment import Environment, Process
@@ -42,6 +42,7 @@ class Memory:
         """Begin with a new process."""
         self.values: list[Flipped] = []
         self.sum = False  # a database's sum is wrong
+        self._compared_until = -1  # up to this instance, peers may ask for a hash from when it was
         self.turns = 0
         self._in_snapshot = b""  # a corrupt entry, which the snapshot under way must not write
 
@@ -103,7 +104,8 @@ class Memory:
             return False
         fault, instance = Fault._make(found), node.replica.glance().applied
         text = text_of(fault, instance)
-        if not self.values and not self.sum or fault.what == FAULT_START:
+        was_wrong = fault.what == FAULT_STATE and instance <= self._compared_until
+        if not (self.values or self.sum or was_wrong) or fault.what == FAULT_START:
             raise Violation(f"replica {node.id} is wrong about its memory or its disk: {text}")
         self.world.count("fault_found")
         node.halted = True
@@ -158,5 +160,5 @@ class Memory:
             return True
         known = self.world.check.states.get(instance)
         if known is not None and known[0] == state_sum and not any(flipped.summed for flipped in self.values):
-            self.sum = False
+            self.sum, self._compared_until = False, instance + STATES_COMPARED
         return not self.sum
