@@ -51,6 +51,7 @@ cdef void replica_client_copy(ReplicaState *replica, uint32_t conn, const char *
 # Two hints: the client will be fed after about twelve others; these bytes will be fed after those of about eight.
 cdef void replica_client_prefetch(ReplicaState *replica, uint32_t conn) noexcept nogil
 cdef void replica_client_expect(ReplicaState *replica, uint32_t conn, const char *data, size_t size) noexcept nogil
+cdef void replica_expect_no_more(ReplicaState *replica) noexcept nogil  # in place of that, for the last clients
 cdef void replica_client_fed(ReplicaState *replica, uint32_t conn, size_t size) noexcept nogil
 cdef bint replica_client_wants(ReplicaState *replica, uint32_t conn) noexcept nogil
 cdef bint replica_client_closing(ReplicaState *replica, uint32_t conn) noexcept nogil

@@ -56,6 +56,10 @@ cdef void replica_client_expect(ReplicaState *replica, uint32_t conn, const char
             db_prefetch_entry(ahead)
 
 
+cdef void replica_expect_no_more(ReplicaState *replica) noexcept nogil:
+    db_prefetch_entry(&replica.expected)
+
+
 cdef void replica_client_fed(ReplicaState *replica, uint32_t conn, size_t size) noexcept nogil:
     cdef Client *c = replica.clients.items[conn]
     c.input.end += size

@@ -791,6 +791,8 @@ cdef int edge_dispatch(Edge self, int count) noexcept nogil:
     cdef uint32_t kind, index, events
     cdef bint busy = False
     for i in range(count):
+        if i + READS_AHEAD < count:
+            edge_expect_event(self, self.events[i + READS_AHEAD].data.u64)
         kind = self.events[i].data.u64 >> 32
         index = <uint32_t>self.events[i].data.u64
         events = self.events[i].events
@@ -822,6 +824,12 @@ cdef int edge_dispatch(Edge self, int count) noexcept nogil:
                 )
                 log_durable(self.log, self.write_end)
     return 0
+
+
+cdef inline void edge_expect_event(Edge self, uint64_t tag) noexcept nogil:
+    if tag >> 32 == TAG_CLIENT:
+        prefetch_to_write(&self.conns[<uint32_t>tag], 1)
+        replica_client_prefetch(self.state, <uint32_t>tag)
 
 
 cdef int edge_ask_writer(Edge self, bint *busy) noexcept nogil:

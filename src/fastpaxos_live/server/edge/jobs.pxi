@@ -25,11 +25,13 @@ cdef enum:
     JOB_BYTES = 16 << 10
     JOBS_EACH = 512       # of the pool, for each thread in use, or for the ring
     JOBS_AT_ONCE = 32     # that a thread takes, and then returns together
+    JOBS_AHEAD = 4
     THREADS_MAX = 127     # besides the loop
     SHAKE_US = 200        # the longest delay of `is_shaken`
 
 cdef struct Job:
     Job *next
+    Job *later      # was prepared JOBS_AHEAD after this one, and so mostly returns then; or NULL. Only to be prefetched
     uint32_t conn   # NOBODY: the client was closed meanwhile, and the job owns its socket
     bint sends
     int more        # MSG_MORE, or 0
@@ -65,6 +67,7 @@ cdef struct Jobs:
     uint32_t started   # threads; they stay until the stop
     uint32_t in_use    # the first so many are woken
     JobList prepared   # not submitted yet
+    Job *earlier       # the first of those that has no `later` yet
     Job *spare         # the last one that was freed comes first, since it is in the cache
     uint32_t taken     # jobs that are not spare
     uint32_t lent      # jobs that have not been collected
@@ -182,6 +185,17 @@ cdef inline Job *jobs_take(Jobs *jobs) noexcept nogil:
         job = <Job *>malloc(sizeof(Job))
     jobs.taken += job != NULL
     return job
+
+
+cdef inline void jobs_prepare(Jobs *jobs, Job *job) noexcept nogil:
+    job.later = NULL
+    if not jobs.prepared.length:
+        jobs.earlier = job
+    elif jobs.prepared.length >= JOBS_AHEAD:
+        jobs.earlier.later = job
+        jobs.earlier = jobs.earlier.next
+    joblist_add(&jobs.prepared, job)
+    jobs.lent += 1
 
 
 cdef inline void jobs_give_back(Jobs *jobs, Job *job) noexcept nogil:

@@ -40,8 +40,7 @@ cdef Job *edge_lend(Edge self, uint32_t conn, bint sends) noexcept nogil:
         job.sends = sends
         job.socket = client[0]
         client.lent = job
-        self.jobs.lent += 1
-        joblist_add(&self.jobs.prepared, job)
+        jobs_prepare(&self.jobs, job)
     return job
 
 
@@ -106,6 +105,7 @@ cdef void edge_take_back(Edge self) noexcept nogil:
     while finished.length:
         job = joblist_pop(&finished)
         job_prefetch(job.next)
+        job_prefetch(job.later)
         self.jobs.sends += job.sends
         self.jobs.reads += not job.sends
         self.profiled.send_calls += job.sends

@@ -63,6 +63,8 @@ cdef void edge_read_first(Edge self, uint32_t count, bint may_lend) noexcept nog
             far = edge_look_far_ahead(self, far)
         if looks_ahead and count > READS_AHEAD:
             ahead = edge_look_ahead(self, ahead)
+        elif looks_ahead:
+            replica_expect_no_more(self.state)
         count -= 1
         conn = edge_pop(self, TO_READ)
         client = &self.conns[conn]
