@@ -4,12 +4,15 @@ With `-s` and FPL_ALL_CASES=1 this prints the largest request of each kind that 
 """
 
 from pathlib import Path
+from time import thread_time
 
 import pytest
+from tests.core.replica import test_large_reads as large
 from tests.kit.costs import Alone, Case, cases
 
 from fastpaxos_live.config.cell import Lease
 from fastpaxos_live.spec.limits import REQUEST_KEYS_MAX
+from fastpaxos_live.spec.operations import COST_MAX
 from fastpaxos_live.testing import Cell, Connection, request
 
 ELECTION_TIMEOUT_S = Lease().patience_ms / 1000  # of silence, after which another replica runs for election
@@ -36,6 +39,28 @@ def longest_turn(case: Case) -> float:
 def test_the_largest_accepted_request_is_shorter_than_the_election_timeout(case: Case) -> None:
     # A wrong estimate is slow each time, and a busy machine only now and then.
     assert longest_turn(case) < ELECTION_TIMEOUT_S or longest_turn(case) < ELECTION_TIMEOUT_S
+
+
+@pytest.mark.long
+@pytest.mark.timed
+@pytest.mark.parametrize(("command", "before", "reads"), [
+    (b"RPUSH", (), ["LRANGE k 0 -1"]),
+    (b"SADD", (), ["SMEMBERS k", "SRANDMEMBER k 9999999"]),
+    (b"HSET", None, ["HGETALL k", "HRANDFIELD k 9999999 WITHVALUES"]),
+    (b"ZADD", (b"0.1",), ["ZRANGE k 0 -1 REV", "ZRANGE k 0 500000 WITHSCORES", "ZRANDMEMBER k 300000 WITHSCORES"]),
+])
+def test_the_largest_read_takes_about_its_budget(command, before, reads) -> None:
+    def seconds(read):
+        began = thread_time()
+        solo.replica.feed_client(1, request(*read.encode().split()))
+        took = thread_time() - began
+        assert not solo.send(b"").startswith(b"-"), read
+        return took
+
+    count = COST_MAX // large.cost(1, large.NAME_BYTES + 1) // large.STEP * large.STEP
+    solo = large.filled("cython", command, lambda name: (name, b"v") if before is None else (*before, name), count)
+    for read in *reads, "DUMP k":
+        assert min(seconds(read), seconds(read)) < 1.5 * COST_MAX / 1e9, read
 
 
 @pytest.mark.long

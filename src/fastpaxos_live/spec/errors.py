@@ -15,6 +15,14 @@ ERR_VISITED = (
     b"-ERR nothing was done: a command may visit at most %d members (fewer with look-ups or scores), "
     b"use a range, a count or a SCAN form\r\n" % VISITED_MAX
 )
+ERR_LONG_READ = (
+    b"-ERR nothing was done: a command may visit at most as many members as take a third of election_timeout_ms, "
+    b"use a range, a count or a SCAN form\r\n"
+)
+ERR_SKIPPED = (
+    b"-ERR nothing was done: a command may skip only so many fields that have expired, "
+    b"try again when the cell has removed them\r\n"
+)
 ERR_CHANGED = (
     b"-ERR nothing was done: a command may add or remove at most %d members, divide it into smaller requests\r\n"
     % CHANGED_MAX

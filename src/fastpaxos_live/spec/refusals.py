@@ -47,7 +47,7 @@ LIMITS = (
          f"{_UNDONE}the writes of a request may have")),
     Limit(
         "work", "a command that handles too many members or bytes",
-        "use a range, a count or a SCAN form; no setting raises this limit",
+        "use a range, a count or a SCAN form; for a plain read, raise [lease] election_timeout_ms",
         (f"{_UNDONE}a command may", f"{_UNDONE}SORT may handle", f"{_UNDONE}this would hold up the cell",
          "ERR this command was not done: the earlier ones", "ERR value is out of range: a command may choose",
          "ERR values too long for", "ERR this pattern takes too long", "ERR too few keys are left for RANDOMKEY")),

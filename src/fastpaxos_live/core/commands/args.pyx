@@ -126,6 +126,7 @@ cdef inline void db_begin_words(DbCall *call) noexcept nogil:
     call.words = xx_u32(item.value) if item.value_size else 0
     call.ends = item.value + 4
     call.key_index, call.key_at, call.randoms, call.afforded, call.cost = 0, call.items, 0, 0, 0
+    call.skipped = 0
 
 
 cdef inline uint8_t db_call_opcode(const DbCall *call) noexcept nogil:
@@ -219,6 +220,37 @@ cdef inline bint db_affords(DbCall *call, uint64_t visited, uint64_t changed, ui
         reply_text(call.out, REPLY_ERR_CHANGED if changed > CHANGED_MAX else REPLY_ERR_VISITED)
     else:
         db_advise(call, REPLY_ERR_REPLY, REPLY_ADVICE_PAGES)
+    return False
+
+
+cdef inline bint db_affords_read(DbCall *call, uint64_t visited, uint64_t bytes) noexcept nogil:
+    # The same for a read that knows all of its work beforehand. Not for one that has stopped counting at a limit.
+    if db_unlikely(visited > VISITED_MAX or call.skipped > CHANGED_MAX) and db_is_lone(call):
+        return db_affords_large_read(call, visited, bytes + VISIT_BYTES * visited)
+    return db_affords(call, visited, 0, bytes)
+
+
+cdef inline bint db_affords_skipping(DbCall *call, uint64_t hidden) noexcept nogil:
+    # The same for the hidden fields of a hash that is then read.
+    call.skipped = hidden
+    if hidden > CHANGED_MAX and db_is_lone(call):
+        return db_affords_large_read(call, 0, 0)
+    return db_affords(call, hidden, hidden, 0)
+
+
+cdef inline bint db_is_lone(const DbCall *call) noexcept nogil:
+    # A part of a session or a transaction has another address.
+    return call.items - OP_BYTES == call.all.lone_read
+
+
+cdef bint db_affords_large_read(DbCall *call, uint64_t visited, uint64_t replied) noexcept nogil:
+    # The limits of db_affords stand for a time, but are counts, on which all replicas agree. Here the time decides.
+    if replied > REPLY_BYTES_MAX:
+        db_advise(call, REPLY_ERR_REPLY, REPLY_ADVICE_PAGES)
+    elif COST_VISIT * visited + COST_CHANGE * call.skipped + COST_REPLIED_BYTE * replied > call.all.lone_cost_max:
+        reply_text(call.out, REPLY_ERR_SKIPPED if call.skipped > CHANGED_MAX else REPLY_ERR_LONG_READ)
+    else:
+        return True
     return False
 
 

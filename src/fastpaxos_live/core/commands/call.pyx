@@ -19,6 +19,7 @@ cdef struct DbCall:
     uint64_t randoms     # numbers drawn so far
     uint64_t afforded    # the most members that it has asked db_affords for
     uint64_t cost        # the highest cost of such a request
+    uint64_t skipped     # hidden fields that it has visited
     bint has_looked      # at a key (collections.pyx)
 
 # Upper bounds for the lengths of the values that an operation finds under its keys.

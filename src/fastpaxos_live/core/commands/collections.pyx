@@ -155,7 +155,7 @@ cdef inline Collection *db_visible(DbCall *call, Collection *c) noexcept nogil:
     cdef Collection *view
     if not hidden:
         return c
-    if not db_affords(call, hidden, hidden, 0):
+    if not db_affords_skipping(call, hidden):
         return NULL
     view = db_new_collection(call, TYPE_HASH)
     fields_hide(c, hidden, view)

@@ -31,11 +31,11 @@ cdef void db_dump_visible(DbCall *call, Buf *payload, Collection *c) noexcept no
     cdef uint64_t hidden = fields_hidden(c, call.all.shared.time_ms)
     cdef uint64_t first = db_to_wall(call, fields_time_at(c, hidden)) if hidden < fields_timed(c) else 0
     cdef Collection view
-    call.afforded = call.cost = 0   # only operations of WORDS have them set
+    call.afforded = call.cost = call.skipped = 0   # only operations of WORDS have them set
     if not hidden:
         if db_affords_dump(call, c):
             dump_collection(call, payload, c, first)
-    elif db_affords(call, hidden, hidden, 0):
+    elif db_affords_skipping(call, hidden):
         fields_hide(c, hidden, &view)
         if db_affords_dump(call, &view):
             dump_collection(call, payload, &view, first)
@@ -44,10 +44,11 @@ cdef void db_dump_visible(DbCall *call, Buf *payload, Collection *c) noexcept no
 
 cdef bint db_affords_dump(DbCall *call, Collection *c) noexcept nogil:
     cdef uint64_t count = coll_count(c), size = coll_bytes(c, 0, count)
-    if c.type == TYPE_STREAM:
-        size = stream_afforded_bytes(c, stream_span(0, count))
-        count += ordered_count(c, TREE_EXTRA)
-        size += ordered_bytes(c, TREE_EXTRA, 0, ordered_count(c, TREE_EXTRA))
+    if c.type != TYPE_STREAM:
+        return db_affords_read(call, count, size)
+    size = stream_afforded_bytes(c, stream_span(0, count))   # only exact within the limits
+    count += ordered_count(c, TREE_EXTRA)
+    size += ordered_bytes(c, TREE_EXTRA, 0, ordered_count(c, TREE_EXTRA))
     return db_affords(call, count, 0, size)
 
 

@@ -35,7 +35,7 @@ cdef bint db_reply_members(DbCall *call, Collection *c, int shows) noexcept nogi
     cdef uint64_t count = coll_count(c)
     cdef Cursor cur
     cdef bint more
-    if not db_affords(call, count, 0, coll_bytes(c, 0, count)):
+    if not db_affords_read(call, count, coll_bytes(c, 0, count)):
         return False
     if c.type == TYPE_SET:
         reply_set(call.out, count, call.resp)
@@ -249,11 +249,11 @@ cdef void db_run_random_members(DbCall *call) noexcept nogil:
     elif not call.words:
         reply_null(call.out, call.resp)
     elif count >= size or not size:
-        if db_affords(call, each * <uint64_t>size, 0, coll_bytes(c, 0, <uint64_t>size)):
+        if db_affords_read(call, each * <uint64_t>size, coll_bytes(c, 0, <uint64_t>size)):
             members_reply_random(call, c, size, shows)
     elif max(count, -count) > RANDOM_MEMBERS_MAX:
         reply_text(call.out, REPLY_ERR_RANDOM_MANY)
-    elif db_affords(call, each * <uint64_t>max(count, -count), 0, 0):
+    elif db_affords_read(call, each * <uint64_t>max(count, -count), 0):
         members_reply_random(call, c, count, shows)
 
 

@@ -263,7 +263,7 @@ cdef void db_run_lset(DbCall *call) noexcept nogil:
 cdef void db_run_lrange(DbCall *call) noexcept nogil:
     cdef uint64_t first, end
     cdef Collection *c = db_list_range(call, &first, &end)
-    if c != NULL and db_affords(call, end - first, 0, coll_bytes(c, first, end)):
+    if c != NULL and db_affords_read(call, end - first, coll_bytes(c, first, end)):
         reply_number(call.out, c'*', <int64_t>(end - first))
         db_list_reply(call, c, first, end, False)
 

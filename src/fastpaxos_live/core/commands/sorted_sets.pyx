@@ -23,9 +23,10 @@ cdef inline bint zset_affords(
 ) noexcept nogil:
     # Whether a command may return a range of ranks, or copy or remove it. A short one needs no count of its bytes.
     cdef uint64_t count = end - first, size = 0
+    cdef uint64_t visited = SCORE_VISITS * count if with_scores else count
     if count > ZRANGE_SHORT or count * coll_longest(c) > ZRANGE_SHORT * CHECKED_BYTES:
         size = coll_bytes(c, first, end)
-    return db_affords(call, SCORE_VISITS * count if with_scores else count, count if changes else 0, size)
+    return db_affords(call, visited, count, size) if changes else db_affords_read(call, visited, size)
 
 
 cdef inline void zset_reply_member(DbCall *call, Text member, double score, bint scored, bint paired) noexcept nogil:

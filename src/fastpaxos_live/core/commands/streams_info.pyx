@@ -13,7 +13,7 @@ cdef inline uint64_t stream_row_visits(StreamSpan span) noexcept nogil:
 
 
 cdef inline bint stream_affords_rows(DbCall *call, const Collection *c, StreamSpan span) noexcept nogil:
-    return db_affords(call, stream_row_visits(span), 0, stream_bytes(c, TREE_EXTRA, span))
+    return db_affords_read(call, stream_row_visits(span), stream_bytes(c, TREE_EXTRA, span))
 
 
 cdef inline int64_t stream_since(const DbCall *call, int64_t time_ms) noexcept nogil:

@@ -112,10 +112,12 @@ cdef inline void replica_answer_read(
         return
     debug_expect(size >= db_op_size(read), b"a read must be complete")
     before = buf_size(output)
+    replica.dbs.lone_read = read
     if db_unlikely(c.marks | replica.dbs.shared.is_time_held):
         replica_run_rare_read(replica, c, read, time_ms, output)
     else:
         db_run(&replica.dbs, read, time_ms, c.resp, output)
+    replica.dbs.lone_read = NULL
     client_note_exec_reply(c, output.data + output.start + before, buf_size(output) - before)
     count_reply(&replica.counts, output, before, command)
     if buf_size(&replica.dbs.shared.failures):

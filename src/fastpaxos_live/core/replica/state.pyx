@@ -142,6 +142,7 @@ cdef void replica_init(ReplicaState *replica) noexcept nogil:
     host.confirm_state = replica_confirm_state
     log_init(&replica.log, &replica.settings.log, &host)
     db_init(&replica.dbs, replica.settings.hash_seed)
+    replica.dbs.lone_cost_max = 2 * replica.settings.step_cost_max
     replica.dbs.lap_part, replica.dbs.lapper = replica_lap_part, replica
     access_init(&replica.access)
     tap_arm(&replica.tap)

@@ -156,6 +156,8 @@ cdef struct Databases:
     uint32_t level                  # whose rules apply to the operations (spec/levels.py)
     uint64_t afforded[2]            # members that writes, and reads, have visited since a MultiOp began
     uint64_t cost                   # of the members that were afforded since the meter last reset this
+    const char *lone_read           # a read that runs by itself, so no other replica must get its result; or NULL
+    uint64_t lone_cost_max          # up to which that may exceed the limits of other commands
     uint64_t cost_max               # up to which the meter lets the present command go on; 0: there is no meter
     uint64_t handled                # bytes of stored values that applied writes have read or made (db_note_work)
     uint64_t searched               # work of the last BITPOS, LPOS or SINTERCARD, in bytes

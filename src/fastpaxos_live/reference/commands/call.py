@@ -23,7 +23,9 @@ from ...spec.errors import (
     ERR_DATA,
     ERR_DUMP,
     ERR_INTEGER,
+    ERR_LONG_READ,
     ERR_REPLY,
+    ERR_SKIPPED,
     ERR_SYNTAX,
     ERR_TIME,
     ERR_TOO_LONG,
@@ -35,6 +37,7 @@ from ...spec.operations import (
     AFFORDED_LEAST,
     CHANGED_MAX,
     COST_CHANGE,
+    COST_REPLIED_BYTE,
     COST_VISIT,
     FLAG_RELATIVE,
     HANDLED_CHANGE,
@@ -48,6 +51,7 @@ from ...spec.operations import (
     READS,
     REPLY_BYTES_MAX,
     SLOW_VISITS,
+    VISIT_BYTES,
     VISITED_MAX,
     WORDS,
 )
@@ -110,6 +114,7 @@ class Call:
         self._randoms = 0
         self._afforded = 0  # the most members that it has asked `afford` for
         self._cost = 0  # the highest cost of such a request
+        self._skipped = 0  # hidden fields that it has visited
         self.time_ms = min(time_ms, DEADLINE_MAX)
         self.resp = resp
         self.null = null(resp)
@@ -184,6 +189,28 @@ class Call:
             raise Refused(ERR_VISITED if visited > VISITED_MAX else self.advised(ERR_REPLY, ADVICE_PAGES))
         if self.opcode not in READS:
             self.all.handled += HANDLED_VISIT * visited + HANDLED_CHANGE * changed + size
+
+    def afford_read(self, visited: int, size: int) -> None:
+        """Do the same for a read that knows all of its work beforehand, not for one that stops counting at a limit."""
+        if (visited > VISITED_MAX or self._skipped > CHANGED_MAX) and self.all.is_lone_read:
+            self._afford_large_read(visited, size + VISIT_BYTES * visited)
+        else:
+            self.afford(visited, 0, size)
+
+    def afford_skipping(self, hidden: int) -> None:
+        """Do the same for the hidden fields of a hash that is then read."""
+        self._skipped = hidden
+        if hidden > CHANGED_MAX and self.all.is_lone_read:
+            self._afford_large_read(0, 0)
+        else:
+            self.afford(hidden, hidden, 0)
+
+    def _afford_large_read(self, visited: int, replied: int) -> None:
+        # The limits of `afford` stand for a time, but are counts, on which all replicas agree. Here the time decides.
+        if replied > REPLY_BYTES_MAX:
+            raise Refused(self.advised(ERR_REPLY, ADVICE_PAGES))
+        if COST_VISIT * visited + COST_CHANGE * self._skipped + COST_REPLIED_BYTE * replied > self.all.lone_cost_max:
+            raise Refused(ERR_SKIPPED if self._skipped > CHANGED_MAX else ERR_LONG_READ)
 
     def advised(self, error: bytes, advice: bytes) -> bytes:
         """Return the error of a limit with the way around it, if the level has that."""

@@ -87,7 +87,7 @@ def _visible(call: Call, c: Collection) -> Collection:
     """Return the collection of the first key without hidden fields, for a read of all of it. Raises Refused."""
     if not (hidden := timed_fields.hidden(c, call.all.shared.time_ms)):
         return c
-    call.afford(hidden, hidden, 0)
+    call.afford_skipping(hidden)
     view = call.all.shared.used[call.store, call.keys[0]] = timed_fields.visible(c, call.all.shared.time_ms)
     return view
 

@@ -69,7 +69,7 @@ def run_dump(call: Call) -> bytes:
         extra = c.ordered_count(TREE_EXTRA)
         call.afford(c.count + extra, 0, afforded_bytes(c, range(c.count)) + c.ordered_bytes(TREE_EXTRA, 0, extra))
     else:
-        call.afford(c.count, 0, c.bytes_of(0, c.count))
+        call.afford_read(c.count, c.bytes_of(0, c.count))
     return bulk(pack_collection(NAMES[c.type], items_of(c, call.all.shared.offset_ms, call.all.level)))
 
 

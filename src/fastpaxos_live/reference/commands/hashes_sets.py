@@ -51,7 +51,7 @@ def _shown(call: Call, c: Collection, record: Record, shows: int, resp: int) -> 
 
 def all_members(call: Call, c: Collection, shows: int) -> bytes:
     """Return all of a hash or set as a reply. Raises Refused if that is too much."""
-    call.afford(c.count, 0, c.bytes_of(0, c.count))
+    call.afford_read(c.count, c.bytes_of(0, c.count))
     parts = [part for record in c.walk() for part in _shown(call, c, record, shows, call.resp)]
     if c.type == TYPE_SET:
         return set_head(c.count, call.resp) + b"".join(parts)
@@ -184,12 +184,12 @@ def run_random_members(call: Call) -> bytes:
     each = SCORE_VISITS if shows == SHOWS_BOTH and call.flags == TYPE_ZSET else 1
     ranks: Iterator[int]
     if count >= c.count or not c.count:
-        call.afford(each * c.count, 0, c.bytes_of(0, c.count))
+        call.afford_read(each * c.count, c.bytes_of(0, c.count))
         ranks = iter(range(c.count))
     elif abs(count) > RANDOM_MEMBERS_MAX:
         return ERR_RANDOM_MANY
     else:
-        call.afford(each * abs(count), 0, 0)
+        call.afford_read(each * abs(count), 0)
         ranks = _distinct_ranks(call, c.count, count) if count > 0 else (call.random() % c.count for _ in range(-count))
     parts, size = [], 0
     for record in map(c.at, ranks):

@@ -193,7 +193,7 @@ def run_lrange(call: Call) -> bytes:
     start, stop = call.integer(0), call.integer(1)
     c = collection(call, 0, TYPE_LIST)
     first, end = _range(start, stop, c.count)
-    call.afford(end - first, 0, c.bytes_of(first, end))
+    call.afford_read(end - first, c.bytes_of(first, end))
     return array([bulk(record.member) for record in c.slice(first, end)])
 
 

@@ -45,7 +45,11 @@ def afford_range(call: Call, members: Collection, first: int, end: int, with_sco
     count = end - first
     is_long = count > ZRANGE_SHORT or count * members.longest > ZRANGE_SHORT * CHECKED_BYTES
     size = members.bytes_of(first, end) if is_long else 0
-    call.afford(SCORE_VISITS * count if with_scores else count, count if changes else 0, size)
+    visited = SCORE_VISITS * count if with_scores else count
+    if changes:
+        call.afford(visited, count, size)
+    else:
+        call.afford_read(visited, size)
 
 
 def members_reply(call: Call, records: Sequence[Record], with_scores: bool, paired: bool) -> bytes:

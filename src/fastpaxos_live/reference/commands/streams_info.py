@@ -30,7 +30,7 @@ def _bytes_of(c: Collection, ranks: range) -> int:
 
 
 def _afford_rows(call: Call, c: Collection, ranks: range) -> None:
-    call.afford(_ROW * len(ranks), 0, _bytes_of(c, ranks))
+    call.afford_read(_ROW * len(ranks), _bytes_of(c, ranks))
 
 
 def _since(call: Call, time_ms: int) -> bytes:

@@ -7,8 +7,9 @@ an error: UNKNOWN if it has begun, else TRYAGAIN. Nothing else follows a missing
 
 from collections.abc import Callable
 
-from ...codec.ops import op_size
+from ...codec.ops import op_code, op_size
 from ...spec.limits import HOOKED_BYTES_MAX, PIPELINE_BYTES, UNKNOWNS_MAX
+from ...spec.operations import CONTAINERS
 from ..commands.apply import run
 from ..commands.follow import is_replica
 from ..commands.request import NOTHING
@@ -96,8 +97,9 @@ class Replies:
         shared, log_ms = self.dbs.shared, self.dbs.shared.time_ms
         if is_replica(self.dbs):
             time_ms = shared.time_ms = self.stamp_ms()
+        self.dbs.is_lone_read = op_code(data, 0) not in CONTAINERS
         is_answered = self.execute(client, command, data, 0, data[op_size(data, 0) :], time_ms)
-        shared.time_ms = log_ms
+        shared.time_ms, self.dbs.is_lone_read = log_ms, False
         if is_answered:
             client.counts.reads += 1
             if hold:

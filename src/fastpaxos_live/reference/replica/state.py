@@ -12,6 +12,7 @@ from ...codec.times import shifted
 from ...spec.formats import COMPARE, PUBLISHED, STREAM_WATCHES
 from ...spec.levels import LEVEL_CLOCK_OFFSET, LEVEL_MAX
 from ...spec.limits import FEED_BYTES, WORK_MAX
+from ...spec.operations import SCRIPT_COST_MAX
 from ..commands.apply import operations_level, value_is_sound
 from ..log.paxos import PaxosLog
 from ..store.databases import Databases
@@ -55,6 +56,7 @@ class ReplicaState:
         self.counters = counts = Counts()
         self.log = log = PaxosLog(config, self)
         self.dbs = dbs = Databases(config.get("hash_seed", config["cell_id"]))
+        dbs.lone_cost_max = 2 * config.get("step_cost_max", SCRIPT_COST_MAX)
         clock._is_held = lambda: dbs.shared._is_time_held
         self.comparing = Comparing(config, clock, log, dbs)
         self.clients = clients = Clients(config, counts)

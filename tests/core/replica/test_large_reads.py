@@ -1,0 +1,106 @@
+"""A read by itself may exceed the limits of other commands, if its cost fits a third of the election timeout."""
+
+import pytest
+from tests.kit.solo import WALL_MS, Solo
+
+from fastpaxos_live.spec.errors import ADVICE_PAGES, ERR_LONG_READ, ERR_REPLY, ERR_SKIPPED, ERR_VISITED
+from fastpaxos_live.spec.levels import LEVEL_MAX
+from fastpaxos_live.spec.operations import (
+    CHANGED_MAX,
+    COST_CHANGE,
+    COST_REPLIED_BYTE,
+    COST_VISIT,
+    SCORE_VISITS,
+    VISIT_BYTES,
+    VISITED_MAX,
+)
+from fastpaxos_live.testing import request
+
+NAME_BYTES = 7
+STEP = 10_000
+COUNT = VISITED_MAX + 5 * STEP
+
+
+def names(first, end):
+    return [b"%07d" % number for number in range(first, end)]
+
+
+def cost(visits, size):
+    return COST_VISIT * visits + COST_REPLIED_BYTE * (size + VISIT_BYTES * visits)
+
+
+def filled(core, command, words=lambda name: (name,), count=COUNT, **settings):
+    solo = Solo(core, level_stored=LEVEL_MAX, **settings)
+    for first in range(0, count, STEP):
+        added = (word for name in names(first, first + STEP) for word in words(name))
+        assert solo.send(request(command, b"k", *added))[:1] == b":"
+    return solo
+
+
+def array(items):
+    return b"*%d\r\n" % len(items) + b"".join(b"$%d\r\n%s\r\n" % (len(item), item) for item in items)
+
+
+@pytest.mark.parametrize("core", ["cython", pytest.param("python", marks=pytest.mark.long)])
+def test_the_time_decides_for_a_read_by_itself_and_the_count_for_any_other(core):
+    most = VISITED_MAX + STEP
+    solo = filled(core, b"RPUSH", step_cost_max=cost(most, NAME_BYTES * most) // 2, busy_us_max=0)
+    whole = array(names(0, most))
+    assert solo.ask(f"LRANGE k 0 {most - 1}") == whole
+    assert solo.ask(f"LRANGE k 0 {most}") == ERR_LONG_READ
+    read = request(b"LRANGE", b"k", b"0", b"%d" % (most - 1))
+    assert solo.send(request(b"SET", b"a", b"1") + read) == b"+OK\r\n" + whole, "also behind a write"
+    assert solo.send(request(b"MULTI") + read + request(b"EXEC")).endswith(ERR_VISITED)
+    logged = request(b"MULTI") + request(b"SET", b"a", b"2") + read + request(b"EXEC")
+    assert solo.send(logged).endswith(ERR_VISITED), "all replicas keep such a reply if it is that of a session"
+    assert solo.ask("LPOS k absent") == ERR_VISITED, "it has stopped at the limit, so its result would be wrong"
+
+
+@pytest.mark.long
+def test_a_sorted_set_of_a_million_names_is_read_with_the_default_settings():
+    solo = filled("cython", b"ZADD", lambda name: (b"0", name))
+    assert solo.ask("ZRANGEBYLEX k - +") == array(names(0, COUNT))
+    most = 200_000_000 // cost(SCORE_VISITS, NAME_BYTES)
+    assert solo.ask(f"ZRANGE k 0 {most - 1} WITHSCORES") == array([w for name in names(0, most) for w in (name, b"0")])
+    assert solo.ask(f"ZRANGE k 0 {most} WITHSCORES") == ERR_LONG_READ
+    assert solo.ask(f"ZRANDMEMBER k {COUNT}").count(b"$7") == COUNT and solo.ask("DUMP k")[:1] == b"$"
+    assert solo.ask("ZINTERCARD 2 k k") == ERR_VISITED
+    assert solo.ask("EVAL return#redis.call('zrange','k',0,-1) 0").startswith(ERR_VISITED.rstrip())
+    assert solo.ask("ZRANGESTORE other k 0 -1")[:4] == b"-ERR" and solo.ask("EXISTS other") == b":0\r\n"
+
+
+@pytest.mark.long
+def test_a_large_set_is_read_but_not_intersected_or_popped():
+    solo = filled("cython", b"SADD")
+    assert sorted(solo.ask("SMEMBERS k").split()[2::2]) == names(0, COUNT)
+    assert solo.ask("SINTER k k") == solo.ask(f"SPOP k {COUNT}") == ERR_VISITED
+
+
+@pytest.mark.long
+def test_no_reply_is_longer_than_the_limit_however_much_time_there_is():
+    solo = filled("cython", b"RPUSH", lambda name: (name * 9,), step_cost_max=10**10)
+    assert solo.ask("LRANGE k 0 -1") == ERR_REPLY[:-2] + ADVICE_PAGES
+
+
+@pytest.mark.long
+def test_the_consumers_of_a_large_group_are_listed():
+    solo, count = Solo("cython", level_stored=LEVEL_MAX), 260_000
+    solo.ask("XGROUP CREATE k g $ MKSTREAM")
+    for first in range(0, count, 100):
+        creations = (request(b"XGROUP", b"CREATECONSUMER", b"k", b"g", name) for name in names(first, first + 100))
+        assert solo.send(b"".join(creations)) == b":1\r\n" * 100
+    assert solo.ask("XINFO CONSUMERS k g").startswith(b"*%d\r\n" % count)
+    assert solo.ask("XINFO STREAM k FULL") == ERR_VISITED
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(("hidden", "fits"), [(450_000, True), (520_000, False)])
+def test_fields_that_have_expired_count_for_the_time(hidden, fits):
+    assert hidden > CHANGED_MAX and fits == (COST_CHANGE * hidden < 200_000_000)
+    solo = filled("cython", b"HSET", lambda name: (name, b"v"), hidden)
+    solo.ask("HSET k stays v")
+    for first in range(0, hidden, STEP):
+        solo.send(request(b"HPEXPIRE", b"k", b"100", b"FIELDS", b"%d" % STEP, *names(first, first + STEP)))
+    solo.now += 101_000
+    solo.replica.clock(solo.now, WALL_MS + solo.now // 1000)  # a turn would begin to remove them
+    assert solo.ask("HGETALL k") == (array([b"stays", b"v"]) if fits else ERR_SKIPPED)
