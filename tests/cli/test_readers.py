@@ -19,7 +19,7 @@ class Replica:
 
     def ask(self, times=FUTILE, agent="", since_last_s=1, **how):
         for _ in range(times):
-            assert not self.read(agent, **how)
+            assert not self.read(agent, **(how or {"is_of_snapshot": True}))
             self.readers.note_snapshot("a:1", "user", since_last_s)
 
 
@@ -48,6 +48,12 @@ def test_pauses_grow_and_hold_up_nobody_else():
 @pytest.mark.parametrize("how", [{"agent": AGENT}, {"is_of_log": True}, {"since_last_s": 60}], ids=str)
 def test_a_working_archiver_gets_no_pause_for_the_snapshots_of_others(how):
     Replica().ask(3 * FUTILE, **how)
+
+
+def test_an_idle_archiver_gets_no_pause_for_the_snapshots_of_others():
+    replica = Replica()
+    replica.read(is_of_snapshot=True), replica.read(is_of_log=True)
+    replica.ask(3 * FUTILE, is_of_log=False)
 
 
 def test_backups_on_its_machine_give_an_archiver_no_pause():

@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import shlex
 import subprocess
 import sys
@@ -128,6 +129,28 @@ def test_a_forgotten_archiver_is_slowed_down_and_told_why(tmp_path, former):
         with Archiver(cell, url) as new:
             await_write(cell, url)
             assert new.metric("gaps_total") == 0
+
+
+def test_an_archiver_of_the_same_level_is_not_slowed_down(tmp_path):
+    url = tmp_path / "archive"
+    with Cell(tmp_path / "cell", 1) as cell, Archiver(cell, url, env=release_env(RELEASED_LEVELS[6])):
+        await_write(cell, url)
+        cell.client(1).save()
+        wait_until(lambda: len([*url.glob("*/*/note/[!.]*")]) == 2, "the base of the day")
+        await_write(cell, url)
+        for saves in range(2, 12):
+            cell.client(1).execute_command("BGSAVE", "SCHEDULE")
+            wait_until(lambda saves=saves: cell.info(1)["rdb_saves"] >= saves, "the snapshot")
+            assert not json.loads(run("upgrade", "status", cell.addresses(), "--json").stdout)["warnings"]
+
+
+def test_each_advice_to_finish_checks_the_readers(tmp_path, former):
+    with old_cell(tmp_path / "cell", former) as (cell, switch):
+        switch()
+        for words in ["status"], ["upgrade", "status"]:
+            assert f"upgrade finish {cell.addresses()} --check-readers`" in run(*words, cell.addresses()).stdout
+    for page in (DEPLOY.parent / "docs/operate").glob("*.md"):
+        assert not re.findall(r"upgrade finish \S+:\d+\b(?! --check-readers)", page.read_text()), page
 
 
 def test_a_reader_that_meets_a_higher_level_says_so_and_ends(tmp_path):

@@ -37,8 +37,8 @@ def progress_of(cell: Report, readers: Sequence[Reader] = ()) -> dict[str, Any]:
 
 
 def old_readers(survey: Survey, cell: Report) -> list[Reader]:
-    """Return the recent readers that may be too old for the end of the upgrade. Raises CommandFailed."""
-    return too_old(survey.ask()[2], target_of(cell))
+    """Return the recent readers that may be too old for the end of the upgrade, as of that report."""
+    return too_old(survey.infos, target_of(cell))
 
 
 def _warnings(cell: Report, readers: Sequence[Reader]) -> list[str]:
@@ -96,9 +96,9 @@ def next_step(cell: Report, readers: Sequence[Reader] = ()) -> tuple[str, str | 
         row = min(shut_out or old, key=lambda row: row["role"] == "master")  # the master last: one election is enough
         return "upgrade", row["name"], f"restart {row['name']} with version {newest}"
     effect = "ends rollback" if may_roll_back(cell) else "has begun, and is not complete"
-    command = f"fastpaxos-live upgrade finish {up[0]['client']}"
+    command = f"fastpaxos-live upgrade finish {up[0]['client']} --check-readers"
     if may_roll_back(cell) and not all(reader.is_replaced for reader in readers):
-        return "finish", None, f"upgrade these readers, and run `{command} --check-readers`, which {effect}"
+        return "finish", None, f"upgrade these readers, and run `{command}`, which {effect}"
     return "finish", None, f"run `{command}`, which {effect}"
 
 

@@ -31,12 +31,13 @@ class Reader:
     level: int  # the highest that it can read. If it states none: the cell's, at its last request
     seen_at: float
     futile: int = 0  # snapshots that it has asked for in a row, without reading any log
+    is_at_snapshot: bool = False  # its last block was of one. A working archiver goes on to the log, even if idle
     owes_pause: bool = False
     paused_until: float = 0.0
 
     @property
     def is_slowed(self) -> bool:
-        return self.futile >= FUTILE
+        return self.futile >= FUTILE and self.is_at_snapshot
 
 
 class Readers:
@@ -55,12 +56,15 @@ class Readers:
         ages = ((who, reader, self._now() - reader.seen_at) for who, reader in self._readers.items())
         return [(who, reader, int(age_s)) for who, reader, age_s in ages if age_s < RECENT_S]
 
-    def admit(self, address: str, user: str, path: str, agent: str, *, is_of_log: bool = False) -> str:
+    def admit(
+        self, address: str, user: str, path: str, agent: str, *, is_of_log: bool = False, is_of_snapshot: bool = False
+    ) -> str:
         """Note a request with that User-Agent. Return why it is refused, or ""."""
         stated, now = _AGENT.fullmatch(agent), self._now()
         who = Who(_host_of(address), user, path, stated[1] if stated else "")
         reader = self._readers[who] = self._readers.pop(who, Reader(0, now))
         reader.level, reader.seen_at = int(stated[2]) if stated else self._level(), now
+        reader.is_at_snapshot = is_of_snapshot or reader.is_at_snapshot and not is_of_log
         if len(self._readers) > READERS_MAX:
             del self._readers[next(iter(self._readers))]
         if is_of_log and not stated or path != LOG:  # the snapshots have helped it, or were for backups

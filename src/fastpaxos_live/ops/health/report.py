@@ -188,7 +188,8 @@ def hints(rows: Sequence[dict[str, Any]], *, has_master: bool) -> list[str]:
     if len(versions := sorted({row["version"] for row in up})) > 1:
         return [f"the replicas run versions {', '.join(versions)}: see `fastpaxos-live upgrade status {address}`"]
     if has_master and len(up) == len(rows) and max(row["level_needed"] for row in up) < up[0]["level_supported"]:
-        return [f"the upgrade is not finished: run `fastpaxos-live upgrade finish {address}`, which ends rollback"]
+        command = f"fastpaxos-live upgrade finish {address} --check-readers"
+        return [f"the upgrade is not finished: run `{command}`, which ends rollback"]
     return []
 
 

@@ -180,6 +180,7 @@ class Survey:
         self._first: Info | None = None
         self._named: Info = {}  # the last answer from `address`
         self.strangers: dict[Member, str] = {}  # why their answers did not count at the last query
+        self.infos: list[Info | None] = []  # the answers to that query
 
     def ask(self) -> tuple[str, list[Member], list[Info | None]]:
         """Return the cell's name, its members, and INFO of each. Raises as `Asker.ask_any` does.
@@ -202,6 +203,7 @@ class Survey:
             first = self._first = newest
             members = members_of(first)
             infos = self._ask_all(members)
+        self.infos = infos
         return str(first["cell"]), members, infos
 
     def _ask_all(self, members: Sequence[Member]) -> list[Info | None]:

@@ -28,8 +28,18 @@ _BLOCK = re.compile(r"/undo/([a-z0-9.]+)/([0-9]{1,9})")
 
 def is_of_log(path: str) -> bool:
     """Return whether a path is that of a block of the log."""
-    found = _BLOCK.fullmatch(path)
-    return found is not None and file_number(kept.former if (kept := undo_name(found[1])) else found[1]) is not None
+    return file_number(_file_in(path)) is not None
+
+
+def is_of_snapshot(path: str) -> bool:
+    """Return whether a path is that of a block of a snapshot."""
+    return snapshot_instance(_file_in(path)) is not None
+
+
+def _file_in(path: str) -> str:
+    # An undo file counts by the name that it had.
+    name = found[1] if (found := _BLOCK.fullmatch(path)) else ""
+    return kept.former if (kept := undo_name(name)) else name
 
 
 def body_of(context: Context, path: str) -> AsyncGenerator[bytes, None] | None:
@@ -38,7 +48,7 @@ def body_of(context: Context, path: str) -> AsyncGenerator[bytes, None] | None:
         return _manifest(context)
     if (found := _BLOCK.fullmatch(path)) is None:
         return None
-    name = kept.former if (kept := undo_name(found[1])) else found[1]
+    name = _file_in(path)
     if file_number(name) is None and not 0 < (snapshot_instance(name) or 0) <= context.replica.delivered():
         return None
     note_read(context, name)
