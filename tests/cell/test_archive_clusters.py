@@ -1,5 +1,6 @@
 """The archive of a cluster whose cells move, join and leave: it is whole, or its readers say what it lacks."""
 
+import json
 import random
 import shutil
 from concurrent.futures import ThreadPoolExecutor
@@ -32,8 +33,8 @@ def tool(capsys):
 class Running:
     """An archiver in a thread."""
 
-    def __init__(self, world, cell, one_cell=False):
-        self.service = service.Service(cell.addresses(), open_store(world.url), archiving.Options(), one_cell)
+    def __init__(self, world, cell, one_cell=False, **how):
+        self.service = service.Service(cell.addresses(), open_store(world.url), archiving.Options(), one_cell, **how)
         self._stop = Event()
         self.result = world.threads.submit(self.service.run, self._stop)
         world.stack.callback(self.stop)
@@ -60,8 +61,8 @@ class World:
         tool.text("cluster", "add", *self.cells.values(), "--yes")
         self.write()
 
-    def cell(self, n):
-        settings = {"name": f"c{n}", "id": 4710 + n, "cluster": True}
+    def cell(self, n, name=None):
+        settings = {"name": name or f"c{n}", "id": 4710 + n, "cluster": True}
         self.stack.callback((cell := Cell(self.folder / f"cell-{next(self.numbers)}", 1, settings=settings)).kill)
         return cell
 
@@ -106,6 +107,18 @@ class World:
         self.tool.text("cluster", "repair", *cells.values())
         assert self.values(cells) == {self.value}
         [cell.kill() for cell in cells.values()]
+
+    def renew_bases(self):
+        def has_base(n):
+            last = self.history_of(n).notes[-1].head.last
+            return last and last == self.cells[n].info(1)["snapshot_instance"]
+
+        self.archiver.stop()
+        for cell in self.cells.values():
+            cell.client(1).save()
+        with Archiver(self.cells[1], self.url, "--base-every", 1):
+            self.archiver = Running(self, self.cells[1])
+            wait_until(lambda: all(map(has_base, self.cells)), "new bases")
 
     # --- events
     def write(self, awaited=None):
@@ -264,13 +277,14 @@ def test_each_reader_names_a_missing_cell(worlds, tool, tmp_path):
     [part] = tool("verify", url / f"{4711:016x}")["warnings"]
     assert f"`verify {url}`" in part
     shutil.rmtree(url / f"{4712:016x}")
-    assert not tool("verify", url, code=1)["complete"] and lacking in tool.err
+    assert not tool("verify", url, code=1)["complete"] and lacking in tool.err and "--one-cell" in tool.err
     assert tool("verify", url, "--one-cell")["complete"]
     for words in ("export", url), ("deletions", url):
         tool.text(*words)
         assert lacking in tool.err
     said = tool("restore", url, "--data", tmp_path / "half")
     assert 0 < said["keys"] < len(KEYS) and lacking in tool.err and "--accept-loss" in tool.err
+    assert "Cell c1 has given it slots" in tool.err
     assert lacking in tool("restore", url, "--until", said["instance"], "--data", tmp_path / "other")["warnings"][0]
     (tmp_path / "backup/c2.fpl").unlink()
     tool("verify", tmp_path / "backup", code=1), tool("verify", tmp_path / "backup", "--one-cell")
@@ -289,23 +303,79 @@ def test_a_cell_whose_archive_ends_early_is_named(worlds, tool, tmp_path, monkey
 
 
 @pytest.mark.long
-def test_a_restore_replays_no_other_cell_whose_base_agrees(worlds, monkeypatch):
-    def has_base(n):
-        last = world.history_of(n).notes[-1].head.last
-        return last and last == world.cells[n].info(1)["snapshot_instance"]
-
+@pytest.mark.parametrize("event", ["repair", "move"])
+def test_a_restore_replays_no_other_cell_without_a_reason(worlds, monkeypatch, event):
     with worlds() as world:
-        world.new_site(ORDERS[0])
-        world.archiver.stop()
-        for cell in world.cells.values():
-            cell.client(1).save()
-        with Archiver(world.cells[1], world.url, "--base-every", 1):
-            world.archiver = Running(world, world.cells[1])
-            wait_until(lambda: all(map(has_base, world.cells)), "new bases")
+        if event == "repair":
+            world.new_site(ORDERS[0])
+            world.renew_bases()
         world.write()
         replayed, state_at = [], StoredHistory.state_at
         monkeypatch.setattr(StoredHistory, "state_at", lambda one, *a: replayed.append(one.name) or state_at(one, *a))
-        assert world.restored([1])[1] == [None] and replayed == ["c1"]
+        assert world.restored([2], "--until", (now(), world.write())[0])[1] == [None] and replayed == ["c2"]
+        assert world.restored([2])[1] == [None] and replayed == ["c2", "c2"]
+
+
+@pytest.mark.long
+def test_a_replaced_cell_that_is_cut_off_and_archived_is_named(worlds, tool):
+    with worlds() as world:
+        world.renew_bases()
+        world.archiver.stop()
+        world.archiver = Running(world, world.cells[1], one_cell=True)
+        (old := world.cells[2]).kill()
+        world.cells |= world.restored([2])[0]
+        world.start(world.cells[2])
+        tool.text("cluster", "repair", *world.cells.values())
+        world.write([1])
+        world.archiver.stop()
+        [cell.kill() for cell in world.cells.values()]
+        world.start(old)
+        world.cells[2], world.archiver = old, Running(world, old, one_cell=True)
+        wait_until(lambda: "fail" in str(old.client(1).execute_command("CLUSTER NODES")), "c1 to count as down")
+        world.history_of(2)
+        tool("verify", world.url, code=1)
+        assert "cell c2 was repaired at" in tool.err
+        assert "cell c2 was repaired at" in str(world.restored([2])[1])
+
+
+@pytest.mark.long
+def test_a_cell_that_joined_after_the_restored_time_is_left_out(worlds, tool):
+    with worlds() as world:
+        value, moment = world.value, now()
+        world.join()
+        world.history_of(3)
+        world.value = value
+        world.cells.pop(3).kill()
+        world.new_site(ORDERS[2], "--until", moment)
+        world.check()
+        rows = [json.loads(line) for line in tool.text("export", world.url).splitlines() if '"key"' in line]
+        assert {row["key"]: row["value"] for row in rows} == dict.fromkeys(KEYS, world.value.decode())
+
+
+@pytest.mark.long
+def test_a_cell_that_has_left_is_not_missed(worlds, tool, monkeypatch):
+    with worlds() as world:
+        world.archiver.stop()
+        monkeypatch.setattr(service, "SURVEY_S", 600)  # the cell is switched off before the next look
+        world.archiver = Running(world, world.cells[1], is_supervised=True)
+        wait_until(lambda: len(world.archiver.lags()) == 2, "both cells")
+        world.write()
+        tool.text("cluster", "remove", world.cells[2])
+        world.cells.pop(2).kill()
+        world.archiver.stop()  # raises if it may lack writes
+        assert not tool("verify", world.url)["warnings"]
+
+
+@pytest.mark.long
+def test_a_cell_with_the_name_of_one_that_has_left_has_its_metrics(worlds, tool):
+    with worlds() as world:
+        tool.text("cluster", "remove", world.cells[2])
+        world.cells.pop(2).kill()
+        world.cells[3] = world.cell(3, "c2")
+        world.start(world.cells[3])
+        tool.text("cluster", "add", *world.cells.values(), "--yes")
+        world.write()
+        assert {len(metric.samples) for metric in world.archiver.service.collect()} == {2}
 
 
 @pytest.mark.long

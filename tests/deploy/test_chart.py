@@ -274,6 +274,12 @@ def test_an_archive_is_verified_regularly_but_not_during_a_restore(everything: O
 
 
 @pytest.mark.long
+def test_an_archive_of_one_cell_is_verified_as_such() -> None:
+    pods = pods_in(render(archive={"url": "s3://backups/shop", "args": ["--one-cell"]}))
+    assert pods["verify-archive"]["spec"]["containers"][0]["args"] == ["verify", "s3://backups/shop", "--one-cell"]
+
+
+@pytest.mark.long
 def test_the_values_of_an_earlier_release_can_be_reused() -> None:
     lacking = dict.fromkeys([*USUAL.keys() - {"image"}, "nameOverride"])
     older = {"archive": {"url": "s3://a/b", "verify": None, "podLabels": None}, "image": {"pullPolicy": None}}

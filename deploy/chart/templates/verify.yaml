@@ -1,5 +1,7 @@
 {{- $verify := .Values.archive.verify | default dict }}
 {{- if and .Values.archive.url $verify.enabled }}
+{{- $args := list "verify" .Values.archive.url }}
+{{- if has "--one-cell" (.Values.archive.args | default list) }}{{ $args = append $args "--one-cell" }}{{ end }}
 apiVersion: batch/v1
 kind: CronJob
 # The alerts know it by the end of its name.
@@ -18,6 +20,6 @@ spec:
       template:
         {{- include "fastpaxos.tool" (dict
           "root" . "labels" "{app.kubernetes.io/name: fastpaxos-verify}" "name" "verify"
-          "args" (list "verify" .Values.archive.url) "resources" ($verify.resources | default .Values.resources)
+          "args" $args "resources" ($verify.resources | default .Values.resources)
           "restartPolicy" "Never") | nindent 8 }}
 {{- end }}

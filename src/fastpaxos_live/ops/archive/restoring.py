@@ -24,7 +24,7 @@ from ..files import lack_of_room
 from ..words import size_text, time_text
 from .generation import numbers_in
 from .reading import StoredHistory, by_beginning, chosen, histories_at
-from .wholeness import Part, lacks_among, lacks_beside, warn_of_lack
+from .wholeness import Part, in_use, lacks_among, lacks_beside, warn_of_lack
 from .wholeness import map_in as _map_in
 
 AHEAD_MS = 365 * 86_400_000  # by which the generation of a recovery may be ahead of the clock
@@ -106,18 +106,19 @@ def backups_at(url: str, moment: Moment) -> Iterator[Path]:
     if moment.instance < INSTANCE_MAX:
         raise _several_cells(found)
     with _folder() as folder:
-        paths, parts = [], []
+        saved, parts = {}, []
         for cell_id, histories in found.items():  # some may have joined later, or left earlier
             if not any(one.has(moment) for one in histories):
                 continue
             with suppress(_NotFounded):
                 instance, map, _ = _save(history := _usable(histories, moment), moment, folder)
                 parts += [Part(history, map)] if map else []
-                path = (folder / snapshot_name(instance)).rename(folder / f"{cell_id:016x}{SUFFIX}")
-                if map is not None and slots_in(map):
-                    paths.append(path)
-                else:
-                    path.unlink()
+                saved[cell_id] = (folder / snapshot_name(instance)).rename(folder / f"{cell_id:016x}{SUFFIX}")
+                if map is None or not slots_in(map):
+                    saved.pop(cell_id).unlink()
+        paths = [saved.pop(part.history.cell_id) for part in in_use(parts)]
+        for path in saved.values():
+            path.unlink()
         lacks_among(parts, found, moment).tell(warn_of_lack)
         if not paths:
             raise _several_cells(found)

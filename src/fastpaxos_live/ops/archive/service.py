@@ -152,6 +152,7 @@ class Service:
         self._log = structlog.get_logger()
         self._cells: dict[int, _Running] = {}
         self._awaited: dict[int, tuple[str, float]] = {}  # cells that are not archived: the name, and since when
+        self._gone: set[int] = set()  # cells that don't answer, and have no slots by the map of one that does
         self._left: list[_Running] = []  # stopped, while their threads end
         self._cluster = ""  # the id of the named cell's
         self._named = Target(answering(address))
@@ -196,7 +197,8 @@ class Service:
 
     def _lacking(self) -> list[str]:
         # A cell that has given all its slots away may be switched off.
-        owners = [cell for cell in self._cells.values() if not (cell.view and cell.view.map and not claims(cell.view))]
+        cells = (cell for id, cell in self._cells.items() if id not in self._gone)
+        owners = [cell for cell in cells if not (cell.view and cell.view.map and not claims(cell.view))]
         names = {cell.archiver.name for cell in owners if not cell.archiver.is_complete}
         return sorted(names | {name for name, _ in self._awaited.values()})
 
@@ -223,6 +225,7 @@ class Service:
             cell.thread.join(max(0.0, until - time.monotonic()))
             cell.remote.close()
             is_right = cell.remote.id not in self._awaited or not cell.archiver.is_complete
+            is_right &= cell.remote.id not in self._gone
             if is_right and (not cell.result.done() or cell.result.exception() is None):
                 self._say_how_far(cell.archiver)
         for name, _ in self._awaited.values():
@@ -255,7 +258,10 @@ class Service:
             self._log.warning(missed[id][1], cell=missed[id][0])
         self._awaited = {id: self._awaited.get(id, (name, time.monotonic())) for id, (name, _) in missed.items()}
         counted = {one.id for cells in said.values() for one in cells or ()}  # the last view of a silent cell won't do
-        for id in [id for id, cells in said.items() if cells is None and id not in counted]:
+        unnamed = {id for id, cells in said.items() if cells is None and id not in counted}
+        has_witness = any(view.is_in_service and claims(view) and said.get(view.cell.id) is not None for view in views)
+        self._gone = unnamed if has_witness else set()
+        for id in unnamed:
             if any(cells is not None for cells in said.values()) and self._cells[id].archiver.counts.lag_s > GONE_S:
                 self._log.info("the cell has left the cluster", cell=self._cells[id].archiver.name)
                 self._leave(self._cells.pop(id))
@@ -304,13 +310,14 @@ class Service:
 
     def collect(self) -> Iterator[Metric]:
         """Yield the metrics, as a collector of Prometheus does."""
-        archivers = {id: cell.archiver for id, cell in [*self._cells.items()]}
+        # A new cell may have the name of one that has left.
+        archivers = {cell.archiver.name: cell.archiver for cell in [*self._cells.values()]}
         for family, rows in (GaugeMetricFamily, GAUGES), (CounterMetricFamily, COUNTERS):
             for name, (text, field, unit) in rows.items():
                 metric = family(f"fastpaxos_archive_{name}", text, labels=["cell"])
-                values = {id: (one.name, getattr(one.counts, field) / unit) for id, one in archivers.items()}
-                for id, (cell, since) in self._awaited.items() if field == "lag_s" else ():
-                    values[id] = cell, max(values.get(id, (cell, 0.0))[1], time.monotonic() - since)
-                for cell, value in values.values():
+                values = {cell: getattr(one.counts, field) / unit for cell, one in archivers.items()}
+                for cell, since in self._awaited.values() if field == "lag_s" else ():
+                    values[cell] = max(values.get(cell, 0.0), time.monotonic() - since)
+                for cell, value in values.items():
                     metric.add_metric([cell], value)
                 yield metric

@@ -77,7 +77,8 @@ def _check_cluster(url: str, found: Findings) -> None:
         lacks = Lacks(
             [], lacks.doubts + [f"the cluster has changed at each look; at the last, {one}" for one in flaws or ()]
         )
-    found.damages += [Damage(url, 0, flaw) for flaw in lacks.flaws]
+    advice = ". If the archive is meant to have only some cells, add --one-cell"
+    found.damages += [Damage(url, 0, flaw + advice * ("it has nothing of" in flaw)) for flaw in lacks.flaws]
     found.warnings += lacks.doubts
 
 

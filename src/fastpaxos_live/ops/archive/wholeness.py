@@ -14,7 +14,7 @@ from ...disk.compaction import TIME_MAX
 from ...disk.tools.past import Gap, Replay
 from ...disk.tools.replay import Moment
 from ...disk.tools.slots import MAP_KEY, Share
-from ...host.cluster.slots import Ranges, combined, count, each, later, owned, owners, runs, slots_text
+from ...host.cluster.slots import Ranges, combined, count, each, last_revision, later, owned, owners, runs, slots_text
 from ...host.cluster.state import Cell, Map
 from ...spec.formats import FIRST_GENERATION
 from ...spec.limits import INSTANCE_MAX, USERS_AT
@@ -78,6 +78,16 @@ def _latest(cells: Mapping[int, Part]) -> Ranges:
     return reduce(lambda ours, theirs: combined(ours, theirs, later), (part.map.ranges for part in cells.values()))
 
 
+def in_use(parts: Sequence[Part]) -> list[Part]:
+    """Return the cells to which a repair would leave slots. A restore may have gone back to before another joined."""
+
+    def keeps_slots(part: Part) -> bool:
+        cells = {one.history.cell_id: one for one in parts if one.map.cluster == part.map.cluster}
+        return part.history.cell_id in owners(_latest(cells), slots_in(part.map))
+
+    return [part for part in parts if slots_in(part.map) and keeps_slots(part)]
+
+
 def _judge(cells: Mapping[int, Part], found: Found, moment: Moment, lacks: Lacks) -> None:
     latest = _latest(cells)
     names = {cell.id: cell.name for part in cells.values() for cell in part.map.cells}
@@ -88,7 +98,8 @@ def _judge(cells: Mapping[int, Part], found: Found, moment: Moment, lacks: Lacks
             lacks.flaws.append(conflict)
         elif missing := runs({*each(owned(latest, id))} - {*each(slots_in(part.map) if part else ())}):
             lacking = f"the archive lacks {count(missing)} slot{'s' * (count(missing) > 1)} ({slots_text(missing, 4)})"
-            lacks.flaws.append(f"{lacking}: {_why_missing(id, names, found, moment)}")
+            givers = [one.history.name for one in cells.values() if any(gift.target == id for gift in one.map.gifts)]
+            lacks.flaws.append(f"{lacking}: {_why_missing(id, names, givers, found, moment)}")
         elif part and moment == Moment() and part.history.latest_ms + UNSEEN_MS < end_ms:
             lacks.doubts.append(
                 f"the archive of cell {part.history.name} ends at '{time_text(part.history.latest_ms)}', and that of "
@@ -97,12 +108,13 @@ def _judge(cells: Mapping[int, Part], found: Found, moment: Moment, lacks: Lacks
             )
 
 
-def _why_missing(id: int, names: Mapping[int, str], found: Found, moment: Moment) -> str:
+def _why_missing(id: int, names: Mapping[int, str], givers: Sequence[str], found: Found, moment: Moment) -> str:
     accept = "Without that, `cluster repair --accept-loss` begins these slots without keys"
     if not id:
         return f"no cell in it knows their owner. Look for another cell's backup or archive. {accept}"
     if id not in found:
-        return f"it has nothing of cell {names.get(id, '')} (id {id:#x}). {_ARCHIVE_IT}. {accept}"
+        earlier = "".join(f". Cell {name} has given it slots, so an earlier --until may have those" for name in givers)
+        return f"it has nothing of cell {names.get(id, '')} (id {id:#x}). {_ARCHIVE_IT}{earlier}. {accept}"
     last = found[id][-1]
     if not candidates(found[id], moment):
         return f"cell {last.name} has them, and its archive reaches only {last.reach_text}. Take such a time for all"
@@ -175,7 +187,8 @@ def warn_of_lacks(shares: Mapping[StoredHistory, Share | None]) -> None:
 def _with_others(own: Part, found: Found, moment: Moment) -> Lacks:
     cells, doubts = {own.history.cell_id: own}, []
     left = {id: some for id, each in found.items() if id not in cells and (some := candidates(each, moment))}
-    newer = {id for id, some in left.items() if moment.time_ms == TIME_MAX and _has_later_map(some[0], own)}
+    ends = left if moment.time_ms == TIME_MAX else {}
+    newer = {id for id, some in ends.items() if _has_later_map(some[0], own.history, own.map.cluster)}
     while wanted := sorted(left.keys() & (owners(_latest(cells)) | newer)):
         some = left.pop(id := wanted[0])
         if id not in newer and len(some) == 1 and _is_as_named(own, some[0], moment):
@@ -195,24 +208,31 @@ def _as_named(own: Part, history: StoredHistory) -> Part:
 
 
 def _is_as_named(own: Part, history: StoredHistory, moment: Moment) -> bool:
-    """Return whether one cell's map describes this very history of another cell, and that one's last base agrees."""
-    named = own.map.cell(id := history.cell_id)
+    """Return whether one cell's map describes this very history of another cell, so that a replay would add nothing.
+
+    A cell that is cut off does not learn that it was replaced. And a copy that a repair has left out has no base with
+    the revision of that repair.
+    """
+    named = own.map.cell(history.cell_id)
     notes = [note for note in history.notes if moment.has(note.head.last, note.head.time_ms)]
-    if named is None or own.map.rival or not notes:
+    if named is None or named.is_down or own.map.rival or not notes:
+        return False
+    if named.repair > (last_revision(ranges) if (ranges := notes[-1].about.ranges) else 0):
         return False
     began_ms = 0 if history.number == FIRST_GENERATION else history.began_ms
-    ours, theirs = ([one for one in ranges if one.owner == id] for ranges in (own.map.ranges, notes[-1].about.ranges))
-    return ours == theirs and began_ms <= leap_ms(named.epoch) <= began_ms + LEAP_MS
-
-
-def _has_later_map(history: StoredHistory, own: Part) -> bool:
-    """Return whether a history may have changed its map after the end of another cell's."""
-    if history.entry_ms <= own.history.latest_ms:
+    if not began_ms <= leap_ms(named.epoch) <= began_ms + LEAP_MS:
         return False
-    if history.oldest.time_ms > own.history.latest_ms:
+    return moment.time_ms < TIME_MAX or not _has_later_map(own.history, history, own.map.cluster)
+
+
+def _has_later_map(history: StoredHistory, other: StoredHistory, cluster: str) -> bool:
+    """Return whether a history may have changed its map after the end of another cell's."""
+    if history.entry_ms <= other.latest_ms:
+        return False
+    if history.oldest.time_ms > other.latest_ms:
         return bool(history.notes[-1].about.ranges)
-    mark = own.map.cluster.encode()  # each step that changes a map has all of it
-    return any(mark in data for data in _log_from(history, own.history.latest_ms))
+    mark = cluster.encode()  # each step that changes a map has all of it
+    return any(mark in data for data in _log_from(history, other.latest_ms))
 
 
 def _log_from(history: StoredHistory, time_ms: int) -> Iterator[bytes]:
