@@ -1,9 +1,12 @@
 """The heap of a replica has huge pages, and memory still goes back to the system."""
 
+import os
 import re
 import resource
 import subprocess
+from array import array
 from contextlib import ExitStack
+from mmap import PAGESIZE
 from pathlib import Path
 
 import pytest
@@ -16,6 +19,7 @@ from fastpaxos_live.testing import LONG_LEASE, Cell, Connection, request, wait_u
 
 AHEAD = 26 * MIB  # of the heap's end may be unused
 SMALL = bytes(1000)
+PAGE_FLAGS, OF_HUGE_PAGE = "/proc/kpageflags", 1 << 22
 
 # The product asks for none there, which the first test covers.
 needs_huge_pages = pytest.mark.skipif(not allows_huge_pages(memory_bytes()), reason="needs huge pages of 2 MiB")
@@ -30,6 +34,21 @@ def heap(pid):
             resident, huge = resident + sizes["Rss"], huge + sizes["AnonHugePages"]
             fillable += (sizes["Size"] - sizes["Rss"]) * (" hg" in part)
     return resident, huge, fillable
+
+
+def in_cut_huge_pages(pid):
+    """Return the bytes that the heap has returned, but that the kernel keeps as parts of huge pages. 0 without root."""
+    if not os.access(PAGE_FLAGS, os.R_OK):
+        return 0
+    ranges = re.findall(r"^(\w+)-(\w+) .*\[heap\]", Path(f"/proc/{pid}/maps").read_text(), re.M)
+    first, end, kept = int(ranges[0][0], 16), int(ranges[-1][1], 16), 0
+    with open(f"/proc/{pid}/pagemap", "rb") as pages, open(PAGE_FLAGS, "rb") as flags:
+        for at in range(first + -first % (2 * MIB), end, 2 * MIB):
+            entries = array("Q", os.pread(pages.fileno(), 2 * MIB // PAGESIZE * 8, at // PAGESIZE * 8))
+            frames = [entry % (1 << 55) for entry in entries if entry >> 63]
+            if frames and array("Q", os.pread(flags.fileno(), 8, frames[0] * 8))[0] & OF_HUGE_PAGE:
+                kept += (len(entries) - len(frames)) * PAGESIZE
+    return kept
 
 
 def fill(client, numbers, value=SMALL):
@@ -96,6 +115,23 @@ def test_the_kernel_is_not_asked_to_fill_the_gaps_of_deleted_keys(tmp_path, valu
         delete(cell.client(1), [number for number in range(count) if number % run], value)
         wait_until(lambda: heap(cell.pid(1))[0] < full // 2, "the memory", 60)
         assert heap(cell.pid(1))[2] < AHEAD
+
+
+@needs_huge_pages
+@pytest.mark.long
+@pytest.mark.parametrize("run", [14, 400])
+def test_a_start_frees_the_gaps_that_its_log_has_left(tmp_path, run):
+    count = 200_000
+    with Cell(tmp_path, 1, fsync="never", lease=LONG_LEASE, limits={"snapshot_log_bytes": 0}) as cell:
+        fill(cell.client(1), range(count))
+        full = heap(cell.pid(1))[0]
+        delete(cell.client(1), [number for number in range(count) if number % run])
+        assert cell.stop(1) == 0
+        cell.start(1)
+        cell.wait_ready()
+        resident, _, fillable = heap(cell.pid(1))
+        assert resident < 0.6 * full and fillable < AHEAD
+        assert in_cut_huge_pages(cell.pid(1)) < AHEAD
 
 
 @needs_huge_pages

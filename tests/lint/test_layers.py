@@ -65,6 +65,7 @@ OUTSIDE_WORLD = {
 READS_ENVIRONMENT = {"_select"}  # chooses the core by FASTPAXOS_CORE
 C_LIBRARY = {"libc.stdint", "libc.stdio", "libc.stdlib", "libc.string"}
 NO_IO = "from posix.mman cimport MADV_DONTNEED, MADV_HUGEPAGE, MADV_NOHUGEPAGE, madvise\n"  # as free() does, too
+RESIDENT = "from posix.mman cimport mincore\n"  # which pages of its own heap a server has
 NO_CALL = "from posix.unistd cimport _SC_PAGESIZE, sysconf\n"  # the C library has that without asking the kernel
 AT_THE_END = (  # a time limit for the last line of a process
     "from libc.signal cimport SIGALRM, signal as set_signal_handler\nfrom posix.unistd cimport alarm\n")
@@ -346,7 +347,7 @@ def root_name(node: ast.expr) -> str:
 
 def test_the_core_makes_no_system_call() -> None:
     for path in [PACKAGE / "_core.pyx", GENERATED / "machines.pxi", *CORE.rglob("*.p*")]:
-        text = path.read_text().replace(NO_IO, "").replace(NO_CALL, "").replace(AT_THE_END, "")
+        text = path.read_text().replace(NO_IO, "").replace(RESIDENT, "").replace(NO_CALL, "").replace(AT_THE_END, "")
         text = EXACT_MATH.sub("", text).replace("cimport cython\n", "")  # directives
         modules = re.findall(r"^\s*(?:from\s+([\w.]+)\s+cimport|cimport\s+([\w.]+))", text, re.M)
         assert {a or b for a, b in modules} <= C_LIBRARY, path

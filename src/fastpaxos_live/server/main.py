@@ -406,7 +406,8 @@ class Process:
             stop.check()
             self.notifier.progress()
 
-        self._drop_pages = choose_pages(load_core(core), memory_bytes(), wants_huge=config.limits.huge_pages)
+        self._core = load_core(core)
+        self._drop_pages = choose_pages(self._core, memory_bytes(), wants_huge=config.limits.huge_pages)
         with answering_probes(self._listening.bindings["admin"]._replace(role=""), certificates=self._certificates):
             try:
                 return self.host.recover(
@@ -439,7 +440,7 @@ class Process:
         except Fatal as error:
             raise ServeError(str(error)) from None
         self._listen_locally()
-        settle()
+        settle(self._core)
         self.loop.set_exception_handler(self._on_exception)
         warn_of_copy_on_write(str(self.me.data))
         for monitor in self.monitors:

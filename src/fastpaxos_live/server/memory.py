@@ -76,8 +76,8 @@ class ShortCollections:
             gc.freeze()
 
 
-def settle() -> None:
-    """End the start of a process.
+def settle(core: ModuleType | None = None) -> None:
+    """End the start of a process, which runs this core.
 
     All objects made so far stay. So the garbage collector leaves them out from now on: with them, a full collection
     holds the loop for ten milliseconds. Memory that only the start needed goes back to the system.
@@ -88,6 +88,8 @@ def settle() -> None:
     malloc_trim = getattr(ctypes.CDLL(None), "malloc_trim", None)
     if malloc_trim is not None:
         malloc_trim(0)
+        if core is not None and hasattr(core, "split_huge_pages"):
+            core.split_huge_pages()
 
 
 def give_back() -> None:
