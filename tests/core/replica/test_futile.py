@@ -191,3 +191,15 @@ def test_a_full_memory_refuses_a_lock_that_is_taken(core):
     cell = filled(core)
     cell.replicas[cell.master()].limit_memory(1)
     assert cell.do("SET text 1 NX").startswith(b"-OOM")
+
+
+def test_a_full_disk_refuses_a_lock_that_is_taken_and_answers_a_poll(core):
+    short, logged = filled(core), filled(core, quorum_reads=True)
+    for cell in short, logged:
+        master = cell.replicas[cell.master()]
+        master.limit_log(master.status()["log_position"] + (256 << 10))
+        refusal = b"+OK\r\n"
+        while refusal == b"+OK\r\n":
+            refusal = cell.do(f"SET other {'v' * 2000}")
+        assert cell.do(f"SET text {'v' * 2000} NX") == refusal and cell.do("LPOP none") == NIL
+    assert (seen(short)[2], seen(logged)[2]) == (1, 0)
