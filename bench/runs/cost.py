@@ -18,9 +18,9 @@ from ..load import generator, process_counts
 from ..load.generator import Load
 from ..load.measuring import Steps
 from ..load.redis_benchmark import KEYS, VALUE_BYTES, Shape
-from ..report import machine, results
+from ..report import results
 from ..report.results import Row
-from ..report.tables import new_table, print_notes
+from ..report.tables import Parts, Printer, Table, print_notes
 from ..systems import builds, commits
 from ..systems.contestants import REPLICAS
 from . import cost_cell, cost_core
@@ -213,8 +213,8 @@ def dearer(result: dict[str, Any], most: float) -> list[str]:
     ]
 
 
-def show(result: dict[str, Any], console: Console) -> None:
-    """Print the counts; after a comparison also those of the other program, and the ratios."""
+def tables(result: dict[str, Any]) -> Parts:
+    """Yield the counts; after a comparison also those of the other program, and the ratios."""
     settings = result["settings"]
     columns = {name: heading for part in settings["parts"] for name, heading in COLUMNS[part].items()}
     notes = [HOW[part] for part in settings["parts"]]
@@ -224,20 +224,23 @@ def show(result: dict[str, Any], console: Console) -> None:
         columns["snapshot_cycles"] = "cycles"
         notes.append(CYCLES)
     for role in ROLES:
-        table = new_table(f"an operation at the {role}", "load", *columns.values())
+        table = Table.headed(f"an operation at the {role}", "load", *columns.values())
         for one in (one for one in result["rows"] if one["at"] == role):
             table.add_row(one["load"], *(_figure(one["results"][THIS].get(name)) for name in columns))
             if settings[THAT]:
                 theirs, ratios = one["results"][THAT], one["ratios"]
-                table.add_row("  that", *(_figure(theirs.get(name)) for name in columns), style="dim")
+                table.add_row("  that", *(_figure(theirs.get(name)) for name in columns))
                 table.add_row("  this / that", *(f"{ratios[name]:.3f}" if name in ratios else "" for name in columns))
-        if table.row_count:
-            console.print(table)
+        if table.rows:
+            yield table
     that = [f"that: {settings[THAT]}"] if settings[THAT] else []
     if (cells := settings.get("cells", 1)) > 1:
         that = [f"this: one of {cells} cells of a cluster", f"{that[0]}, as a single cell with the same keys"]
     notes += builds.remark(settings.get("builds", {}))
-    print_notes(console, *that, *notes, *_skipped_lines(settings["skipped"]), *machine.lines(result))
+    yield from (*that, *notes, *_skipped_lines(settings["skipped"]))
+
+
+show = Printer(tables)
 
 
 def _figure(count: float | None) -> str:

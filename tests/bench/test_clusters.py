@@ -53,7 +53,8 @@ def test_errors_are_a_line(capsys):
 
 @pytest.mark.long
 def test_cost_compares_a_cell_of_a_cluster_with_a_single_one(tmp_path):
-    options = "--loads", "GET50:2x2", "--keys", "100", "--seconds", "0.3", "--at", "master"
+    # Among a few hundred operations, one check of the store would outweigh what the slots cost.
+    options = "--loads", "GET50:20x8", "--keys", "100", "--seconds", "0.3", "--at", "master"
     (row,) = result_of(tmp_path, "cost", "--cells", "2", *options)["rows"]
     assert row["ratios"]["processor_ns"] > 0 and row["ratios"].get("instructions", 2) > 1
 

@@ -11,6 +11,7 @@ from typing import Any
 import pytest
 from bench.__main__ import app
 from bench.load import process_counts
+from bench.report.tables import parts_of
 from bench.runs import cost, cost_cell, cost_core
 from bench.runs.cost_cell import Reading
 from tests.kit import ROOT
@@ -94,6 +95,14 @@ def test_the_driver_gets_the_right_replies_from_the_cores(tmp_path: Path) -> Non
     """It raises LoadError otherwise, or if the cell stays below its level."""
     found = cost_core.measure(ROOT / "src", cost.asked("GET50:2x2:1K", keys=10), None, tmp_path)
     assert found.keys() == {"master", "follower"}
+
+
+def test_the_report_has_the_tables_and_the_notes_of_the_terminal() -> None:
+    row = cost.row(cost.asked("SET:1x1"), "master", {"this": {"instructions": 3000}, "that": {"instructions": 2000}})
+    settings = {"parts": ["core"], "that": "another", "skipped": {}}
+    table, *notes = parts_of({"kind": "cost", "settings": settings, "rows": [row]})
+    assert dict(line[:2] for line in table.lines()[1:]) == {"SET:1x1": "3,000", "that": "2,000", "this / that": "1.500"}
+    assert "that: another" in notes
 
 
 @pytest.mark.long
