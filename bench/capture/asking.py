@@ -37,16 +37,21 @@ Ask = Callable[[Sequence[tuple[int, str]]], list[Stored]]  # keys, each after it
 
 
 class Asking:
-    """A connection for questions. Once one has failed, it asks no more."""
+    """A connection for questions. It asks for each key once, and for nothing once it has failed.
+
+    A refusal is an entry in the server's ACL LOG, and may raise an alarm. So a refused command is not sent again.
+    """
 
     def __init__(self, sock: socket.socket) -> None:
         sock.settimeout(REPLY_S)
         self.has_failed = False
+        self.refused: set[bytes] = set()  # commands about keys
         self._sock = sock
         self._replies = sock.makefile("rb")
         self._may_measure: bool | None = None  # lengths, which are accesses unless the server is told otherwise
-        self._is_cell = self._counts_uses = False
-        self._database = self._asked = 0
+        self._is_known = self._is_cell = self._counts_uses = False
+        self._database = 0
+        self._found: dict[tuple[int, str], Stored] = {}
         self._deadline_s = 0.0
 
     def close(self) -> None:
@@ -65,9 +70,16 @@ class Asking:
         self.has_failed |= not line.endswith(b"\n") or line[:1] not in b"+-:$"
         return None if self.has_failed or line[:1] == b"-" else b"" if line[:1] == b"$" else line[1:].strip()
 
+    def _about(self, *words: bytes) -> bytes | None:
+        if words[0] in self.refused or (reply := self._call(*words)) is None:
+            self.refused.add(words[0])
+            return None
+        return reply
+
     def info(self, *sections: bytes) -> str:
         """Return the text of INFO; "" if it is refused."""
         text = "" if self.has_failed else (self._call(b"INFO", *sections) or b"").decode("latin-1")
+        self._is_known |= bool(text)
         self._is_cell |= real.is_cell(real.parsed(text))
         self._counts_uses |= re.search(r"^maxmemory_policy:\w+-l[rf]u", text, re.M) is not None
         return text
@@ -76,17 +88,18 @@ class Asking:
         """Describe as many of these keys as the server and the bounds allow, from the first one on."""
         if self._may_measure is None and not self.has_failed:
             self._deadline_s = time.monotonic() + ASKING_S
-            is_heeded = not (self._is_cell and self._counts_uses)
-            self._may_measure = self._call(b"CLIENT", b"NO-TOUCH", b"ON") == b"OK" and is_heeded
+            is_heeded = self._is_known and not (self._is_cell and self._counts_uses)  # a cell says OK in vain
+            self._may_measure = is_heeded and self._call(b"CLIENT", b"NO-TOUCH", b"ON") == b"OK"
         found = []
         for database, key in asked:
-            if self.has_failed or self._asked >= ASKED_MAX or time.monotonic() > self._deadline_s:
-                break
-            self._asked += 1
-            if (one := self._key(database, key.encode("latin-1"))) is None:
-                self.has_failed = True
-            else:
-                found.append(one)
+            if (database, key) not in self._found:
+                if self.has_failed or len(self._found) >= ASKED_MAX or time.monotonic() > self._deadline_s:
+                    break
+                if (one := self._key(database, key.encode("latin-1"))) is None:
+                    self.has_failed = True
+                    break
+                self._found[database, key] = one
+            found.append(self._found[database, key])
         return found
 
     def _key(self, database: int, key: bytes) -> Stored | None:
@@ -97,16 +110,18 @@ class Asking:
             return None
         if (name := kind.decode("latin-1")) not in _LENGTHS:
             return Stored("none")
-        length = _number(self._call(_LENGTHS[name], key)) if self._may_measure else None
+        length = _number(self._about(_LENGTHS[name], key)) if self._may_measure else None
         if name == "string" and length is not None:
             return Stored(name, length, length)
-        if (usage := self._call(b"MEMORY", b"USAGE", key)) is None and length is None:
+        if name == "stream":  # for its memory, Redis walks through all consumers
+            return Stored("none") if length == 0 else Stored(name, 0, length)
+        if (usage := self._about(b"MEMORY", b"USAGE", key)) is None and length is None:
             return None
-        if usage == b"" or length == 0:  # it has gone meanwhile, or is an empty stream
+        if usage == b"" or length == 0:  # it has gone meanwhile
             return Stored("none")
         overhead = _CELL_BYTES
         if not self._is_cell and name != "string":
-            encoding = (self._call(b"OBJECT", b"ENCODING", key) or b"").decode("latin-1")
+            encoding = (self._about(b"OBJECT", b"ENCODING", key) or b"").decode("latin-1")
             overhead = _OVERHEADS.get(encoding, _COMPACT_BYTES)
         return Stored(name, max(0, (_number(usage) or 0) - len(key) - KEY_BYTES), length, overhead)
 

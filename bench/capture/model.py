@@ -114,13 +114,14 @@ class Model:
         lives.set_misses(self.kinds, real)
 
     def _size_replies(self, real: Counts | None) -> None:
-        # MONITOR shows no replies, so the scripts get the bytes that the other requests do not explain.
+        # MONITOR shows no replies, so the scripts share the bytes that the other requests do not explain, each by as
+        # much as its calls return.
         scripts = [kind for kind in self.kinds if kind.script == "source"]
         if scripts and real and real.bytes_out is not None:
             explained = sum(kind.weight * _reply_bytes(kind) for kind in self.kinds if kind not in scripts)
-            each = (real.bytes_out - explained) / sum(kind.weight for kind in scripts)
+            share = (real.bytes_out - explained) / sum(kind.weight * _reply_bytes(kind) for kind in scripts)
             for kind in scripts:
-                kind.reply_bytes = min(max(0, round(each)), VALUE_BYTES_MAX // 2)
+                kind.reply_bytes = min(max(0, round(share * _reply_bytes(kind))), VALUE_BYTES_MAX // 2)
 
     def _leave_out(self, names: Sequence[str], weight: float, why: str) -> None:
         for name in names:

@@ -137,7 +137,7 @@ class Family:
         """Take what the server has told about some of its keys."""
         there = [one for one in found if one.type != "none"]
         self.present = len(there) / len(found) if found else None
-        if not there or self.type in ("counter", "hll"):
+        if not any(one.bytes or one.length is not None for one in there) or self.type in ("counter", "hll"):
             return
         total = fmean(one.bytes for one in there)
         if self.type == "string":

@@ -111,7 +111,11 @@ def hearing(address: Place, login: Login, seconds: float, say: Say, progress: Sa
         yield heard
         return
     with closing(sock), closing(Asking(sock)) as asking:
-        after = real.parsed(asking.info())
+        after = real.parsed(told := asking.info())
+        if len({*re.findall(r"^run_id:(\w+)", f"{before}\n{told}", re.M)}) > 1:
+            say("the connection for questions has reached another server, so sizes, hits and growth are guesses")
+            yield heard
+            return
         counts = real.between(real.parsed(before), after, max(heard.seconds, 0.001), 1)
         if counts is None or not listener.has_all:
             why = "the server does not tell its counters" if counts is None else "the capture has not heard all"
@@ -122,7 +126,7 @@ def hearing(address: Place, login: Login, seconds: float, say: Say, progress: Sa
             )
         heard.stored_keys, heard.ask = real.keys_in(after), asking.keys
         yield heard
-        if asking.has_failed:
+        if asking.has_failed or asking.refused:
             say("the server has refused a question about a key, so the remaining sizes are guesses")
 
 

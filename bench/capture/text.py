@@ -55,7 +55,7 @@ def summary(model: Model, traffic: Traffic, seconds: float) -> dict[str, Any]:
         "modelled_share": modelled.total() / on_data if on_data else 0.0,
         "modelled": {name.upper(): count / traffic.commands for name, count in modelled.most_common()},
         "left_out": left_out,
-        "guessed": [*_about_clients(overlap, bool(sockets)), *_about_data(model), *_about_requests(model)],
+        "guessed": [*_about_clients(overlap, bool(sockets)), *_about_data(model), *_about_requests(model, traffic)],
         "overlap": overlap,
         "real": model.real and asdict(model.real),
     }
@@ -94,10 +94,12 @@ def _about_data(model: Model) -> Iterator[str]:
         yield f"keys that are read live for at least {LIFETIME_S} s, so that only `misses` decides the hit rate"
 
 
-def _about_requests(model: Model) -> Iterator[str]:
+def _about_requests(model: Model, traffic: Traffic) -> Iterator[str]:
     names = {name for kind in model.kinds for name in kind.names()}
     if "evalsha" in names:
         yield "a script makes its calls but computes nothing, so the real one costs more"
+        if any("fcall" in sort for sort in traffic.strata):
+            yield "a script stands for FCALL. If the function only reads, a cell needs FCALL_RO to be as fast"
     if {family.type for family in model.families} & {"zset", "geo"}:
         yield "scores and places are random, and a range of scores has a thousandth of them"
     if any(family.type == "stream" for family in model.families):

@@ -36,7 +36,8 @@ FILL_BYTES = 1 << 20  # ... which also ends at this size
 CLUSTER_KEYS_MAX = 10**7  # a cell of a cluster gets a table of its keys
 OVERLAP_MAX = 1 << 16  # requests under way at a rate, if they overlap; ...
 OVERLAP_CLOSED = 256  # ... and in a closed loop
-NEW_BYTES_MAX = 256 << 20  # of the new keys of a request. Then they are used again, or a peak would fill the memory.
+NEW_BYTES_MAX = 256 << 20  # of the new keys of a load. Then they are used again, or a peak would fill the memory.
+THREAD_RATE_MIN = 100  # pipelines a second. All threads begin at once, so at a lower rate they would send in gusts.
 _OPENSSL = ("SSL_read", "SSL_write", "ERR_clear_error")
 
 
@@ -173,7 +174,8 @@ class Driver:
             taken[server] += count
             while len(sockets) < begin + count:
                 sockets.append(connect(server.address, self._login))
-            threads = min(count, max(1, workload.threads // len(parts)))
+            useful = workload.rate * share / shares.sum() / workload.shape.depth // THREAD_RATE_MIN
+            threads = min(count, max(1, min(workload.threads // len(parts), int(useful) if workload.rate else count)))
             for first in range(threads):
                 mine = sockets[begin + first : begin + count : threads]
                 yield server, mine, kinds, float(share / shares.sum() * len(mine) / count)
@@ -181,11 +183,12 @@ class Driver:
     def _kinds(self, server: Server, workload: Workload) -> tuple[list[Kind], float]:
         # Returns the requests for a server, and the sum of their weights there.
         kinds, spaces = [], workload.all_keyspaces()
+        new_bytes = NEW_BYTES_MAX // max(1, sum(one.new_keys > 0 for one in workload.requests))
         for one in workload.requests:
             space = spaces[one.keyspace]
             text, fields = encode(one.commands, workload.size_of(one), space.keys)
             table = _table(space.keys, space.zipf, space.scrambled)
-            shares = one.new_keys, one.misses, NEW_BYTES_MAX // (len(text) + KEY_BYTES + _varying_bytes(fields))
+            shares = one.new_keys, one.misses, new_bytes // (len(text) + KEY_BYTES + _varying_bytes(fields))
             weight, counters = one.weight, self._counters_of(workload, one.keyspace)
             if server.slots:
                 table, share = _own_table(server, first_key(one.commands), space.keys, space.zipf, space.scrambled)

@@ -211,8 +211,9 @@ ctypedef struct Run:
     int64_t first_ns  # when the first reply came; 0: none has
     int64_t last_ns
     int64_t full_ns  # when all connections last had as many bursts under way as may overlap
-    int64_t good_ns  # when the last good reply came
-    int64_t silence_ns  # the longest time without one
+    int64_t good_ns  # when the last good reply came; after a time with nothing to answer, when a request was due
+    bint has_failed  # a request has failed or was given up since then
+    int64_t silence_ns  # the longest time from then to a good reply
     uint64_t sent_bytes
     uint64_t received_bytes
     uint64_t *served  # at a rate, the latencies from the sending on
@@ -261,7 +262,7 @@ cdef inline uint32_t *step_at(const Run *run, int64_t now_ns) noexcept nogil:
 
 cdef inline void end_silence(Run *run, int64_t now_ns) noexcept nogil:
     run.silence_ns = max(run.silence_ns, now_ns - run.good_ns)
-    run.good_ns = now_ns
+    run.good_ns, run.has_failed = now_ns, False
 
 
 cdef inline void record(Run *run, uint8_t kind, int64_t now_ns, const Conn *conn) noexcept nogil:
@@ -289,6 +290,7 @@ cdef void record_unanswered(Run *run, uint8_t kind, int64_t now_ns, int64_t sinc
     of.ages[bucket_of(age)] += 1
     of.sum_ns += age
     of.max_ns = max(of.max_ns, age)
+    run.has_failed = True
     if run.timeline != NULL:
         step_at(run, since_ns)[<int> COARSE] += 1
 
@@ -527,6 +529,8 @@ cdef void add_burst(Run *run, Conn *conn, int64_t since_ns, int64_t now_ns) noex
     # What waits behind a whole overlap waits for the server, not for the generator.
     conn.bursts[place] = Burst(since_ns, since_ns if since_ns < run.full_ns else now_ns)
     conn.under_way += 1
+    if run.busy == 0 and not run.has_failed:
+        run.good_ns = max(run.good_ns, since_ns)
     if conn.under_way == 1:
         await_oldest(run, conn)
         conn.is_busy = True
@@ -587,6 +591,7 @@ cdef void fail(Run *run, Conn *conn, uint32_t first, uint32_t end) noexcept nogi
     for i in range(first, min(end, run.depth)):
         if conn.kinds[i] != FAILED:
             run.kinds[conn.kinds[i]].errors += 1
+            run.has_failed = True
             if run.timeline != NULL:
                 step_at(run, conn.bursts[conn.oldest].since_ns)[<int> COARSE] += 1
 
@@ -887,11 +892,12 @@ cdef void count_unanswered(Run *run) noexcept nogil:
     cdef uint32_t index, _i
     for index in range(run.count):
         give_up_bursts(run, &run.conns[index], now_ns)
-    end_silence(run, max(run.good_ns, now_ns if run.busy else min(now_ns, run.end_ns)))
     while run.period_ns and due_ns(run) < run.end_ns:
         for _i in range(run.depth):
             record_unanswered(run, draw_kind(run), now_ns, due_ns(run))
         run.bursts += 1
+    if run.has_failed:
+        end_silence(run, max(run.good_ns, now_ns if run.busy else min(now_ns, run.end_ns)))
 
 
 cdef int64_t elapsed_ns(const Run *run) noexcept nogil:

@@ -2,6 +2,7 @@
 
 A hypervisor or a container's quota stops all processes now and then. A process that only sleeps sees that, while a
 pause of the cell alone does not touch it. Stolen time and the cgroup's counters then tell who has taken the time.
+The sleeper also wakes late if all processors are busy, perhaps with the cell. That part of its pauses is `crowded_ms`.
 """
 
 import os
@@ -18,19 +19,25 @@ from .generator import Measured
 
 NAP_MS = 2.0
 PAUSE_MS = 3.0  # a sleeper that wakes later than this was held up
-SUMS = ("pauses", "paused_ms", "stolen_ms", "throttled_ms", "watched_ms", "slow_requests", "paused_requests")
+SUMS = (
+    "pauses", "paused_ms", "stolen_ms", "throttled_ms", "crowded_ms", "watched_ms", "slow_requests", "paused_requests",
+)  # fmt: skip
 LONGEST = "longest_pause_ms"
-# It prints each pause, and ends with its input. It answers a byte with an empty line, after all pauses before that.
+# It prints each pause with its wait for a processor, and ends with its input. It answers a byte with an empty line,
+# after all pauses before that.
 _SLEEPER = f"""
 import os, select, time
-before = time.monotonic() * 1000
+stat = os.path.exists("/proc/self/schedstat") and os.open("/proc/self/schedstat", os.O_RDONLY)
+def waited():
+    return int(os.pread(stat, 100, 0).split()[1]) / 1e6 if stat else 0
+before, had_waited = time.monotonic() * 1000, waited()
 while True:
     is_asked, now = select.select([0], [], [], {NAP_MS / 1000})[0], time.monotonic() * 1000
     if now - before > {NAP_MS + PAUSE_MS}:
-        os.write(1, b"%.2f %.2f\\n" % (before + {NAP_MS / 2}, now))
+        os.write(1, b"%.2f %.2f %.2f\\n" % (before + {NAP_MS / 2}, now, waited() - had_waited))
     if is_asked and not (os.read(0, 1) and os.write(1, b"\\n")):
         break
-    before = time.monotonic() * 1000
+    before, had_waited = time.monotonic() * 1000, waited()
 """
 
 Pause = tuple[float, float]  # its beginning and its end, in ms of the monotonic clock
@@ -52,13 +59,15 @@ class Witness:
     def take(self) -> tuple[list[Pause], dict[str, float]]:
         """Return the pauses since the last call, and what the system's counters have added."""
         assert self._process.stdin is not None and self._process.stdout is not None
-        pauses = []
+        pauses, taken = [], {"crowded_ms": 0.0}
         with suppress(BrokenPipeError):  # Ctrl-C reaches it, too
             os.write(self._process.stdin.fileno(), b"?")
             while words := self._process.stdout.readline().split():
-                pauses.append((float(words[0]), float(words[1])))
+                begin, end, waited_ms = map(float, words)
+                pauses.append((begin, end))
+                taken["crowded_ms"] += min(waited_ms, end - begin)
         before, self._counters = self._counters, _counters()
-        return pauses, {name: value - before.get(name, value) for name, value in self._counters.items()}
+        return pauses, taken | {name: value - before.get(name, value) for name, value in self._counters.items()}
 
 
 def _counters() -> dict[str, float]:

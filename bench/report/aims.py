@@ -38,7 +38,9 @@ def answer(result: dict[str, Any]) -> str:
     word, verb = ANSWERS[row["is_kept"]]
     aim = f"{row['rate']:,.0f} requests/s with a p99 of {result['settings']['p99_ms']:,g} ms"
     doubts = ["the replay is unlike its traffic"] * is_unlike(result)
-    doubts += ["the machine has paused"] * (not row["is_kept"] and _machine_share(_last_window(row)) >= MACHINE_SHARE)
+    if not row["is_kept"] and _machine_share(window := _last_window(row)) >= MACHINE_SHARE:
+        doubts.append("the machine's processors were all busy" if is_crowded(window) else "the machine has paused")
+    aim += ", if requests overlap on a connection" * bool(row["is_kept"] and result["settings"].get("overlap"))
     return f'{word}: "{row["fsync"]}" {verb} {aim}' + f" (uncertain: {', and '.join(doubts)})" * bool(doubts)
 
 
@@ -59,6 +61,12 @@ def _machine_share(window: Row) -> float:
     return float(window.get("paused_requests", 0) / max(1, window.get("slow_requests", 0)))
 
 
+def is_crowded(window: Row) -> bool:
+    """Return whether the machine's pauses were mostly waits for a processor that other processes had."""
+    # Such a wait is also what a process sees of a quota.
+    return bool(window.get("crowded_ms", 0) - window.get("throttled_ms", 0) > window.get("paused_ms", 0) / 2)
+
+
 def about_tail(result: dict[str, Any]) -> Iterator[str]:
     """Yield whose fault the miss of the advised policy is: that of its aim, or of the next rate above its highest."""
     advice = result["advice"]
@@ -70,7 +78,13 @@ def about_tail(result: dict[str, Any]) -> Iterator[str]:
     row = min(missed, key=lambda row: row["rate"])
     window, where = _last_window(row), f'At {row["rate"]:,.0f}/s under "{row["fsync"]}"'
     share = _machine_share(window)
-    if share >= MACHINE_SHARE and 100 * window["slow_requests"] > window["samples"]:
+    is_of_machine = share >= MACHINE_SHARE and 100 * window["slow_requests"] > window["samples"]
+    if is_of_machine and is_crowded(window):
+        yield (
+            f"{where}, {share:.0%} of the slow requests came while all processors were busy: with the cell, the load "
+            "or other programs. Measure on an idle machine, or with more processors."
+        )
+    elif is_of_machine:
         rest = window["slow_requests"] - window["paused_requests"]
         names = {"stolen_ms": "the hypervisor took", "throttled_ms": "the cgroup's quota held back"}
         causes = "".join(f"; {name} {window[key]:,.0f} ms" for key, name in names.items() if window.get(key, 0) >= 1)

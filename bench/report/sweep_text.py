@@ -10,7 +10,7 @@ from rich.console import Console
 from ..places import BUILD, program
 from ..systems import distance
 from . import choice, intervals, likeness
-from .aims import answer
+from .aims import answer, is_crowded
 from .kinds import advice_table, bytes_text
 from .latencies import FLAWS, latency_notes, latency_text
 from .results import Row
@@ -73,8 +73,9 @@ def _method(result: dict[str, Any]) -> Iterator[str]:
 def _notes(result: dict[str, Any]) -> Iterator[str]:
     settings, paused = result["settings"], result.get("pauses", {})
     if paused.get("pauses"):
+        what = "the machine had no free processor" if is_crowded(paused) else "the machine itself paused"
         yield (
-            f"the machine itself paused for {paused['paused_ms'] / paused['watched_ms']:.1%} of the time, and for up "
+            f"{what} for {paused['paused_ms'] / paused['watched_ms']:.1%} of the time, and for up "
             f"to {paused['longest_pause_ms']:,.0f} ms at once; the figures include that"
         )
     if "program" in settings:

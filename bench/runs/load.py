@@ -71,6 +71,8 @@ def run_workload(
     warm_up_s = warm_up_s or real.WARM_UP_S * bool(workload.real)
     found = _run(servers[0].address, workload, seconds, wait_replicas, measure, console) | more
     found["settings"] |= {"cells": len(servers), "seed": seed, "warm_up_s": warm_up_s}
+    if len(servers) > 1 and any(one.new_keys or one.misses for one in workload.requests):
+        found["settings"]["without_effect"] = ["new_keys", "misses"]
     return found
 
 
@@ -215,6 +217,8 @@ def tables(result: dict[str, Any]) -> Parts:
             f"from their sending on, requests had a p99 of {rows[0]['served_p99_ms']:,.3f} ms. For the rest they "
             f"waited in the generator{' for a free connection' * (not settings['overlap'])}: {cure}"
         )
+    if "without_effect" in settings:
+        yield "`new_keys` and `misses` have no effect in a cluster, so each request got one of the workload's `keys`"
     yield from likeness.sentences(result)
 
 

@@ -89,6 +89,8 @@ class Windows:
         counts = load.workload.real if load.workload else None
         assert counts is not None
         rate = min(max(counts.requests / counts.seconds, COMPARED_RATES[0]), COMPARED_RATES[1])
+        if self._prefix and load.rate:  # a running cell gets no more than was asked for
+            rate = min(rate, load.rate)
         self._prepare(load := replace(load, rate=rate))
         cell, workload = self.cell, self._workloads[load]
 

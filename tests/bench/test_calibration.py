@@ -4,8 +4,11 @@ import io
 import json
 import os
 import resource
+import signal
 import subprocess
 import sys
+import time
+from contextlib import closing
 from dataclasses import replace
 from math import inf
 
@@ -23,6 +26,8 @@ from bench.runs.grid import BASE, Load
 from rich.console import Console
 from tests.bench.scripted import OK, Script, Scripted
 from tests.kit import ROOT
+
+from fastpaxos_live.testing import wait_until
 
 TOLERANCE = 0.1
 ATTEMPTS = 4
@@ -291,6 +296,38 @@ def test_a_pause_is_in_the_longest_silence_and_in_its_second(load, tmp_path):
     seconds = result["timeline"]
     assert [bool(one["failed"]) for one in seconds] == [False, True, False, False, False]
     assert max(one["max_ms"] for one in seconds[1:3]) > 500 and (tmp_path / "figures/load.png").exists()
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(("failing", "is_silent"), [(-1, False), (1, True)])
+def test_the_time_in_which_nothing_was_asked_is_no_silence(load, failing, is_silent):
+    with Scripted(Script(reply=lambda number, _: b"-ERR\r\n" if number == failing else OK)) as server:
+        assert (load(server, "--rate 2 --seconds 1.5")[1]["longest_silence_ms"] > 400) == is_silent
+
+
+def test_threads_do_not_raise_a_low_rate(load):
+    with Scripted() as server:
+        assert load(server, "--rate 10 --threads 8 --seconds 0.15")[1]["rows"][0]["samples"] == 2
+
+
+@pytest.mark.long
+def test_a_wait_for_a_busy_processor_is_told_from_a_stop():
+    with closing(pauses.Witness()) as witness:
+        pid, one = witness._process.pid, {min(os.sched_getaffinity(0))}
+
+        def sees_a_stop():  # it sees only one that comes while it sleeps
+            os.kill(pid, signal.SIGSTOP), time.sleep(0.3), os.kill(pid, signal.SIGCONT)
+            stops, taken = witness.take()
+            return sum(end - begin for begin, end in stops) - taken["crowded_ms"] > 200
+
+        wait_until(sees_a_stop, "a pause without a wait for the processor")
+        os.sched_setaffinity(pid, one), os.sched_setscheduler(pid, os.SCHED_IDLE, os.sched_param(0))
+        with subprocess.Popen([sys.executable, "-c", "while True: pass"]) as hog:
+            try:
+                os.sched_setaffinity(hog.pid, one)
+                wait_until(lambda: witness.take()[1]["crowded_ms"] > pauses.PAUSE_MS, "a wait for the processor")
+            finally:
+                hog.kill()
 
 
 @pytest.mark.parametrize(("stops", "share"), [([], 0), ([(100, 115), (200, 215)], 1), ([(140, 155)], 0)])

@@ -8,11 +8,14 @@ from random import Random
 
 import pytest
 from bench.__main__ import app
+from bench.capture import sources
 from bench.capture.asking import Asking
+from bench.capture.model import Model
+from bench.capture.traffic import Lines, Traffic
 from bench.load import driver, real, workload_file
 from bench.load.driver import Driver, Server
 from bench.load.real import Counts
-from bench.report import likeness
+from bench.report import aims, likeness
 from tests.bench.test_capture import MARK, line
 from tests.bench.test_capture import capture as capture
 from tests.bench.test_replay import fresh_redis
@@ -113,8 +116,7 @@ def test_sizes_are_found_without_touching_idle_times(tmp_path, kind):
     with server_of(kind, tmp_path) as port, connect(port) as client:
         client.set("page", "v" * 20_000), client.sadd("set", *(f"member{n:06}" for n in range(300)))
         wait_until(lambda: client.object("idletime", "set") >= 2, "an idle time")
-        with driver.connect(Address(HOST, port), Login()) as sock, closing(Asking(sock)) as asking:
-            asking.info()
+        with asking_at(port) as asking:
             page, members, missing = asking.keys([(0, "page"), (0, "set"), (1, "page")])
         assert min(client.object("idletime", key) for key in ("page", "set")) >= 2
     assert page.bytes == pytest.approx(20_000, rel=0.25) and missing.type == "none"
@@ -140,6 +142,96 @@ def test_a_refusal_leaves_the_guesses_and_names_no_key(tmp_path, capsys, rights,
     said, written = "".join(capsys.readouterr()), (tmp_path / "capture.toml").read_text()
     assert MARK not in said + written and "__data:100__" in written and "remaining sizes are guesses" in said
     assert bool(workload_file.read(str(tmp_path / "capture.toml")).real) == has_counts
+
+
+@contextmanager
+def asking_at(port, login=None):
+    with driver.connect(Address(HOST, port), login or Login()) as sock, closing(Asking(sock)) as asking:
+        asking.info()
+        yield asking
+
+
+@pytest.mark.long
+def test_a_key_is_asked_for_once_and_a_stream_never_for_its_memory(tmp_path):
+    """Redis walks through all consumers of a stream for that, and serves nobody meanwhile."""
+    with fresh_redis(tmp_path / "redis") as port, connect(port) as client, asking_at(port) as asking:
+        client.xadd("events", {"f": "v"}), client.sadd("set", "member")
+        assert [one.type for one in asking.keys([(0, "events"), (0, "set")] * 12)] == ["stream", "set"] * 12
+        calls = {name: of["calls"] for name, of in client.info("commandstats").items()}
+    assert (calls["cmdstat_type"], calls["cmdstat_memory|usage"]) == (2, 1)
+
+
+@pytest.mark.long
+def test_a_refused_command_is_not_sent_again(tmp_path):
+    with fresh_redis(tmp_path / "redis") as port, connect(port) as client:
+        client.execute_command(*"ACL SETUSER listener on >word ~* +@all -object".split())
+        keys = [(0, f"set:{n}") for n in range(20) if client.sadd(f"set:{n}", "member")]
+        with asking_at(port, Login(user="listener", password=b"word")) as asking:
+            assert len(asking.keys(keys)) == 20
+        assert [entry["count"] for entry in client.acl_log()] == [1]
+
+
+@pytest.mark.long
+def test_a_cell_that_refuses_info_keeps_its_idle_times(tmp_path):
+    with server_of("cell", tmp_path) as port, connect(port) as client:
+        client.execute_command(*"ACL SETUSER listener on >word ~* +@all -info".split())
+        client.set("page", "v")
+        wait_until(lambda: client.object("idletime", "page") >= 2, "an idle time")
+        with asking_at(port, Login(user="listener", password=b"word")) as asking:
+            assert asking.keys([(0, "page")])[0].type == "string"
+        assert client.object("idletime", "page") >= 2
+
+
+@pytest.mark.long
+def test_a_server_is_not_asked_about_the_traffic_of_another(tmp_path, monkeypatch):
+    """Behind a proxy, or a name with several addresses, the second connection may reach another one."""
+    with fresh_redis(tmp_path / "first") as first, fresh_redis(tmp_path / "second") as second, connect(first) as client:
+        ports, said = iter((first, second)), []
+        monkeypatch.setattr(sources, "_connect", lambda _, login: driver.connect(Address(HOST, next(ports)), login))
+        with sources.hearing(Address(HOST, first), Login(), 0.5, said.append, lambda _: client.get("k"), True) as heard:
+            assert heard.traffic.commands and (heard.ask, heard.real) == (None, None) and "another server" in said[0]
+
+
+def scripts_of(*calls):
+    requests = (one for sent, call in calls for one in (("h:1", sent, "name", 0), ("lua", *call.split())))
+    return lines_of([*requests] * 10)
+
+
+def test_the_bytes_of_replies_go_to_the_scripts_that_read_them():
+    Lines(traffic := Traffic()).feed("".join(scripts_of(("EVALSHA", "INCR count"), ("EVALSHA", "GET page"))).encode())
+    traffic.end()
+    sizes = {kind.names()[-1]: kind.reply_bytes for kind in Model(traffic, (), Counts(1, 20, bytes_out=50_000)).kinds}
+    assert sizes["get"] > 10 * sizes["incr"] and sum(sizes.values()) == pytest.approx(5000, abs=2)
+
+
+@pytest.mark.parametrize("sent", ["FCALL", "FCALL_RO", "EVALSHA"])
+def test_a_capture_says_that_a_script_stands_for_a_function(capture, sent):
+    guessed = " ".join(capture(scripts_of((sent, "GET page")))[0]["guessed"])
+    assert ("stands for FCALL" in guessed) == (sent == "FCALL")
+
+
+def test_the_new_keys_of_all_requests_have_one_bound():
+    request = '[[request]]\ncommand = "SET k{}:__key__ __data:1K__"\nnew_keys = 1\n'
+    workload = workload_file.parse("".join(map(request.format, range(8))), "file")
+    kinds, _ = Driver([])._kinds(Server(Address(HOST, 1)), workload)
+    assert 0.5 < sum(kind.new_max * 1024 for kind in kinds) / driver.NEW_BYTES_MAX <= 1
+
+
+@pytest.mark.parametrize("overlap", [False, True])
+def test_the_last_line_of_a_yes_names_the_overlap_that_it_rests_on(overlap):
+    advice = {"fsync": "always", "aim": [{"fsync": "always", "is_kept": True, "rate": 300}]}
+    assert ("overlap" in aims.answer({"advice": advice, "settings": {"p99_ms": 10, "overlap": overlap}})) == overlap
+
+
+@pytest.mark.parametrize(
+    ("taken", "is_crowded"), [({}, False), ({"crowded_ms": 90}, True), ({"crowded_ms": 90, "throttled_ms": 99}, False)]
+)
+def test_busy_processors_are_no_pause_of_the_machine(taken, is_crowded):
+    row = {"fsync": "always", "is_kept": False, "rate": 300, "samples": 900, "slow_requests": 50, "paused_requests": 50}
+    row |= {"pauses": 5, "paused_ms": 100, "longest_pause_ms": 20, **taken}
+    result = {"advice": {"fsync": "always", "aim": [row]}, "settings": {"p99_ms": 10}}
+    for said in (*aims.about_tail(result), aims.answer(result)):
+        assert ("busy" in said, "is to blame" in said or "has paused" in said) == (is_crowded, not is_crowded)
 
 
 @pytest.mark.parametrize(

@@ -160,6 +160,13 @@ def test_a_program_ends_when_its_sweep_is_killed(tmp_path):
             assert select.select([output], [], [], 20)[0] and not output.read()
 
 
+@pytest.mark.long
+def test_the_comparison_with_real_traffic_keeps_to_the_rate(client, sweep, tmp_path):
+    (file := tmp_path / "w.toml").write_text('[real]\nseconds = 1\nrequests = 4000\n[[request]]\ncommand = "GET k"')
+    options = "--workload", str(file), *"--rate 100 --quick --rounds 2 --seconds 0.05 --batch-requests 0".split()
+    assert sweep(*options)["likeness"][0]["replay"] < 110
+
+
 def test_a_long_window_is_measured_to_its_end(running, client, monkeypatch):
     monkeypatch.setattr(swept, "PART_S", 0.1)
     with ExitStack() as stack:

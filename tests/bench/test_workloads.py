@@ -192,7 +192,10 @@ def test_a_load_reaches_each_cell_of_a_cluster(tmp_path, capsys):
         read(tmp_path, f'keys = 100\n{setup}fill = ["SET x:__key__ 1", "SET y:__key__ 1"]\n{REQUEST}')
         options = "--workload", str(tmp_path / "w.toml"), "--seconds", "0.2", "--out", str(tmp_path)
         assert not app(["load", first.addresses(), *options], standalone_mode=False)
-        assert sum(cell.client(1).dbsize() for cell in cells) == 3203
+        assert sum(cell.client(1).dbsize() for cell in cells) == 3203 and "no effect" not in capsys.readouterr().out
+        read(tmp_path, f"{REQUEST}misses = 0.5\n")
+        assert not app(["load", first.addresses(), *options], standalone_mode=False)
+        assert "`misses` have no effect in a cluster" in capsys.readouterr().out
 
 
 @pytest.mark.parametrize(
