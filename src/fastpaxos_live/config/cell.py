@@ -31,7 +31,7 @@ from .fsync import parse_fsync as parse_fsync
 from .logins import configured_login
 from .memory import LARGE_VALUES_BYTES, memory_bytes
 from .rows import Machine, Setting
-from .settings import BY_NAME, ROLES, SENTINEL_NAME, SETTINGS, CellTable, RedisTable, ReplicaTable
+from .settings import BY_NAME, LARGE_PATIENCE_MS, ROLES, SENTINEL_NAME, SETTINGS, CellTable, RedisTable, ReplicaTable
 from .settings import HOMES as HOMES
 from .settings import LEASE_MS_MAX as LEASE_MS_MAX
 from .settings import NAME as NAME
@@ -237,14 +237,16 @@ def config_of(
     if cell.cluster and cell.redirect == "standalone":
         raise ConfigError('[cell] cluster: a cell with redirect = "standalone" can\'t be in a cluster')
     password_file = cell.requirepass_file
-    lease = parse_lease(data.get("lease", {}))
+    lease, limits = parse_lease(data.get("lease", {})), parse_limits(data.get("limits", {}))
+    if limits.takes_large and not {"election_timeout_ms", "patience_ms"} & data.get("lease", {}).keys():
+        lease = replace(lease, patience_ms=LARGE_PATIENCE_MS)
     parsed: dict[str, Any] = {
         "id": parse_cell_id(cell.id),
         "fsync": parse_fsync(cell.fsync),
         "unixsocket": parse_socket(cell.unixsocket, base) if cell.unixsocket else None,
         "unixsocketperm": int(cell.unixsocketperm, 8),
         "secret": None if cell.secret is None else parse_secret(cell.secret, base),
-        "limits": parse_limits(data.get("limits", {})),
+        "limits": limits,
         "password_file": None if password_file is None else parse_path(
             password_file, "file", "[cell] requirepass_file", base),
         "tls_dir": parse_tls(cell, base),

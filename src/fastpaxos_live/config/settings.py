@@ -18,7 +18,11 @@ from ..spec.limits import (
     CLIENT_BYTES_MAX,
     FEED_BYTES,
     INSTANCE_MAX,
+    LARGE_VALUE_BYTES_MAX,
+    REQUEST_SLACK,
     SPAN_US_MAX,
+    USUAL_REQUEST_BYTES_MAX,
+    USUAL_VALUE_BYTES_MAX,
     VALUE_BYTES_DEFAULT,
     WINDOW_MAX,
 )
@@ -31,6 +35,8 @@ from .values import INT_MAX
 
 LEASE_MS_MAX = SPAN_US_MAX // 1000
 ROLES = ("client", "peer", "admin")  # of the three addresses of a replica
+
+LARGE_PATIENCE_MS = 2000  # the default election timeout with large values: five times the longest step for one
 
 SENTINEL_NAME = "mymaster"  # as in the examples of Redis, and so in those of its clients
 
@@ -67,14 +73,14 @@ class Limits(Struct, frozen=True):
     """The table `[limits]`."""
 
     value_bytes_max: Annotated[int, _within(
-        1024, 32 << 20, "The largest argument of a request, and the longest value that APPEND, SETRANGE, SETBIT and "
-        "BITFIELD may produce. A larger one gets an error, and the connection stays open. With less than 512 MiB of "
-        "memory, the default is 8 MiB."),
+        1024, LARGE_VALUE_BYTES_MAX, "The largest argument of a request, and the longest value that APPEND, SETRANGE, "
+        "SETBIT and BITFIELD may produce. Only [strings and the values of hashes](limits.md#large-values) may exceed "
+        "32 MiB. With less than 512 MiB of memory, the default is 8 MiB."),
         Use("proto-max-bulk-len", is_fixed=True)] = VALUE_BYTES_DEFAULT
     request_bytes_max: Annotated[int, _within(
-        1 << 20, 33 << 20, "The size of the largest request that a replica accepts. A request may always be 1 MiB "
-        "larger than `value_bytes_max`, and may have at most 524,288 keys. A larger one gets an error, and the "
-        "connection stays open.")] = 16 << 20
+        1 << 20, LARGE_VALUE_BYTES_MAX + REQUEST_SLACK, "The size of the largest request that a replica accepts. A "
+        "request may always be 1 MiB larger than `value_bytes_max`, and may have at most 524,288 keys. A larger one "
+        "gets an error, and the connection stays open.")] = 16 << 20
     clients_max: Annotated[int, _within(
         1, 1_000_000, "How many clients may be connected to one replica. The process raises its limit of open files to "
         "match."),
@@ -176,6 +182,11 @@ class Limits(Struct, frozen=True):
         Use(level=7)] = True
 
     @property
+    def takes_large(self) -> bool:
+        """Whether the settings for sizes need LEVEL_LARGE_VALUES."""
+        return self.value_bytes_max > USUAL_VALUE_BYTES_MAX or self.request_bytes_max > USUAL_REQUEST_BYTES_MAX
+
+    @property
     def busy_ms(self) -> int:
         """How long a large script or transaction may hold up the cell."""
         # A write may wait for a run, for its application and for the rest after it. The upper bound of `busy_ms_max` is
@@ -195,7 +206,8 @@ class Lease(Struct, frozen=True):
         "be shorter than `replica_ms`, so that the rate of each clock may be off by 2.5 %.")] = 225
     patience_ms: Annotated[int, _within(
         1, LEASE_MS_MAX, "How long the master may be silent before the others replace it. They always wait at least "
-        "`replica_ms`. A master that hears from no majority resigns after twice this time.",
+        "`replica_ms`. A master that hears from no majority resigns after twice this time. With "
+        "[large values](limits.md#large-values), the default is 2 s.",
     )] = field(name="election_timeout_ms", default=600)
     beat_ms: Annotated[int, _within(
         1, 60_000, "How often the master sends a heartbeat, which renews its lease. The interval may be at most half "

@@ -5,7 +5,7 @@ from collections.abc import Callable
 from .._api import ReplicaDriver
 from ..config.logged import EVENTS, MAXMEMORY
 from ..host.pushes.hub import Hub
-from ..host.pushes.outlets import BufferLimit
+from ..host.pushes.outlets import OTHER_LIMIT, BufferLimit
 from .settings import BUFFERS, Settings
 
 CLIENTS_BYTES_MIN = 128 << 10  # as in Redis, a lower `maxmemory-clients` counts as this
@@ -55,6 +55,8 @@ def subscribe_hub(settings: Settings, hub: Hub) -> None:
 
     def limit_output() -> None:
         hub.outlets.limit = BufferLimit(*map(int, settings[BUFFERS].split()[-3:]))
+        # A reply may have twice the largest value.
+        hub.outlets.other_limit = BufferLimit(max(OTHER_LIMIT.hard, 4 * settings.number("proto-max-bulk-len")))
 
     def limit_tracking() -> None:
         hub.tracking.keys_max = settings.number("tracking-table-max-keys")

@@ -103,8 +103,12 @@ ERR_CALL = b"-ERR this command takes at most %d arguments of %d bytes in all\r\n
 ERR_SUBSCRIBE = b"-ERR this command takes at most %d arguments of %d bytes in all; divide it\r\n" % (
     SUBSCRIBE_ARGUMENTS_MAX, SUBSCRIBE_BYTES_MAX)
 ERR_INSIDE = b"-ERR this command is not allowed in FPL.MULTIOP\r\n"
-ERR_PARTS = b"-ERR FPL.MULTIOP takes at most %d tests and commands of %d bytes in all; divide it\r\n" % (
-    PARTS_MAX, PARTS_BYTES_MAX)
+ERR_PARTS = (
+    b"-ERR FPL.MULTIOP takes at most %d tests and commands of %d bytes in all, or a higher value_bytes_max; "
+    b"divide it\r\n" % (PARTS_MAX, PARTS_BYTES_MAX))
+ERR_NOT_LARGE = (
+    b"-ERR only strings and the values of hashes may be large: a command of more than %d bytes must store these, with "
+    b"at most %d arguments; divide it\r\n" % (USUAL_REQUEST_BYTES_MAX, LARGE_WORDS_MAX))
 ERR_POSITION = b"-ERR the position is too long: at most 64 KiB\r\n"
 ERR_REPLICA = b"-READONLY You can't write against a cell that follows a Redis: see `import --cutover`\r\n"
 ERR_LEVEL = (
@@ -119,7 +123,8 @@ ERR_SCRIPT_BUDGET = (
 ERR_OVERSHOOT = b"-OOM nothing was done: this would take the used memory far beyond 'maxmemory'\r\n"
 ERR_HUGE = b"-OOM nothing was done: the replica's container has too little memory left for so large a write\r\n"
 ERR_SCRIPT_WRITES = (
-    b"-ERR nothing was done: the writes of a request may have %d bytes in all; divide it\r\n" % PARTS_BYTES_MAX)
+    b"-ERR nothing was done: the writes of a request may have %d bytes in all, or a higher value_bytes_max for "
+    b"strings and hashes; divide it\r\n" % PARTS_BYTES_MAX)
 ERR_SCRIPT_REPLY = (
     b"-ERR nothing was done: the reply to a request may have %d bytes; ask for it in pages\r\n" % REPLY_BYTES_MAX)
 ERR_SCRIPT_UNKNOWN = b"-ERR Unknown Redis command called from script\r\n"

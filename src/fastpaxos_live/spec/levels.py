@@ -8,9 +8,9 @@ Nothing changes within a level that a release has had. A rule of a later level i
 compares with the level in force; an operation names its level in its row.
 """
 
-LEVEL_MAX = 6
+LEVEL_MAX = 7
 
-RELEASES = {1: "0.1.0", 2: "0.2.0", 3: "0.3.0", 4: "0.4.0", 5: "0.5.0", 6: "0.6.0"}
+RELEASES = {1: "0.1.0", 2: "0.2.0", 3: "0.3.0", 4: "0.4.0", 5: "0.5.0", 6: "0.6.0", 7: "0.7.0"}
 """The first release that supports each level."""
 
 # --- the rules that each level brought. Operations, such as those of clusters and FPL.FOLLOW, are in operations.py
@@ -130,3 +130,5 @@ LEVEL_PIECES = 6
 """a long string counts in the state checksum by a sum over its pieces, and in a MultiOp by the part that is read"""
 LEVEL_TEMPLATES = 6
 """the entries of a stream share the names of their fields"""
+LEVEL_LARGE_VALUES = 7
+"""strings and values of hashes may exceed USUAL_VALUE_BYTES_MAX, and frames, write groups and chunks grow with them"""

@@ -176,6 +176,11 @@ REPLACES = {OP_DEL, OP_SET, OP_MSET}  # without FLAG_NX and FLAG_GET, nothing is
 PIECEWISE = {OP_BITFIELD_RO, OP_GETRANGE, OP_STRLEN, OP_EXISTS, OP_TYPE, OP_TTL}  # reads at most some bytes of a string
 ON_PREFIX = {OP_TEST, OP_VERSION}  # of a long string it reads no more bytes than its item has
 MAY_OUTGROW = CONTAINERS | {sorted_sets.OP_ZREMRANGE}  # its own limits don't keep it within HANDLED_BYTES_MAX
+# Only strings and the values of hashes may be large: a pop must be able to deliver any member, and a script to hold it.
+TAKES_LARGE = {
+    OP_SET, OP_SETNX, OP_SET_IF, OP_MSET, OP_MSETNX, OP_MSETEX, OP_APPEND, OP_SETRANGE, OP_RESTORE, hashes.OP_HSET,
+    hashes.OP_HSETNX, hashes.OP_HSETEX, _OF_TYPES["OP_RESTORE_WORDS"], _OF_TYPES["OP_RESTORE_FIELDS"]}
+LIMITS_SUM = {OP_MGET, OP_DIGEST, OP_BITOP, OP_BITOP_MORE}  # refuses values of more than REPLY_BYTES_MAX in all
 # As in Redis, these are no use of a key, for eviction. The parts of a container count by themselves.
 IS_NO_USE = CONTAINERS | {OP_EXISTS, OP_TYPE, OP_TTL, OP_OBJECT, OP_DIGEST, OP_TEST, OP_VERSION}
 ON_HISTORY = {OP_CURSOR, OP_STOPCHANGES}  # the copies know nothing of the history of changes
@@ -308,6 +313,7 @@ PIECE_BYTES = 4 << 10
 CHANGE_BYTES = 16 << 10  # of such a value that APPEND or SETRANGE reads, besides those that it writes
 CHANGE_STEP = 8 << 10  # of such a value that BITFIELD reads, and again for each step
 CHANGED_BYTES_MAX = 64 << 20  # the length of all such values together
+LARGE_CHANGED_BYTES_MAX = 256 << 20  # the same from LEVEL_LARGE_VALUES on
 
 # The cost of a request: about the nanoseconds for which it holds up each replica, on the machine of
 # results.md. Only the master computes it, so replicas need not agree on these numbers. Before a request runs,

@@ -29,12 +29,12 @@ LIMITS = (
         "divide it, or raise [limits] value_bytes_max and request_bytes_max",
         ("ERR request too large",)),
     Limit(
-        "arguments", "too many keys or arguments, or too long a name, pattern or line",
+        "arguments", "too many keys or arguments, or too long a name, member, pattern or line",
         "divide or shorten the request; no setting raises this limit",
         ("ERR too many keys: a request", "ERR this command takes at most", "ERR a pattern has at most",
          "ERR at most  patterns", "ERR the position is too long", "ERR Client names have at most",
          "ERR lib-name has at most", "ERR lib-ver has at most", "ERR LIB-NAME has at most",
-         "ERR LIB-VER has at most", "ERR Protocol error: too big")),
+         "ERR LIB-VER has at most", "ERR Protocol error: too big", "ERR only strings and the values of hashes")),
     Limit(
         "reply_size", "a reply that is too long",
         "ask for it in pages; no setting raises this limit",

@@ -193,7 +193,7 @@ def test_the_number_of_parts_has_a_bound(make: Any) -> None:
     probe = make(SEED, MIB, 2)
     assert probe.feed(request(b"FPL.MULTIOP", *[b"THEN", b"1", b"PING"] * PARTS_MAX), T).count(b"PONG") == PARTS_MAX
     reply = probe.feed(request(b"FPL.MULTIOP", *[b"THEN", b"1", b"PING"] * (PARTS_MAX + 1)), T)
-    assert reply == b"-ERR FPL.MULTIOP takes at most 65536 tests and commands of 33554432 bytes in all; divide it\r\n"
+    assert reply.startswith(b"-ERR FPL.MULTIOP takes at most 65536 tests and commands of 33554432 bytes in all, or ")
 
 
 @pytest.mark.long(but=1)

@@ -324,8 +324,8 @@ def test_long_transactions(cell: Cell, me: int) -> None:
     multi, execute = request(b"MULTI"), request(b"EXEC")
     assert pipeline(cell, me, multi, *sets, execute, replies=10).endswith(b"*4\r\n" + b"+OK\r\n" * 4)
     reply = pipeline(cell, me, multi, *sets, sets[0], request(b"DEL", b"0"), execute, replies=8)
-    long = b"-ERR a transaction has at most %d commands and watched keys, of %d bytes in all; "
-    long += b"divide it, or use a pipeline without MULTI\r\n"
+    long = b"-ERR a transaction has at most %d commands and watched keys, of %d bytes in all, or a higher "
+    long += b"value_bytes_max; divide it, or use a pipeline without MULTI\r\n"
     assert long % (PARTS_MAX, PARTS_BYTES_MAX) + b"+QUEUED\r\n-EXECABORT " in reply
     assert len(cell.get(cell.master(), b"0") or b"") == len(value)
     agree(cell)

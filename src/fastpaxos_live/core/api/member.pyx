@@ -141,7 +141,8 @@ cdef class LogMember(LogInterface):
     def propose(self, bytes value) -> bool:
         cdef Buf b
         cdef bint is_intact = value_is_intact(self.member.settings.cell_id, value, len(value))
-        if HEADER_BYTES + len(value) > FRAME_BYTES_MAX or not (is_intact and member_is_sound(NULL, value, len(value))):
+        is_intact = is_intact and member_is_sound(NULL, value, len(value))
+        if HEADER_BYTES + len(value) > USUAL_FRAME_BYTES_MAX or not is_intact:
             raise ValueError("a value must have a header that fits it, and fit into a frame")
         if value_hash(value) == HASH_XXH3 and log_level(&self.member.log) < LEVEL_XXH3:
             raise ValueError("a value must have a checksum of the level in force")
@@ -159,7 +160,7 @@ cdef class LogMember(LogInterface):
     def send(self, uint32_t peer, bytes data) -> bool:
         cdef Head h = log_head(&self.member.log, STREAM_DATA, 0)
         self.check(peer, 1)
-        if HEADER_BYTES + len(data) > FRAME_BYTES_MAX:
+        if HEADER_BYTES + len(data) > USUAL_FRAME_BYTES_MAX:
             raise ValueError("a message must fit into a frame")
         return log_offer(&self.member.log, peer, 1, &h, <const char *>data, len(data))
 

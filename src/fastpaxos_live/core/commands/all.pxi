@@ -7,6 +7,7 @@ include "request.pyx"
 # Unit: execute
 include "call.pyx"
 include "args.pyx"
+include "sizes.pyx"
 include "options.pyx"
 
 # Unit: collections

@@ -225,7 +225,7 @@ cdef inline bint db_affords(DbCall *call, uint64_t visited, uint64_t changed, ui
 
 cdef inline bint db_affords_read(DbCall *call, uint64_t visited, uint64_t bytes) noexcept nogil:
     # The same for a read that knows all of its work beforehand. Not for one that has stopped counting at a limit.
-    if db_unlikely(visited > VISITED_MAX or call.skipped > CHANGED_MAX) and db_is_lone(call):
+    if db_unlikely(visited > VISITED_MAX or call.skipped > CHANGED_MAX or bytes > REPLY_BYTES_MAX) and db_is_lone(call):
         return db_affords_large_read(call, visited, bytes + VISIT_BYTES * visited)
     return db_affords(call, visited, 0, bytes)
 
@@ -243,9 +243,14 @@ cdef inline bint db_is_lone(const DbCall *call) noexcept nogil:
     return call.items - OP_BYTES == call.all.lone_read
 
 
+cdef inline bint db_exceeds_reply(const DbCall *call, uint64_t bytes) noexcept nogil:
+    # Whether values of so many bytes are too much for the reply of a read.
+    return db_unlikely(bytes > REPLY_BYTES_MAX) and (bytes > call.all.lone_reply_max or not db_is_lone(call))
+
+
 cdef bint db_affords_large_read(DbCall *call, uint64_t visited, uint64_t replied) noexcept nogil:
     # The limits of db_affords stand for a time, but are counts, on which all replicas agree. Here the time decides.
-    if replied > REPLY_BYTES_MAX:
+    if db_exceeds_reply(call, replied):
         db_advise(call, REPLY_ERR_REPLY, REPLY_ADVICE_PAGES)
     elif COST_VISIT * visited + COST_CHANGE * call.skipped + COST_REPLIED_BYTE * replied > call.all.lone_cost_max:
         reply_text(call.out, REPLY_ERR_SKIPPED if call.skipped > CHANGED_MAX else REPLY_ERR_LONG_READ)

@@ -47,7 +47,7 @@ cdef inline const Grown *db_grown(const Growth *growth, uint64_t place) noexcept
 cdef inline void db_grow_by(Growth *growth, uint64_t place, uint64_t made, uint64_t appended) noexcept nogil:
     cdef Grown *grown = <Grown *>sparse_write(&growth.places, place, GROWN_PLACES, sizeof(Grown))
     grown.made = <uint32_t>u64_max(grown.made, made)
-    grown.appended = <uint32_t>u64_min(grown.appended + appended, REPLY_BYTES_MAX)   # no value is longer
+    grown.appended = <uint32_t>u64_min(grown.appended + appended, LARGE_VALUE_BYTES_MAX)   # no value is longer
 
 
 cdef inline uint64_t db_place(const Item *item) noexcept nogil:
@@ -73,7 +73,7 @@ cdef void db_growth_join(Growth *to, const Growth *more) noexcept nogil:
 cdef inline uint64_t db_made_bytes(const char *part) noexcept nogil:
     # Return the least length that a value has after a write that pads it; 0 for other operations.
     cdef uint8_t opcode = db_op_code(part)
-    return u64_min(db_length_of[opcode](part), REPLY_BYTES_MAX) if db_length_of[opcode] != NULL else 0
+    return u64_min(db_length_of[opcode](part), LARGE_VALUE_BYTES_MAX) if db_length_of[opcode] != NULL else 0
 
 
 cdef inline uint64_t db_length(Store *s, const Item *item, uint64_t hash) noexcept nogil:
@@ -100,7 +100,11 @@ cdef uint64_t db_longest(Databases *all, const char *part, const Item *item, con
         swaps |= growth.swaps
     for i in range(DATABASES_MAX if swaps else 0):
         size = u64_max(size, db_length(all.of[i], item, hash))
-    return u64_min(size + appended, u64_max(size, REPLY_BYTES_MAX))
+    if size + appended <= REPLY_BYTES_MAX:
+        return size + appended
+    if all.level < LEVEL_LARGE_VALUES:
+        return u64_max(size, REPLY_BYTES_MAX)
+    return u64_min(size + appended, u64_max(size, LARGE_VALUE_BYTES_MAX))
 
 
 cdef void db_lengths(Databases *all, const char *part, const Growths *growths, Lengths *lengths) noexcept nogil:

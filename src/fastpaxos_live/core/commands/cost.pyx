@@ -150,8 +150,8 @@ cdef uint64_t cost_of_values(Databases *all, const char *part, const Lengths *le
     cdef uint8_t opcode = db_op_code(part)
     cdef uint64_t size = db_span_bound(&lengths.item, lengths.sum) if ON_RANGE[opcode] else lengths.sum
     cdef uint64_t read = size if TAKES_LONG[opcode] else 0, cost
-    if db_returns_values(part):   # a longer reply is an error
-        return COST_COPIED_KIB * size >> 10 if size <= REPLY_BYTES_MAX else 0
+    if db_returns_values(part):
+        return 0 if size > REPLY_BYTES_MAX and LIMITS_SUM[opcode] else COST_COPIED_KIB * size >> 10
     if IN_PLACE[opcode]:
         read = u64_min(read, db_changes_note(all, &costing.changes, part, u64_max(size, db_made_bytes(part))))
     cost = COST_READ_KIB * read >> 10

@@ -29,7 +29,7 @@ cdef void db_run_hmget(DbCall *call) noexcept nogil:
             reply_null(call.out, call.resp)
             continue
         bytes += value.size
-        if bytes > REPLY_BYTES_MAX:
+        if db_exceeds_reply(call, bytes):
             call.out.end = call.out.start + before
             db_advise(call, REPLY_ERR_REPLY, REPLY_ADVICE_PAGES)
             return

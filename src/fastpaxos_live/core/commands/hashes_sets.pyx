@@ -141,7 +141,10 @@ cdef void db_run_members_scan(DbCall *call) noexcept nogil:
     cdef Cursor cur
     cdef Glob glob
     cdef Buf shown
-    if c == NULL or call.out == NULL or not db_affords(call, page.count, 0, page.bytes):
+    if c == NULL or call.out == NULL:
+        return
+    # No client can ask for less than a page. So a read by itself gets past a large value, whatever the setting is now.
+    if not db_affords(call, page.count, 0, 0 if db_is_lone(call) and page.bytes <= FRAME_BYTES_MAX else page.bytes):
         return
     if not glob_read(&glob, page.pattern.at, page.pattern.size):
         reply_text(call.out, REPLY_ERR_PATTERN)
@@ -218,7 +221,7 @@ cdef void members_reply_random(DbCall *call, Collection *c, int64_t count, int s
         else:
             coll_at(c, 0, &cur)
         bytes += cur.member.size + (cur.value.size if shows == SHOWS_BOTH else 0)
-        if bytes > REPLY_BYTES_MAX:
+        if db_exceeds_reply(call, bytes):
             call.out.end = call.out.start + before
             reply_text(call.out, REPLY_ERR_REPLY)
             break

@@ -10,6 +10,7 @@ RESP_LISTS[0], RESP_LISTS[1], RESP_LISTS[2] = b"IF", b"THEN", b"ELSE"
 # Encoding.
 cdef int resp_multiop(const RespRequest *q, const RespCommand *row) noexcept nogil:
     cdef size_t before = buf_size(q.op), size = OP_BYTES + ITEM_BYTES
+    cdef size_t most = size + resp_parts_bytes_max(q.parser.value_bytes_max)
     cdef uint32_t counts[3]
     cdef uint32_t at = 1, parts = 0
     cdef int kind = RESP_READ, made = RESP_READ, list
@@ -33,7 +34,7 @@ cdef int resp_multiop(const RespRequest *q, const RespCommand *row) noexcept nog
             counts[list] += 1
             parts += 1
             size = buf_size(q.op) - before
-            if made != RESP_REPLY and (parts > PARTS_MAX or size - OP_BYTES - ITEM_BYTES > PARTS_BYTES_MAX):
+            if made != RESP_REPLY and (parts > PARTS_MAX or size > most):
                 made = resp_error(&inner, REPLY_ERR_PARTS)
     if made != RESP_REPLY and at < q.argc:
         made = resp_error(&inner, REPLY_ERR_SYNTAX)

@@ -29,12 +29,13 @@ cdef uint64_t db_changes_note(Databases *all, Changes *changes, const char *part
     # Note a change in place that leaves at most `size` bytes. Return how many of them it hashes, twice each.
     cdef Item item
     cdef uint64_t hash, known, touched
+    cdef uint64_t most = <uint64_t>LARGE_CHANGED_BYTES_MAX if all.level >= LEVEL_LARGE_VALUES else CHANGED_BYTES_MAX
     if size <= CHANGE_BYTES:
         return size
     db_item(part + OP_BYTES, &item)
     hash = xxh64(item.key, item.key_size, db_op_database(part))
     known = u64_min(u64_max(hashes_get(&changes.lengths, hash), 1) - 1, size)
-    if changes.total + size - known > CHANGED_BYTES_MAX:
+    if changes.total + size - known > most:
         db_changes_clear(changes)
         known = 0
     hashes_put(&changes.lengths, hash, 1 + size, all.of[0].seed)

@@ -101,7 +101,7 @@ cdef uint64_t db_change_bound(Databases *all, const char *op, const Growths *gro
     cdef uint64_t read
     cdef uint64_t filled = db_handled(all, op, growths, changes, &read)
     if all.level >= LEVEL_PIECES:
-        read //= COST_KEPT_SHARE
+        read = u64_min(read // COST_KEPT_SHARE, BATCH_REPLIES_MAX)
     return REPLY_SHORT + LOOKUP_BYTES + filled + read // 2   # so that the longest value leaves room for more changes
 
 

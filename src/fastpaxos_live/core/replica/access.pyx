@@ -77,11 +77,10 @@ cdef void access_log_in(ReplicaState *replica, Client *c, uint64_t login, uint64
             c.login, c.other_login = c.other_login, login
     c.is_guarded = c.grant == NULL or not c.grant.is_free
     c.is_unchecked = True
-    c.parser.value_bytes_max = replica.settings.value_bytes_max
+    client_limit_sizes(&replica.settings, c)
     if c.grant != NULL or c.peer:
         c.ends_at = 0
         return
-    c.parser.value_bytes_max = u64_min(c.parser.value_bytes_max, STRANGER_BULK_BYTES_MAX)
     if not c.ends_at:
         c.ends_at = u64_max(replica.now + patience_us, 1)
     replica.access.strangers_at = u64_min(replica.access.strangers_at, c.ends_at)

@@ -1,6 +1,6 @@
 # Admission: every reason to refuse or delay a request, in the order in which a request meets them.
 #
-#  1. admit_request, after parsing: it is too large, or has too many keys.
+#  1. admit_request, after parsing: it is too large, has too many keys, or is large but stores no large value.
 #  2. admit_queued, after MULTI: the memory is full. transaction.pyx has the rules of MULTI itself.
 #  3. admit_level, if it is above the level that the cell is known to have: refuse it, wait, or let the master decide.
 #     Then replica_route, at a replica that is not the master: redirect it, forward it, or wait for a master.
@@ -59,20 +59,51 @@ cdef const char *ERR_COST = (
 
 
 # 1. After parsing.
-cdef inline bint admit_request(Client *c, bint oversized) noexcept nogil:
+cdef inline bint admit_request(const ReplicaState *replica, Client *c, bint oversized) noexcept nogil:
     # Return False if the request is rejected, and replaced by its error. `oversized`: the parser skipped it.
-    cdef char text[192]
     if oversized:
-        snprintf(
-            text, sizeof(text),
-            b"-ERR request too large: at most %llu bytes an argument and %llu in all, which [limits] value_bytes_max "
-            b"and request_bytes_max set\r\n",
-            <unsigned long long>c.parser.value_bytes_max, <unsigned long long>c.parser.request_bytes_max)
-        return client_reject(c, text)
-    if request_size(c) > ITEM_BYTES * REQUEST_KEYS_MAX and c.request.kind <= RESP_WRITE:
-        if db_op_keys(c.request.data.data + c.request.data.start) > REQUEST_KEYS_MAX:
-            return client_reject(c, ERR_MANY_KEYS)
+        return admit_skipped(&replica.settings, c)
+    return request_size(c) <= ITEM_BYTES * REQUEST_KEYS_MAX or admit_long(&replica.settings, c)
+
+
+cdef bint admit_skipped(const Settings *s, Client *c) noexcept nogil:
+    cdef const char *advice = b"; more needs `fastpaxos-live upgrade finish`"
+    cdef char text[256]
+    if s.value_bytes_max == s.value_bytes_set and s.request_bytes_max == s.request_bytes_set:
+        advice = b""
+    snprintf(
+        text, sizeof(text),
+        b"-ERR request too large: at most %llu bytes an argument and %llu in all, which [limits] value_bytes_max "
+        b"and request_bytes_max set%s\r\n",
+        <unsigned long long>c.parser.value_bytes_max, <unsigned long long>c.parser.request_bytes_max, advice)
+    return client_reject(c, text)
+
+
+cdef bint admit_long(const Settings *s, Client *c) noexcept nogil:
+    if c.request.kind <= RESP_WRITE and db_op_keys(request_op(c)) > REQUEST_KEYS_MAX:
+        return client_reject(c, ERR_MANY_KEYS)
+    if u64_min(request_size(c), s.request_bytes_max) > USUAL_REQUEST_BYTES_MAX:
+        if c.request.kind > RESP_WRITE or db_is_oversized(request_op(c)):
+            return client_reject(c, REPLY_ERR_NOT_LARGE)
     return True
+
+
+cdef void replica_limit_sizes(ReplicaState *replica) noexcept nogil:
+    # Put the settings for sizes into force as far as the level allows, also for the connections that are open.
+    cdef Settings *s = &replica.settings
+    cdef uint64_t value = s.value_bytes_set, request = s.request_bytes_set
+    cdef Clients *clients
+    cdef uint32_t peer, i
+    if replica.dbs.level < LEVEL_LARGE_VALUES:
+        value, request = u64_min(value, USUAL_VALUE_BYTES_MAX), u64_min(request, USUAL_REQUEST_BYTES_MAX)
+    if value == s.value_bytes_max and request == s.request_bytes_max:
+        return
+    s.value_bytes_max, s.request_bytes_max, replica.dbs.lone_reply_max = value, request, 2 * value
+    for peer in range(REPLICAS_MAX + 1):
+        clients = &replica.forwarded[peer] if peer else &replica.clients
+        for i in range(clients.capacity):
+            if clients.items[i] != NULL:
+                client_limit_sizes(s, clients.items[i])
 
 
 # 2. After MULTI.

@@ -326,9 +326,8 @@ cdef inline void client_look_ahead(Client *c, Databases *all, DbPrefetch *a) noe
 
 # Memory.
 cdef Client *client_new(ReplicaState *replica, uint32_t id, uint32_t peer, uint64_t stream) noexcept nogil:
-    # Add a client of this replica, or one that `peer` forwards. A transaction may be longer than any request.
+    # Add a client of this replica, or one that `peer` forwards.
     cdef Client *c = <Client *>memory_zeroed(sizeof(Client))
-    cdef size_t most = u64_max(replica.settings.request_bytes_max, FORWARDED_BYTES_MAX if peer else 0)
     debug_expect(peer <= REPLICAS_MAX, b"the origin of a stream must be a replica")
     c.refs = 1
     c.counts = &replica.counts
@@ -338,11 +337,21 @@ cdef Client *client_new(ReplicaState *replica, uint32_t id, uint32_t peer, uint6
     c.request.kind = RESP_NOTHING
     c.resp = 2
     c.active_at = replica.now
-    resp_init(&c.parser, replica.settings.value_bytes_max, most)
+    resp_init(&c.parser, 0, 0)   # the limits depend on the login
     c.packs = peer > 0
     access_log_in(replica, c, LOGIN_UNNAMED if peer else LOGIN_ANONYMOUS, STRANGER_US)
     clients_set(&replica.forwarded[peer] if peer else &replica.clients, id, c)
     return c
+
+
+cdef inline void client_limit_sizes(const Settings *s, Client *c) noexcept nogil:
+    # A stranger has a lower limit, and a forwarded transaction may be longer than any request.
+    c.parser.value_bytes_max, c.parser.request_bytes_max = s.value_bytes_max, s.request_bytes_max
+    if c.peer:
+        c.parser.request_bytes_max = u64_max(
+            s.request_bytes_max, resp_parts_bytes_max(s.value_bytes_max) + (FORWARDED_BYTES_MAX - PARTS_BYTES_MAX))
+    elif c.grant == NULL:
+        c.parser.value_bytes_max = u64_min(s.value_bytes_max, STRANGER_BULK_BYTES_MAX)
 
 
 cdef inline uint64_t client_bytes(const Client *c) noexcept nogil:

@@ -140,7 +140,7 @@ cdef bint replica_parse(ReplicaState *replica, Client *c) noexcept nogil:
     buf_clear(&c.request.data)
     if status == RESP_TOO_LARGE:
         c.request.command = 0
-        admit_request(c, True)
+        admit_request(replica, c, True)
     elif c.packs and (transaction_unpack(replica, c, data) or echo_take(replica, c, data)):
         request_note_needs(replica, c)
     else:
@@ -149,7 +149,7 @@ cdef bint replica_parse(ReplicaState *replica, Client *c) noexcept nogil:
         if db_unlikely(c.request.kind == RESP_CALL):
             local_answer(replica, c)
         if c.request.kind < RESP_ALIEN and c.transaction == TRANSACTION_OUTSIDE and not (c.is_guarded | c.marks):
-            admit_request(c, False)
+            admit_request(replica, c, False)
         elif c.request.kind == RESP_ALIEN:
             replica_complain(replica, c, COMPLAINT_HTTP)
             c.request.kind = RESP_NOTHING
@@ -190,7 +190,7 @@ cdef bint replica_take_other(ReplicaState *replica, Client *c) noexcept nogil:
     pushes_divert(c)
     if c.is_guarded and not access_admit(replica, c):
         return False
-    if admit_request(c, False) and (c.request.kind > RESP_ALIEN or c.transaction != TRANSACTION_OUTSIDE):
+    if admit_request(replica, c, False) and (c.request.kind > RESP_ALIEN or c.transaction != TRANSACTION_OUTSIDE):
         if c.request.kind == RESP_WRITE:   # its operation may be much longer than the request
             replica_charge(replica, request_size(c))
         taken = transaction_take(replica, c)
@@ -377,7 +377,7 @@ cdef void replica_answer_call(
 
 cdef void replica_resume_exec(ReplicaState *replica, Client *c) noexcept nogil:
     # The driver has replaced its notes by replies, so the transaction becomes the client's request.
-    cdef const char *error = transaction_refusal(0, buf_size(&c.queue.op), 0)
+    cdef const char *error = transaction_refusal(c, 0, buf_size(&c.queue.op), 0)
     debug_expect(c.transaction == TRANSACTION_QUEUEING, b"only an open transaction has notes")
     c.queue.has_notes, c.request.kind = False, RESP_EXEC
     if error != NULL:

@@ -19,8 +19,8 @@ cdef const char *ERR_EXEC_ARITY = (
     b"-EXECABORT Transaction discarded because of: wrong number of arguments for 'exec' command\r\n")
 cdef const char *ERR_DISCARD = b"-ERR DISCARD without MULTI\r\n"
 cdef const char *ERR_LONG = (
-    b"-ERR a transaction has at most 65536 commands and watched keys, of 33554432 bytes in all; "
-    b"divide it, or use a pipeline without MULTI\r\n")
+    b"-ERR a transaction has at most 65536 commands and watched keys, of 33554432 bytes in all, or a higher "
+    b"value_bytes_max; divide it, or use a pipeline without MULTI\r\n")
 
 
 # Requests, as they come.
@@ -77,9 +77,11 @@ cdef void transaction_leave(Client *c) noexcept nogil:
 
 
 # The queue.
-cdef inline const char *transaction_refusal(uint64_t count, size_t size, uint64_t keys) noexcept nogil:
+cdef inline const char *transaction_refusal(const Client *c, uint64_t count, size_t size, uint64_t keys) noexcept nogil:
     # Return the error if a transaction is too long, else NULL. `size` includes the head of the operation.
-    if count > PARTS_MAX or size > PARTS_BYTES_MAX + OP_BYTES + ITEM_BYTES:
+    if count > PARTS_MAX:
+        return ERR_LONG
+    if size > PARTS_BYTES_MAX and size > resp_parts_bytes_max(c.parser.value_bytes_max) + OP_BYTES + ITEM_BYTES:
         return ERR_LONG
     return ERR_MANY_KEYS if keys > REQUEST_KEYS_MAX else NULL
 
@@ -102,7 +104,8 @@ cdef const char *queue_grown(Client *c) noexcept nogil:
     debug_expect(c.transaction == TRANSACTION_QUEUEING, b"only an open transaction queues requests")
     buf_add(&c.queue.commands, &number, NUMBER_BYTES)
     c.queue.counts[1] += 1
-    error = transaction_refusal(<uint64_t>c.queue.counts[0] + c.queue.counts[1], buf_size(&c.queue.op), c.queue.keys)
+    error = transaction_refusal(
+        c, <uint64_t>c.queue.counts[0] + c.queue.counts[1], buf_size(&c.queue.op), c.queue.keys)
     if error == NULL:
         return QUEUED
     transaction_abort(c)
@@ -226,7 +229,7 @@ cdef bint transaction_unpack(ReplicaState *replica, Client *c, const char *data)
         q.counts[i] += db_op_counted(db_op_arg(op), <int>i)
     q.keys += db_op_keys(op)
     q.writes = db_has_part(op, WRITES)
-    error = transaction_refusal(<uint64_t>q.counts[0] + q.counts[1] + q.counts[2], buf_size(&q.op), q.keys)
+    error = transaction_refusal(c, <uint64_t>q.counts[0] + q.counts[1] + q.counts[2], buf_size(&q.op), q.keys)
     if error != NULL:
         queue_drop(q)
         client_answer(c, RESP_UNWATCH, error)
@@ -281,7 +284,7 @@ cdef bint transaction_watch(ReplicaState *replica, Client *c) noexcept nogil:
     ):
         return replica_wait_for_expiry(replica, c)   # a write under way may still change an expired key
     error = transaction_refusal(
-        <uint64_t>before + count, end + request_size(c) + OP_BYTES * <size_t>count + ITEM_BYTES, 0)
+        c, <uint64_t>before + count, end + request_size(c) + OP_BYTES * <size_t>count + ITEM_BYTES, 0)
     if error != NULL:
         return replica_reply(replica, c, error, strlen(error))
     replica_charge(replica, compared if compares else 0)
@@ -318,7 +321,7 @@ cdef bint transaction_add_recalled(Client *c) noexcept nogil:
     for i in range(3):
         counts[i] = db_op_counted(db_op_arg(op), i)
     counts[0] += q.recalled_count
-    if transaction_refusal(<uint64_t>counts[0] + counts[1], size, db_op_keys(op) + q.recalled_count) != NULL:
+    if transaction_refusal(c, <uint64_t>counts[0] + counts[1], size, db_op_keys(op) + q.recalled_count) != NULL:
         q.watch_stream = RECALLED   # which names no stream, so the transaction fails
         return False
     memset(&joined, 0, sizeof(joined))

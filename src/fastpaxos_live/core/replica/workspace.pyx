@@ -325,8 +325,9 @@ cdef class Workspace:
     cdef uint64_t budget(self) noexcept:
         # Return the cost above which the batch takes no more scripts. Like any batch, it may begin to change some long
         # values in place.
-        cdef uint64_t changed = u64_min(self.scratch.changes.total, BATCH_REPLIES_MAX)
-        return SCRIPTS_COST_MAX + ((COST_READ_KIB + COST_KEPT_KIB) * changed >> 10)
+        cdef uint64_t most = u64_max(BATCH_REPLIES_MAX, self.replica.settings.value_bytes_max)
+        cdef uint64_t changed = u64_min(self.scratch.changes.total, most)
+        return SCRIPTS_COST_MAX + ((COST_FREED_KIB + COST_READ_KIB + COST_KEPT_KIB) * changed >> 10)
 
     cdef bint catch_up(self) noexcept:
         cdef Shared *shared = &self.replica.dbs.shared
@@ -632,7 +633,9 @@ cdef class Workspace:
     cdef void check_written(self, const char *op) noexcept:
         # Note an excess if the writes of the request may not grow by this one.
         cdef uint64_t written = buf_size(&self.replica.open.body) - self.first + db_op_size(op)
-        if written > PARTS_BYTES_MAX:
+        if db_unlikely(written > PARTS_BYTES_MAX) and (
+            written > resp_parts_bytes_max(self.replica.settings.value_bytes_max) or db_is_oversized(op)
+        ):
             self.exceed(EXCESS_OF_WRITES)
         elif NEEDS_MEMORY[db_op_code(op)] and replica_lacks_room(self.replica, written, HUGE_SCRIPTED_COPIES):
             self.exceed(EXCESS_OF_ROOM)

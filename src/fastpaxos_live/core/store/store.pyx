@@ -158,6 +158,7 @@ cdef struct Databases:
     uint64_t cost                   # of the members that were afforded since the meter last reset this
     const char *lone_read           # a read that runs by itself, so no other replica must get its result; or NULL
     uint64_t lone_cost_max          # up to which that may exceed the limits of other commands
+    uint64_t lone_reply_max         # bytes of values that it may return, if that is more than REPLY_BYTES_MAX
     uint64_t cost_max               # up to which the meter lets the present command go on; 0: there is no meter
     uint64_t handled                # bytes of stored values that applied writes have read or made (db_note_work)
     uint64_t searched               # work of the last BITPOS, LPOS or SINTERCARD, in bytes

@@ -12,7 +12,7 @@ cdef enum:
     LEAF_STEP = 64           # a leaf's block grows by this many bytes
     LEAF_SLACK_MAX = 160     # a leaf's block shrinks if it has more to spare
     LEAF_TEXT_MAX = 256      # a longer member or value gets a blob
-    VERIFIED_BYTES_MAX = 128 << 20  # of blobs, by one command
+    VERIFIED_BYTES_MAX = 256 << 20  # of blobs, by one command
     SWEPT_BYTES = 16 << 10   # of garbage in one step
 
 # What all trees of a process's databases share.

@@ -39,7 +39,7 @@ cdef int flush(CompiledHub hub) except -1:
     cdef bytearray gathered
     if not gathering:
         return 0
-    hub.outlets._gathering, push, limit, other = [], hub.replica.push, hub.outlets.limit, outlets.OTHER_LIMIT.hard
+    hub.outlets._gathering, push, limit, other = [], hub.replica.push, hub.outlets.limit, hub.outlets.other_limit.hard
     least = min(limit.hard or other, limit.soft or other, other)
     for listener in gathering:
         gathered = listener.gathered

@@ -58,6 +58,7 @@ class Outlets:
         self._driver, self._replica = driver, driver.replica
         self.listeners: dict[int, Listener] = {}  # by connection
         self.limit = SUBSCRIBER_LIMIT
+        self.other_limit = OTHER_LIMIT
         self.work = 0  # for the pushes so far
         self.closed = 0  # connections that exceeded their limit
         self.were_cut: list[Listener] = []  # they were cut off, and still have their subscriptions
@@ -141,7 +142,7 @@ class Outlets:
                     bytes=waiting, so_far=self.closed)
 
     def _exceeds(self, listener: Listener, waiting: int) -> bool:
-        hard, soft, seconds = self.limit if listener.is_subscriber() else OTHER_LIMIT
+        hard, soft, seconds = self.limit if listener.is_subscriber() else self.other_limit
         if not 0 < soft <= waiting:
             listener.above_since = None
         elif listener.above_since is None:

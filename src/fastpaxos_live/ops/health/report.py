@@ -95,7 +95,8 @@ def _hinted(
 ) -> list[Finding]:
     found = _of_kinds(
         health.HINT, version=hints(rows, has_master=master is not None), no_majority=loss_hints(voters, master),
-        secret=secret_hints(answers), unequal_files=settings.differences(answers))
+        secret=secret_hints(answers),
+        unequal_files=[*settings.differences(answers), *settings.of_large_values(answers)])
     found += _of_certificates(answers)
     if master and master.get("import_following"):
         found.append(finding_of("import", health.HINT, COPYING))

@@ -1,8 +1,10 @@
 """Which settings hold in a cell, by its INFO."""
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from typing import Any
 
+from ...config.settings import LARGE_PATIENCE_MS
+from ...spec.levels import LEVEL_LARGE_VALUES
 from ..cluster.survey import record_of
 from ..remote.query import Info
 
@@ -35,3 +37,18 @@ def differences(answers: Sequence[Info]) -> list[str]:
         return []
     loss = ", so a failover may evict keys" if {"maxmemory", "maxmemory-policy"} & {*names} else ""
     return [f"the files of the replicas differ in {', '.join(names)}{loss}: make them equal, or use `config set`"]
+
+
+def of_large_values(answers: Sequence[Info]) -> Iterator[str]:
+    """Yield a warning for each way in which the cell does not suit the large values that some replica allows."""
+    found = {str(info["replica"]): record_in(info, "settings_of_large_values") for info in answers}
+    if not any(found.values()):
+        return
+    if len({(one.get("value_bytes_max"), one.get("request_bytes_max")) for one in found.values()}) > 1:
+        yield "the replicas differ in value_bytes_max or request_bytes_max, so some refuse large values"
+    if hasty := [name for name, one in found.items() if one and int(one["election_timeout_ms"]) < LARGE_PATIENCE_MS]:
+        yield (
+            f"a large value may depose the master: raise election_timeout_ms to {LARGE_PATIENCE_MS} at "
+            f"{', '.join(hasty)}")
+    if max(int(info.get("level", 1)) for info in answers) < LEVEL_LARGE_VALUES:
+        yield "values above 32 MiB are refused until `fastpaxos-live upgrade finish` has raised the cell's level"

@@ -4,6 +4,7 @@ from collections.abc import Iterator
 from itertools import chain
 
 from ...codec.rdb_items import HASH, LIST, SET, STREAM, ZSET, Consumer, Group, Item, Message, Pending, State, id_text
+from ...spec.limits import USUAL_VALUE_BYTES_MAX
 from .compound import Items, distinct
 
 ADDS = {HASH: b"HSET", LIST: b"RPUSH", SET: b"SADD", ZSET: b"ZADD"}
@@ -19,12 +20,21 @@ def requests_of(key: bytes, type: str, items: Items, *, has_xnack: bool = False)
     if type == STREAM:
         yield from _of_stream(key, items, has_xnack)
         return
-    for piece in items.pieces():
+    for piece in _pieces(items):
         if items._timed:
             yield from _of_fields(key, [*distinct(type, piece)])
             continue
         pairs = ((repr(score).encode(), member) for member, score in piece) if type == ZSET else piece
         yield [ADDS[type], key, *chain.from_iterable(pairs)]
+
+
+def _pieces(items: Items) -> Iterator[list[Item]]:
+    # A large value ends its piece, and needs a request with few words.
+    for piece in items.pieces():
+        if items.longest > USUAL_VALUE_BYTES_MAX and len(piece) > 1:
+            yield from (piece[:-1], piece[-1:])
+        else:
+            yield piece
 
 
 def _of_fields(key: bytes, fields: list[Item]) -> Iterator[Request]:

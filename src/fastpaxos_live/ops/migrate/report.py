@@ -53,6 +53,7 @@ class Report(NamedTuple):
             "left_out_keys": [
                 {**key_fields(key), "database": database, "cause": cause, **({"module": module} if module else {})}
                 for cause, named in sorted(self.tally._named.items()) for database, key, module in named],
+            **({"needs_value_bytes_max": self.tally._needed} if self.tally._needed else {}),
             "libraries": [*map(escape, self.libraries)],
             "users": [*map(escape, self.users)],
             "left_out_other": [
@@ -79,6 +80,8 @@ class Report(NamedTuple):
                 yield f"  {key_text(database, key)}{f' ({escape(module)})' if module else ''}"
             if 0 < len(named) < count:
                 yield f"  and {count - len(named)} more"
+        if advice := self.tally.advice():
+            yield advice
         for loss in self.tally._extras.losses:
             yield f"left out, {_subject(loss)}: {escape(loss.cause)}"
         if self.forecast:

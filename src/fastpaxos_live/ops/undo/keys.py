@@ -17,7 +17,7 @@ from ..migrate.batch import Batch, count_of, keys_of
 from ..migrate.compound import Compound
 from ..migrate.entries import encoded, found_of, request_of
 from ..migrate.read.pipeline import exchange
-from ..migrate.read.tally import Tally, longest_of, shown
+from ..migrate.read.tally import Tally, is_too_long, shown
 from ..migrate.write.importer import cells_of
 from ..migrate.write.keys import by_cell, write_large
 from ..migrate.write.spread import Spread
@@ -155,7 +155,7 @@ class Writer:
                 yield part
                 continue
             for found in keys_of(part) if isinstance(part, Batch) else [found_of(part, now_ms)]:
-                if longest_of(found) > self._longest:
+                if is_too_long(found, self._longest):
                     written.too_long.append(found)
                 else:
                     yield found

@@ -7,7 +7,7 @@ from ..._api import ChosenEntry, Message
 from ...codec.frames import Frame, members_are_sound, value_encode, value_hash, value_header, value_is_intact
 from ...spec.formats import EPOCH, HASH_XXH3, HEADER_BYTES, MEMBERS, NOOP, STREAM_DATA, VALUE_BYTES
 from ...spec.levels import LEVEL_XXH3
-from ...spec.limits import FLIGHT_BYTES_MAX, FRAME_BYTES_MAX, HEARD_BYTES_MAX
+from ...spec.limits import FLIGHT_BYTES_MAX, HEARD_BYTES_MAX, USUAL_FRAME_BYTES_MAX
 from ..log.paxos import PaxosLog
 from .log import LogInterface
 
@@ -101,7 +101,7 @@ class LogMember(LogInterface):
         return count < self.window and (not count or flying + size <= FLIGHT_BYTES_MAX)
 
     def propose(self, value: bytes) -> bool:
-        if HEADER_BYTES + len(value) > FRAME_BYTES_MAX or not self.host.is_sound(value):
+        if HEADER_BYTES + len(value) > USUAL_FRAME_BYTES_MAX or not self.host.is_sound(value):
             raise ValueError("a value must have a header that fits it, and fit into a frame")
         if value_hash(value) == HASH_XXH3 and self.log.level() < LEVEL_XXH3:
             raise ValueError("a value must have a checksum of the level in force")
@@ -116,7 +116,7 @@ class LogMember(LogInterface):
 
     def send(self, peer: int, data: bytes) -> bool:
         self.log.check(peer, 1)
-        if HEADER_BYTES + len(data) > FRAME_BYTES_MAX:
+        if HEADER_BYTES + len(data) > USUAL_FRAME_BYTES_MAX:
             raise ValueError("a message must fit into a frame")
         return self.log.offer(peer, 1, self.log.frame(STREAM_DATA, payload=data))
 

@@ -13,8 +13,16 @@ from xxhash import xxh64_intdigest
 from ...codec.ops import Operation, gives_value, is_read, op_code, op_count, op_database, op_decode, op_parts, part_keys
 from ...codec.real import REAL_BYTES_MAX
 from ...spec import operations as spec
-from ...spec.levels import LEVEL_CHANGES, LEVEL_PIECES
-from ...spec.limits import CHECKED_BYTES, DATABASES_MAX, GROWN_BYTES, GROWN_ENTRY, GROWN_PLACES, SESSION_REPLY_BYTES_MAX
+from ...spec.levels import LEVEL_CHANGES, LEVEL_LARGE_VALUES, LEVEL_PIECES
+from ...spec.limits import (
+    CHECKED_BYTES,
+    DATABASES_MAX,
+    GROWN_BYTES,
+    GROWN_ENTRY,
+    GROWN_PLACES,
+    LARGE_VALUE_BYTES_MAX,
+    SESSION_REPLY_BYTES_MAX,
+)
 from ..store.databases import Databases
 from ..store.store import Store
 from .call import Handled, span_bound
@@ -116,7 +124,7 @@ def _place(key: bytes) -> int:
 def made_bytes(part: bytes) -> int:
     """Return the least length that a value has after a write that pads it; 0 for other operations."""
     length_of = _LENGTH.get(op_code(part, 0))
-    return min(length_of(op_decode(part, 0)), spec.REPLY_BYTES_MAX) if length_of else 0  # no value is longer
+    return min(length_of(op_decode(part, 0)), LARGE_VALUE_BYTES_MAX) if length_of else 0  # no value is longer
 
 
 def length(store: Store, key: bytes) -> int:
@@ -143,7 +151,8 @@ def longest(all: Databases, part: bytes, key: bytes, growths: Sequence[Growth]) 
         made, more = growth.places.get(_place(key), (0, 0)) if growth.places else (0, 0)
         size = max(size, made, min(growth.largest, GROWN_BYTES))
         appended += more
-    return min(size + appended, max(size, spec.REPLY_BYTES_MAX))
+    most = LARGE_VALUE_BYTES_MAX if all.level >= LEVEL_LARGE_VALUES else spec.REPLY_BYTES_MAX
+    return min(size + appended, max(size, most))
 
 
 def _lengths(all: Databases, part: bytes, op: Operation, growths: Sequence[Growth]) -> list[int]:
@@ -175,7 +184,7 @@ def _handled(
     before = 0 if is_read(op.opcode) else total  # a write reads the old value for its checksum
     read = max(made, total) + before
     if changes is not None and op.opcode in spec.IN_PLACE:
-        read = min(read, 2 * changes.note(part, max(made, total)))
+        read = min(read, 2 * changes.note(part, max(made, total), all.level))
     return Handled(max(made - total, 0), read)
 
 

@@ -192,7 +192,7 @@ class Call:
 
     def afford_read(self, visited: int, size: int) -> None:
         """Do the same for a read that knows all of its work beforehand, not for one that stops counting at a limit."""
-        if (visited > VISITED_MAX or self._skipped > CHANGED_MAX) and self.all.is_lone_read:
+        if (visited > VISITED_MAX or self._skipped > CHANGED_MAX or size > REPLY_BYTES_MAX) and self.all.is_lone_read:
             self._afford_large_read(visited, size + VISIT_BYTES * visited)
         else:
             self.afford(visited, 0, size)
@@ -205,9 +205,13 @@ class Call:
         else:
             self.afford(hidden, hidden, 0)
 
+    def exceeds_reply(self, size: int) -> bool:
+        """Return whether values of so many bytes are too much for the reply of a read."""
+        return size > REPLY_BYTES_MAX and (size > self.all.lone_reply_max or not self.all.is_lone_read)
+
     def _afford_large_read(self, visited: int, replied: int) -> None:
         # The limits of `afford` stand for a time, but are counts, on which all replicas agree. Here the time decides.
-        if replied > REPLY_BYTES_MAX:
+        if self.exceeds_reply(replied):
             raise Refused(self.advised(ERR_REPLY, ADVICE_PAGES))
         if COST_VISIT * visited + COST_CHANGE * self._skipped + COST_REPLIED_BYTE * replied > self.all.lone_cost_max:
             raise Refused(ERR_SKIPPED if self._skipped > CHANGED_MAX else ERR_LONG_READ)

@@ -133,11 +133,12 @@ class _Costing:
         # Returns the cost that follows from the properties, for values of that size in all.
         if op.opcode in spec.ON_RANGE:
             size = span_bound(op.items[0][1], size)
-        if _returns_values(part):  # a longer reply is an error
-            return spec.COST_COPIED_KIB * size >> 10 if size <= spec.REPLY_BYTES_MAX else 0
+        if _returns_values(part):
+            is_refused = size > spec.REPLY_BYTES_MAX and op.opcode in spec.LIMITS_SUM
+            return 0 if is_refused else spec.COST_COPIED_KIB * size >> 10
         read = size if op.opcode in spec.TAKES_LONG else 0
         if op.opcode in spec.IN_PLACE:
-            read = min(read, self._changes.note(part, max(size, made_bytes(part))))
+            read = min(read, self._changes.note(part, max(size, made_bytes(part)), self._all.level))
         cost = spec.COST_READ_KIB * read >> 10
         if self._is_metered:  # only the first change in place hashes all of a long value
             is_first = op.opcode in spec.IN_PLACE and size > spec.CHANGE_BYTES and read == size

@@ -127,7 +127,7 @@ def _inspected(call: Call, key: bytes) -> bytes:
 
 
 def run_digest(call: Call) -> bytes:
-    if not fit_reply([call.store.find(key) for key, _ in call.items]):  # Redis does not count these as reads
+    if not fit_reply([call.store.find(key) for key, _ in call.items], call):  # Redis does not count these as reads
         return ERR_REPLY
     entries = [call.store.checked(key) for key, _ in call.items]
     return array([line(b"%040x" % (0 if entry is None else (1 << 64) - 1 - crc64(entry.value))) for entry in entries])

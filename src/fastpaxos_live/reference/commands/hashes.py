@@ -7,7 +7,7 @@ from ...codec.reply import OK, array, bulk, integer
 from ...spec.collections import TYPE_HASH
 from ...spec.errors import ADVICE_PAGES, ERR_INFINITE, ERR_OVERFLOW, ERR_REAL, ERR_REPLY
 from ...spec.events import EVENT_HINCRBY, EVENT_HINCRBYFLOAT, EVENT_HSET
-from ...spec.operations import COST_DIGIT, COST_REAL, REPLY_BYTES_MAX
+from ...spec.operations import COST_DIGIT, COST_REAL
 from ...spec.types.hashes import (
     ERR_HASH_INFINITE,
     ERR_HASH_INTEGER,
@@ -40,7 +40,7 @@ def run_hget(call: Call) -> bytes:
 
 def run_hmget(call: Call) -> bytes:
     values = [_value(call, field) for field in call.words]
-    if sum(len(value) for value in values if value) > REPLY_BYTES_MAX:
+    if call.exceeds_reply(sum(len(value) for value in values if value)):
         return call.advised(ERR_REPLY, ADVICE_PAGES)
     return array([call.null if value is None else bulk(value) for value in values])
 

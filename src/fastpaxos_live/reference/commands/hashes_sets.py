@@ -11,8 +11,8 @@ from ...spec.collections import TYPE_HASH, TYPE_SET, TYPE_ZSET
 from ...spec.errors import ERR_PATTERN, ERR_REPLY, ERR_SYNTAX, ERR_WORK
 from ...spec.events import EVENT_HDEL, EVENT_SREM
 from ...spec.levels import LEVEL_FIELDS
-from ...spec.limits import SCAN_BYTES_MAX, SCAN_KEYS_MAX
-from ...spec.operations import REPLY_BYTES_MAX, SCORE_VISITS
+from ...spec.limits import FRAME_BYTES_MAX, SCAN_BYTES_MAX, SCAN_KEYS_MAX
+from ...spec.operations import SCORE_VISITS
 from ...spec.types.hashes import (
     ERR_MEMBERS_CURSOR,
     ERR_NOVALUES,
@@ -126,7 +126,8 @@ def run_members_scan(call: Call) -> bytes:
     c = _members_of(call)
     pattern, count, shows = _scan_options(call) if c.exists else (b"*", SCAN_COUNT, SHOWS_MEMBERS)
     page = _page(c, cursor, count)
-    call.afford(len(page.records), 0, page.size)
+    # No client can ask for less than a page. So a read by itself gets past a large value, whatever the setting is now.
+    call.afford(len(page.records), 0, 0 if call.all.is_lone_read and page.size <= FRAME_BYTES_MAX else page.size)
     try:
         glob = Glob(pattern)
     except PatternTooLong:
@@ -194,7 +195,7 @@ def run_random_members(call: Call) -> bytes:
     parts, size = [], 0
     for record in map(c.at, ranks):
         size += len(record.member) + len(record.value) * (shows == SHOWS_BOTH)
-        if size > REPLY_BYTES_MAX:
+        if call.exceeds_reply(size):
             return ERR_REPLY
         shown = _shown(call, c, record, shows, call.resp)
         parts += [array(shown)] if shows == SHOWS_BOTH and call.resp == 3 else shown

@@ -40,6 +40,7 @@ from .request import (
     on_keys,
     option_of,
 )
+from .sizes import parts_bytes_max
 
 _RELATIONS = {
     b"=": spec.TEST_EQUAL, b"!=": spec.TEST_LESS | spec.TEST_GREATER, b"<": spec.TEST_LESS,
@@ -50,7 +51,7 @@ _TEST_WORDS = {b"ABSENT": 2, b"PRESENT": 2, b"VALUE": 4, b"VERSION": 4, b"EPOCH"
 
 # --- encoding
 def encode_multiop(request: Request) -> Encoded:
-    args, at, room = request.args, 1, spec.PARTS_BYTES_MAX
+    args, at, room = request.args, 1, parts_bytes_max(request.value_bytes_max)
     lists: dict[bytes, list[bytes]] = {b"IF": [], b"THEN": [], b"ELSE": []}
     for word, parts in lists.items():
         while at < len(args) and option_of(args[at]) == word:

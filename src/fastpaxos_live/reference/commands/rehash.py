@@ -10,6 +10,7 @@ from xxhash import xxh64_intdigest
 from ...codec.ops import Operation, op_code, op_database, op_decode
 from ...spec import operations as spec
 from ...spec.formats import FIELD_BYTES
+from ...spec.levels import LEVEL_LARGE_VALUES
 
 
 def may_shorten(op: Operation) -> bool:
@@ -25,14 +26,15 @@ class Changes:
         self._lengths: dict[int, int] = {}  # by the hash of key and database: the length that was paid for
         self._total = 0  # of these lengths, also of values that were replaced
 
-    def note(self, part: bytes, size: int) -> int:
+    def note(self, part: bytes, size: int, level: int = 1) -> int:
         """Note a change in place that leaves at most `size` bytes. Return how many of them it hashes, twice each."""
         if size <= spec.CHANGE_BYTES:
             return size
         [(key, value)] = op_decode(part, 0).items
         hash = xxh64_intdigest(key, op_database(part, 0))
         known = min(self._lengths.get(hash, 0), size)
-        if self._total + size - known > spec.CHANGED_BYTES_MAX:
+        most = spec.LARGE_CHANGED_BYTES_MAX if level >= LEVEL_LARGE_VALUES else spec.CHANGED_BYTES_MAX
+        if self._total + size - known > most:
             self.clear()
             known = 0
         self._lengths[hash] = size

@@ -11,7 +11,7 @@ from xxhash import xxh64_intdigest
 from ...codec.ops import Operation, gives_value, op_code, op_count, op_database, op_decode, op_has, op_parts, op_size
 from ...spec import operations as spec
 from ...spec.levels import LEVEL_PIECES
-from ...spec.limits import CHECKED_BYTES, LOOKUP_BYTES, SESSION_REPLY_BYTES_MAX, SESSIONS_AT
+from ...spec.limits import BATCH_REPLIES_MAX, CHECKED_BYTES, LOOKUP_BYTES, SESSION_REPLY_BYTES_MAX, SESSIONS_AT
 from ...spec.types.lists import OP_LPOS
 from ...spec.types.sets import OP_SINTERCARD
 from ..store.databases import Databases
@@ -92,7 +92,7 @@ def change_bound(all: Databases, operation: bytes, growths: Sequence[Growth], ch
     """
     filled, read = _handled(all, operation, op_decode(operation, 0), growths, changes)
     if all.level >= LEVEL_PIECES:
-        read //= spec.COST_KEPT_SHARE
+        read = min(read // spec.COST_KEPT_SHARE, BATCH_REPLIES_MAX)
     return REPLY_SHORT + LOOKUP_BYTES + filled + read // 2  # so that the longest value leaves room for more changes
 
 

@@ -82,15 +82,16 @@ def run_get(call: Call) -> bytes:
 
 
 def run_mget(call: Call) -> bytes:
-    if not fit_reply(call.find()):
+    if not fit_reply(call.find(), call):
         return call.advised(ERR_REPLY, ADVICE_PAGES)
     values = (call.store.string(key) for key, _ in call.items)
     return array([call.null if value is None else bulk(value) for value in values])
 
 
-def fit_reply(entries: list[Entry | None]) -> bool:
-    """Return whether one reply may hold all strings among these."""
-    return sum(len(entry.value) for entry in entries if entry and not entry.is_collection) <= REPLY_BYTES_MAX
+def fit_reply(entries: list[Entry | None], call: Call | None = None) -> bool:
+    """Return whether the reply of this call, or of any one, may hold all strings among these."""
+    size = sum(len(entry.value) for entry in entries if entry and not entry.is_collection)
+    return size <= REPLY_BYTES_MAX if call is None else not call.exceeds_reply(size)
 
 
 def run_strlen(call: Call) -> bytes:

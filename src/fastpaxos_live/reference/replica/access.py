@@ -81,11 +81,10 @@ class Access:
         client.login, client.grant = login, self.users.grant_of(login)
         client.is_guarded = client.grant is None or not client.grant.is_free
         client.is_unchecked = True
-        client.parser.value_bytes_max = self.clients.value_bytes_max
+        self.clients.limit_sizes(client)
         if client.grant is not None or client.peer:
             client.ends_at = 0
             return
-        client.parser.value_bytes_max = min(self.clients.value_bytes_max, spec.STRANGER_BULK_BYTES_MAX)
         client.ends_at = client.ends_at or max(self.clock.now + patience_us, 1)
         self.strangers_at = min(self.strangers_at, client.ends_at)
 

@@ -1,6 +1,6 @@
 """Admission: every reason to refuse or delay a request, in the order in which a request meets them.
 
-1. `admit_request`, after parsing: it is too large, or has too many keys.
+1. `admit_request`, after parsing: it is too large, has too many keys, or is large but stores no large value.
 2. `admit_queued`, after MULTI: the memory is full. `transaction.py` has the rules of MULTI itself.
 3. `admit_level`, if it is above the level that the cell is known to have: refuse it, wait, or let the master decide.
    Then `route`, at a replica that is not the master: redirect it, forward it, or wait for a master.
@@ -24,7 +24,15 @@ from ..._api import CROWDED, UNTAKEN
 from ...codec.ops import gives_value, op_code, op_count, op_has, op_keys, op_parts, op_places, op_size
 from ...codec.slots import slot
 from ...spec import refusals
-from ...spec.errors import ERR_HUGE, ERR_NO_LONG_STEP, ERR_NO_TURN, ERR_NOT_FREED, ERR_REPLICA, ERR_STILL_MOVING
+from ...spec.errors import (
+    ERR_HUGE,
+    ERR_NO_LONG_STEP,
+    ERR_NO_TURN,
+    ERR_NOT_FREED,
+    ERR_NOT_LARGE,
+    ERR_REPLICA,
+    ERR_STILL_MOVING,
+)
 from ...spec.eviction import EVICT_ROOM_SHARE
 from ...spec.formats import HEADER_BYTES, ITEM_BYTES
 from ...spec.levels import LEVEL_CHANGES, LEVEL_COPIES
@@ -45,6 +53,7 @@ from ...spec.limits import (
     LEFT_BY_WRITES,
     PIPELINE_PAUSE_US,
     REQUEST_KEYS_MAX,
+    USUAL_REQUEST_BYTES_MAX,
     WORK_HEAVY,
 )
 from ...spec.operations import (
@@ -72,6 +81,7 @@ from ..commands.follow import is_replica
 from ..commands.reply_bounds import change_bound, giving_bound, reply_bound, takes_long
 from ..commands.request import READ, WRITE
 from ..commands.sessions import is_settled
+from ..commands.sizes import is_oversized
 from ..commands.weights import has_long_outlier
 from ..log.paxos import PaxosLog
 from ..store.databases import Databases
@@ -105,6 +115,7 @@ ERR_TOO_LARGE = (
     b"-ERR request too large: at most %d bytes an argument and %d in all, which [limits] value_bytes_max and "
     b"request_bytes_max set\r\n"
 )
+_ADVICE_LEVEL = b"; more needs `fastpaxos-live upgrade finish`\r\n"
 ERR_MANY_KEYS = b"-ERR too many keys: a request or a transaction has at most %d; divide it\r\n" % REQUEST_KEYS_MAX
 ERR_NO_MASTER = b"-CLUSTERDOWN The cell has no master\r\n"
 ERR_MEMORY = b"-OOM command not allowed when used memory > 'maxmemory'.\r\n"
@@ -176,11 +187,16 @@ class Admission:
     def admit_request(self, client: Client, oversized: bool = False) -> bool:
         """Return False if the request is rejected, and replaced by its error. `oversized`: the parser skipped it."""
         if oversized:
-            client.reject(ERR_TOO_LARGE % (client.parser.value_bytes_max, client.parser.request_bytes_max))
+            error = ERR_TOO_LARGE % (client.parser.value_bytes_max, client.parser.request_bytes_max)
+            client.reject(error[:-2] + _ADVICE_LEVEL if self.replies.clients.awaits_level() else error)
             return False
         is_long = len(client.data) > ITEM_BYTES * REQUEST_KEYS_MAX
         if is_long and client.kind in (READ, WRITE) and op_keys(client.data) > REQUEST_KEYS_MAX:
             client.reject(ERR_MANY_KEYS)
+            return False
+        is_large = min(len(client.data), self.replies.clients.request_bytes_max) > USUAL_REQUEST_BYTES_MAX
+        if is_large and (client.kind not in (READ, WRITE) or is_oversized(client.data)):
+            client.reject(ERR_NOT_LARGE)
             return False
         return True
 

@@ -9,6 +9,7 @@ from ..._api import FORWARDED, Complaint
 from ...codec.ops import op_code
 from ...codec.users import Grant
 from ...spec.formats import ITEM_BYTES, OP_BYTES
+from ...spec.levels import LEVEL_LARGE_VALUES
 from ...spec.limits import (
     ARGUMENT_BYTES,
     BATCH_REPLIES_MAX,
@@ -18,14 +19,17 @@ from ...spec.limits import (
     OWN_REPLY_BYTES,
     REPLICAS_MAX,
     REQUEST_SLACK,
+    USUAL_REQUEST_BYTES_MAX,
+    USUAL_VALUE_BYTES_MAX,
 )
-from ...spec.operations import MULTIOP_PLAIN, MULTIOPS
-from ...spec.rights import LOGIN_ANONYMOUS, LOGIN_UNNAMED
+from ...spec.operations import MULTIOP_PLAIN, MULTIOPS, PARTS_BYTES_MAX
+from ...spec.rights import LOGIN_ANONYMOUS, LOGIN_UNNAMED, STRANGER_BULK_BYTES_MAX
 from ..commands.bounds import Growth
 from ..commands.dispatch import COMMANDS
 from ..commands.parse import REQUEST, TOO_LARGE, Parser
 from ..commands.rehash import Changes
 from ..commands.request import NOTHING, REPLY
+from ..commands.sizes import parts_bytes_max
 from . import connection as machine
 from .counts import Counts
 
@@ -587,8 +591,10 @@ class Clients:
 
     def __init__(self, config: dict, counts: Counts) -> None:
         self.counts = counts
-        self.value_bytes_max = config["value_bytes_max"]
-        self.request_bytes_max = config.get("request_bytes_max", self.value_bytes_max + REQUEST_SLACK)
+        self._value_bytes_set = config["value_bytes_max"]
+        self._request_bytes_set = config.get("request_bytes_max", self._value_bytes_set + REQUEST_SLACK)
+        self.value_bytes_max = min(self._value_bytes_set, USUAL_VALUE_BYTES_MAX)  # these two are in force
+        self.request_bytes_max = min(self._request_bytes_set, USUAL_REQUEST_BYTES_MAX)
         self.local: dict[int, Client] = {}  # by id
         self.forwarded: list[dict[int, Client]] = [{} for _ in range(REPLICAS_MAX + 1)]  # by origin and id
         self.local_touched: list[Client] = []  # the driver must look at them
@@ -602,12 +608,33 @@ class Clients:
 
     def open(self, id: int, peer: int = 0, stream: int = 0) -> Client:
         """Add a client of this replica, or one that `peer` forwards."""
-        most = max(self.request_bytes_max, FORWARDED_BYTES_MAX if peer else 0)  # a transaction may exceed any request
-        client = Client(id, peer, Parser(self.value_bytes_max, most), self.counts, Stream(stream))
+        client = Client(id, peer, Parser(0), self.counts, Stream(stream))  # the limits depend on the login
         (self.forwarded[peer] if peer else self.local)[id] = client
         client.packs = peer > 0
         self.log_in(client, LOGIN_UNNAMED if peer else LOGIN_ANONYMOUS)
         return client
+
+    def awaits_level(self) -> bool:
+        """Return whether the level allows less than the settings for sizes do."""
+        return (self.value_bytes_max, self.request_bytes_max) != (self._value_bytes_set, self._request_bytes_set)
+
+    def follow_level(self, level: int) -> None:
+        """Put the settings for sizes into force if the level allows that, also for the connections that are open."""
+        if level >= LEVEL_LARGE_VALUES and self.awaits_level():
+            self.value_bytes_max, self.request_bytes_max = self._value_bytes_set, self._request_bytes_set
+            for table in (self.local, *self.forwarded):
+                for client in table.values():
+                    self.limit_sizes(client)
+
+    def limit_sizes(self, client: Client) -> None:
+        """Give a connection its limits. A stranger's is lower, and a forwarded transaction may exceed any request."""
+        parser = client.parser
+        parser.value_bytes_max, parser.request_bytes_max = self.value_bytes_max, self.request_bytes_max
+        if client.peer:
+            packed = parts_bytes_max(self.value_bytes_max) + FORWARDED_BYTES_MAX - PARTS_BYTES_MAX
+            parser.request_bytes_max = max(self.request_bytes_max, packed)
+        elif client.grant is None:
+            parser.value_bytes_max = min(self.value_bytes_max, STRANGER_BULK_BYTES_MAX)
 
     def by_id(self) -> list[Client]:
         """Return the clients of this replica, in the order in which the compiled core has them."""

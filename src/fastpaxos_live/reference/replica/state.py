@@ -231,10 +231,16 @@ class ReplicaState:
         while self.waiters.keys and self.waiters.serve():
             self._run_ready()
 
+    def limit_sizes(self) -> None:
+        """Put the settings for sizes into force as far as the level allows."""
+        self.clients.follow_level(self.dbs.level)
+        self.dbs.lone_reply_max = 2 * self.clients.value_bytes_max
+
     # --- callbacks of the log
     def deliver(self, instance: int, value: bytes) -> None:
         self.applied_log.append((instance, value_header(value).checksum))
         self.dbs.level = max(self.log.level(), value_level(value))
+        self.limit_sizes()
         if instance > self.loaded:  # else the snapshot has its effects
             self.batches.apply(instance, value)
             self.comparing.on_applied(instance)

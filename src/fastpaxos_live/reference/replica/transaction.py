@@ -34,6 +34,7 @@ from ..commands.apply import multiop_size, reads_expired
 from ..commands.dispatch import COMMANDS
 from ..commands.multiop import watch
 from ..commands.request import CALL, DISCARD, EXEC, MULTI, READ, REPLY, SELECT, UNWATCH, WATCH, WRITE
+from ..commands.sizes import parts_bytes_max
 from ..log.paxos import PaxosLog
 from ..store.databases import Databases
 from . import connection as machine
@@ -55,13 +56,13 @@ ERR_EXEC = b"-ERR EXEC without MULTI\r\n"
 ERR_EXEC_ARITY = b"-EXECABORT Transaction discarded because of: wrong number of arguments for 'exec' command\r\n"
 ERR_DISCARD = b"-ERR DISCARD without MULTI\r\n"
 ERR_LONG = (
-    b"-ERR a transaction has at most %d commands and watched keys, of %d bytes in all; "
-    b"divide it, or use a pipeline without MULTI\r\n" % (PARTS_MAX, PARTS_BYTES_MAX))
+    b"-ERR a transaction has at most %d commands and watched keys, of %d bytes in all, or a higher "
+    b"value_bytes_max; divide it, or use a pipeline without MULTI\r\n" % (PARTS_MAX, PARTS_BYTES_MAX))
 
 
-def _refusal(count: int, size: int, keys: int) -> bytes:
+def _refusal(client: Client, count: int, size: int, keys: int) -> bytes:
     # Returns the error if a transaction is too long, else nothing.
-    if count > PARTS_MAX or size > PARTS_BYTES_MAX:
+    if count > PARTS_MAX or size > parts_bytes_max(client.parser.value_bytes_max):
         return ERR_LONG
     return ERR_MANY_KEYS if keys > REQUEST_KEYS_MAX else b""
 
@@ -164,7 +165,7 @@ class Transactions:
         queue.commands += number.to_bytes(NUMBER_BYTES, "little")
         queue.counts[1] += 1
         queue.keys += op_keys(part)
-        if error := _refusal(sum(queue.counts), len(queue.parts), queue.keys):
+        if error := _refusal(client, sum(queue.counts), len(queue.parts), queue.keys):
             client.abort_transaction()
         return error or QUEUED
 
@@ -187,7 +188,7 @@ class Transactions:
         queue.has_notes, queue.parts = False, bytearray().join(
             self._literal(next(left)) if _note_at(old, at) else old[at : at + op_size(old, at)]
             for at in op_places(old, 0))
-        if error := _refusal(0, len(queue.parts), 0):
+        if error := _refusal(client, 0, len(queue.parts), 0):
             self._leave(client)
             client.answer(error, UNWATCH)
         else:
@@ -237,7 +238,7 @@ class Transactions:
         queue.parts += parts
         queue.counts = [one + more for one, more in zip(queue.counts, op_counts(arg), strict=True)]
         queue.keys += op_keys(data)
-        if error := _refusal(sum(queue.counts), len(queue.parts), queue.keys):
+        if error := _refusal(client, sum(queue.counts), len(queue.parts), queue.keys):
             queue.drop()
             client.answer(error, UNWATCH)
         else:
@@ -254,7 +255,7 @@ class Transactions:
             return self.admission.wait_for_expiry(client)  # a write under way may still change an expired key
         database, keys = op_database(client.data, 0), [key for key, _ in op_decode(client.data, 0).items]
         size = len(queue.watched) + len(client.data) + OP_BYTES * (len(keys) - 1)
-        if error := _refusal(queue.watching + len(keys), size, 0):
+        if error := _refusal(client, queue.watching + len(keys), size, 0):
             return self.replies.reply(client, error)
         compared = queue.watching * len(keys)
         compares = compared <= PARTS_MAX and queue.watching * len(client.data) <= PARTS_BYTES_MAX
@@ -290,7 +291,7 @@ class Transactions:
         _, _, arg, [(_, parts)] = op_decode(client.data, 0)
         counts, count = [*op_counts(arg)], queue.recalled_count
         counts[0] += count
-        if _refusal(sum(counts), len(queue.recalled) + len(parts), op_keys(client.data) + count):
+        if _refusal(client, sum(counts), len(queue.recalled) + len(parts), op_keys(client.data) + count):
             queue.watch_stream = RECALLED  # which names no stream, so the transaction fails
             return False
         numbers = client.data[op_size(client.data, 0) :]

@@ -35,6 +35,7 @@ from ..commands.dispatch import COMMANDS, encode
 from ..commands.follow import seen_at
 from ..commands.request import CALL, READ, REPLY, SELECT, WRITE, Encoded
 from ..commands.scratch import Scratch
+from ..commands.sizes import is_oversized, parts_bytes_max
 from ..store.databases import Databases
 from .access import Access
 from .admission import ERR_MEMORY
@@ -150,8 +151,8 @@ class Workspace:
 
         Like any batch, it may begin to change some long values in place.
         """
-        changed = min(self._scratch._changes._total, BATCH_REPLIES_MAX)
-        return spec.SCRIPTS_COST_MAX + ((spec.COST_READ_KIB + spec.COST_KEPT_KIB) * changed >> 10)
+        changed = min(self._scratch._changes._total, max(BATCH_REPLIES_MAX, self._access.clients.value_bytes_max))
+        return spec.SCRIPTS_COST_MAX + ((spec.COST_FREED_KIB + spec.COST_READ_KIB + spec.COST_KEPT_KIB) * changed >> 10)
 
     def catch_up(self) -> bool:
         """Run the writes that have entered the batch since the last request. False: its budget does not suffice."""
@@ -290,7 +291,7 @@ class Workspace:
             return self._metered(self._dbs, operation, resp)
         if not is_read(opcode) or opcode in spec.PUBLISHES:
             written = len(self._batch.body) - self._first + op_size(operation, 0)
-            if written > spec.PARTS_BYTES_MAX:
+            if written > parts_bytes_max(self._access.clients.value_bytes_max) or is_oversized(operation):
                 self._exceed(_EXCESS_OF_WRITES)
             elif opcode in spec.NEEDS_MEMORY and self.lacks_room(written, HUGE_SCRIPTED_COPIES):
                 self._exceed(EXCESS_OF_ROOM)

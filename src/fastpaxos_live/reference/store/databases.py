@@ -57,6 +57,7 @@ class Databases:
         self._cost = 0  # of the members that were afforded since the meter last reset this
         self.is_lone_read = False  # the present operation is a read by itself, so no other replica must get its result
         self.lone_cost_max = 0  # up to which that may exceed the limits of other commands
+        self.lone_reply_max = 0  # bytes of values that it may return, if that is more than REPLY_BYTES_MAX
         self._cost_max = 0  # up to which the meter lets the present command go on; 0: there is no meter
         self.handled = 0  # bytes of stored values that applied writes have read or made (`note_work`)
         self.searched = 0  # work of the last BITPOS, LPOS or SINTERCARD, in bytes

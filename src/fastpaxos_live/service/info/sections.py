@@ -39,6 +39,12 @@ def _file_settings(view: View) -> dict[tuple[str, ...], int]:
     return {(row.name, row.value): 1 for row in view.file_settings if row.name not in logged}
 
 
+def _large_settings(view: View) -> str | None:
+    limits = view.cell.limits
+    sizes = f"value_bytes_max={limits.value_bytes_max},request_bytes_max={limits.request_bytes_max}"
+    return f"{sizes},election_timeout_ms={view.cell.lease.patience_ms}" if limits.takes_large else None
+
+
 def _cluster_checksums(view: View) -> dict[tuple[str, ...], int]:
     return {(view.cluster.map.cluster, of): total for of, total in view.shared().items()} if view.cluster else {}
 
@@ -993,6 +999,11 @@ cell_section = Section(
         "settings_of_trial",
         lambda v: ",".join(f"{row.name}={row.value}" for row in v.trial_settings),
         "The settings that hold for the time of a [trial](../operate/configure.md#trials).",
+    ),
+    Field(
+        "settings_of_large_values",
+        _large_settings,
+        "The settings that must suit [large values](limits.md#large-values). Without those, the field is absent.",
     ),
     Field(
         "users_without_backup",

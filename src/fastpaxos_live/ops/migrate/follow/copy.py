@@ -294,6 +294,8 @@ class Copy:
             for link in self._links:
                 keys = counted(load.batches_in(link.dump, f"the dump of {link.url}", tally))
                 for step in load.steps_of(keys, self.cells.longest):
+                    if advice := tally.new_advice():
+                        feedback.warn(advice)
                     self._apply(step, void)
                     feedback.state(f"loading: {count} keys")
                 link.dump.close()

@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from itertools import takewhile
 
+from ....spec.limits import USUAL_VALUE_BYTES_MAX
 from ....text import Address
 from ...errors import CommandFailed
 from ..read.tally import shown
@@ -16,6 +17,7 @@ Words = list[bytes]
 COMMANDS_MAX = 32_000  # of a step
 SHARE = 16  # a step takes only one in this many of the most commands and bytes, except to keep a transaction whole
 SCRIPT_WORDS_MAX = 7900  # Lua passes no more than 8,000 arguments to a function
+SCRIPT_BYTES_MAX = USUAL_VALUE_BYTES_MAX  # the arguments of a script can't be large
 
 # By name: the numbers of values of the options of XADD and XTRIM, and those options that have done their job at the
 # source. LIMIT has: the source has made the threshold exact, and only a replica takes both.
@@ -66,8 +68,8 @@ class Step:
 
     @property
     def is_wide(self) -> bool:
-        """Whether it is one command, which has too many words for a script."""
-        return bool(self.commands) and self.commands[0][0] > SCRIPT_WORDS_MAX
+        """Whether it is one command, which has too many words or bytes for a script."""
+        return any(count > SCRIPT_WORDS_MAX or len(bulks) > SCRIPT_BYTES_MAX for count, bulks in self.commands[:1])
 
 
 def described(words: Words) -> str:
@@ -156,7 +158,7 @@ def cut(data: bytes, at: int, database: int, commands_max: int, bytes_max: int) 
 
     It ends between two transactions, unless one exceeds the limits, or has a command that is too wide for a script.
     """
-    step = Step(database)
+    step, bytes_max = Step(database), min(bytes_max, SCRIPT_BYTES_MAX)  # so a longer command is a step of its own
     commands, ends, is_open = step.commands, step.ends, False
     whole = reached = 0, at, database  # the commands, the place and the database after the last transaction, or command
     enough, enough_at, limit_at = commands_max // SHARE, at + bytes_max // SHARE, at + bytes_max

@@ -1,10 +1,13 @@
 """The writes of one master, between their arrival and their step."""
 
+from itertools import takewhile
+
+from ....spec.limits import FRAME_BYTES_MAX
 from .link import PART_BYTES, Link
 from .source import Mark
 from .steps import COMMANDS_MAX, Anew, Step, cut
 
-COMMAND_BYTES_MAX = 64 << 20  # no cell takes a longer request
+COMMAND_BYTES_MAX = FRAME_BYTES_MAX  # no cell takes a longer request
 
 
 class Stream:
@@ -34,8 +37,10 @@ class Stream:
                 return None
 
     def _read(self) -> bool:
-        if more := self.link.stream.read():
-            self._data, self._at = self._data[self._at :] + more, 0
+        # The rest of a long command doubles, so that it is not copied again for each part.
+        parts = range(1 + (len(self._data) - self._at) // PART_BYTES)
+        if more := [*takewhile(bool, (self.link.stream.read() for _ in parts))]:
+            self._data, self._at = b"".join([self._data[self._at :], *more]), 0
         return bool(more)
 
     def after(self, step: Step) -> Mark:

@@ -15,7 +15,7 @@ from ..compound_json import with_state
 from ..entries import DECODER, FIELDS, entry_of, has_more
 from .tally import Tally, longest_of, shown
 
-RECORD_CHARACTERS_MAX = 400 << 20  # the longest key and the longest value, with each byte escaped
+RECORD_CHARACTERS_MAX = 1 << 30  # the longest key and the longest value, with each byte escaped
 READ_CHARACTERS = 1 << 16
 TITLE_LINES_MAX = 20  # above the header of a table
 DELIMITERS = ",;\t|"

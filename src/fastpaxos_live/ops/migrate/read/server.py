@@ -45,7 +45,7 @@ from . import paging
 from .dump import Dump
 from .pipeline import ask_about, ask_each, exchange
 from .rdb import UNREAD
-from .tally import TOO_LONG, Found, Other, Tally, now_ms, shown
+from .tally import Found, Other, Tally, now_ms, shown
 
 STEP_KEYS = 1000
 STEP_BYTES = 1 << 20
@@ -424,7 +424,7 @@ class Reader:
             if is_string and isinstance(reply, redis.RedisError) and code_of(reply) != "WRONGTYPE":
                 raise _refusal(key, reply)
             if is_string and isinstance(reply, int) and size > self._tally.longest:
-                self._tally._leave(TOO_LONG, self._database, key)
+                self._tally.leave_string(self._database, key, size)
             elif not is_string and size > DUMP_BYTES_MAX:
                 yield from self._alone(key, may_dump=True)
             else:

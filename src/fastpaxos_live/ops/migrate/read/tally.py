@@ -6,9 +6,9 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from ....codec.rdb_items import TYPES
+from ....codec.rdb_items import HASH, TYPES
 from ....disk.snapshots import Entry
-from ....spec.limits import DATABASES_MAX
+from ....spec.limits import DATABASES_MAX, LARGE_VALUE_BYTES_MAX, USUAL_VALUE_BYTES_MAX
 from ....text import escape, quoted
 from ..batch import Batch, count_of, keys_of
 from ..compound import Compound, end_of
@@ -58,6 +58,8 @@ class Tally:
     # By reason: the database, the key, and the name of a module's type.
     _named: dict[str, list[tuple[int, bytes, str]]] = field(default_factory=dict, init=False)
     _unselected: int = field(default=0, init=False)  # of `left`: in other databases than that of the URL
+    _needed: int = field(default=0, init=False)  # the setting for the longest key that was left out, and could be taken
+    _advised: int = field(default=0, init=False)  # the same, when `new_advice` was last called
 
     def selected(self, keys: Iterable[Batch | Found]) -> Iterator[Batch | Found]:
         """Yield the keys of the selection, in their new databases; count the others."""
@@ -92,7 +94,8 @@ class Tally:
 
     def _fits(self, batch: Batch) -> bool:
         has_types = self.takes_collections or not batch.has_collections
-        return has_types and batch.longest <= self.longest and batch.database < self._databases
+        is_short = batch.longest <= min(self.longest, USUAL_VALUE_BYTES_MAX)
+        return has_types and is_short and batch.database < self._databases
 
     def admits(self, found: Found) -> bool:
         """Return whether the key is to be written now; count it otherwise."""
@@ -110,8 +113,10 @@ class Tally:
             reason = f"of type {found.type} {'' if module else found.why}".rstrip()
         elif isinstance(found, Compound) and found.items._timed and not self._takes_timed:
             reason = f"of type hash {FIELDS_EXPIRE}, before `fastpaxos-live upgrade finish`"
-        elif longest_of(found) > self.longest:
+        elif is_too_long(found, self.longest):
             reason = TOO_LONG
+            if not is_too_long(found, LARGE_VALUE_BYTES_MAX):
+                self._needed = max(self._needed, longest_of(found))
         else:
             return True
         self._leave(reason, found.database, found.key, module)
@@ -121,6 +126,24 @@ class Tally:
         self.left[reason] += 1
         if reason != PASSED and self.left[reason] <= NAMED_MAX:
             self._named.setdefault(reason, []).append((database, key, module))
+
+    def leave_string(self, database: int, key: bytes, size: int) -> None:
+        """Count a string that is too long, and was not read."""
+        self._leave(TOO_LONG, database, key)
+        if size <= LARGE_VALUE_BYTES_MAX:
+            self._needed = max(self._needed, size)
+
+    def advice(self) -> str:
+        """Return with which setting the cell would take keys that were too long, or "" if none would help."""
+        if not self._needed:
+            return ""
+        level = ", and level 7" * (self._needed > USUAL_VALUE_BYTES_MAX)
+        return f"the largest key needs [limits] value_bytes_max = {self._needed} at all replicas{level}"
+
+    def new_advice(self) -> str:
+        """Return `advice` if it has changed since the last call, and else ""."""
+        before, self._advised = self._advised, self._needed
+        return self.advice() if self._needed > before else ""
 
     def _take_libraries(self, libraries: Mapping[bytes, bytes]) -> None:
         if self._extras.libraries is not None:
@@ -137,6 +160,14 @@ class Tally:
 def longest_of(found: Entry | Compound) -> int:
     """Return the least `value_bytes_max` with which a cell takes a key."""
     return max(len(found.key), len(found.value) if isinstance(found, Entry) else found.items.longest)
+
+
+def is_too_long(found: Entry | Compound, longest: int) -> bool:
+    """Return whether a cell with that `value_bytes_max` refuses a key. Only strings and hashes may be large there."""
+    size = longest_of(found)
+    if size <= USUAL_VALUE_BYTES_MAX or size > longest or longest > LARGE_VALUE_BYTES_MAX:
+        return size > longest
+    return len(found.key) > USUAL_VALUE_BYTES_MAX or (isinstance(found, Compound) and found.type != HASH)
 
 
 def now_ms() -> int:

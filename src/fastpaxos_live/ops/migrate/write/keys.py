@@ -41,6 +41,8 @@ def copy(entries: Iterable[Batch | Entry | Compound], tally: Tally, target: Targ
         try:
             for batch in batches(each if isinstance(each, Batch) else packed(each, tally.longest) for each in admitted):
                 if target is not None:
+                    if advice := tally.new_advice():
+                        feedback.warn(advice)
                     has_begun = True
                     if isinstance(batch, Compound):
                         write_large(target, batch, tally)
