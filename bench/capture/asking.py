@@ -6,7 +6,7 @@ It reads no value, and leaves idle times as they are. No message quotes a reply,
 import re
 import socket
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from typing import NamedTuple
 
 from fastpaxos_live.testing import request
@@ -42,10 +42,11 @@ class Asking:
     A refusal is an entry in the server's ACL LOG, and may raise an alarm. So a refused command is not sent again.
     """
 
-    def __init__(self, sock: socket.socket) -> None:
+    def __init__(self, sock: socket.socket, refused: Collection[bytes] = ()) -> None:
+        """`refused` has the commands that the server has refused on an earlier connection."""
         sock.settimeout(REPLY_S)
         self.has_failed = False
-        self.refused: set[bytes] = set()  # commands about keys
+        self.refused = {*refused}
         self._sock = sock
         self._replies = sock.makefile("rb")
         self._may_measure: bool | None = None  # lengths, which are accesses unless the server is told otherwise
@@ -78,7 +79,7 @@ class Asking:
 
     def info(self, *sections: bytes) -> str:
         """Return the text of INFO; "" if it is refused."""
-        text = "" if self.has_failed else (self._call(b"INFO", *sections) or b"").decode("latin-1")
+        text = "" if self.has_failed else (self._about(b"INFO", *sections) or b"").decode("latin-1")
         self._is_known |= bool(text)
         self._is_cell |= real.is_cell(real.parsed(text))
         self._counts_uses |= re.search(r"^maxmemory_policy:\w+-l[rf]u", text, re.M) is not None

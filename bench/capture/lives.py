@@ -69,7 +69,7 @@ def set_growth(kinds: Sequence[Kind], born: dict[tuple[Kind, Family], float], re
         kind.new_keys = max(kind.new_keys, share * max(0.0, 1 - deleted / all_born))
     if real is None or real.added_keys is None:
         return
-    making = {kind: count for kind in kinds if (count := sum(not one.is_single for one in kind.created))}
+    making = {kind: count for kind in kinds if (count := kind.created_keys())}
     # A deletion among keys that stay is one more key to make.
     wanted = real.added_keys + sum(kind.weight for kind in kinds for one in kind.deleted if _stays(one))
     wanted *= wanted >= GROWTH_MIN

@@ -39,6 +39,7 @@ LIFETIME_S = 3600  # of keys that must not expire in a replay
 KEPT = ":kept"  # the end of the keys that are read in place of those that are deleted
 BLOCK_MS = 2  # a wait for data counts as latency, so it must stay below a usual aim; Redis 7.0 rounds 1 ms down to 0
 FILL_BYTES_MAX = 256 << 20
+COLLECTION_BYTES_MAX = 8 << 20  # one request writes it, and a cell on a small machine takes 16 MiB
 KEY_BYTES = 100  # that a store needs besides a value, about
 REQUEST_CHARACTERS_MAX = 12_000
 SCORE = "__int:1-1000000__"
@@ -260,7 +261,8 @@ def _filling(family: Family, key: str) -> Words:
     if family.type == "list":
         count = 1 if family.is_single else min(family.length, LENGTH_MAX) or ELEMENTS
         data = _data(family.value_sizes(), "lrem" in family.commands)
-    count = max(1, min(1 if family.draws_members else count, int(VALUE_BYTES_MAX // (1 + max(family.value_sizes())))))
+    fitting = int(COLLECTION_BYTES_MAX // (1 + max(family.value_sizes()) + family.member_bytes))
+    count = max(1, min(1 if family.draws_members else count, fitting))
 
     def each(*words: str) -> Words:
         return (f"__times:{count}__", *words) if count > 1 else tuple(word.replace(NTH, "1") for word in words)
@@ -285,7 +287,7 @@ def _record(family: Family, count: int) -> Iterator[str]:
     written = {name: sizes for name in family.fields if (sizes := family.field_sizes.get(name))}
     others = family.value_sizes()
     if family.stored_bytes is not None and count > len(written):
-        rest = family.stored_bytes * family.length - sum(map(fmean, written.values()))
+        rest = family.stored_bytes * min(count, family.length) - sum(map(fmean, written.values()))
         others = [max(1, rest / (count - len(written)))]
     for name, number in family.fields.items():
         yield from (_numbered(family, f"m{number}"), _data(written.get(name, others)))

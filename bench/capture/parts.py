@@ -216,6 +216,12 @@ class Kind:
         """The families whose drawn key or member it makes, if that is missing."""
         return {family for name, family in self.keys() if name in CREATING and family.draws()}
 
+    def created_keys(self) -> int:
+        """Return how many keys the usual request makes, if all are missing."""
+        creating = (slots for slots in self.usual if slots[0].text.lower() in CREATING)
+        keys = {(one.family, one.text) for slots in creating for one in slots if one.what == "key"}
+        return sum(family in self.created and not family.is_single for family, _ in keys if family)
+
     @cached_property
     def deleted(self) -> set[Family]:
         """The families whose drawn key or member it removes."""

@@ -88,12 +88,12 @@ def hearing(address: Place, login: Login, seconds: float, say: Say, progress: Sa
     with closing(_connect(address, login)) as sock:
         with closing(Asking(sock)) as first:
             # Other servers have no such section, and the user may have no right to INFO.
-            if re.search(r"^replica_role:(?!master)", first.info(b"replica"), re.M):
+            before = first.info() if asks else first.info(b"replica")
+            if re.search(r"^replica_role:(?!master)", before, re.M):
                 say(
                     f"{address} is not the master of its cell, so it shows only the requests of its own clients. For "
                     "those of all, give --config, or the addresses of all replicas with commas between them"
                 )
-            before = first.info() if asks else ""
         try:
             _begin(sock, address)
         except OSError as error:
@@ -110,7 +110,7 @@ def hearing(address: Place, login: Login, seconds: float, say: Say, progress: Sa
         say("the server takes no connection for questions, so sizes, hits and growth are guesses")
         yield heard
         return
-    with closing(sock), closing(Asking(sock)) as asking:
+    with closing(sock), closing(Asking(sock, first.refused)) as asking:
         after = real.parsed(told := asking.info())
         if len({*re.findall(r"^run_id:(\w+)", f"{before}\n{told}", re.M)}) > 1:
             say("the connection for questions has reached another server, so sizes, hits and growth are guesses")
@@ -126,7 +126,7 @@ def hearing(address: Place, login: Login, seconds: float, say: Say, progress: Sa
             )
         heard.stored_keys, heard.ask = real.keys_in(after), asking.keys
         yield heard
-        if asking.has_failed or asking.refused:
+        if asking.has_failed or asking.refused - {b"INFO"}:
             say("the server has refused a question about a key, so the remaining sizes are guesses")
 
 

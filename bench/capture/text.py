@@ -68,7 +68,7 @@ def _about_clients(overlap: bool, has_socket: bool) -> Iterator[str]:
     if overlap:
         yield (
             "requests overlap on a connection, since so few carry the traffic, as with Node, Lettuce or .NET. If your "
-            "clients wait for each reply, set `overlap = false`"
+            "clients wait for each reply, as in Python, PHP or Ruby, set `overlap = false`"
         )
     else:
         yield "each client waits for its reply. If requests share connections, as in Node, set `overlap = true`"

@@ -188,7 +188,9 @@ class Driver:
             space = spaces[one.keyspace]
             text, fields = encode(one.commands, workload.size_of(one), space.keys)
             table = _table(space.keys, space.zipf, space.scrambled)
-            shares = one.new_keys, one.misses, new_bytes // (len(text) + KEY_BYTES + _varying_bytes(fields))
+            drawn = 1 + sum(field[1] == generator.FIELD_OTHER_KEY for field in fields)
+            key_bytes = KEY_BYTES + (len(text) + _varying_bytes(fields)) // drawn
+            shares = one.new_keys, one.misses, new_bytes // key_bytes
             weight, counters = one.weight, self._counters_of(workload, one.keyspace)
             if server.slots:
                 table, share = _own_table(server, first_key(one.commands), space.keys, space.zipf, space.scrambled)

@@ -66,8 +66,8 @@ class Kind(NamedTuple):
     table: bytes  # an array of 32-bit keys to draw from; empty: all keys are equally likely
     keys: int = 0  # 0: as many as the load has
     counters: bytearray | None = None  # of new and sequential keys, if these go on from earlier runs or other threads
-    new_share: float = 0.0  # of its requests, whose key is a new one
-    miss_share: float = 0.0  # ... and whose key is one that nothing has written
+    new_share: float = 0.0  # of its drawn keys, which are new
+    miss_share: float = 0.0  # ... and which nothing has written
     new_max: int = 1  # after so many new keys, they are used again
 
 
@@ -127,7 +127,7 @@ class Measured:
     sent_bytes: int = 0
     received_bytes: int = 0
     silence_ns: int = 0  # the longest time without a good reply
-    served: np.ndarray[Any, Any] | None = None  # at a rate: all good replies, by their latency from the sending on
+    served: np.ndarray[Any, Any] | None = None  # at a rate: the sent requests, by their wait from the sending on
     timeline: np.ndarray[Any, Any] | None = None  # by step and for the time after the end: coarse buckets, and failures
     slow_at_ms: np.ndarray[Any, Any] | None = None  # the monotonic times in which requests were due that took too long
     slow_counts: np.ndarray[Any, Any] | None = None  # ... and how many were in each
@@ -167,10 +167,15 @@ class Measured:
         return max(self._ranked_ms(counts, rank), self._ranked_ms(answered, rank))
 
     def served_ms(self, percent: float) -> float:
-        """Return a percentile without the time that requests have waited in the generator."""
-        if self.served is None or self.is_bound(percent):
+        """Return a percentile without the time that requests have waited in the generator, or those never sent."""
+        if self.served is None or self.is_bound(percent) and (self.errors or self.lost):
             return self.percentile_ms(percent)
-        return self._ranked_ms(self.served, self._rank(percent))
+        return self._ranked_ms(self.served, int(np.ceil((int(self.served.sum()) + self.errors) * percent / 100 - 1e-9)))
+
+    @property
+    def stall_ms(self) -> float:
+        """The longest time in which requests were at the server, and none got a good reply."""
+        return min(self.silence_ns / 1e6, self.served_ms(100))
 
     def is_bound(self, percent: float) -> bool:
         """Return whether a percentile falls on a request without a good reply, so that it is only a lower bound."""
@@ -206,7 +211,7 @@ class Measured:
     def figures(self) -> "Figures":
         """Return the figures for a row of a result."""
         counts = {"samples": int(self.counts.sum()), "errors": self.errors, "late": self.late, "misses": self.misses}
-        served = {} if self.served is None else {"served_p99_ms": self.served_ms(99)}
+        served = {} if self.served is None else {"served_p99_ms": self.served_ms(99), "stall_ms": self.stall_ms}
         return Figures({"rps": self.rps, **self.latencies(), **served, **counts, "generator_cpu": self.cpu_share}, self)
 
 

@@ -124,8 +124,8 @@ ctypedef struct Kind:
     const uint32_t *table  # keys to draw from, each as often as it is popular; NULL: all are equally likely
     size_t table_count
     Counters *counters
-    double new_share  # of the requests, whose key is a new one
-    double miss_share  # ... and whose key is one that nothing has written
+    double new_share  # of the drawn keys, which are new
+    double miss_share  # ... and which nothing has written
     uint64_t new_max  # after so many new keys, they are used again
     uint64_t *counts  # latencies of good replies
     uint64_t *ages  # of the requests that were never answered
@@ -216,7 +216,7 @@ ctypedef struct Run:
     int64_t silence_ns  # the longest time from then to a good reply
     uint64_t sent_bytes
     uint64_t received_bytes
-    uint64_t *served  # at a rate, the latencies from the sending on
+    uint64_t *served  # at a rate, the latencies from the sending on; without a reply, until it was given up
     uint32_t *timeline  # for each step and for the time after the end, coarse latencies; NULL: not wanted
     uint32_t steps
     int64_t step_ns
@@ -322,8 +322,10 @@ cdef inline uint64_t draw_key(Run *run, const Kind *kind) noexcept nogil:
     return kind.table[(draw(run) >> 32) % kind.table_count] if kind.table != NULL else draw(run) % kind.keys
 
 
-cdef uint64_t draw_own_key(Run *run, const Kind *kind) noexcept nogil:
-    """Return the key of a request that has shares of new or of missing keys. The latter have the highest numbers."""
+cdef inline uint64_t draw_own_key(Run *run, const Kind *kind) noexcept nogil:
+    """Return a key by the request's shares of new and of missing keys. The latter have the highest numbers."""
+    if not (kind.new_share or kind.miss_share):
+        return draw_key(run, kind)
     cdef double share = draw_share(run)
     if share < kind.new_share:
         return kind.keys + __sync_fetch_and_add(&kind.counters.new_keys, 1) % kind.new_max
@@ -382,7 +384,7 @@ cdef uint64_t key_of(Run *run, const Kind *kind, uint64_t what) noexcept nogil:
         return kind.keys + __sync_fetch_and_add(&kind.counters.new_keys, 1)
     if what == FIELD_NEXT_KEY:
         return __sync_fetch_and_add(&kind.counters.next_keys, 1) % kind.keys
-    return draw_latest_key(run, kind) if what == FIELD_LATEST_KEY else draw_key(run, kind)
+    return draw_latest_key(run, kind) if what == FIELD_LATEST_KEY else draw_own_key(run, kind)
 
 
 cdef inline uint8_t *put_request(Run *run, const Kind *kind, uint8_t *out) noexcept nogil:
@@ -392,7 +394,7 @@ cdef inline uint8_t *put_request(Run *run, const Kind *kind, uint8_t *out) noexc
     cdef uint64_t drawn = 0
     cdef const Field *field
     cdef size_t copied = 0, i
-    keys[<int> FIELD_KEY] = draw_own_key(run, kind) if kind.new_share or kind.miss_share else draw_key(run, kind)
+    keys[<int> FIELD_KEY] = draw_own_key(run, kind)
     for i in range(kind.field_count):
         field = &kind.fields[i]
         memcpy(out, kind.request + copied, field.at - copied)
@@ -461,6 +463,8 @@ cdef void give_up_bursts(Run *run, Conn *conn, int64_t now_ns) noexcept nogil:
         for i in range(0 if run.tail_bytes and not run.head_bytes else conn.at, run.depth):
             if conn.kinds[i] != FAILED and not (i == conn.at and conn.owed and conn.has_failed):
                 record_unanswered(run, conn.kinds[i], now_ns, conn.bursts[conn.oldest].since_ns)
+                if run.period_ns:
+                    run.served[bucket_of(now_ns - conn.bursts[conn.oldest].sent_ns)] += 1
         conn.unanswered = 0
 
 

@@ -69,8 +69,8 @@ class Request:
     name: str = ""
     script: str = ""  # the source that its EVALSHA needs
     keyspace: str = ""
-    new_keys: float = 0.0  # the share of such requests whose KEY is a new one
-    misses: float = 0.0  # ... and whose KEY is one that nothing has written
+    new_keys: float = 0.0  # the share of its drawn keys that are new
+    misses: float = 0.0  # ... and that nothing has written
 
     @classmethod
     def of_script(cls, source: str, keys: Sequence[str], arguments: Sequence[str]) -> "Request":

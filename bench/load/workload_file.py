@@ -263,7 +263,8 @@ class _File:
         if not any(request.weight for request in requests):
             raise InputError(f"{self._label}: expected a [[request]] with a `command`, and a weight above 0")
         if (top.zipf or top.scrambled) and top.keys > ZIPF_KEYS_MAX:
-            raise InputError(f"{self._where(0, 'keys')}: with `zipf`, there are at most {ZIPF_KEYS_MAX:,} keys")
+            where = f"{self._label}: --keys is too high" if "keys" in given else self._where(0, "keys")
+            raise InputError(f"{where}: with `zipf`, there are at most {ZIPF_KEYS_MAX:,} keys")
         return Workload(
             tuple(request for request in requests if request.weight),
             name=name,

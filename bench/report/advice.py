@@ -223,7 +223,8 @@ def _about_limits(evidence: Evidence, chosen: Candidate, limits: Sequence[Candid
 def _about_gains(evidence: Evidence, chosen: Candidate, weaker: Sequence[Candidate]) -> str:
     def span(one: Candidate, key: str) -> str:
         values = sorted(ratio.value for ratio in evidence.ratios(one, chosen, key).values())
-        return " to ".join(dict.fromkeys(f"{value:.1f}" for value in values[:1] + values[-1:]))
+        texts = (f"{value:.1f}" if value >= 0.1 else f"{value:.1g}" for value in values[:1] + values[-1:])
+        return " to ".join(dict.fromkeys(texts))
 
     parts = []
     for one in weaker:
@@ -254,5 +255,6 @@ def _about_noise(evidence: Evidence, chosen: Candidate, others: Sequence[Candida
     ratios = (ratio for one in others for ratio in evidence.gains(one, chosen).values())
     widths = [(one.high or inf) / one.value for one in ratios if not one.sign]
     if widths and median(widths) > BLIND:
-        return "This run could miss even twice the rate: for firmer advice use more --rounds, or an idle machine."
+        gain = "half the p99" if evidence.is_offered else "twice the rate"
+        return f"This run could miss even {gain}: for firmer advice use more --rounds, or an idle machine."
     return ""

@@ -1,17 +1,20 @@
 """A sweep's answers to its user's aim: a p99, and perhaps a rate."""
 
 from collections.abc import Iterator, Sequence
+from math import inf
 from typing import Any
 
 from .choice import load_text
 from .intervals import has_samples
 from .latencies import p99_text
 from .likeness import is_unlike
+from .machine import _busy_remark
 from .results import Row
 
 SHORTFALL = 0.9  # a share of the offered rate below which a miss is also one of the rate
 ANSWERS = {True: ("Yes", "keeps"), False: ("No", "misses"), None: ("Unknown", "may keep")}
 MACHINE_SHARE = 0.5  # of the slow requests, from which on the machine is named
+CROWDED_SHARE = 0.05  # of a window. If a sleeper has waited that long for a processor, so may the cell have.
 
 
 def about_aim(result: dict[str, Any]) -> Iterator[str]:
@@ -27,7 +30,20 @@ def about_aim(result: dict[str, Any]) -> Iterator[str]:
         if row is rows[0] and _cure(row):
             yield _cure(row)
         if row is rows[0] and row["is_kept"] and result["settings"].get("overlap"):
-            yield "That holds if requests overlap on a connection. If clients wait for each reply, use --no-overlap."
+            otherwise = "If clients wait for each reply, use --no-overlap."
+            if needed := _connections_needed(row):
+                otherwise = (
+                    f"Clients that wait for each reply, as in Python, PHP or Ruby, would miss the aim: they need about "
+                    f"{needed:,.0f} connections, and have {row['clients']:,}. Try --no-overlap with more --clients."
+                )
+            yield f"That holds if requests overlap on a connection. {otherwise}"
+
+
+def _connections_needed(row: Row) -> float:
+    """Return how many connections the rate needs without overlap (Little's law); 0 if the load may have enough."""
+    needed = row["rate"] * row.get("p50_ms", 0) / 1000 / row.get("depth", 1)
+    # A client that waits is in step with the syncs, so its requests may take half as long.
+    return float(needed) if needed > 2 * row.get("clients", 0) else 0.0
 
 
 def answer(result: dict[str, Any]) -> str:
@@ -40,7 +56,12 @@ def answer(result: dict[str, Any]) -> str:
     doubts = ["the replay is unlike its traffic"] * is_unlike(result)
     if not row["is_kept"] and _machine_share(window := _last_window(row)) >= MACHINE_SHARE:
         doubts.append("the machine's processors were all busy" if is_crowded(window) else "the machine has paused")
-    aim += ", if requests overlap on a connection" * bool(row["is_kept"] and result["settings"].get("overlap"))
+    elif not row["is_kept"] and _contention(result, window):
+        doubts.append("the machine was busy")
+    if row["is_kept"] and result["settings"].get("overlap"):
+        aim += ", if requests overlap on a connection" + "; No if each waits for a reply" * bool(
+            _connections_needed(row)
+        )
     return f'{word}: "{row["fsync"]}" {verb} {aim}' + f" (uncertain: {', and '.join(doubts)})" * bool(doubts)
 
 
@@ -65,6 +86,14 @@ def is_crowded(window: Row) -> bool:
     """Return whether the machine's pauses were mostly waits for a processor that other processes had."""
     # Such a wait is also what a process sees of a quota.
     return bool(window.get("crowded_ms", 0) - window.get("throttled_ms", 0) > window.get("paused_ms", 0) / 2)
+
+
+def _contention(result: dict[str, Any], window: Row) -> str:
+    """Return why the cell may have lacked processors, or "". Its backlog would then outlast the machine's pauses."""
+    share = window.get("crowded_ms", 0) / max(1, window.get("watched_ms", inf))
+    if share >= CROWDED_SHARE:
+        return f"the machine had no free processor for {share:.0%} of the time"
+    return _busy_remark(result) if "machine" in result else ""
 
 
 def about_tail(result: dict[str, Any]) -> Iterator[str]:
@@ -94,6 +123,8 @@ def about_tail(result: dict[str, Any]) -> Iterator[str]:
             + " The others alone would miss the aim, too."
             * (100 * rest > window["samples"])
         )
+    elif row.get("is_kept") is False and (why := _contention(result, window)):
+        yield f"{where}, the cause is unclear, since {why}. Measure on an idle machine, or with more processors."
     elif row.get("is_kept") is False and window.get("slow_requests"):
         yield f"{where}, the cell is to blame: this machine's own pauses explain {share:.0%} of the slow requests."
     elif "limited_by" in row and not advice.get("aim"):

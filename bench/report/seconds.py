@@ -26,9 +26,11 @@ def rows_of(measured: Measured, seconds: float) -> list[Row]:
     if measured.timeline is None:
         return []
     edges_ms, step, rows = measured.lowest_ns[:: 1 << COARSE_BITS] / 1e6, step_s(seconds), []
-    for at, counts in enumerate(measured.timeline[:-1]):
+    steps = measured.timeline[:-1]
+    last = min(len(steps), max(1, round(seconds / step))) - 1  # a shorter rest has too few replies for a rate
+    for at, counts in enumerate([*steps[:last], steps[last:].sum(axis=0)]):
         below = np.cumsum(counts[:-1])
-        good, length_s = int(below[-1]), min(step, seconds - at * step)
+        good, length_s = int(below[-1]), step if at < last else seconds - at * step
         row: Row = {"second": at * step, "rps": good / length_s, "samples": good, "failed": int(counts[-1])}
         for key, share in ("p99_ms", 0.99), ("max_ms", 1):
             bucket = int(np.searchsorted(below, ceil(share * good)))

@@ -30,8 +30,11 @@ def is_in_time(row: Row, p99_ms: float) -> bool:
 def is_of_generator(row: Row, point: Point, p99_ms: float) -> bool:
     """Return whether a miss may be the generator's: it has held the requests back, or had no time to read replies."""
     is_exhausted = row.get("generator_cpu", 0) > 0.9 and point.load.rate / point.load.shape.depth < SPINNING_RATE
-    is_served = is_in_time(row | {"p99_ms": row.get("served_p99_ms", row["p99_ms"])}, p99_ms)
-    return not is_in_time(row, p99_ms) and (is_served or (is_exhausted and not row.get("repeats")))
+    served_ms = row.get("served_p99_ms", row["p99_ms"])
+    is_served = served_ms <= p99_ms and served_ms < row["p99_ms"]
+    # A stall holds up only one request of each client. But with any clients, all that are due in it would be late.
+    has_stalled = 100 * row["rps"] * (row.get("stall_ms", 0) - p99_ms) / 1000 > row.get("samples", 0)
+    return not is_in_time(row, p99_ms) and not row.get("repeats") and (is_exhausted or is_served and not has_stalled)
 
 
 class Confirmations:

@@ -124,7 +124,7 @@ class _Sweep:
         asked = (self.grid.base.batch_requests, *self.grid.batch_requests)
         settings = [one for one in settings if one.batch_requests in asked or one.batch_requests < BINDING * usual - 1]
         table = Table([Point(setting, load) for setting in settings], self.default)
-        table.least_s = min(turns.LATENCIES_MIN * first["p50_ms"] / 1000, turns.WINDOW_MAX_S)
+        table.least_s = turns.least_s(first)
         return table
 
     def _advised(self, among: Sequence[Table], tables: Sequence[Table]) -> list[Point]:

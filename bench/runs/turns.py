@@ -8,6 +8,7 @@ No round is left out for being slow: the cell itself may have caused that.
 import time
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace
+from math import inf
 from random import Random
 from statistics import fmean, median
 from typing import Any
@@ -141,6 +142,11 @@ def window_s(setting: Setting, seconds: float) -> float:
     return max(seconds, min(SYNCS_MIN * interval_s, WINDOW_MAX_S))
 
 
+def least_s(figures: dict[str, float]) -> float:
+    """Return how long a window must be for these latencies. A queue in the generator would only grow with it."""
+    return min(LATENCIES_MIN * min(figures["p50_ms"], figures.get("served_p99_ms", inf)) / 1000, WINDOW_MAX_S)
+
+
 def comparisons_of(tables: Sequence[Table]) -> int:
     """Return how many intervals share the risk: one for the rate and one for the p99 of each point."""
     return 2 * max(1, sum(len(table.points) - 1 for table in tables))
@@ -164,7 +170,7 @@ def take_turns(
                 point.histograms.append(histogram)
                 point.runs.append(figures)
                 if table.least_s:  # the latency of a cold cell, or of a stall, would make all windows long
-                    table.least_s = min(table.least_s, LATENCIES_MIN * figures["p50_ms"] / 1000)
+                    table.least_s = min(table.least_s, least_s(figures))
                 took_s[id(point)] = time.monotonic() - began
             if table.control:
                 table.retire(comparisons_of(tables))

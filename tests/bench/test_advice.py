@@ -189,6 +189,17 @@ def test_a_policy_with_a_much_longer_tail_is_not_offered():
     assert found["faster_fsync"] is None and "times the p99" in found["sentences"][1]
 
 
+def test_a_far_lower_p99_is_not_rounded_to_none():
+    grid = replace(BYTES, fsync=("always", "never"))
+    found = advised(lambda setting, _: 1 if setting.fsync == "always" else 25, 0, grid, noise=0.001)
+    assert "at 0.04 times the p99" in found["sentences"][1]
+
+
+def test_a_noisy_run_at_a_rate_doubts_the_p99_that_decides():
+    rows = [point.row() | {"rate": 100} for point in points(curve(300), 0, rounds=2, noise=0.5)]
+    assert "could miss even half the p99" in advice.advise(rows, (M, 0))["sentences"][-1]
+
+
 @pytest.mark.parametrize("policies", [("always+mark", "always", "never"), ("always+mark", "never")])
 def test_the_synced_mark_gets_its_price_and_is_no_value_of_fsync(policies):
     def rate(setting, _):

@@ -276,7 +276,9 @@ def test_overlapping_requests_that_a_death_takes_are_all_counted(load, rate):
 @pytest.mark.parametrize(
     ("script", "is_kept", "limited_by"), [(Script(delay_s=0.05), None, "connections"), (Script(rate=100), False, None)]
 )
-def test_a_miss_in_the_generators_queue_is_no_no(script, is_kept, limited_by):
+@pytest.mark.parametrize("drain_s", [10, 1.5], ids=["all are sent", "some are never sent"])
+def test_a_miss_in_the_generators_queue_is_no_no(script, is_kept, limited_by, drain_s, monkeypatch):
+    monkeypatch.setattr(generator, "DRAIN_S", drain_s)
     point, confirmations = turns.Point(BASE, Load(100, Shape(2, 1), rate=200)), rates.Confirmations(300)
     with Scripted(script) as server:
         figures, measured = windows_of(server)(point, 1)
@@ -286,6 +288,26 @@ def test_a_miss_in_the_generators_queue_is_no_no(script, is_kept, limited_by):
     assert (row["is_kept"], row.get("limited_by")) == (is_kept, limited_by) and row["served_p99_ms"] < 300 < row[
         "p99_ms"
     ]
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    "script",
+    [Script(stall_at=100, stall_s=1.0), Script(reply=lambda number, _: b"" if number in range(3, 6) else OK)],
+    ids=["a stall", "replies that never come"],
+)
+def test_a_server_that_holds_up_a_few_clients_is_not_excused_by_their_queue(script, monkeypatch):
+    """So few requests are under way that the p99 of those that were sent may be fine."""
+    monkeypatch.setattr(generator, "DRAIN_S", 1)
+    point = turns.Point(BASE, Load(100, Shape(3, 1), rate=500))
+    with Scripted(script) as server:
+        figures, measured = windows_of(server)(point, 1.5)
+    point.runs, point.histograms = [figures], [measured]
+    assert rates.Confirmations(300).judged(point)["is_kept"] is False
+
+
+def test_the_generators_queue_does_not_lengthen_the_windows():
+    assert turns.least_s({"p50_ms": 400, "served_p99_ms": 10}) == turns.least_s({"p50_ms": 10}) == 0.1
 
 
 @pytest.mark.long
@@ -303,6 +325,12 @@ def test_a_pause_is_in_the_longest_silence_and_in_its_second(load, tmp_path):
 def test_the_time_in_which_nothing_was_asked_is_no_silence(load, failing, is_silent):
     with Scripted(Script(reply=lambda number, _: b"-ERR\r\n" if number == failing else OK)) as server:
         assert (load(server, "--rate 2 --seconds 1.5")[1]["longest_silence_ms"] > 400) == is_silent
+
+
+def test_a_short_rest_of_a_load_is_no_second_with_a_rate_of_its_own(load):
+    with Scripted() as server:
+        [second] = load(server, "--rate 100 --seconds 1.001")[1]["timeline"]
+    assert second["samples"] <= 101 and second["rps"] == pytest.approx(second["samples"] / 1.001)
 
 
 def test_threads_do_not_raise_a_low_rate(load):

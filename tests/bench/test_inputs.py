@@ -40,6 +40,12 @@ def test_the_files_of_ycsbs_ports_are_read_and_options_come_first(read):
     assert read(f"keys = 1_000_000_000\nzipf = 1\n{GET}", keys=9)[0].keys == 9
 
 
+@pytest.mark.parametrize("text", ["recordcount=9\nrequestdistribution=zipfian", f"zipf = 1\nkeys = 9\n{GET}"])
+def test_a_line_is_not_blamed_for_an_option(read, text):
+    with pytest.raises(InputError, match="file: --keys is too high"):
+        read(text, keys=3 * 10**9)
+
+
 @pytest.mark.parametrize("word", ["__key", "__key_", "_key__", "_key_", "__key2__", "${key}", "<KEY>", "__data-9__"])
 def test_a_word_that_looks_like_a_placeholder_is_named(read, word):
     assert "sent as constants" in read(f'[[request]]\ncommand = "GET k:{word}"')[1]

@@ -4,12 +4,13 @@ import json
 import threading
 from contextlib import closing, contextmanager
 from dataclasses import replace
+from itertools import chain
 from random import Random
 
 import pytest
 from bench.__main__ import app
-from bench.capture import sources
-from bench.capture.asking import Asking
+from bench.capture import sources, text
+from bench.capture.asking import Asking, Stored
 from bench.capture.model import Model
 from bench.capture.traffic import Lines, Traffic
 from bench.load import driver, real, workload_file
@@ -139,6 +140,7 @@ def test_a_refusal_leaves_the_guesses_and_names_no_key(tmp_path, capsys, rights,
             assert not app(words, standalone_mode=False)
         finally:
             done.set(), reader.join()
+        assert {entry["count"] for entry in client.acl_log()} == {1}, "a refused command was sent again"
     said, written = "".join(capsys.readouterr()), (tmp_path / "capture.toml").read_text()
     assert MARK not in said + written and "__data:100__" in written and "remaining sizes are guesses" in said
     assert bool(workload_file.read(str(tmp_path / "capture.toml")).real) == has_counts
@@ -210,8 +212,44 @@ def test_a_capture_says_that_a_script_stands_for_a_function(capture, sent):
     assert ("stands for FCALL" in guessed) == (sent == "FCALL")
 
 
-def test_the_new_keys_of_all_requests_have_one_bound():
-    request = '[[request]]\ncommand = "SET k{}:__key__ __data:1K__"\nnew_keys = 1\n'
+def modelled(requests, counts=None, ask=None):
+    Lines(traffic := Traffic()).feed("".join(lines_of(requests)).encode())
+    traffic.end()
+    model = Model(traffic, (), counts, ask)
+    return workload_file.parse(text.file_text(model, text.summary(model, traffic, 1)), "file")
+
+
+@pytest.mark.parametrize(("kind", "words"), [("list", "LINDEX 0"), ("set", "SCARD"), ("hash", "HGET name")])
+@pytest.mark.parametrize(("length", "each"), [(5000, 8000), (10**6, 100)])
+def test_a_large_collection_is_written_by_a_request_that_a_cell_takes(kind, words, length, each):
+    name, *rest = words.split()
+    requests = [("h:1", name, f"feed:{n % 3}", *rest) for n in range(30)]
+    workload = modelled(requests, ask=lambda keys: [Stored(kind, length * each, length)] * len(keys))
+    assert 100 * each < workload.written_bytes() < 16 << 20
+
+
+def test_each_key_of_an_mget_misses_as_often_as_the_real_ones(tmp_path):
+    random = Random(1)
+    requests = [("h:1", "MGET", *(f"page:{n}" for n in random.sample(range(200), 10))) for _ in range(100)]
+    with replayed(modelled(requests, Counts(1, 100, hits=600, misses=400)), tmp_path / "redis", 0.1) as (client, _):
+        hits, misses = map(client.info().get, ("keyspace_hits", "keyspace_misses"))
+    assert hits / (hits + misses) == pytest.approx(0.6, abs=0.05)
+
+
+def test_an_mset_adds_as_many_keys_as_the_real_one(tmp_path):
+    pairs = [(f"page:{n}" if n % 2 else f"page:{n % 20}", "v") for n in range(1000)]
+    requests = [("h:1", "MSET", *chain(*pairs[at : at + 10])) for at in range(0, 1000, 10)]
+    workload = modelled(requests, Counts(1, 100, added_keys=500))
+    with replayed(workload, tmp_path / "redis", 0.1) as (client, found):
+        added = sum(int(key.rpartition(b":")[2]) >= workload.keyspaces[0].keys for key in client.keys())
+    assert added / found.answered == pytest.approx(5, rel=0.15)
+
+
+@pytest.mark.parametrize(
+    "command", ["SET k{}:__key__ __data:1K__", "MSET k{}:__key__ __data:1K__ __other_key__ __data:1K__"]
+)
+def test_the_new_keys_of_all_requests_have_one_bound(command):
+    request = f'[[request]]\ncommand = "{command}"\nnew_keys = 1\n'
     workload = workload_file.parse("".join(map(request.format, range(8))), "file")
     kinds, _ = Driver([])._kinds(Server(Address(HOST, 1)), workload)
     assert 0.5 < sum(kind.new_max * 1024 for kind in kinds) / driver.NEW_BYTES_MAX <= 1
@@ -221,6 +259,27 @@ def test_the_new_keys_of_all_requests_have_one_bound():
 def test_the_last_line_of_a_yes_names_the_overlap_that_it_rests_on(overlap):
     advice = {"fsync": "always", "aim": [{"fsync": "always", "is_kept": True, "rate": 300}]}
     assert ("overlap" in aims.answer({"advice": advice, "settings": {"p99_ms": 10, "overlap": overlap}})) == overlap
+
+
+@pytest.mark.parametrize(("rate", "is_too_much"), [(300, False), (3000, True)])
+def test_a_yes_is_a_no_for_a_small_pool_of_clients_that_wait(rate, is_too_much):
+    row = {"fsync": "always", "is_kept": True, "rate": rate, "rps": rate, "p50_ms": 8, "p99_ms": 9}
+    row |= {"clients": 4, "depth": 1, "value_bytes": 100}
+    result = {"advice": {"fsync": "always", "aim": [row]}, "settings": {"p99_ms": 10, "overlap": True}}
+    assert ("about 24 connections, and have 4" in " ".join(aims.about_aim(result))) == is_too_much
+    assert ("No if" in aims.answer(result)) == is_too_much
+
+
+@pytest.mark.parametrize(
+    ("busy_share", "crowded_ms", "is_clear"), [(0, 0, True), (0, 10, True), (1, 0, False), (0, 300, False)]
+)
+def test_a_cell_that_has_waited_for_processors_is_not_blamed(busy_share, crowded_ms, is_clear):
+    """Its backlog outlasts the waits, so few of the slow requests are next to one."""
+    row = {"fsync": "always", "is_kept": False, "rate": 900, "samples": 900, "slow_requests": 800, "watched_ms": 1000}
+    row |= {"paused_requests": 0, "paused_ms": crowded_ms, "crowded_ms": crowded_ms}
+    result = {"advice": {"fsync": "always", "aim": [row]}, "settings": {"p99_ms": 10}}
+    [said] = aims.about_tail(result := result | {"machine": {"busy_share": busy_share}})
+    assert ("the cell is to blame" in said) == ("uncertain" not in aims.answer(result)) == is_clear
 
 
 @pytest.mark.parametrize(
