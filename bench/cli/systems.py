@@ -155,18 +155,20 @@ def commands(
     ] = False,
     keys: Annotated[int | None, typer.Option(min=1000, help="With --saturated; by default 5 million.")] = None,
     io_threads: Annotated[int | None, typer.Option(min=1, max=128, help="With --saturated; by default 2.")] = None,
+    cores: Annotated[int | None, typer.Option(min=1, help="With --saturated: derive what so many cores reach.")] = None,
     growth: Annotated[
         bool, typer.Option("--growth", help="Instead, list the small requests that cost more on a huge value.")
     ] = False,
 ) -> None:
     """Compare the processor time of a cell and of Redis for each command, and for what applications send."""
-    if words if saturated else keys or io_threads:
-        fail("--saturated takes no words" if saturated else "--keys and --io-threads need --saturated", 2)
+    if words if saturated else keys or io_threads or cores:
+        fail("--saturated takes no words" if saturated else "--cores, --keys and --io-threads need --saturated", 2)
     if saturated and growth:
         fail("give either --saturated or --growth", 2)
     if saturated:
         run(
-            lambda console: saturation.run(keys or saturation.KEYS, io_threads or 2, rounds or 3, redis, console),
+            lambda console: saturation.run(
+                keys or saturation.KEYS, io_threads or 2, rounds or 3, redis, console, cores or 0),
             saturation.show, as_json, out, ())
         return
     try:

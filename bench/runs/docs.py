@@ -15,7 +15,7 @@ OF_MANUAL = (
     f"{_PEERS} --sync {CLOUD_SYNC_MS}ms --delay {CLOUD_DELAY_MS}ms --load {_SETS}",
     "sweep --quick", "failover --times 10 --beside valkey", "outage",
     *(f"failover --times 3 --fault {fault}" for fault in ("stop", "cut", "hang", "transfer")),
-    "latency --commits", "commands --saturated", "recovery", "table1 --quick", "hotpath --seconds 0.05",
+    "latency --commits", "commands --saturated --cores 16", "recovery", "table1 --quick", "hotpath --seconds 0.05",
     "cost --seconds 3 --loads SET:50x1,SET:50x64,GET:50x16,HSET:50x16",
 )  # fmt: skip
 # The manual has no tables of the further ones. The report has their tables and their methods.

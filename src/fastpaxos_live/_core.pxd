@@ -54,6 +54,9 @@ cdef void replica_client_expect(ReplicaState *replica, uint32_t conn, const char
 cdef void replica_expect_no_more(ReplicaState *replica) noexcept nogil  # in place of that, for the last clients
 cdef void replica_client_fed(ReplicaState *replica, uint32_t conn, size_t size) noexcept nogil
 cdef bint replica_client_wants(ReplicaState *replica, uint32_t conn) noexcept nogil
+cdef bint replica_client_ends(ReplicaState *replica, uint32_t conn) noexcept nogil    # it takes no more input, ever
+# The driver holds so many bytes that count as sent. False: it must drop them and close, since clients hold too much.
+cdef bint replica_client_keep(ReplicaState *replica, uint32_t conn, size_t size) noexcept nogil
 cdef bint replica_client_closing(ReplicaState *replica, uint32_t conn) noexcept nogil
 cdef bint replica_client_awaits(ReplicaState *replica, uint32_t conn) noexcept nogil  # replies that a batch will bring
 cdef bint replica_client_calls(ReplicaState *replica, uint32_t conn) noexcept nogil   # drain_calls has a request of it

@@ -16,7 +16,7 @@ from bench.cli.systems import Beside
 from bench.load.redis_benchmark import LoadError, Shape
 from bench.report import markdown, results
 from bench.report.tables import Table, parts_of
-from bench.runs import churn, duels, failover, hotpath, latency, load, peers, scale, workloads
+from bench.runs import churn, duels, failover, hotpath, latency, load, many_cores, peers, scale, workloads
 from bench.runs.failover import Acknowledged
 from bench.systems import etcd
 from bench.systems.contestants import Workload
@@ -559,8 +559,19 @@ def test_the_waits_in_commits(tmp_path):
 @pytest.mark.long
 def test_the_time_of_the_executing_thread(tmp_path):
     require_tool("redis-server")
-    result = result_of(tmp_path, "commands", "--saturated", "--keys", "5000", "--rounds", "1", kind="saturation")
+    options = "--saturated", "--keys", "5000", "--rounds", "1", "--cores", "16"
+    result = result_of(tmp_path, "commands", *options, kind="saturation")
+    assert len(result["ways"]) == 10 and all(0 < row["loop_us"] for row in result["ways"])
     assert all(0 < row["loop_us"] and 0 < row["redis_us"] for row in result["rows"])
+
+
+def test_a_ceiling_is_that_of_the_executing_thread_or_of_all_cores():
+    rows = [
+        {"way": many_cores.ALONE, "name": "GET", "loop_us": 4.0, "process_us": 5.0},
+        {"way": many_cores.THREADS, "name": "GET", "loop_us": 1.0, "process_us": 8.0},
+    ]
+    for cores, rates in (16, [250_000, 1_000_000, 3_200_000]), (4, [250_000, 500_000, 800_000]):
+        assert [found["GET"] for found in many_cores.ceilings(rows, cores).values()] == rates
 
 
 @pytest.mark.long

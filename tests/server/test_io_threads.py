@@ -1,4 +1,4 @@
-"""Clients whose sockets are lent to I/O threads. `make tsan` runs all tests of the edge in that way."""
+"""Clients whose sockets move to I/O threads. `make tsan` runs all tests of the edge in that way."""
 
 import os
 import re
@@ -19,6 +19,7 @@ from fastpaxos_live.ops.health.report import report
 from fastpaxos_live.ops.remote.query import Asker, Survey
 from fastpaxos_live.server import processors
 from fastpaxos_live.server.processors import Load, ThreadUse, suggestion
+from fastpaxos_live.server.sockets import raise_file_limit
 from fastpaxos_live.service.system import IoThreads
 from fastpaxos_live.testing import LONG_LEASE, Cell, Closed, Connection, listens, request, wait_until
 
@@ -79,7 +80,7 @@ def single(request, tmp_path):
 
 
 def fill_the_kernel(cell, link, value):
-    """Ask for one short reply at a time, until a job has left a rest. Return their number."""
+    """Ask for one short reply at a time, until a thread or the ring has left a rest. Return their number."""
     cell.client(1).set("k", value)
     for count in range(1, 10_000):
         link.send(request(b"GET", b"k"))
@@ -97,6 +98,48 @@ def test_what_the_kernel_refuses_keeps_its_order_and_leaves_before_the_end(singl
         link.send(request(b"QUIT"))
         assert [link.reply() for _ in range(count + 1)] == [value] * count + [b"+OK"]
         assert link.is_closed()
+
+
+def test_what_the_kernel_refuses_counts_as_the_memory_of_its_client(single):
+    admin, value = single.client(1), b"v" * 16_000
+    admin.set("k", value)
+    counted = []
+    with Connection(single.ports[1], receive_buffer=4096) as link:
+        for count in range(1, 10_000):
+            link.send(request(b"GET", b"k"))
+            wait_until(lambda count=count: admin.info()["keyspace_hits"] == count, "the read")
+            if any(int(client["omem"]) for client in admin.client_list()):
+                break
+            counted.append(admin.info("memory")["mem_clients_normal"])
+        # The kernel takes no more, so these replies stay where they are.
+        outputs = sum(int(client["omem"]) for client in admin.client_list())
+        wait_until(lambda: admin.info("memory")["mem_clients_normal"] > counted[0] + outputs, "the count of the rest")
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("is_shaken", [False, True])
+def test_a_thousand_clients_that_never_read_stay_within_the_limit(tmp_path, is_shaken):
+    limit, margin = 8 << 20, 24 << 20  # for two mailboxes of each thread, the connections and the heap's holes
+
+    def resident():
+        return int(re.search(r"RssAnon:\s+(\d+)", Path(f"/proc/{cell.pid(1)}/status").read_text())[1]) << 10
+
+    raise_file_limit(1100)
+    limits = {"io_threads": 2, "clients_bytes_max": limit}
+    with Cell(tmp_path, 1, limits=limits, env={1: SHAKEN if is_shaken else {}}) as cell, ExitStack() as stack:
+        admin = cell.client(1)
+        admin.set("k", b"v" * 15_000)
+        links = {stack.enter_context(Connection(cell.ports[1], receive_buffer=4096)) for _ in range(1000)}
+        before = most = resident()
+        while len(links) > 100:
+            for link in list(links):
+                try:
+                    link.send(request(b"GET", b"k"))
+                except OSError:
+                    links.remove(link)
+            wait_until(lambda: admin.info("memory")["mem_clients_normal"] <= limit, "the end of a round's replies")
+            most = max(most, resident())
+        assert min(lent(cell, 1)) > 1000 and most - before < limit + margin
 
 
 def test_a_stop_answers_each_write_that_it_has_done(single):
@@ -172,9 +215,17 @@ def test_config_set_lends_the_sockets_of_many_clients_and_none_of_a_lone_one(tmp
         links = [stack.enter_context(Connection(cell.ports[1])) for _ in range(40)]
         assert all(link.ask(b"PING") == b"+PONG" for link in links)
         burst()
-        wait_until(lambda: min(lent(cell, 1)) > 0, "jobs")
+        wait_until(lambda: min(lent(cell, 1)) > 0, "calls of the thread")
+
+        def is_served_by_the_loop():
+            before = lent(cell, 1)
+            return links[0].ask(b"PING") == b"+PONG" and lent(cell, 1) == before
+
+        wait_until(is_served_by_the_loop, "the return of a lone client's socket")
+        burst()
         assert "io-1\n" in [path.read_text() for path in Path(f"/proc/{cell.pid(1)}/task").glob("*/comm")]
         assert client.config_set("io-threads", 1)
+        burst()  # some sockets may still be on their way back
         before = lent(cell, 1)
         burst()
         assert lent(cell, 1) == before

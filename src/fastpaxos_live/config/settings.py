@@ -173,8 +173,8 @@ class Limits(Struct, frozen=True):
         "replica that can't write the mark exits."),
         Use("sync-mark", level=6, parse=values.flag, may_be_tried=True)] = False
     io_uring: Annotated[bool, Meta(
-        description="If true, a replica without I/O threads reads from many clients in one system call, and sends to "
-        "them in one, if [the kernel allows that](../measure/tune.md#the-kernel)."),
+        description="If true, a replica's loop reads from many clients in one system call, and sends to them in one, "
+        "if [the kernel allows that](../measure/tune.md#the-kernel)."),
         Use("io-uring", level=7, parse=values.flag, may_be_tried=True)] = True
     huge_pages: Annotated[bool, Meta(
         description="If true, a replica with at least 1 GiB of memory asks for "

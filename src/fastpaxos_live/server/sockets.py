@@ -91,12 +91,15 @@ def keep_alive(sock: socket.socket, seconds: int) -> None:
         sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPCNT, PROBES)
 
 
-def raise_file_limit(clients_max: int, others: int = 0, *, warns: bool = True) -> int:
-    """Raise the limit of open files for that many clients and others; return for how many clients it suffices."""
+def raise_file_limit(clients_max: int, others: int = 0, *, warns: bool = True, spare: int = 0) -> int:
+    """Raise the limit of open files for that many clients and others; return for how many clients it suffices.
+
+    It is raised by `spare` more if that is allowed, but no client is refused for these.
+    """
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     wanted = clients_max + others + FILES_RESERVED
-    if soft != resource.RLIM_INFINITY and soft < wanted:
-        soft = wanted if hard == resource.RLIM_INFINITY else min(wanted, hard)
+    if soft != resource.RLIM_INFINITY and soft < wanted + spare:
+        soft = wanted + spare if hard == resource.RLIM_INFINITY else min(wanted + spare, hard)
         resource.setrlimit(resource.RLIMIT_NOFILE, (soft, hard))
     if soft == resource.RLIM_INFINITY or soft >= wanted:
         return clients_max

@@ -16,6 +16,7 @@ from ..host.cluster.calls import Send as SendToCell
 from ..service.system import Certificate, DiskUse, DumpSink, IoThreads, ProcessFacts, Tunnel, Usage
 from ..service.users.table import Send
 from .logging import lines_dropped
+from .processors import processors
 from .sockets import raise_file_limit
 from .tls.certificates import Certificates
 from .tls.clients import HANDSHAKES_MAX
@@ -76,4 +77,5 @@ class OsSystem:
         return Certificate(self.certificates.days_left, self.certificates.is_due)
 
     def allow_clients(self, count: int, *, warns: bool = False) -> int:
-        return raise_file_limit(count, HANDSHAKES_MAX if self.certificates else 0, warns=warns)
+        for_threads = 2 * (processors() - 1)  # each I/O thread has an epoll set and an eventfd
+        return raise_file_limit(count, HANDSHAKES_MAX if self.certificates else 0, warns=warns, spare=for_threads)

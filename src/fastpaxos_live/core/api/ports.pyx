@@ -119,6 +119,17 @@ cdef bint replica_client_wants(ReplicaState *replica, uint32_t conn) noexcept no
     return buf_size(&c.input) - c.request.consume < limit
 
 
+cdef bint replica_client_ends(ReplicaState *replica, uint32_t conn) noexcept nogil:
+    return connection_ends(replica.clients.items[conn])
+
+
+cdef bint replica_client_keep(ReplicaState *replica, uint32_t conn, size_t size) noexcept nogil:
+    cdef Client *c = replica.clients.items[conn]
+    c.driver_bytes = 0 if c.is_crowded_out else size
+    client_account(replica, c)
+    return not (c.is_crowded_out and size)
+
+
 cdef bint replica_client_closing(ReplicaState *replica, uint32_t conn) noexcept nogil:
     cdef Client *c = replica.clients.items[conn]
     return c.connection == CONNECTION_CLOSING and c.sending != SENDING_HELD

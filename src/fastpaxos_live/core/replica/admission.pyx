@@ -660,6 +660,7 @@ cdef void replica_evict(ReplicaState *replica) noexcept nogil:
         replica_complain(replica, c, COMPLAINT_CROWDED)
         if not connection_hears(c):
             client_drop_replies(c)   # it does not read even its last ones
+            c.driver_bytes, c.is_crowded_out = 0, True
         replica_cut(replica, c)
 
 

@@ -159,6 +159,8 @@ cdef struct Client:         # a connection to this replica, or one that a peer f
     bint readonly           # it wants no MOVED for reads
     uint64_t active_at      # when bytes were last received or sent
     uint64_t accounted      # its share of ReplicaState.clients_bytes
+    uint32_t driver_bytes   # replies that count as sent, but that the kernel has refused; part of that share
+    uint8_t is_crowded_out  # the driver must drop these
     bint packs              # it may send packed transactions: it is forwarded, or the driver's own
     uint8_t is_guarded      # there are requests that its user may not make
     uint8_t marks           # from the driver (spec/pushes.py)
@@ -433,7 +435,7 @@ cdef inline void client_unref(Client *c) noexcept nogil:
 
 cdef inline void client_account(ReplicaState *replica, Client *c) noexcept nogil:
     # Update the client's share of clients_bytes.
-    cdef uint64_t bytes = client_bytes(c) if c.connection != CONNECTION_GONE else 0
+    cdef uint64_t bytes = client_bytes(c) + c.driver_bytes if c.connection != CONNECTION_GONE else 0
     replica.clients_bytes += bytes - c.accounted
     c.accounted = bytes
 

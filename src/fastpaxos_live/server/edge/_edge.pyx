@@ -16,8 +16,9 @@ from heapq import heappop, heappush
 
 from cpython.ref cimport Py_DECREF, Py_INCREF
 from libc.errno cimport ECONNRESET, ENOMEM, EPIPE, EPROTO
-from libc.stdint cimport uint8_t, uint32_t, uint64_t
-from libc.stdlib cimport calloc, free, malloc, realloc
+from libc.stdint cimport uint8_t, uint16_t, uint32_t, uint64_t
+from libc.stdio cimport fputs, stderr
+from libc.stdlib cimport abort, calloc, free, malloc, realloc
 from libc.string cimport memcpy, memmove, memset, strcasecmp, strlen
 
 from ..._core cimport *
@@ -30,6 +31,7 @@ from ..files import allocates_safely
 from ..linger import CLOSE_S, POLL_S, Linger
 from ..tls import native
 from ..tls.session import UNASKED_BYTES_MAX
+from . import ownership
 from .interface import GONE_S, LINGER_S, UNHEARD_BYTES_MAX, EdgeFailed, MetaWriter, limit_unsent, report, vacancies
 
 include "../../generated/limits.pxi"
@@ -63,6 +65,10 @@ cdef extern from *:
         struct epoll_event event = {.events = events | EPOLLET, .data.u64 = tag};
         return epoll_ctl(epoll, EPOLL_CTL_ADD, file, &event);
     }
+    static void edge_change(int epoll, int file, uint64_t tag, uint32_t events) {
+        struct epoll_event event = {.events = events | EPOLLET, .data.u64 = tag};
+        epoll_ctl(epoll, EPOLL_CTL_MOD, file, &event);   /* it allocates nothing, so it does not fail */
+    }
     static void edge_remove(int epoll, int file) { epoll_ctl(epoll, EPOLL_CTL_DEL, file, NULL); }
     static int edge_timer(void) {
         return timerfd_create(CLOCK_BOOTTIME, TFD_NONBLOCK | TFD_CLOEXEC);
@@ -85,7 +91,11 @@ cdef extern from *:
     uint64_t edge_boot_us() nogil
     uint64_t edge_wall_ms() nogil
     int edge_add(int, int, uint64_t, uint32_t) nogil
+    void edge_change(int, int, uint64_t, uint32_t) nogil
     void edge_remove(int, int) nogil
+    void prefetch_to_read "__builtin_prefetch"(const void *) nogil
+    void prefetch_to_write "__builtin_prefetch"(const void *, int) nogil
+    int rand_r(unsigned int *) nogil
     int edge_timer() nogil
     void edge_arm(int, uint64_t) nogil
     uint64_t edge_unsent(int) nogil
@@ -101,10 +111,6 @@ cdef extern from *:
     uint32_t EPOLLIN, EPOLLOUT, EPOLLRDHUP, EPOLLHUP, EPOLLERR
     int EPOLL_CLOEXEC, MSG_DONTWAIT, MSG_MORE, SEND_FLAGS
 
-include "tls.pxi"
-include "jobs.pxi"
-include "ring.pxi"
-
 cdef enum:
     EVENTS_MAX = 256           # from the kernel in one round
     WAIT_MS = 1                # how long a section waits for further events before it ends, ...
@@ -119,7 +125,7 @@ cdef enum Tag:  # upper half of an epoll tag; the lower half is an index
     TAG_CLIENT
     TAG_PEER
     TAG_WRITER
-    TAG_JOBS
+    TAG_THREADS
     TAG_TIMER
     TAG_LOOP  # the event loop has something to do
 
@@ -128,6 +134,11 @@ cdef enum:
 
 cdef uint32_t NOBODY = 0xFFFFFFFF
 cdef uint64_t NEVER = 0xFFFFFFFFFFFFFFFF
+
+include "tls.pxi"
+include "ring.pxi"
+include "mailbox.pxi"
+include "threads.pxi"
 
 
 cdef class Edge:
@@ -141,7 +152,7 @@ cdef class Edge:
     cdef ReplicaState *state
     cdef Log *log
     cdef Writer *writer
-    cdef Jobs jobs
+    cdef Threads io
     cdef Ring ring
     cdef Socket *conns
     cdef Socket links[PEERS][CHANNELS]
@@ -157,12 +168,11 @@ cdef class Edge:
     cdef epoll_event events[EVENTS_MAX]
     cdef Profile profiled
     cdef char records[TLS_BUFFER_BYTES]  # on their way to or from any socket
-    cdef char arrived[JOB_BYTES]         # a short read of the loop, before the core copies it
+    cdef char arrived[PIECE_BYTES]       # a short read of the loop, before the core copies it
 
     def __cinit__(self):
         cdef int peer, channel
-        self.epoll = self.timer = self.jobs.event = -1
-        pthread_mutex_init(&self.jobs.lock, NULL)
+        self.epoll = self.timer = self.io.event = -1
         self.armed_us = NEVER
         for peer in range(PEERS):
             for channel in range(CHANNELS):
@@ -187,12 +197,12 @@ cdef class Edge:
         self._meta_writer = MetaWriter(loop, replica, hooks, self.touch, self._fail)
         self.epoll = epoll_create1(EPOLL_CLOEXEC)
         self.timer = edge_timer()
-        self.jobs.event = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC)
-        self.jobs.is_shaken = os.environ.get("FPL_LEND_ALWAYS", "0") not in ("", "0")
+        self.io.event = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC)
+        self.io.is_shaken = os.environ.get("FPL_LEND_ALWAYS", "0") not in ("", "0")
         self.ring.is_shaken = os.environ.get("FPL_RING_ALWAYS", "0") not in ("", "0")
-        if self.epoll < 0 or self.timer < 0 or self.jobs.event < 0:
+        if self.epoll < 0 or self.timer < 0 or self.io.event < 0:
             raise OSError(errno, os.strerror(errno))
-        if edge_add(self.epoll, self.jobs.event, <uint64_t>TAG_JOBS << 32, EPOLLIN):
+        if edge_add(self.epoll, self.io.event, <uint64_t>TAG_THREADS << 32, EPOLLIN):
             raise OSError(errno, os.strerror(errno))
         self._make_writer(storage, position, fsync)
         if edge_add(self.epoll, self.timer, <uint64_t>TAG_TIMER << 32, EPOLLIN) or edge_add(
@@ -286,8 +296,9 @@ cdef class Edge:
 
     def use_threads(self, uint32_t count):
         if not self.halted:
-            jobs_use(&self.jobs, max(count, 3) - 1 if self.jobs.is_shaken else max(count, 1) - 1)
-            jobs_free_spare(&self.jobs)
+            edge_use_threads(self, max(count, 3 if self.io.is_shaken else 1) - 1)
+            if self.queues[TO_SEND].length:
+                self.touch()
 
     def use_ring(self, bint is_wanted):
         self.ring.is_wanted = is_wanted
@@ -295,23 +306,21 @@ cdef class Edge:
             self.ring.is_open = uring_open(&self.ring.uring, RING_JOBS_MAX)
 
     def threads(self):
-        cdef Jobs *jobs = &self.jobs
+        cdef Threads *io = &self.io
         cdef uint64_t cpu_ns = 0
         cdef uint32_t i
-        for i in range(jobs.started):
-            cpu_ns += jobs_cpu_ns(jobs.threads[i].thread)
+        for i in range(io.started):
+            cpu_ns += thread_cpu_ns(io.all[i].thread)
         ring = "on" if edge_uses_ring(self) else "refused" if self.ring.is_wanted and not self.ring.is_open else "off"
-        return IoThreads(jobs.in_use + 1, jobs.reads, jobs.sends, cpu_ns / 1e9, ring=ring, ring_jobs=self.ring.jobs)
+        return IoThreads(io.in_use + 1, io.reads, io.sends, cpu_ns / 1e9, ring=ring, ring_jobs=self.ring.jobs)
 
     cdef dict _profile_threads(self):
-        cdef uint64_t done
+        cdef IoThread *one
         cdef uint32_t i
         found = {}
-        for i in range(self.jobs.started):
-            pthread_mutex_lock(&self.jobs.lock)
-            done = self.jobs.threads[i].done
-            pthread_mutex_unlock(&self.jobs.lock)
-            found[f"io-{i + 1}"] = {"jobs": done, "cpu_ns": jobs_cpu_ns(self.jobs.threads[i].thread)}
+        for i in range(self.io.started):
+            one = self.io.all[i]
+            found[f"io-{i + 1}"] = {"jobs": shared_load(&one.calls), "cpu_ns": thread_cpu_ns(one.thread)}
         return found
 
     def yield_to(self, int file):
@@ -405,7 +414,7 @@ cdef class Edge:
 
     async def release(self):
         self._halt()
-        edge_end_lending(self)
+        edge_end_threads(self)
         deadline = self.loop.time() + CLOSE_S
         while not self._flush_clients() and self.loop.time() < deadline:
             await asyncio.sleep(POLL_S)
@@ -432,7 +441,7 @@ cdef class Edge:
     async def stop(self):
         self.halted = True
         self.loop.remove_reader(self.epoll)
-        edge_end_lending(self)
+        edge_end_threads(self)
         await self._meta_writer.stop()
         reason = await self.loop.run_in_executor(None, self._finish)
         async with self._reads:
@@ -460,10 +469,9 @@ cdef class Edge:
 
     def __dealloc__(self):
         self._close_sockets()
-        jobs_free_spare(&self.jobs)
-        uring_close(&self.ring.uring)
-        if self.jobs.event >= 0:
-            close(self.jobs.event)
+        ring_close(&self.ring)
+        if self.io.event >= 0:
+            close(self.io.event)
         free(self.conns)
         if self.writer != NULL and not self.started:
             writer_free(self.writer)
@@ -486,7 +494,7 @@ cdef class Edge:
     cdef void _close_sockets(self) noexcept:
         cdef uint32_t conn
         cdef int peer, channel
-        edge_end_lending(self)
+        edge_end_threads(self)
         for conn in range(self.conns_used):
             if self.conns[conn].file >= 0:
                 close(edge_release_client(self, conn))
@@ -686,12 +694,17 @@ cdef int edge_rounds(Edge self, bint forced, bint *again) noexcept nogil:
     profile_enter(&self.profiled)
     while True:
         profile_stage(&self.profiled, STAGE_IDLE)
+        if self.io.started:
+            again[0] |= edge_look_for_messages(self)
         count = epoll_wait(
             self.epoll, self.events, EVENTS_MAX, 0 if until == 0 or again[0] else WAIT_MS
         )
         self.profiled.wait_calls += 1
         if count <= 0 and not again[0]:
             break
+        if count == 1 and self.events[0].data.u64 >> 32 == TAG_THREADS:
+            if not again[0] and not self.queues[TO_POST].length:
+                continue   # a round would not read these messages yet
         now = edge_boot_us()
         if count > 0:
             self.quick_wakes = self.quick_wakes + 1 if now < self.turned_us + 1000 * WAIT_MS else 0
@@ -755,7 +768,7 @@ cdef int edge_round(Edge self, int count, bint *again) noexcept nogil:
     wakeup = replica_wakeup(self.state)
     again[0] = (
         more or self.queues[TO_READ].length > 0 or self.queues[TO_SEND].length > 0 or wakeup <= now
-        or replica_has_calls(self.state) or replica_has_notices(self.state)
+        or replica_has_calls(self.state) or replica_has_notices(self.state) or edge_has_messages(self)
     )
     if wakeup > now and wakeup < self.armed_us:
         edge_arm(self.timer, wakeup)
@@ -803,12 +816,12 @@ cdef int edge_dispatch(Edge self, int count) noexcept nogil:
                 edge_note_hang_up(self, index)
             edge_note(&self.conns[index], events)
             edge_queue(self, index)
-            if events & (EPOLLOUT | EPOLLRDHUP) or self.conns[index].lingering:
+            if events & (EPOLLOUT | EPOLLRDHUP | EPOLLHUP | EPOLLERR) or self.conns[index].lingering:
                 edge_push(self, TO_SEND, index)
         elif kind == TAG_PEER:
             edge_note(&self.links[index // CHANNELS][index % CHANNELS], events)
-        elif kind == TAG_JOBS:
-            edge_take_back(self)
+        elif kind == TAG_THREADS:
+            edge_retry_posts(self)
         elif kind == TAG_TIMER:
             self.armed_us = NEVER
         elif kind == TAG_LOOP:
@@ -850,7 +863,7 @@ cdef inline void edge_note(Socket *s, uint32_t events) noexcept nogil:
         s.readable = 1
     if events & (EPOLLRDHUP | EPOLLHUP | EPOLLERR):
         s.hung_up = 1
-    if events & EPOLLOUT and s.blocked:   # a socket that is lent is not
+    if events & EPOLLOUT and s.blocked:   # a socket that a thread has is not
         sock_writable(s)
 
 
@@ -956,3 +969,4 @@ cdef void edge_close_peer(Edge self, uint32_t peer, uint32_t channel, bint refus
 
 include "serve.pxi"
 include "lending.pxi"
+include "owners.pxi"

@@ -5,17 +5,22 @@
 cdef enum:
     CLIENT_READ_BYTES = 256 << 10  # from one client in one round; the core limits the total
     CLIENT_SEND_BYTES = 1 << 20    # to one client in one round
+    PIECE_BYTES = 16 << 10         # the most that the ring or an I/O thread reads or sends at once
     PACKET_BYTES = 1400            # fewer may wait a round for further replies
     ROUND_SEND_BYTES = 4 << 20     # to all clients in one round
     ROUND_CLIENTS = 512            # clients read from, and sent to, in one round
+    READS_AHEAD = 8                # clients ahead of the one that runs, whose keys and buffers the core prefetches
+    CLIENTS_AHEAD = 12             # the same for the core's record of a client, which says where those are
 
 cdef enum:  # the queues
     TO_READ
     TO_SEND
+    TO_POST  # to send, once the mailbox of an I/O thread has room
     QUEUES
 
 cdef struct Tls
 cdef struct Job
+cdef struct Owned
 
 cdef struct Socket:
     int file                # -1: none
@@ -35,12 +40,18 @@ cdef struct Socket:
     Tls *tls                # NULL: a plain connection
     char *rest              # bytes that count as sent, but that the kernel did not take; meanwhile it is `blocked`
     size_t rest_size
-    # For lending.pxi.
-    Job *lent               # the job that is prepared or runs for this socket, or NULL
-    Job *received           # a job that has returned, with bytes for the core; or NULL
+    uint8_t kept            # the core counts a rest as this client's memory
     uint8_t reads_here      # the loop makes the next read itself: it may be long, or show the end of the input
-    uint8_t sends_next      # it has had its turn to send while it was lent
-    uint8_t failed          # a job has met an error
+    uint8_t failed          # the ring or a thread has met an error
+    Job *received           # a job of the ring that has bytes for the core, or NULL
+    # For owners.pxi.
+    Owned *owned            # the record of the thread that has the socket, or NULL
+    uint8_t ownership       # the loop's state in ownership.py
+    uint8_t thread          # the index of that thread
+    uint8_t must_return
+    uint8_t stays           # for so many reads it does not move
+    uint16_t posted         # bytes of replies since the thread's last read
+    uint16_t active_ms      # when that was
 
 cdef struct Queue:
     uint32_t head  # `NOBODY`: the queue is empty

@@ -87,7 +87,7 @@ class Edge(LogWriter, Protocol):
         """Let that many threads make the calls on clients' sockets, with the loop's. The plain edge has no others."""
 
     def use_ring(self, is_wanted: bool) -> None:
-        """Without further threads, make many of those calls at once, if the kernel allows. The plain edge does not."""
+        """Make many of the loop's own calls at once, if the kernel allows. The plain edge does not."""
 
     def threads(self) -> IoThreads:
         """Return how those calls are made, and what the other threads and the ring have done."""

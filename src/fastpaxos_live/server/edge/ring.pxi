@@ -1,4 +1,5 @@
-# Runs the jobs (jobs.pxi) of several plain sockets in one system call, through io_uring(7), on the loop's thread.
+# Runs several jobs in one system call, through io_uring(7), on the loop's thread. A job is one read or one send on a
+# plain socket, with a buffer of its own.
 #
 # No job waits, so each has ended when the call returns, and the kernel keeps no buffer and no socket.
 
@@ -85,6 +86,18 @@ cdef extern from *:
 
 cdef enum:
     RING_JOBS_MAX = 64  # in one call. Their buffers stay in the cache, and the first client does not wait long
+    POOL_JOBS_MAX = 512  # with those whose bytes wait for the core
+
+cdef struct Job:
+    Job *next         # among the spare ones
+    uint32_t conn
+    int file
+    bint sends
+    bint is_followed  # by more to send, or by the end of the connection
+    int more          # MSG_MORE, or 0
+    int result        # of the call; a negative errno if it has failed
+    size_t size       # of the data
+    char data[PIECE_BYTES]
 
 cdef struct Ring:
     Uring uring
@@ -93,39 +106,68 @@ cdef struct Ring:
     bint is_shaken     # for tests: use it for each call, and let the kernel take only some jobs now and then
     unsigned int seed  # for that
     uint64_t jobs      # that the kernel has taken so far
+    Job *prepared[RING_JOBS_MAX]
+    uint32_t count     # of these
+    uint32_t taken     # jobs that are not spare
+    Job *spare         # the last one that was freed comes first, since it is in the cache
 
 
-cdef void ring_run(Ring *ring, JobList *jobs) noexcept nogil:
-    # Run at most RING_JOBS_MAX jobs.
-    cdef uint32_t i, offered = jobs.length, taken
-    cdef Job *job = jobs.head
+cdef inline Job *ring_prepare(Ring *ring, uint32_t conn, int file, bint sends) noexcept nogil:
+    # Return a job for the next run, or NULL if the pool has none.
+    cdef Job *job = ring.spare
+    if job != NULL:
+        ring.spare = job.next
+    elif ring.taken < POOL_JOBS_MAX:
+        job = <Job *>malloc(sizeof(Job))
+    if job != NULL:
+        job.conn, job.file, job.sends, job.is_followed = conn, file, sends, False
+        ring.prepared[ring.count] = job
+        ring.count += 1
+        ring.taken += 1
+    return job
+
+
+cdef inline void ring_give_back(Ring *ring, Job *job) noexcept nogil:
+    ring.taken -= 1
+    job.next, ring.spare = ring.spare, job
+
+
+cdef void ring_close(Ring *ring) noexcept nogil:
+    cdef Job *job
+    uring_close(&ring.uring)
+    while ring.spare != NULL:
+        job = ring.spare
+        ring.spare = job.next
+        free(job)
+
+
+cdef void ring_run(Ring *ring) noexcept nogil:
+    # Run the prepared jobs.
+    cdef uint32_t i, offered = ring.count, taken
+    cdef Job *job
     cdef int result = 0
-    for i in range(jobs.length):
+    for i in range(ring.count):
+        job = ring.prepared[i]
         if job.sends:
-            uring_add(&ring.uring, True, job.socket.file, job.data, job.size, SEND_FLAGS | job.more, job)
+            uring_add(&ring.uring, True, job.file, job.data, job.size, SEND_FLAGS | job.more, job)
         else:
-            uring_add(&ring.uring, False, job.socket.file, job.data, JOB_BYTES, MSG_DONTWAIT, job)
-        job = job.next
+            uring_add(&ring.uring, False, job.file, job.data, PIECE_BYTES, MSG_DONTWAIT, job)
     if ring.is_shaken and rand_r(&ring.seed) % 8 == 0:
         offered = rand_r(&ring.seed) % offered
     taken = uring_submit(&ring.uring, offered)
     ring.jobs += taken
     for i in range(taken):
         job = <Job *>uring_take(&ring.uring, &result)
-        job_finish(job, result if result >= 0 else failing(-result))
-    if taken < jobs.length:   # the kernel lacks memory
-        job = jobs.head
-        for i in range(jobs.length):
-            if i >= taken:
-                job_run(job, NULL)
-            job = job.next
+        job.result = result
+    for i in range(taken, ring.count):   # the kernel lacks memory
+        job = ring.prepared[i]
+        if job.sends:
+            result = send(job.file, job.data, job.size, SEND_FLAGS | job.more)
+        else:
+            result = recv(job.file, job.data, PIECE_BYTES, MSG_DONTWAIT)
+        job.result = result if result >= 0 else -errno
 
 
-cdef inline void job_finish(Job *job, ssize_t result) noexcept nogil:
-    # Go on as job_run does after its system call, which has returned this and set errno.
-    cdef Socket *s = &job.socket
-    if job.sends:
-        job.error = 0 if sock_keep_rest(s, job.data, job.size, raw_sent(s, job.size, result)) else EPIPE
-    else:
-        job.size = raw_received(result)
-        job.error = errno if job.size < 0 else 0
+cdef inline ssize_t job_result(const Job *job) noexcept nogil:
+    # As its own system call would have returned it, with errno.
+    return job.result if job.result >= 0 else failing(-job.result)

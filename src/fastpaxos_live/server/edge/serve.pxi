@@ -26,30 +26,45 @@ cdef inline uint32_t edge_pop(Edge self, int which) noexcept nogil:
 cdef inline void edge_queue(Edge self, uint32_t conn) noexcept nogil:
     # Read from this client in the next round, if there is something to read and the core wants it.
     cdef Socket *client = &self.conns[conn]
-    if (client.readable or client.received != NULL) and client.file >= 0 and client.lent == NULL:
+    if (client.readable or client.received != NULL) and client.file >= 0 and client.ownership == AT_LOOP:
         if replica_client_wants(self.state, conn):
             edge_push(self, TO_READ, conn)
 
 
 cdef void edge_read_clients(Edge self) noexcept nogil:
-    # Read once from each client that is in the queue now, until the core has enough. Clients with more to read queue
-    # again.
+    # Take the requests of the loop's own clients and those of each I/O thread, until the core has enough. They take
+    # turns at being first.
+    cdef uint32_t i, source, left = ROUND_CLIENTS, sources = self.io.started + 1
+    if sources == 1:
+        edge_read_own(self)
+        return
+    if self.io.in_use:
+        edge_give_ready(self)
+    self.io.first = (self.io.first + 1) % sources
+    for i in range(sources):
+        source = (self.io.first + i) % sources
+        if source == self.io.started:
+            edge_read_own(self)
+        else:
+            left -= edge_read_messages(self, &self.io.all[source].to_loop, left)
+
+
+cdef void edge_read_own(Edge self) noexcept nogil:
+    # Read once from each client that is in the queue now. Clients with more to read queue again.
     cdef uint32_t some, count = min(self.queues[TO_READ].length, <uint32_t>ROUND_CLIENTS)
-    cdef bint may_lend = edge_may_lend(self, TO_READ)
-    if not may_lend or self.jobs.in_use:
-        edge_read_first(self, count, may_lend)
-        edge_submit(self)
+    if not edge_may_lend(self, TO_READ):
+        edge_read_first(self, count)
         return
     while count and not replica_is_busy(self.state):
         some = min(count, <uint32_t>RING_JOBS_MAX)
         edge_ring_reads(self, some)
-        edge_read_first(self, some, False)
+        edge_read_first(self, some)
         count -= some
 
 
-cdef void edge_read_first(Edge self, uint32_t count, bint may_lend) noexcept nogil:
-    # Serve the first so many clients of the queue: feed what a job has read for one, or else read or lend.
-    cdef bint looks_ahead = self.jobs.taken > self.jobs.lent   # some jobs have returned with bytes
+cdef void edge_read_first(Edge self, uint32_t count) noexcept nogil:
+    # Serve the first so many clients of the queue: feed what a job has read for one, or else read.
+    cdef bint looks_ahead = self.ring.taken > 0   # some jobs have returned with bytes
     cdef uint32_t _, conn, ahead = self.queues[TO_READ].head
     cdef uint32_t far = ahead
     cdef Socket *client
@@ -74,7 +89,7 @@ cdef void edge_read_first(Edge self, uint32_t count, bint may_lend) noexcept nog
             if replica_client_wants(self.state, conn):   # else the bytes wait, as they would in the kernel
                 edge_feed_received(self, conn)
                 edge_queue(self, conn)
-        elif client.lent == NULL and not client.failed and not (may_lend and edge_lend_read(self, conn)):
+        elif client.ownership == AT_LOOP and not client.failed:
             edge_read_client(self, conn)
 
 
@@ -93,7 +108,7 @@ cdef void edge_read_client(Edge self, uint32_t conn) noexcept nogil:
         client.readable and taken < CLIENT_READ_BYTES and replica_client_wants(self.state, conn)
         and not replica_is_busy(self.state)
     ):
-        space, room = self.arrived, JOB_BYTES
+        space, room = self.arrived, PIECE_BYTES
         if taken or client.reads_here:   # a long transfer is not copied
             space = replica_client_space(self.state, conn, &room)
             room = min(room, <size_t>RECV_BYTES)
@@ -120,12 +135,12 @@ cdef void edge_read_client(Edge self, uint32_t conn) noexcept nogil:
         elif errno != EINTR:
             edge_close_client(self, conn)
             return
-    client.reads_here = taken >= JOB_BYTES
+    client.reads_here = taken >= PIECE_BYTES
     edge_queue(self, conn)
 
 
 cdef void edge_send_clients(Edge self) noexcept nogil:
-    # Like edge_read_clients.
+    # Like edge_read_own.
     cdef uint32_t conn = 0, count
     cdef size_t sent = 0
     cdef bint may_lend
@@ -136,16 +151,43 @@ cdef void edge_send_clients(Edge self) noexcept nogil:
     while count and sent < ROUND_SEND_BYTES:
         count -= 1
         conn = edge_pop(self, TO_SEND)
+        if self.conns[conn].ownership != AT_LOOP:
+            sent += edge_post_replies(self, conn)
+            continue
         if self.conns[conn].file >= 0:
             sent += edge_send_client(self, conn, may_lend)
+        if self.conns[conn].file >= 0 and (self.conns[conn].rest != NULL or self.conns[conn].kept):
+            edge_count_rest(self, conn)
         # Most clients that hang up are closed by now, and need no timer.
         if self.conns[conn].file >= 0 and self.conns[conn].hung_up and not self.conns[conn].watched:
             self.conns[conn].watched = 1
             with gil:
                 self._watch(conn)
-        if self.jobs.prepared.length == RING_JOBS_MAX and not self.jobs.in_use:
+        if self.ring.count == RING_JOBS_MAX:
             edge_submit(self)
+    edge_deliver(self)
     edge_submit(self)
+
+
+cdef void edge_count_rest(Edge self, uint32_t conn) noexcept nogil:
+    # What the kernel has refused counts as the client's memory, so the core may want to be rid of it.
+    cdef Socket *client = &self.conns[conn]
+    client.kept = client.rest != NULL
+    if not replica_client_keep(self.state, conn, client.rest_size):
+        edge_close_client(self, conn)
+
+
+cdef inline int edge_send_flags(Edge self, uint32_t conn) noexcept nogil:
+    # The reads at the head of a pipeline leave in one packet with the replies of its writes, or else after 200 ms.
+    return MSG_MORE if self.conns[conn].pipelined and replica_client_awaits(self.state, conn) else 0
+
+
+cdef inline bint edge_defers_reply(Edge self, uint32_t conn, size_t size) noexcept nogil:
+    # Whether so many bytes wait for the next round, which adds another reply.
+    if size >= PACKET_BYTES or not replica_client_calls(self.state, conn):
+        return False
+    edge_push(self, TO_SEND, conn)
+    return True
 
 
 cdef size_t edge_send_client(Edge self, uint32_t conn, bint may_lend) noexcept nogil:
@@ -155,11 +197,7 @@ cdef size_t edge_send_client(Edge self, uint32_t conn, bint may_lend) noexcept n
     cdef const char *data = NULL
     cdef size_t size = 0, total = 0
     cdef ssize_t sent
-    # The reads at the head of a pipeline leave in one packet with the replies of its writes, or else after 200 ms.
-    cdef int more = MSG_MORE if client.pipelined and replica_client_awaits(self.state, conn) else 0
-    if client.lent != NULL:
-        client.sends_next = 1
-        return 0
+    cdef int more = edge_send_flags(self, conn)
     if client.failed:
         edge_close_client(self, conn)
         return 0
@@ -168,16 +206,13 @@ cdef size_t edge_send_client(Edge self, uint32_t conn, bint may_lend) noexcept n
             edge_push(self, TO_SEND, conn)
             return total
         size = replica_client_output(self.state, conn, &data)
-        if not size:
-            break
-        if size < PACKET_BYTES and replica_client_calls(self.state, conn):   # the next round adds another reply
-            edge_push(self, TO_SEND, conn)
+        if not size or edge_defers_reply(self, conn, size):
             break
         if may_lend and edge_lend_send(self, conn, data, size, more):
             client.pipelined = 0
             replica_client_sent(self.state, conn, size)
             if replica_client_output(self.state, conn, &data) or replica_client_closing(self.state, conn):
-                client.sends_next = 1
+                self.ring.prepared[self.ring.count - 1].is_followed = True
             return total + size
         profile_after(&self.profiled, DOING_OTHER)
         sent = sock_send(client, data, min(size, <size_t>CLIENT_SEND_BYTES), more, self.records)
@@ -225,7 +260,7 @@ cdef size_t edge_end_client(Edge self, uint32_t conn) noexcept nogil:
 
 
 cdef void edge_note_hang_up(Edge self, uint32_t conn) noexcept nogil:
-    # A waiter must take no element from now on, although unread requests or a job may hold up the end of its input.
+    # A waiter must take no element from now on, although unread requests or a thread may hold up the end of its input.
     if not self.conns[conn].hung_up:
         with gil:
             self.replica.unblock_client(conn, UNBLOCK_HUNG_UP)
@@ -235,7 +270,15 @@ cdef void edge_close_client(Edge self, uint32_t conn) noexcept nogil:
     # Close a connection at once.
     cdef int file = edge_release_client(self, conn)
     replica_client_close(self.state, conn)
-    if file >= 0:
-        close(file)
+    close(file)
     with gil:
         self._gone.append((conn, -1, False))
+
+
+cdef int edge_release_client(Edge self, uint32_t conn) noexcept nogil:
+    # Free the place of a client whose socket is the loop's. Return its descriptor, which the caller closes.
+    cdef Socket *client = &self.conns[conn]
+    if client.received != NULL:
+        ring_give_back(&self.ring, client.received)
+        client.received = NULL
+    return sock_release(client)

@@ -55,7 +55,7 @@ cdef int sock_open(Socket *s, sock, session) except -1:
     s.tls = t
     s.file = sock.detach()
     s.unheard_left = 0
-    s.hung_up = s.has_ended = s.blocked = s.unread = s.reads_here = s.sends_next = s.failed = 0
+    s.hung_up = s.has_ended = s.blocked = s.unread = s.reads_here = s.failed = s.kept = s.stays = 0
     s.readable = t != NULL  # data may have come with the end of the handshake
     return 0
 
@@ -93,6 +93,23 @@ cdef inline void sock_writable(Socket *s) noexcept nogil:
 cdef bint sock_send_all(Socket *s, const char *data, size_t size, int more) noexcept nogil:
     # Send these bytes as they are, and keep what the kernel does not take. Return False if the connection has failed.
     return sock_keep_rest(s, data, size, raw_send(s, data, size, more))
+
+
+cdef bint sock_put(Socket *s, const char *data, size_t size, int more, char *buffer) noexcept nogil:
+    # The same for at most TLS_SEND_BYTES that are not encrypted yet, and also behind a rest.
+    cdef char *rest
+    if s.tls != NULL:
+        data, size = buffer, tls_encrypt(s.tls, data, size, buffer)
+        if not size:
+            return False
+    if s.rest == NULL:
+        return sock_send_all(s, data, size, more)
+    rest = <char *>realloc(s.rest, s.rest_size + size)
+    if rest != NULL:
+        memcpy(rest + s.rest_size, data, size)
+        s.rest = rest
+        s.rest_size += size
+    return rest != NULL
 
 
 cdef inline bint sock_keep_rest(Socket *s, const char *data, size_t size, ssize_t sent) noexcept nogil:
