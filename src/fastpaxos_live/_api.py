@@ -65,6 +65,7 @@ class Config(TypedDict, total=False):
     apply_work_max: int  # `apply_work` in a turn after which peers' entries wait (absent: APPLY_WORK_MAX)
     replay_work_max: int  # `apply_work` after which `feed_log` returns, though more groups follow (absent or 0: never)
     fetch_bytes: int  # of the log in one read for catch-up (absent: FETCH_BYTES)
+    long_frame_bytes: int  # the unit by which frames earn time (absent: LONG_FRAME_BYTES)
     login: int  # of the default user with the replica's `requirepass` (absent: LOGIN_ANONYMOUS, no password)
     interpreter: dict[str, Any]  # arguments for that of scripts (absent: none, and it is deterministic)
     founding: int  # of the cell, if this replica proposes its first members entry (absent: 0)

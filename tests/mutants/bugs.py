@@ -49,6 +49,8 @@ PLAN_OF = {
     "a grant ignores the lease duration": "mixed",
     "the silence follows the new setting": "mixed",
     "a longer lease is granted before its duration is durable": "mixed",
+    "a part of an entry renews the lease": "long_entries",
+    "a part of an entry is acknowledged as a whole": "long_entries",
 }
 
 # The same for connections. The others need requests that no client here sends: the model check covers them.
@@ -83,6 +85,9 @@ UNSIMULATED = {
     "the grant of a removed replica counts",
     "the promise of a removed replica counts",
     "a grant ends when another master is followed",
+    # These need a long entry, and an election within its lease.
+    "the timer of arriving bytes replaces the grant",
+    "a master reads while its entry is being taken",
 }
 
 # Exceptions that they raise before any check finds them.

@@ -4,6 +4,19 @@ from fastpaxos_live.mutants.core_mutant import Mutant
 
 MUTANTS = (
     Mutant(
+        "take a master for dead while its entry arrives", "spec/election",
+        "e.carrier, e.arriving = m.number, m.now + m.wait", "e.carrier, e.arriving = m.number, m.wait",
+        "long_entries",
+    ),
+    Mutant(
+        "give up while a majority takes an entry", "spec/reign",
+        "r.since, r.takers = m.now, NOBODY", "r.takers = NOBODY", "long_entries",
+    ),
+    Mutant(
+        "count only whole frames as signs of life", "reference/log/arrival",
+        "self._on_arriving(id, link.input, at, len(data))", "pass", "long_entries",
+    ),
+    Mutant(
         "promise before the disk write", "reference/log/events",
         "        if held.group <= self.disk.durable_group:\n",
         "        if m.type == M.M_LOGGED or held.group <= self.disk.durable_group:\n",

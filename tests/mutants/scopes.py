@@ -43,6 +43,10 @@ SCOPE_OF = {
     "the grant of a removed replica counts": "lease and a removal",
     "the promise of a removed replica counts": "lease and a removal",
     "a grant ends when another master is followed": "an old majority",
+    "a part of an entry renews the lease": "arriving bytes",
+    "a part of an entry is acknowledged as a whole": "arriving bytes",
+    "the timer of arriving bytes replaces the grant": "arriving bytes",
+    "a master reads while its entry is being taken": "arriving bytes",
 }
 # No scope can show it, only a disk that forgets: the static check finds it.
 UNEXPLORED = {"a refused propose raises the refuser"}

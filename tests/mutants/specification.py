@@ -242,6 +242,22 @@ MUTANTS = (
         "quorum(c.votes | {m.sender}, of=own.membership.members)", "quorum(c.votes | {m.sender})",
     ),
     SpecMutant("a grant ends when another master is followed", "acceptor", "a.bound = a.grant(m)", "a.bound = 0"),
+    SpecMutant(
+        "a part of an entry renews the lease", "acceptor",
+        "Ack(m.number, 0, 0)", "Ack(m.number, 0, m.now)",
+    ),
+    SpecMutant(
+        "a part of an entry is acknowledged as a whole", "acceptor",
+        "Ack(m.number, 0, 0)", "Ack(m.number, a.next(m.number), 0)",
+    ),
+    SpecMutant(
+        "the timer of arriving bytes replaces the grant", "acceptor",
+        "return m.now >= a.grant(m)", "return m.now >= (a.receiving() if a.receiving() > 0 else a.grant(m))",
+    ),
+    SpecMutant(
+        "a master reads while its entry is being taken", "reign",
+        "now < r.base(now) + LEASE_MASTER", "now < max(r.base(now), r.since) + LEASE_MASTER",
+    ),
 )  # fmt: skip
 
 # Those of connection.py.

@@ -31,6 +31,8 @@ def chart(steps: list[tuple[str, int, Any, list[str], list[dict]]]) -> str:
             text = f"learns from {what}"
         elif kind == "install":
             text = f"installs a snapshot of {what}"
+        elif kind == "part":
+            text = f"{what} > a part of an Accept"
         elif kind == "challenge":
             text = f"refused by {what}" if what else "due to boost"
         else:

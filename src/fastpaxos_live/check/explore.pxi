@@ -19,11 +19,12 @@ cdef enum Kind:
     RESIGN
     REQUEST
     CUT
+    PART
     INSTALL
 
 KINDS = (
     "deliver", "sync", "crash", "stand", "tick", "submit", "teach", "challenge", "pass", "hold", "keep", "lose", "join",
-    "leave", "resign", "request", "cut", "install",
+    "leave", "resign", "request", "cut", "part", "install",
 )  # fmt: skip
 
 
@@ -181,6 +182,18 @@ cdef bint may_tick(World *w, Node *n) noexcept nogil:
     )
 
 
+cdef uint64_t number_under_way(World *w, uint32_t sender, uint32_t receiver) noexcept nogil:
+    # Return the highest number of an Accept between the two, or 0.
+    cdef uint64_t number = 0
+    cdef uint32_t i
+    cdef Message m
+    for i in range(w.count):
+        m = unpack(w.set[i])
+        if m.type == M_ACCEPT and m.sender == sender and (w.set[i] >> 6 & 7) == receiver:
+            number = u64_max(number, m.number)
+    return number
+
+
 cdef bint possible(World *w, uint32_t kind, uint32_t r, uint32_t arg) noexcept nogil:
     cdef Node *n = &w.nodes[r]
     cdef Machines *s = &n.machines
@@ -244,6 +257,8 @@ cdef bint possible(World *w, uint32_t kind, uint32_t r, uint32_t arg) noexcept n
         )
     if kind == CUT:
         return w.used.cuts < bounds.cuts and n.applied > n.base
+    if kind == PART:
+        return w.used.parts < bounds.parts and number_under_way(w, arg, r)
     if kind == INSTALL:
         return w.used.installs < bounds.installs and arg and arg != r and w.nodes[arg].applied > s.acceptor.chosen
     return False
@@ -307,17 +322,25 @@ cdef void world_act(World *w, uint32_t kind, uint32_t r, uint32_t arg) noexcept 
         w.used.leaves += 1
         world_happen(w, n, M_LEAVE)
     elif kind == RESIGN:
-        m.type = M_RESIGN
-        m.source = arg
+        m.type, m.source = M_RESIGN, arg
         world_step(w, n, &m, 0)
     elif kind == REQUEST:
         w.used.changes += 1
         m.type = M_REQUEST
         m.members = bounds.other if arg else bounds.one
         world_step(w, n, &m, 0)
+    elif kind == PART:
+        world_receive_part(w, n, arg)
     elif kind == CUT or kind == INSTALL:
         world_compact(w, n, &w.nodes[arg if kind == INSTALL else r])
     world_settle(w, n)
+
+
+cdef void world_receive_part(World *w, Node *n, uint32_t sender) noexcept nogil:
+    cdef Message m = node_event(n, M_ARRIVING)
+    w.used.parts += 1
+    m.number, m.wait = number_under_way(w, sender, n.machines.me), 1
+    world_step(w, n, &m, 0)
 
 
 cdef void world_challenge(World *w, Node *n, uint32_t arg) noexcept nogil:
@@ -485,9 +508,10 @@ cdef class Explorer:
         for arg in range(count):
             if not self.follow(id, DELIVER, 0, arg):
                 return False
+        count = bounds.replicas + 1
         for kind in range(SYNC, INSTALL + 1):
             for r in range(1, bounds.replicas + 1):
-                for arg in range(bounds.replicas + 1 if kind in (TEACH, CHALLENGE, RESIGN, REQUEST, INSTALL) else 1):
+                for arg in range(count if kind in (TEACH, CHALLENGE, RESIGN, REQUEST, PART, INSTALL) else 1):
                     if possible(&self.world, kind, r, arg) and not self.follow(id, kind, r, arg):
                         return False
         return True

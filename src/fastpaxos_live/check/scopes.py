@@ -179,6 +179,11 @@ SCOPES = (
          "submits": 1, "teach": 0, **TIME},
     ),
     Scope(
+        "arriving bytes", "three ticks, a write of which a part arrives, an election",
+        {"instances": 3, "rounds": 2, "coordinators": 2, "stands": 1, "crashes": 0, "beats": 0, "ticks": 3,
+         "submits": 1, "parts": 1, "teach": 0, **TIME},
+    ),
+    Scope(
         "hand-over", "a master with a write in flight hands over while all grants last; a restart",
         {**HAND_OVER, "rounds": 2, "stands": 1, "crashes": 1, "submits": 1},
     ),

@@ -4,7 +4,7 @@
 # a message to itself at once. A message to a peer goes into a set that only grows, from which it can arrive at any
 # time, again and again: so messages are lost, late, repeated and reordered. A message that waits leaves with the next
 # sync. The election machine does not run: a replica may run for election at any time, which covers all its decisions.
-# The same holds for giving up (Lost).
+# The same holds for giving up (Lost). That machine only notes arriving bytes, since the others can read its timer.
 
 cdef enum:
     INSTANCES_MAX = 5      # 1..INSTANCES_MAX - 1
@@ -55,7 +55,7 @@ cdef struct Node:
     Waiting waiting[WAITING_MAX]
 
 cdef struct Used:          # how much of each bound the steps so far have used
-    uint8_t crashes, stands, boosts, submits, beats, losses, cuts, installs, leaves, changes, borrows
+    uint8_t crashes, stands, boosts, submits, beats, losses, cuts, installs, leaves, changes, borrows, parts
 
 cdef struct World:
     Node nodes[REPLICAS_MAX + 1]
@@ -104,6 +104,7 @@ cdef struct Bounds:
     uint8_t installs       # replicas get another one's snapshot, up to this number of times
     uint8_t leaves         # masters begin a hand-over, up to this number of times
     uint8_t tokens         # when a master crashes, its token may reach the others
+    uint8_t parts          # a part of an Accept arrives, up to this number of times
     uint8_t mistake        # a Mistake
 
 cdef enum Mistake:         # they are the host's, so no mutant of the machines has them
@@ -272,7 +273,7 @@ cdef void world_step(World *w, Node *n, const Message *m, uint8_t value) noexcep
     cdef uint32_t machine, i
     cdef int row
     for machine in range(MACHINES):
-        if machine == ELECTION_MACHINE:
+        if machine == ELECTION_MACHINE and m.type != M_ARRIVING:
             continue
         if machines_candidates(machine, &n.machines, m) > 1:
             fail(b"two rows can take the same event")
@@ -656,6 +657,8 @@ cdef bint world_is_obsolete(World *w, uint64_t x) noexcept nogil:
     if m.type == M_ACK or m.type == M_HEARTBEAT_ACK:
         if m.number <= n.disk_promised and not reigns:
             return not stands
+        if m.type == M_ACK and not m.instance:
+            return False           # it moves a timer
         return reigns and m.instance <= s.reign.acked[m.sender] and m.sent <= s.reign.heard[m.sender]
     return False
 

@@ -25,7 +25,8 @@ class Acceptor:
     def grant(a, m): return a.until if a.master != m.sender else a.bound
     def other(a, m): return own.election.grace_until if owner(a.promised) != m.sender else 0
     def excused(a): return own.election.announced if own.election.announcer == a.master else 0
-    def bars(a, m): return max(a.grant(m), a.silent_until, a.excused())
+    def receiving(a): return own.election.arriving if own.election.carrier >= a.promised else 0
+    def bars(a, m): return max(a.grant(m), a.silent_until, a.excused(), a.receiving())
     def busy(a, m): return max(a.bars(m), a.rival(m), own.coordinator.receiving_until, a.other(m))
 
     def note_commit(a, m):
@@ -69,6 +70,10 @@ class Acceptor:
         when(m.number >= a.promised, m.number == a.reign, m.instance < a.next(m.number))
         a.follow(m)
         reply(Ack(m.number, a.last, a.granted(m)), after=persist())
+
+    def receive(a: "silent | voting", m: Arriving):  # this answer promises, accepts and grants nothing
+        when(m.number >= a.promised)
+        send(owner(m.number), Ack(m.number, 0, 0))
 
     def enter(a, m: Heartbeat):  # this replica missed the election: catch up on the promise
         when(a.yields(m))
@@ -151,5 +156,5 @@ class Acceptor:
         if m.now < a.until and owner(a.promised) == a.master:  # writes may be waiting for its vote
             send(a.master, Nack(a.promised, a.next(a.promised)))
 
-    ignore(Logged, Learn, Release, Gone, Tick, Included, Excluded)
+    ignore(Logged, Learn, Release, Gone, Tick, Included, Excluded, Arriving)
     ignore("nonvoting", Prevote, Propose, Accept)

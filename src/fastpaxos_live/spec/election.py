@@ -17,15 +17,20 @@ class Election:
     announcer: Replica                     # the master that last announced a long step
     announced: Time                        # until when that step may last
     unfinished: Time                       # the time that it asked for; 0: it has said that the step is over
+    carrier: Number                        # of the last long Accept that was arriving; heartbeats queue behind it
+    arriving: Time                         # until when its bytes show that its sender lives
 
     def excused(e): return e.announced if e.announcer == own.acceptor.master else 0  # silence until then means nothing
+    def receiving(e): return e.arriving if e.carrier >= own.acceptor.promised else 0  # its sender may be a new master
+    def awaited(e): return max(e.excused(), e.receiving() if owner(e.carrier) == own.acceptor.master else 0)
     def inherits(e): return e.unfinished > 0  # a successor may find the entry of that step
     def busy(e): return own.coordinator.state != "idle" or own.reign.state != "idle"
     def granted(e): return own.acceptor.until if own.acceptor.master != me else 0
     def patience(e): return PATIENCE + stagger(own.acceptor.master) if e.granted() != e.suspected else 0
     def silent(e): return max(e.granted(), e.excused())
     def unsuspected(e, m): return e.suspected != own.acceptor.until or m.now < e.excused()
-    def due(e): return max(e.pause, e.grace_until, own.acceptor.silent_until, e.silent() + e.patience())
+    def stopped(e): return e.receiving() + PATIENCE + stagger(owner(e.carrier)) if e.receiving() > 0 else 0
+    def due(e): return max(e.pause, e.grace_until, own.acceptor.silent_until, e.silent() + e.patience(), e.stopped())
     def enough(e, m): return quorum(e.votes | {m.sender}, of=own.membership.members)
     def best(e, m): return max(e.target, m.commit)
     def later(e, m): return m.now + min(m.wait, LEASE_GRANT)
@@ -43,7 +48,7 @@ class Election:
 
     def suspect_master(e, m, peer: Replica):  # ask for votes as soon as the grant is over
         e.suspected, e.pause = own.acceptor.until, max(e.pause, max(own.acceptor.until, m.now) + stagger(peer))
-        e.announced = 0
+        e.announced, e.arriving = 0, 0 if owner(e.carrier) == peer else e.arriving
 
     def begin(e, m: Start):
         e.pause = own.acceptor.silent_until + jitter()
@@ -60,6 +65,10 @@ class Election:
         when(m.source == own.acceptor.master, e.unsuspected(m))
         e.suspect_master(m, m.source)
 
+    def cut_off(e, m: Disconnected):  # a new master is not followed before its first whole frame
+        when(otherwise, e.receiving() > 0, m.source == owner(e.carrier))
+        e.suspect_master(m, m.source)
+
     def freed(e, m: Freed):  # a broken connection may have set a later time already
         e.pause, e.grace_until = 0, 0
         e.suspect_master(m, own.acceptor.master)
@@ -72,6 +81,11 @@ class Election:
     def excuse(e, m: Busy):  # only timers heed it: no grant, promise or sub-lease does
         when(m.number >= own.acceptor.promised)
         e.announcer, e.announced, e.unfinished = m.sender, m.now + m.wait, m.wait
+
+    def receive(e, m: Arriving):  # the same. The kernel of a dead master still sends what it has
+        when(m.number >= own.acceptor.promised, m.number > own.acceptor.ended)
+        e.carrier, e.arriving = m.number, m.now + m.wait
+        become("idle")
 
     def answered(e: "asking", m: PrevoteReply):
         when(m.number == e.number, m.yes, not e.enough(m))
@@ -116,7 +130,7 @@ class Election:
 
     def released(e, m: Release):  # give the successor time to win
         when(m.number >= own.acceptor.promised)
-        e.pause, e.announced = m.now + grace_period() + jitter(), 0
+        e.pause, e.announced, e.arriving = m.now + grace_period() + jitter(), 0, 0
         become("idle")
 
     def timed_out(e: "asking", m: Tick):
@@ -130,7 +144,7 @@ class Election:
         become("idle")
 
     def lost(e, m: Lost):
-        e.announced = 0
+        e.announced, e.arriving = 0, 0
         e.back_off(m)
 
-    ignore(Tick, Followed, Logged, Disconnected, Prevote, Propose, Release, Busy)
+    ignore(Tick, Followed, Logged, Disconnected, Prevote, Propose, Release, Busy, Arriving)

@@ -20,7 +20,7 @@ ACCEPT = 1
 payload = value. Also a log record"""
 ACK = 2
 """number, instance (cumulative), sent (echo; 0: no lease was granted), extra = bytes by which the sender's log may
-still grow, 0: no limit"""
+still grow, 0: no limit. With instance 0 and sent 0: a long ACCEPT is arriving"""
 HEARTBEAT = 3
 """number, instance = last proposed, commit, sent, extra = as in ACCEPT, flags = how many instances up to that one are
 not on the sender's disk yet, 255: as many or more; payload = a HashRecord"""

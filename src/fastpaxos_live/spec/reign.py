@@ -10,7 +10,8 @@ class Reign:
     epoch: Instance                        # instance of its epoch value; 0: not proposed yet
     acked: Map[Replica, Instance]          # each replica has everything up to here on disk, at this number
     heard: Map[Replica, Time]              # send time of the newest frame that each replica answered
-    since: Time                            # start of the mastership or of its members; while it opens, of the last commit
+    since: Time                            # when it last began, got new members, committed while opening, or was `taken`
+    takers: Replicas                       # have said since then that a long Accept is arriving
     beat: Time                             # time of the next heartbeat
 
     def commit(r): return own.acceptor.chosen
@@ -31,6 +32,11 @@ class Reign:
 
     def hear(r, m):
         r.heard[m.sender] = max(r.heard[m.sender], m.sent)
+
+    def taken(r, m):  # heartbeats queue behind a long Accept. While a majority takes it, it waits, but has no lease
+        r.takers = r.takers | {m.sender}
+        if quorum(r.takers | exceeding(r.heard, r.since) | {me}, of=own.membership.members):
+            r.since, r.takers = m.now, NOBODY
 
     def commit_ready(r, m):
         if r.ready() > r.commit():
@@ -83,6 +89,8 @@ class Reign:
         when(m.number == r.number)
         r.acked[m.sender] = max(r.acked[m.sender], m.instance)
         r.hear(m)
+        if m.instance == 0:
+            r.taken(m)
         r.commit_ready(m)
 
     def unblocked(r: "opening | serving", m: Unblocked):

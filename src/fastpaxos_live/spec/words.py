@@ -16,7 +16,7 @@ Entry = message(number=Number, commit=Instance, instance=Instance, accepted=Numb
 Promise = message(number=Number, commit=Instance, high=Instance)
 Reject = message(number=Number, promised=Number)
 Accept = message(number=Number, instance=Instance, commit=Instance, sent=Time, value=Span, lease=Time)
-Ack = message(number=Number, instance=Instance, sent=Time)  # cumulative: everything up to the instance
+Ack = message(number=Number, instance=Instance, sent=Time)  # everything up to the instance; 0: an Accept is arriving
 Heartbeat = message(number=Number, instance=Instance, commit=Instance, sent=Time, lease=Time)
 HeartbeatAck = message(number=Number, sent=Time)
 Nack = message(number=Number, instance=Instance)  # the next instance that the sender can accept
@@ -53,6 +53,7 @@ Followed = event()  # this replica's acceptor promised or followed another repli
 Stand = event(number=Number)  # propose this number
 # More bytes of an Entry for the current attempt arrived. yes: the entry was here before, and extends the deadline once.
 Progress = event(source=Replica, commit=Instance, instance=Instance, yes=Bool)
+Arriving = event(number=Number, wait=Time)  # more bytes of a long Accept: they show for that long that its sender lives
 Go = event()  # the commit index has grown
 Elected = event(number=Number, high=Instance)
 Boosted = event(number=Number)

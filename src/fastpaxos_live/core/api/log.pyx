@@ -29,6 +29,7 @@ cdef int settings_from_config(LogSettings *s, dict config) except -1:
     s.replay_work_max = config.get("replay_work_max", 0)
     s.relief_bytes = config.get("relief_bytes", 0)
     s.fetch_bytes = config.get("fetch_bytes", FETCH_BYTES)
+    s.long_frame_bytes = max(1, config.get("long_frame_bytes", LONG_FRAME_BYTES))
     s.level_max = config.get("level_max", LEVEL_MAX)
     s.level_stored = config.get("level_stored", 0)
     s.founding = config.get("founding", 0)

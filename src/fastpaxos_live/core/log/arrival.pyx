@@ -18,7 +18,7 @@ cdef bint log_fed(Log *log, uint32_t peer, uint32_t channel, size_t size) noexce
         if n == 0:
             break
         if <size_t>n > buf_size(&link.input):
-            arrival_on_partial(log, peer, data)
+            arrival_on_partial(log, peer, channel, size)
             break
         memcpy(&h, data, HEADER_BYTES)
         log_before_lap(log, <uint64_t>n)
@@ -215,16 +215,32 @@ cdef void arrival_on_message(Log *log, uint32_t peer, const Head *h, const char 
         catchup_maybe_fetch(log, peer, h)
 
 
-cdef void arrival_on_partial(Log *log, uint32_t peer, const char *data) noexcept nogil:
-    # Extend timeouts when the header of a long frame is here, but not all of its payload.
+cdef void arrival_on_partial(Log *log, uint32_t peer, uint32_t channel, size_t new) noexcept nogil:
+    # Extend timeouts when the header of a long frame is here, but not all of its payload. `new` bytes have just come.
+    cdef Buf *input = &log.peers[peer].links[channel].input
     cdef Coordinator *c = &log.machines.coordinator
     cdef Head h
-    memcpy(&h, data, HEADER_BYTES)
+    memcpy(&h, input.data + input.start, HEADER_BYTES)
     debug_expect(h.magic == FRAME_MAGIC and h.length > HEADER_BYTES, b"a partial frame must have a valid header")
     if c.state == COORDINATOR_PREPARING and h.type == ENTRY and h.number == c.number:
         arrival_raise_progress(log, peer, &h, arrival_repetition_counts(log, peer, &h, False))
     elif h.type == LEARN:
         log.catchup.at = log.now
+    elif h.length >= log.settings.long_frame_bytes and not channel and h.type == ACCEPT:
+        arrival_on_arriving(log, peer, h.number, new, buf_size(input) < new + HEADER_BYTES)
+
+
+cdef void arrival_on_arriving(Log *log, uint32_t id, uint64_t number, size_t new, bint is_first) noexcept nogil:
+    # Take the `new` bytes of a long ACCEPT for a heartbeat, as of the time up to which its bytes have paid.
+    cdef Peer *peer = &log.peers[id]
+    cdef Message m = paxos_event(log, M_ARRIVING)
+    cdef uint64_t until, earned_us = new * ARRIVING_US // log.settings.long_frame_bytes
+    peer.paid_until = log.now if is_first else u64_min(log.now, peer.paid_until + earned_us)
+    until = peer.paid_until + log.settings.lease_us
+    if log.now >= peer.arriving_at + log.settings.beat_us and until > log.now:
+        if host_owner(&log.machines, number) == id:
+            peer.arriving_at, m.number, m.wait = log.now, number, until - log.now
+            paxos_step(log, &m, NULL)
 
 
 cdef void arrival_raise_progress(Log *log, uint32_t peer, const Head *h, bint counts) noexcept nogil:

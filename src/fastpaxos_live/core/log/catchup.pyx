@@ -89,7 +89,7 @@ cdef bint catchup_may_fetch(Log *log) noexcept nogil:
     cdef uint32_t doublings = min(log.peers[c.peer].fetch_timeouts + c.backoff, <uint32_t>DOUBLINGS)
     if c.peer and (log.now < c.at + (2 * log.settings.beat_us << doublings) or buf_size(&log.pending.frames)):
         return False
-    if not log.disk.out_of_space and disk_backlog(&log.disk) <= 2 * DISK_BYTES_HIGH:
+    if not log.disk.out_of_space and not disk_is_overrun(&log.disk):
         return True
     return log.now >= log.catchup.at + FULL_BEATS * log.settings.beat_us
 

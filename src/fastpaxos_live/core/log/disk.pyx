@@ -31,6 +31,9 @@ cdef struct LogDisk:
     uint64_t writing_end       # position at which that group ends
     uint64_t writing_since     # when the last group was handed to the disk
     uint64_t excused_until     # a master stays despite this write until then, since the other disks are slow, too
+    uint64_t long_us           # that the group being written may take besides, for its length
+    uint64_t huge_bytes        # of the last frame above DISK_BYTES_HIGH
+    uint64_t huge_group        # the group with that frame
     uint64_t announced_at      # when a long step was last announced, which happens each heartbeat; 0: it has ended
     uint64_t slow_us           # the longest of the last writes; each further sync halves it
     uint64_t slow_at           # when `slow_us` was last set
@@ -68,6 +71,8 @@ cdef uint64_t disk_append(LogDisk *d, const Head *h, const char *payload) noexce
         d.open.end += HEADER_BYTES   # space for the header of the group
     frame_put(&d.open, h, payload)
     d.sealed = 0
+    if h.length > DISK_BYTES_HIGH:
+        d.huge_bytes, d.huge_group = h.length, d.group
     if h.type == PROMISED:
         d.sync = True
     return position
@@ -99,9 +104,19 @@ cdef inline bint log_is_late(Log *log) noexcept nogil:
     return disk_backlog(&log.disk) > DISK_BYTES_HIGH
 
 
+cdef inline bint disk_is_overrun(LogDisk *d) noexcept nogil:
+    # Whether the disk is so far behind that entries are dropped. One huge entry does not make it so.
+    return disk_backlog(d) > 2 * DISK_BYTES_HIGH + (d.huge_bytes if d.huge_group > d.durable_group else 0)
+
+
+cdef inline uint64_t disk_storing_us(Log *log, uint64_t size) noexcept nogil:
+    # Return how much longer than usual a disk may take to write or read that many bytes.
+    return 0 if size < log.settings.long_frame_bytes else size // log.settings.long_frame_bytes * STORING_US
+
+
 cdef inline bint disk_is_stalled(LogDisk *d, uint64_t now) noexcept nogil:
     # Whether a write hangs without an error. On a disk that is merely slow, it does not.
-    return disk_is_busy(d) and now > d.writing_since + u64_max(d.stall_us, 2 * d.slow_us)
+    return disk_is_busy(d) and now > d.writing_since + d.long_us + u64_max(d.stall_us, 2 * d.slow_us)
 
 
 cdef inline void disk_excuse(LogDisk *d, uint64_t sent, uint64_t now) noexcept nogil:
@@ -230,6 +245,7 @@ cdef size_t log_drain(Log *log, uint64_t *position, const char **data, bint *syn
     size = disk_drain(&log.disk, a.promised, a.chosen, position, data, sync)
     if size:
         log.disk.writing_since, log.disk.excused_until = log.now, 0
+        log.disk.long_us = disk_storing_us(log, size)
         for id in range(1, log.replicas + 1):
             log.peers[id].acked_before_write = log.machines.reign.acked[id]
         if log.disk.skips_to > log.disk.base:
@@ -295,7 +311,7 @@ cdef bint disk_durable(LogDisk *d, uint64_t position) noexcept nogil:
     d.durable_group = d.writing
     d.last_durable = d.durable_position
     d.durable_position = d.writing_end
-    d.writing = d.replacing = 0
+    d.writing = d.replacing = d.long_us = 0
     buf_trim(&d.closed, 4 * BATCH_BYTES)
     return True
 

@@ -249,7 +249,7 @@ cdef uint32_t log_master(Log *log) noexcept nogil:
     cdef uint64_t until
     if log_serving(log):
         return log.me
-    until = u64_max(a.until, election_excused(&log.machines))
+    until = u64_max(a.until, election_awaited(&log.machines))
     return a.master if a.master and a.master != log.me and log.now < until and log.peers[a.master].links[1].up else 0
 
 
@@ -416,7 +416,7 @@ cdef inline uint64_t log_memory(const Log *log) noexcept nogil:
 cdef inline bint log_is_caught_up(Log *log) noexcept nogil:
     # Whether this replica is the master, or keeps up with one.
     return log_serving(log) or lag_is_caught_up(log) or (
-        log.now < election_excused(&log.machines) and not lag_behind(log))
+        log.now < election_awaited(&log.machines) and not lag_behind(log))
 
 
 cdef void log_status(Log *log, LogStatus *status) noexcept nogil:
@@ -440,12 +440,12 @@ cdef void log_status(Log *log, LogStatus *status) noexcept nogil:
     status.holders = log.machines.lessor.holders
     for id in range(1, log.replicas + 1):
         status.linked[id] = id == log.me or log.peers[id].links[0].up and log.peers[id].links[1].up
-        status.silent_us[id] = log.now - r.heard[id]
+        status.silent_us[id] = log.now - u64_max(r.heard[id], log.peers[id].taking_at)
         status.acked[id] = u64_max(r.acked[id], log.peers[id].committed)
         status.lags[id] = id != log.me and peer_lags(log, id)
         status.named[id] = log.members.records[id].standing != REMOVED
         status.heard[id] = serving and log_is_voter(log, id) and (
-            id == log.me or log.now < r.heard[id] + log.machines.lease_grant)
+            id == log.me or status.silent_us[id] < log.machines.lease_grant)
 
 
 cdef uint64_t log_standing(Log *log) noexcept nogil:

@@ -78,6 +78,10 @@ cdef struct Peer:
     uint64_t repeat_number       # sequence number of the promise that it repeats after a reconnect
     uint64_t repeat_from         # last entry received when the current repetition began
     uint64_t repeat_before       # last entry received when the previous repetition began
+    # Long ACCEPTs, which hold up the heartbeats.
+    uint64_t paid_until          # the bytes of its present one have earned the time up to here
+    uint64_t arriving_at         # when the machines last heard of one
+    uint64_t taking_at           # when it last said that one of this replica is arriving
 
 
 # Links.
@@ -258,7 +262,9 @@ cdef void peer_note_progress(Log *log, uint32_t id, const Head *h) noexcept nogi
     cdef Peer *peer = &log.peers[id]
     debug_expect(h.sender == id, b"a frame must report the progress of its sender")
     peer.heard_at = log.now
-    if h.type == ACK:
+    if h.type == ACK and not h.instance:
+        peer.taking_at = log.now
+    elif h.type == ACK:
         peer.stored = u64_max(peer.stored, h.instance)
         peer.paused_until = 0
         peer.window.until = 0   # it takes ACCEPTs, which bring the same entries

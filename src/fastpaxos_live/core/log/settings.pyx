@@ -20,6 +20,7 @@ cdef struct LogSettings:
     uint64_t apply_work_max   # budget of a turn; further entries from peers wait
     uint64_t replay_work_max  # work after which a step of the replay ends; 0: no limit
     uint64_t fetch_bytes      # of the log in one read for catch-up
+    uint64_t long_frame_bytes  # the unit by which frames earn time
     uint64_t relief_bytes     # of a full log, that only deletions and reads may use
     uint32_t level_max        # the highest level that it supports
     uint32_t level_stored     # that its directory has recorded; 0: the driver records none

@@ -64,7 +64,7 @@ cdef bint space_drops(Log *log, const Head *h, const char *value) noexcept nogil
     # that a new master needs, as long as they fit into its files. The same holds for an entry that is in the log
     # already and turns out to be chosen: it is written once more.
     cdef ValueHead v
-    if disk_backlog(&log.disk) > 2 * DISK_BYTES_HIGH:
+    if disk_is_overrun(&log.disk):
         paxos_drop(log, DROP_DISK_LATE)
         return True
     if not disk_is_full(&log.disk, h.length - HEADER_BYTES):

@@ -6,7 +6,15 @@ from ...codec.frames import BadFrame, Frame, frame_decode, frame_length, value_l
 from ...spec import formats as F
 from ...spec.drops import DROP_FAR, DROP_NEEDLESS, DROP_REPLACED, DROP_SOON, DROP_UNASKED
 from ...spec.levels import LEVEL_TOKENS
-from ...spec.limits import CHANNEL_RESERVE, INSTANCE_MAX, REPLICAS_MAX, ROUNDS_AHEAD_MAX, SLOTS, SPAN_US_MAX
+from ...spec.limits import (
+    ARRIVING_US,
+    CHANNEL_RESERVE,
+    INSTANCE_MAX,
+    REPLICAS_MAX,
+    ROUNDS_AHEAD_MAX,
+    SLOTS,
+    SPAN_US_MAX,
+)
 from . import machines as M
 from .catchup import CatchUp, FetchServer
 from .divergence import Divergence
@@ -71,6 +79,8 @@ class Arrival:
             while at < size and (n := frame_length(seed, link.input, at)):
                 if at + n > size:
                     self._on_partial(id, link.input, at)
+                    if n >= self.settings.long_frame_bytes and not channel and link.input[at + 13] == F.ACCEPT:
+                        self._on_arriving(id, link.input, at, len(data))
                     break
                 frame = frame_decode(seed, link.input, at, n)
                 if frame.sender != id or not self._is_valid(frame):
@@ -201,6 +211,16 @@ class Arrival:
                 self.events.raise_event(M.M_PROGRESS, source=id, commit=commit, instance=instance, yes=counts)
         elif data[at + 13] == F.LEARN:
             self.catchup.at = self.clock.now
+
+    def _on_arriving(self, id: int, data: bytearray, at: int, new: int) -> None:
+        """Take the `new` bytes of a long ACCEPT for a heartbeat, as of the time up to which its bytes have paid."""
+        peer, s, now = self.peers[id], self.settings, self.clock.now
+        is_first = len(data) - at < new + F.HEADER_BYTES
+        peer.paid_until = now if is_first else min(now, peer.paid_until + new * ARRIVING_US // s.long_frame_bytes)
+        number, until = int.from_bytes(data[at + 24 : at + 32], "little"), peer.paid_until + s.lease_us
+        if now >= peer.arriving_at + s.beat_us and until > now and Questions.owner(number) == id:
+            peer.arriving_at = now
+            self.events.raise_event(M.M_ARRIVING, number=number, wait=until - now)
 
     def _repetition_counts(self, id: int, commit: int, instance: int, whole: bool) -> bool:
         """Return whether an ENTRY that was received before extends the election's deadline.

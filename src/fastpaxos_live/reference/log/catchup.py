@@ -14,7 +14,7 @@ from ...codec.frames import BadFrame, Frame, frame_decode
 from ...spec.drops import DROP_ASKED, DROP_BUSY, DROP_NEEDLESS
 from ...spec.formats import ACCEPT, FETCH, FETCHED, FETCHED_ALL, FETCHED_COMPACTED, FETCHED_DIVERGED, HASH_KNOWN, LEARN
 from ...spec.levels import LEVEL_MEMBERS
-from ...spec.limits import DISK_BYTES_HIGH, FETCH_AHEAD_MAX, SERVED_MAX
+from ...spec.limits import FETCH_AHEAD_MAX, SERVED_MAX
 from . import machines as M
 from .disk import LogDisk
 from .divergence import Divergence
@@ -106,7 +106,7 @@ class CatchUp:
             timeout = 2 * beat_us << min(self.peers[self.peer].fetch_timeouts + self.backoff, DOUBLINGS)
             if now < self.at + timeout or self.pending.frames:
                 return False
-        drops = self.disk.out_of_space or self.disk.backlog() > 2 * DISK_BYTES_HIGH
+        drops = self.disk.out_of_space or self.disk.is_overrun()
         return not drops or now >= self.at + FULL_BEATS * beat_us
 
     def fetch(self, peer: int, is_ahead: bool = False) -> None:

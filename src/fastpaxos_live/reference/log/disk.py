@@ -62,6 +62,9 @@ class LogDisk:
     space: tuple[int, int] = (0, 0)  # `limit` and `end` as the free space has them, while `is_unlinked` overrides them
     is_unlinked: bool = False  # the open file is lost, and no other can be made
     skips_to: int = 0  # the group after the open one begins here, if that is later
+    long_us: int = 0  # that the group being written may take besides, for its length
+    huge_bytes: int = 0  # of the last frame above DISK_BYTES_HIGH
+    huge_group: int = 0  # the group with that frame
 
     def note_limit(self, position: int, end: int) -> None:
         """See `_api.LogInterface.limit_log`."""
@@ -105,6 +108,8 @@ class LogDisk:
         self.frames.append(frame)
         self.size += len(frame)
         self.sealed = 0
+        if len(frame) > DISK_BYTES_HIGH:
+            self.huge_bytes, self.huge_group = len(frame), self.group
         if frame[13] == PROMISED:
             self.sync = True
         return position
@@ -129,6 +134,10 @@ class LogDisk:
         """Return whether the disk falls behind."""
         return self.backlog() > DISK_BYTES_HIGH
 
+    def is_overrun(self) -> bool:
+        """Return whether the disk is so far behind that entries are dropped. One huge entry does not make it so."""
+        return self.backlog() > 2 * DISK_BYTES_HIGH + (self.huge_bytes if self.huge_group > self.durable_group else 0)
+
     def is_busy(self) -> bool:
         """Return whether the open group has to wait."""
         return self.writing > 0 or self.is_held or self.awaits_policy
@@ -145,7 +154,7 @@ class LogDisk:
 
     def is_stalled(self, now: int) -> bool:
         """Return whether a write hangs without an error. On a disk that is merely slow, it does not."""
-        return self.is_busy() and now > self.writing_since + max(self.stall_us, 2 * self.slow_us)
+        return self.is_busy() and now > self.writing_since + self.long_us + max(self.stall_us, 2 * self.slow_us)
 
     def overhead(self) -> int:
         """Return the most log space that an entry takes besides its value: a frame in a group of its own."""
@@ -223,7 +232,7 @@ class LogDisk:
         self.durable_group = self.writing
         self.last_durable = self.durable_position
         self.durable_position = self.writing_end
-        self.writing = self.replacing = 0
+        self.writing = self.replacing = self.long_us = 0
         return True
 
     def measure(self, now: int) -> None:

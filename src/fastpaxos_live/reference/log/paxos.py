@@ -209,7 +209,7 @@ class PaxosLog:
         a, me = self.acceptor, self.settings.replica
         if self.serving():
             return me
-        until = max(a.until, M.election_excused(self.machines))
+        until = max(a.until, M.election_awaited(self.machines))
         return a.master if a.master != me and self.time.now < until and self.peers[a.master].links[1].up else 0
 
     def _reign_of(self, peer: int) -> int:
@@ -602,6 +602,7 @@ class PaxosLog:
         write = self.disk.drain(self.acceptor.promised, self.acceptor.chosen)
         if write is not None:
             self.disk.writing_since, self.disk.excused_until = self.time.now, 0
+            self.disk.long_us = self.settings.storing_us(len(write.data))
             for peer, acked in zip(self.peers, self.reign.acked, strict=False):
                 peer.acked_before_write = acked
         return write
@@ -682,7 +683,7 @@ class PaxosLog:
 
     def _is_caught_up(self) -> bool:
         """Return whether this replica is the master, or keeps up with one."""
-        is_excused = self.time.now < M.election_excused(self.machines)
+        is_excused = self.time.now < M.election_awaited(self.machines)
         return self.serving() or self.lag.is_caught_up() or is_excused and not self.lag.behind()
 
     def status(self) -> LogStatus:
@@ -691,7 +692,8 @@ class PaxosLog:
         now, me = self.time.now, self.settings.replica
         named = [id for id in ids if self.members.records[id].standing != REMOVED]
         voters = filter(self.is_voter, ids) if self.serving() else ()
-        heard = [id for id in voters if id == me or now < r.heard[id] + self.settings.lease_us]
+        heard_at = {id: max(r.heard[id], peers[id].taking_at) for id in ids}
+        heard = [id for id in voters if id == me or now < heard_at[id] + self.settings.lease_us]
         return LogStatus(
             number=r.number if r.state != M.REIGN_IDLE else a.promised,
             promised=a.promised,
@@ -711,7 +713,7 @@ class PaxosLog:
             linked=[id for id in ids if id == me or peers[id].links[0].up and peers[id].links[1].up],
             heard=heard,
             lagging=[id for id in heard if id != me and self.progress.lags(id)],
-            silent_us={id: now - r.heard[id] for id in named},
+            silent_us={id: now - heard_at[id] for id in named},
             acked={id: max(r.acked[id], peers[id].committed) for id in named},
         )
 

@@ -145,6 +145,10 @@ class Peer:
     repeat_from: int = 0  # last entry received when the current repetition began
     repeat_before: int = 0  # last entry received when the previous repetition began
     first_asked: int = 0  # the master's commit index that its first request to rejoin named
+    # Long ACCEPTs, which hold up the heartbeats.
+    paid_until: int = 0  # the bytes of its present one have earned the time up to here
+    arriving_at: int = 0  # when the machines last heard of one
+    taking_at: int = 0  # when it last said that one of this replica is arriving
 
 
 @dataclass(slots=True)
@@ -160,7 +164,9 @@ class Progress:
         """Note what a frame says about the log of its sender."""
         peer, type = self.peers[sender], frame.type
         peer.heard_at = self.clock.now
-        if type == ACK:
+        if type == ACK and not frame.instance:
+            peer.taking_at = self.clock.now
+        elif type == ACK:
             peer.stored = max(peer.stored, frame.instance)
             peer.paused_until = 0
             peer.window.until = 0  # it takes ACCEPTs, which bring the same entries

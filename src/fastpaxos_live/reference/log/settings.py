@@ -5,7 +5,7 @@ from typing import Protocol
 
 from ...codec.frames import Frame
 from ...spec.levels import LEVEL_MAX
-from ...spec.limits import APPLY_WORK_MAX, FETCH_BYTES, GROUP_ALIGN, SEGMENT_BYTES
+from ...spec.limits import APPLY_WORK_MAX, FETCH_BYTES, GROUP_ALIGN, LONG_FRAME_BYTES, SEGMENT_BYTES, STORING_US
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,6 +35,11 @@ class LogSettings:
     sub_leases: bool = False
     founding: int = 0
     relief_bytes: int = 0
+    long_frame_bytes: int = LONG_FRAME_BYTES
+
+    def storing_us(self, size: int) -> int:
+        """Return how much longer than usual a disk may take to write or read that many bytes."""
+        return size // self.long_frame_bytes * STORING_US
 
     @classmethod
     def of(cls, config: dict) -> "LogSettings":

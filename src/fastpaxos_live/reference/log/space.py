@@ -5,7 +5,6 @@ from dataclasses import dataclass
 from ...codec.frames import Frame, value_header
 from ...spec.drops import DROP_DISK_FULL, DROP_DISK_LATE
 from ...spec.formats import ACCEPT, OPERATIONS, VALUE_BYTES, VOTER
-from ...spec.limits import DISK_BYTES_HIGH
 from .disk import LogDisk
 from .entries import Entries
 from .machines import Reign
@@ -71,7 +70,7 @@ class Space:
         for an entry that is in the log already and turns out to be chosen: it is written once more.
         """
         disk = self.disk
-        if disk.backlog() > 2 * DISK_BYTES_HIGH:
+        if disk.is_overrun():
             self.dropped[DROP_DISK_LATE] += 1
             return True
         if not disk.is_full(len(frame.payload)):

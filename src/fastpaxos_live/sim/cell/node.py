@@ -575,6 +575,7 @@ class Node:
             feed_bytes=plan.feed_bytes, busy_us_max=plan.busy_us, step_cost_max=plan.step_cost_max,
             # States are small here. So with short turns, catch-up has many parts, and values wait for their turn.
             fetch_bytes=self._fetch_bytes(), apply_work_max=min(plan.work_max // 8, APPLY_WORK_MAX),
+            long_frame_bytes=plan.long_frame_bytes,
         )  # fmt: skip
 
     def crash(self) -> None:

@@ -6,7 +6,7 @@ from typing import Any, NamedTuple
 
 from ...disk.snapshots import KEPT
 from ...spec.levels import LEVEL_MAX
-from ...spec.limits import FEED_BYTES
+from ...spec.limits import FEED_BYTES, LONG_FRAME_BYTES
 from ...spec.operations import SCRIPT_COST_MAX
 
 ALWAYS_MOVED = 1  # `redirect`
@@ -147,6 +147,8 @@ class Plan:
     relief_bytes: int = 0  # of a full log, that only deletions and reads may use
     slow_sync_us: int = 0  # at a majority, after the run (`sim/checks/sick.py`); 0: none
     sync_mark: bool = False  # replicas sync the mark of the log with each group
+    long_frame_bytes: int = LONG_FRAME_BYTES  # from this length on, frames earn time by their bytes
+    long_entry: bool = False  # one is written after the run (`sim/checks/long_entry.py`)
 
     @property
     def drift_bound_ppm(self) -> int:

@@ -5,7 +5,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 from ...disk.storage import NoSpace, StorageError
-from ...spec.limits import COURTESY_SYNCS, SECTOR_BYTES, UNSYNCED_BYTES
+from ...spec.limits import COURTESY_SYNCS, SECTOR_BYTES, STORING_US, UNSYNCED_BYTES
 from ..checks import trace as t
 from ..checks.invariants import Violation
 from .disk import Died
@@ -30,6 +30,7 @@ class Writer:
         self.writing: tuple[int, bytes, bool] | None = None  # the current group: position, bytes, must be synced
         self.writing_since = 0  # true time
         self.sync_us = 0  # that each write with a sync takes besides
+        self.byte_us = 0.0  # that each byte of the log takes besides
         self.slow_us = 0  # the longest of the last writes; each further one with a sync halves it
         self._recent_us = 0  # the longest of the last writes; each further one halves it, even without a sync
         self.patient_until = 0  # as a candidate, the replica may wait for promises until then
@@ -52,6 +53,11 @@ class Writer:
     def keeping(self) -> bool:
         """Whether meta.json is being written."""
         return bool(self._recording)
+
+    @property
+    def long_us(self) -> int:
+        """How much longer than usual the current write may take, for its length."""
+        return len(self.writing[1]) // self.world.plan.long_frame_bytes * STORING_US if self.writing else 0
 
     def end(self) -> None:
         """End with the process; only the disk keeps its state."""
@@ -110,7 +116,8 @@ class Writer:
         self.writing = position, data, must_sync
         self.writing_since = world.now
         self.writes += 1
-        world.after(self._disk_takes(must_sync or self.fsync == "always"), self._written, self.node.boots, self.writes)
+        takes_us = self._disk_takes(must_sync or self.fsync == "always") + int(len(data) * self.byte_us)
+        world.after(takes_us, self._written, self.node.boots, self.writes)
 
     def hurry(self) -> None:
         """Let the writes under way, of the log and of meta.json, take no longer than usual from now on."""

@@ -366,6 +366,9 @@ class CellCheck:
                 shown[fields[6]] = fields[9]
             elif kind == PROPOSE:
                 self._is_kept(replica, number)
+            elif kind == ACK and not fields[6]:  # a long ACCEPT is arriving; its number may not be promised yet
+                if fields[8]:
+                    raise Violation(f"replica {replica} grants a lease for a part of a frame")
             elif kind == ACK or kind == PROMISE:
                 if number < lowest:
                     raise Violation(

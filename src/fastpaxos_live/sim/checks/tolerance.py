@@ -61,6 +61,7 @@ class ToleranceCheck:
             return
         slow_us = max(node.writer.slow_us + node.held_up_us for node in voters)
         noticed = long_ago - self._true_us(max(STALL_US_MIN, 2 * slow_us, STALL_LEASES * world.plan.lease_us_max))
+        noticed -= self._true_us(max(node.writer.long_us for node in voters))
         broken = {id: what[0] for id, what in troubles if since[id, what] <= (noticed if HANGS in what else long_ago)}
         cut = {frozenset(link[0]) for link in links if since[link] <= long_ago}
         if broken or cut:

@@ -511,7 +511,7 @@ def _must_move(ctx: FaultContext, node: "Node", until: int) -> None:
     # An entry that waits for a long step looks like one that waits for slow disks, which excuses four times as long.
     excused_us = 4 * (world.plan.busy_us + node.lease_us)
     stall_us = max(STALL_US, STALL_LEASES * node.lease_us, 2 * node.writer.slow_us, excused_us)
-    due = since + stall_us + END_LEASES * node.lease_us
+    due = since + stall_us + node.writer.long_us + END_LEASES * node.lease_us
     if node.writer.writing is not None and world.now > due:
         raise Violation(f"replica {node.id} is master, though its disk hangs since {since / 1e6:.6f} and others' don't")
     world.after(node.lease_us, _must_move, ctx, node, until)

@@ -52,8 +52,10 @@ COLLECTIONS_SHARE = 0.5  # in which clients use collections
 QUEUES_SHARE = 0.5  # in which consumers wait for jobs
 ALWAYS_NEW_SHARE = 0.25  # in which each start has --new
 SICK_SHARE = 0.12  # in which all clocks are corrected; as many with starved replicas, and with slow syncs
+_LONG_FRAMES_SHARE = 0.25  # in which frames of a few KiB count as long
 _SLIPS_SHARE = 0.1  # after which a clumsy operator gets a cell
 
+_LONG_FRAME_BYTES = 2048  # in place of a MiB
 DRIFT_SMALL_PPM = 200  # the drift of quartz clocks
 
 BASIC_CELLS = {1: 12, 3: 70, 5: 16, 7: 2}  # size -> how often it is drawn
@@ -86,6 +88,8 @@ def draw_plan(random: Draws) -> Plan:
         plan = _with_collections(random, plan, 150_000)
     if random.happens("jobs", QUEUES_SHARE):
         plan = _with_queues(random, plan, 2 * plan.lease_us)
+    if random.happens("long frames", _LONG_FRAMES_SHARE):
+        plan = replace(plan, long_frame_bytes=_LONG_FRAME_BYTES, long_entry=True)
     plan = _with_sickness(random, plan)
     return _with_changes(random, plan) if random.happens("members", MEMBERS_SHARE) else plan
 
@@ -769,6 +773,18 @@ def large_plan(random: Draws) -> Plan:
 
 
 @by_name
+def long_entries_plan(random: Draws) -> Plan:
+    """Draw a plan like `failover`, whose entries are long and arrive in pieces. It ends with a very long one."""
+    replicas = random["replicas"].choice((3, 5))
+    return replace(
+        failover_plan(random), replicas=replicas, drift_ppm=(0,) * replicas, wall_offset_ms=(0,) * replicas,
+        value_bytes=20_000, think_us=20_000, bandwidth=2_000_000, split=0.3, segment_bytes=1 << 20, fsync="always",
+        long_frame_bytes=_LONG_FRAME_BYTES, long_entry=True, patience_us=random["patience_us"].choice((0, 300_000)),
+        faults={"double_failover": 800_000, "slow_link": 300_000, "crash": 1_000_000, "reset": 500_000},
+    )  # fmt: skip
+
+
+@by_name
 def mixed_plan(random: Draws) -> Plan:
     """Draw a plan like `failover`, with settings that differ and change at restarts."""
     plan = replace(_differ(random, failover_plan(random)), changes=0.5)
@@ -1178,4 +1194,5 @@ PLANS.update((draw.__name__.removesuffix("_plan"), draw) for draw in (
     long_steps_plan, troubled_long_steps_plan, script_reads_plan, eviction_plan, cluster_plan, moves_plan,
     stepping_plan, troubled_moves_plan, uncopied_clocks_plan, repairs_plan, settings_plan, blackout_plan,
     remedies_plan, service_plan, trials_plan, syncs_plan, tight_cache_plan, zeroes_plan, late_wait_plan,
+    long_entries_plan,
 ))  # fmt: skip

@@ -35,6 +35,7 @@ from ..checks.history import Clocks, Log, applied_values, check_answers, check_s
 from ..checks.invariants import CellCheck, ReplicaView, Violation
 from ..checks.levels import LevelCheck
 from ..checks.linear import GaveUp, check_history
+from ..checks.long_entry import check_long_entry
 from ..checks.messages import Messages
 from ..checks.model import Model
 from ..checks.outcome import Happened, Outcome
@@ -334,9 +335,8 @@ class Simulation:
             if node.replica is not None and not node.damage:
                 node.revive()
         self._check_answers()
-        if self.plan.slow_sync_us and not (self.plan.doomed or self.broken or self.restart or self.backups):
-            self.fetched_at = FOREVER  # the cell is not settled any more
-            check_slow_majority(self, self._advance)
+        if not (self.plan.doomed or self.broken or self.restart or self.backups):
+            self._check_slowed()
         if self.restart is not None:
             SecondPhase(self, self.restart).check_all()
         if self.backups:
@@ -345,6 +345,15 @@ class Simulation:
             Operator(self).run(self.plan.slips)
         if self.plan.repairs:
             ClumsyOperator(self).run(self.plan.repairs)
+
+    def _check_slowed(self) -> None:
+        if self.plan.long_entry:
+            self._advance(max(self.now, self._settled_at()))
+            self.fetched_at = FOREVER  # the cell is not settled any more
+            check_long_entry(self, self._advance)
+        if self.plan.slow_sync_us:
+            self.fetched_at = FOREVER
+            check_slow_majority(self, self._advance)
 
     def _await(
         self, missing: Callable[[], str | None], patience: int, verdict: str, excused: Callable[[], int] = int
@@ -570,7 +579,8 @@ class SecondPhase(Simulation):
         faults = {kind: mean // 2 for kind, mean in first.plan.faults.items() if kind in SECOND_PHASE_FAULTS}
         plan = replace(
             first.plan, faults={"crash": 4 * first.plan.lease_us, **faults}, drift_ppm=(0,) * replicas,
-            wall_offset_ms=(ahead_ms,) * replicas, program_level=max(first.plan.program_level, restart.level), slips=0)
+            wall_offset_ms=(ahead_ms,) * replicas, program_level=max(first.plan.program_level, restart.level), slips=0,
+            long_entry=False)
         super().__init__(first.seed, first.core, SECOND_PHASE_S, draw=lambda _: plan)
 
     def _build(self, takes: Callable[[str], bool] | None) -> None:

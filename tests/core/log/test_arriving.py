@@ -1,0 +1,137 @@
+"""The bytes of a long ACCEPT show that its sender lives, and a long write may take longer. Sizes are scaled down."""
+
+import pytest
+from tests.kit.hand import BEAT_US, CLIENT, LEASE_US, Cell
+
+from fastpaxos_live.spec.formats import ACK, PREVOTE
+from fastpaxos_live.spec.limits import ARRIVING_US, STORING_US
+from fastpaxos_live.testing import request
+
+UNIT = 4000  # in place of a MiB
+VALUE = b"v" * (100 * UNIT)
+TIMEOUT_US = 1_000_000
+WAY_US = 5 * TIMEOUT_US  # of the value, over a link
+RATE = len(VALUE) * 1000 // WAY_US  # bytes in a step
+LEAST_RATE = UNIT * 1000 // ARRIVING_US
+QUICK_US = 15_000  # of an election
+
+
+def start(core, replicas=3, rate=RATE):
+    cell = Cell(core, replicas, long_frame_bytes=UNIT, patience_us=TIMEOUT_US, write_timeout_us=60_000_000).newest()
+    master = cell.master()
+    cell.slow = {(master, other): rate for other in cell.others(master)} if rate else {}
+    cell.replies[master] = b""
+    cell.replicas[master].feed_client(CLIENT, request(b"SET", b"k", VALUE))
+    return cell, master
+
+
+def pause_us(cell, among):
+    begun = cell.now_us
+    cell.until(lambda: set(cell.serving()) & set(among), 60_000_000)
+    return cell.now_us - begun
+
+
+@pytest.mark.parametrize("replicas", [3, 5])
+def test_an_entry_that_takes_five_timeouts_causes_no_election(core, replicas):
+    cell, master = start(core, replicas)
+    cell.run(WAY_US * 9 // 10)
+    statuses = [replica.status() for replica in cell.replicas.values()]
+    assert all(status["master"] == master and status["caught_up"] for status in statuses)
+    assert cell.replicas[master].status()["heard"] == list(cell.ids)
+    assert cell.replicas[master].glance().lease_us_left == 0
+    cell.until(lambda: cell.replies[master])
+    assert cell.replies[master] == b"+OK\r\n" and not cell.sent(PREVOTE)
+    assert len(cell.sent(ACK, instance=0, sent=0)) <= (replicas - 1) * (WAY_US // BEAT_US + 1)
+
+
+def test_a_restarted_follower_gets_no_vote_from_one_that_receives(core):
+    cell, master = start(core)
+    restarted = cell.others(master)[0]
+    cell.stop(restarted)
+    cell.cut = {(master, restarted), (restarted, master)}
+    cell.boot(restarted)
+    cell.until(lambda: cell.replies[master])
+    assert cell.replies[master] == b"+OK\r\n" and cell.sent(PREVOTE)
+
+
+def test_a_trickle_holds_no_cell(core):
+    cell, master = start(core, rate=LEAST_RATE // 4)
+    assert pause_us(cell, cell.others(master)) < 2 * TIMEOUT_US
+
+
+def test_a_master_that_stops_is_replaced_after_the_timeout(core):
+    cell, master = start(core)
+    cell.run(WAY_US // 2)
+    del cell.replicas[master]
+    assert TIMEOUT_US - BEAT_US < pause_us(cell, cell.others(master)) < TIMEOUT_US + 3 * QUICK_US
+
+
+def test_a_master_that_dies_is_replaced_at_once_though_its_kernel_sends_on(core):
+    cell, master = start(core)
+    cell.run(WAY_US // 2)
+    del cell.replicas[master]
+    for replica in cell.replicas.values():
+        replica._note_death(master, 0)
+    cell.held = set(cell.replicas)
+    for _ in range(2 * BEAT_US // 1000):
+        for id in cell.replicas:
+            cell.feed(id, master, 0, cell.passed(master, id, 0, b""))
+        cell.step()
+    cell.held = set()
+    assert pause_us(cell, cell.others(master)) < QUICK_US
+    assert all(replica.rows()["election.receive"] <= WAY_US // 2 // BEAT_US + 1 for replica in cell.replicas.values())
+
+
+def test_a_broken_link_ends_the_wait(core):
+    cell, master = start(core)
+    cell.run(WAY_US // 2)
+    cell.stop(master)
+    assert pause_us(cell, cell.others(master)) < 2 * QUICK_US
+
+
+def test_a_master_gives_up_if_only_a_minority_takes_its_entry(core):
+    cell, master = start(core, 5)
+    for other in cell.others(master)[1:]:
+        cell.isolate(other)
+    cell.until(lambda: not cell.serving(), 2 * TIMEOUT_US + LEASE_US)
+
+
+def test_a_follower_that_answers_and_one_that_receives_are_a_majority_with_the_master(core):
+    cell, master = start(core, 5)
+    fast, _, *dead = cell.others(master)
+    del cell.slow[master, fast]
+    for other in dead:
+        cell.stop(other)
+    cell.until(lambda: cell.replies[master])
+    assert cell.replies[master] == b"+OK\r\n"
+
+
+@pytest.mark.parametrize("is_killed", [False, True])
+def test_a_successor_whose_first_frame_is_long(core, is_killed):
+    cell, master = start(core, 5)
+    heir, *others = cell.others(master)
+    del cell.slow[master, heir]
+    cell.run(WAY_US // 2)
+    cell.cut = {(id, other) for id in others for other in others}  # so that the heir wins
+    cell.slow = {(heir, other): RATE for other in others}
+    cell.stop(master)
+    if is_killed:
+        cell.run(WAY_US // 2)
+        cell.cut = set()
+        cell.stop(heir)
+        assert pause_us(cell, others) < 3 * QUICK_US
+        assert all(replica.rows()["election.cut_off"] == 1 for replica in cell.replicas.values())
+    else:
+        cell.until(lambda: cell.replicas[heir].rows()["reign.begin"])
+        cell.cut = set()
+        assert cell.master() == heir and cell.rows(heir, "reign.begin") == 1
+    cell.settle()
+    assert {cell.get(id, b"k") for id in cell.replicas} == {None if is_killed else VALUE}
+
+
+def test_a_long_write_may_take_longer(core):
+    cell, master = start(core, rate=0)
+    cell.held = {master}
+    cell.run(4 * LEASE_US + len(VALUE) // UNIT * STORING_US - BEAT_US)
+    assert cell.serving() == [master]
+    cell.until(lambda: master not in cell.serving(), 2 * BEAT_US)
