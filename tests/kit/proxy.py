@@ -2,15 +2,32 @@
 
 import socket
 import threading
+import time
 from contextlib import suppress
 
 from fastpaxos_live.testing import HOST
 
 
-class Proxy:
-    """Passes the connections to `port` on to `target`, in threads."""
+class Line:
+    """A bandwidth that connections share."""
 
-    def __init__(self, port, target):
+    def __init__(self, bytes_per_s):
+        self.bytes_per_s, self.passed = bytes_per_s, 0
+        self._free_at, self._lock = 0.0, threading.Lock()
+
+    def wait(self, size):
+        """Return when that many bytes have passed. A late wake-up costs no bandwidth."""
+        with self._lock:
+            self.passed += size
+            due = self._free_at = max(self._free_at, time.monotonic() - 0.01) + size / self.bytes_per_s
+        time.sleep(max(0, due - time.monotonic()))
+
+
+class Proxy:
+    """Passes the connections to `port` on to `target`, in threads. A `line` slows them."""
+
+    def __init__(self, port, target, line=None):
+        self._line = line
         self._listener, self._target = socket.create_server((HOST, port)), target
         self._sockets, self._forgotten = [], set()
         threading.Thread(target=self._accept, name="proxy", daemon=True).start()
@@ -38,7 +55,9 @@ class Proxy:
     def _carry(self, source, sink):
         with suppress(OSError):
             sink.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-            while data := source.recv(1 << 16):
+            while data := source.recv(1 << 18):
+                if self._line is not None:
+                    self._line.wait(len(data))
                 if source not in self._forgotten:
                     sink.sendall(data)
         with suppress(OSError):

@@ -79,6 +79,9 @@ class Storage:
         self.header = header
         self.segment_bytes = header.segment_bytes
         self.headroom = 0  # bytes of the disk that a new file must leave free
+        # Bytes of files that an edge keeps ready behind the log's end. Writes are refused only once a file can't be
+        # made, so the largest one must fit before that. Without this, half a file is sure to lie ahead.
+        self.ahead = 0
         self.zeroes_ahead = False  # of small groups: for callers that sync each group in allocated files
         self.mark: LogMark | None = None  # of a replica that runs; each sync advances it
         self._written = 0  # the end of the last group

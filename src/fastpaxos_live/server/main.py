@@ -42,7 +42,7 @@ from ..peers.seats import Membership, Seat
 from ..peers.tokens import TOKEN_BYTES
 from ..service.commands.introspection import fill_caches
 from ..service.service import Service
-from ..spec.limits import REPLAY_WORK_MAX, REPLICAS_MAX
+from ..spec.limits import REPLAY_WORK_MAX, REPLICAS_MAX, REQUEST_SLACK
 from ..text import escape
 from . import losses
 from .admin.http import Admin
@@ -410,13 +410,16 @@ class Process:
         self._drop_pages = choose_pages(self._core, memory_bytes(), wants_huge=config.limits.huge_pages)
         with answering_probes(self._listening.bindings["admin"]._replace(role=""), certificates=self._certificates):
             try:
-                return self.host.recover(
+                started = self.host.recover(
                     make_replica, partial(load_snapshot, step=on_chunk), beat_us=config.lease.beat_ms * 1000,
                     touch=lambda: self.edge.touch(), on_end=self._on_verdict,
                     progress=replay_progress(stop, self.notifier.progress))
             except OSError as error:
                 kind = NoSpaceToStart if error.errno in EXHAUSTED | TRANSIENT else ServeError
                 raise kind(f"the log can't be opened: {error}") from None
+        if (limits := config.limits).takes_large:  # a new master may have to write the largest entry once more
+            started.storage.ahead = 2 * max(limits.request_bytes_max, limits.value_bytes_max + REQUEST_SLACK)
+        return started
 
     async def run(self, stop: StopRequest) -> None:
         """Serve until a stop is requested, then shut down cleanly. Raises ServeError, and the host's verdict."""

@@ -71,7 +71,7 @@ LEARN = 13
 """instance, number; payload = value (chosen). Also a log record"""
 FETCHED = 14
 """instance = next one to fetch, commit, flags = 0, or why none is sent: 1 the logs have diverged, 2 it is
-compacted"""
+compacted. From level 7 on, 3: the reply is still to come, and begins with a read of `extra` bytes"""
 STREAM_DATA = 15
 """extra = stream, number = requests before, flags = RESP version + 16 * the database, payload = whole requests,
 instance = their count. From level 2 on they may come in parts: sent = bytes of the parts before, and instance = 0 in
@@ -185,6 +185,8 @@ FETCHED_DIVERGED = 1
 """the log hash before it differs"""
 FETCHED_COMPACTED = 2
 """only a snapshot has it"""
+FETCHED_READING = 3
+"""not the end: a long entry is being read"""
 
 # --- flags of PAUSE and STREAM_WATCHES
 PAUSE_BEGIN = 0

@@ -1,10 +1,11 @@
 """The bytes of a long ACCEPT show that its sender lives, and a long write may take longer. Sizes are scaled down."""
 
 import pytest
-from tests.kit.hand import BEAT_US, CLIENT, LEASE_US, Cell
+from tests.kit.hand import BEAT_US, CELL_ID, CLIENT, LEASE_US, Cell, frames_of
 
-from fastpaxos_live.spec.formats import ACK, PREVOTE
-from fastpaxos_live.spec.limits import ARRIVING_US, STORING_US
+from fastpaxos_live.codec.frames import frame_encode
+from fastpaxos_live.spec.formats import ACK, FETCH, HEARTBEAT, LEARN, PREVOTE
+from fastpaxos_live.spec.limits import ARRIVING_US, DISK_BYTES_HIGH, STORING_US
 from fastpaxos_live.testing import request
 
 UNIT = 4000  # in place of a MiB
@@ -135,3 +136,90 @@ def test_a_long_write_may_take_longer(core):
     cell.run(4 * LEASE_US + len(VALUE) // UNIT * STORING_US - BEAT_US)
     assert cell.serving() == [master]
     cell.until(lambda: master not in cell.serving(), 2 * BEAT_US)
+
+
+@pytest.mark.long(but=1)
+def test_a_huge_entry_that_waits_for_the_disk_keeps_out_no_other(core):
+    cell = Cell(core, value_bytes_max=128 << 20).newest()
+    master = cell.master()
+    late = cell.others(master)[0]
+    cell.held, cell.replies[master] = {late}, b""
+    cell.replicas[master].feed_client(CLIENT, request(b"SET", b"k", bytes(2 * DISK_BYTES_HIGH + 1)))
+    cell.until(lambda: cell.replies[master])
+    assert cell.ask(master, b"INCR n") == b":1\r\n"
+    assert cell.replicas[late].highest() == cell.replicas[master].highest() and not cell.sent(FETCH)
+
+
+@pytest.mark.long(but=1)
+def test_the_largest_entry_keeps_no_heartbeat_out_of_a_channel(core):
+    cell = Cell(core, value_bytes_max=128 << 20).newest()
+    master = cell.master()
+    replica = cell.replicas[master]
+    replica.feed_client(CLIENT, request(b"SET", b"k", bytes(70 << 20)))
+    for _ in range(2):
+        cell.now_us += BEAT_US
+        replica.turn(cell.now_us, cell.wall_ms(master))
+    *_, last = frames_of(output := replica.drain_peer(cell.others(master)[0], 0))
+    assert len(output) > 70 << 20 and last.type == HEARTBEAT
+
+
+class SlowReads:
+    """A replica whose reads of the log wait."""
+
+    def __init__(self, replica):
+        self.replica, self.reads = replica, []
+
+    def __getattr__(self, name):
+        return getattr(self.replica, name)
+
+    def drain_reads(self):
+        self.reads += self.replica.drain_reads()
+        return []
+
+
+def lagging(core):
+    cell = Cell(core, 5, long_frame_bytes=UNIT, fetch_bytes=UNIT).newest()
+    master = cell.master()
+    late = cell.others(master)[0]
+    cell.stop(late)
+    cell.ask(master, request(b"SET", b"k", VALUE)[:-2])
+    for _ in range(200):  # the entry leaves the memory
+        cell.ask(master, b"INCR n")
+    cell.settle()
+    cell.replicas = {id: SlowReads(replica) for id, replica in cell.replicas.items()}
+    cell.boot(late)
+    return cell, late
+
+
+def long_reads(cell, late):
+    """Finish the short reads, and return the replica of each long one that waits."""
+    for id in cell.replicas.keys() - {late}:
+        reads = cell.replicas[id].reads
+        while reads and reads[0].length < len(VALUE):
+            position, length = reads.pop(0)
+            cell.replicas[id].read_done(position, cell.log(id)[position : position + length])
+    return [id for id in sorted(cell.replicas.keys() - {late}) for _ in cell.replicas[id].reads]
+
+
+def test_a_long_entry_is_read_by_one_peer_until_that_is_late_and_by_each_once(core):
+    cell, late = lagging(core)
+    cell.until(lambda: long_reads(cell, late))
+    cell.run(len(VALUE) // UNIT * STORING_US)
+    [first] = long_reads(cell, late)
+    cell.run(5 * len(VALUE) // UNIT * STORING_US)
+    assert long_reads(cell, late) == cell.others(late) and len(cell.sent(FETCH)) > 5
+    [(position, length)] = cell.replicas[first].reads
+    cell.replicas[first].read_done(position, cell.log(first)[position : position + length])
+    instance = cell.sent(FETCH)[-1].frame.instance
+    cell.feed(first, late, 1, frame_encode(CELL_ID, FETCH, late, 1, instance=instance))  # it crosses the reply
+    assert cell.replicas[first].replica.drain_reads() == []
+    cell.until(lambda: cell.get(late, b"k") == VALUE)
+    assert len(cell.sent(LEARN, instance=instance)) == 1
+
+
+def test_a_peer_that_dies_during_a_long_read_is_not_waited_for(core):
+    cell, late = lagging(core)
+    cell.until(lambda: long_reads(cell, late))
+    cell.run(BEAT_US)
+    cell.stop(*long_reads(cell, late))
+    cell.until(lambda: long_reads(cell, late), 2 * LEASE_US)

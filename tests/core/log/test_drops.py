@@ -25,7 +25,7 @@ from fastpaxos_live.spec.formats import (
     OPERATIONS,
     PROMISE,
 )
-from fastpaxos_live.spec.limits import CHANNEL_RESERVE, DISK_BYTES_HIGH, FRAME_BYTES_MAX, SERVED_MAX, SLOTS
+from fastpaxos_live.spec.limits import CHANNEL_RESERVE, DISK_BYTES_HIGH, SERVED_MAX, SLOTS, USUAL_FRAME_BYTES_MAX
 
 ME, PEER, THIRD = 1, 2, 3
 NOW_US = 1_000_000 + LEASE_US
@@ -62,7 +62,7 @@ def closed(core: str) -> Scene:
 
 def full(core: str) -> Scene:
     made = member(core)
-    for size in (CHANNEL_RESERVE - HEADER_BYTES, FRAME_BYTES_MAX):  # any frame fits up to the reserve
+    for size in (CHANNEL_RESERVE - HEADER_BYTES, USUAL_FRAME_BYTES_MAX):  # any frame fits up to the reserve
         assert made.send(PEER, bytes(size - HEADER_BYTES))
     while made.send(PEER, b""):  # short frames have a further reserve
         pass

@@ -456,7 +456,7 @@ def test_an_epoch_behind_the_largest_value_fits_into_a_promise(core: str) -> Non
 
 def test_a_long_frame_does_not_keep_out_heartbeats(core: str) -> None:
     """A follower reads nothing for a while: heartbeats are still queued after a value that fills the channel."""
-    size = CHANNEL_BYTES_MAX + 1
+    size = CHANNEL_BYTES_MAX
     cell = Cell(core, value_bytes_max=size)
     elect(cell, 1)
     cell.settle()

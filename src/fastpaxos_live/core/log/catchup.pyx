@@ -11,7 +11,7 @@ cdef enum:
 
 cdef struct CatchUp:       # the side that asks; at most one FETCH is outstanding
     uint32_t peer          # that was asked; 0: no FETCH is outstanding
-    uint64_t at            # when it was asked, or last sent something
+    uint64_t at            # when it was asked, or last sent something; during a long read, when that should end
     uint64_t first         # the first instance asked for
     uint32_t skip          # failed FETCHes since the last progress; each moves on to another peer
     bint follows           # ACCEPTs have come without a gap since entries were last missed
@@ -142,6 +142,10 @@ cdef void catchup_note_learned(Log *log, Peer *sender) noexcept nogil:
 
 
 cdef void catchup_on_fetched(Log *log, uint32_t peer, const Head *h) noexcept nogil:
+    if h.flags == FETCHED_READING:   # or each peer in turn would be asked, and send the entry
+        if peer == log.catchup.peer and h.instance == log.catchup.first:
+            log.catchup.at = log.now + disk_storing_us(log, u64_min(h.extra, FRAME_BYTES_MAX))
+        return
     if not catchup_ends_fetch(log, peer, h):
         paxos_drop(log, DROP_NEEDLESS)
         return
@@ -208,11 +212,22 @@ cdef void catchup_on_fetch(Log *log, uint32_t peer, const Head *h) noexcept nogi
         catchup_send_fetched(log, peer, first, FETCHED_DIVERGED)
     elif not log_keeps(log, first):
         catchup_send_fetched(log, peer, first, FETCHED_ALL)
+    elif catchup_is_long(log, entries_place(log, first).length) and catchup_is_serving(log, &log.peers[peer]):
+        paxos_drop(log, DROP_BUSY)
     else:
         place = entries_place(log, first)[0]
         available = log.disk.durable_position - place.position
         place.length = <uint32_t>u64_max(place.length, u64_min(available, log.settings.fetch_bytes))
         catchup_read(log, peer, first, &place)
+
+
+cdef inline bint catchup_is_long(Log *log, uint64_t length) noexcept nogil:
+    return length > u64_max(log.settings.fetch_bytes, log.settings.long_frame_bytes)
+
+
+cdef inline bint catchup_is_serving(Log *log, Peer *peer) noexcept nogil:
+    # Whether an earlier reply is under way. A FETCH that has timed out most likely repeats its request.
+    return peer.window.reads or catchup_is_long(log, buf_size(&peer.links[1].output))
 
 
 cdef bint catchup_advance(Log *log, FetchWindow *window, uint64_t first) noexcept nogil:
@@ -236,6 +251,7 @@ cdef bint catchup_advance(Log *log, FetchWindow *window, uint64_t first) noexcep
 cdef void catchup_read(Log *log, uint32_t peer, uint64_t first, const Place *place) noexcept nogil:
     cdef FetchWindow *window = &log.peers[peer].window
     cdef Wanted want
+    cdef Head h
     debug_expect(
         buf_size(&log.server.wanted) < SERVED_MAX * sizeof(Wanted), b"at most SERVED_MAX reads are outstanding")
     want.peer = peer
@@ -245,6 +261,10 @@ cdef void catchup_read(Log *log, uint32_t peer, uint64_t first, const Place *pla
     window.reads += 1
     window.part = place.length
     window.end = place.position + place.length
+    if catchup_is_long(log, place.length) and log.levels.current >= LEVEL_LARGE_VALUES:
+        h = log_head(log, FETCHED, 0)
+        h.instance, h.extra, h.flags = first, place.length, FETCHED_READING
+        log_send(log, peer, 1, &h, NULL, 0)
 
 
 cdef inline bint catchup_may_read_ahead(Log *log, Peer *peer) noexcept nogil:

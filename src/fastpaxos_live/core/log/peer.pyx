@@ -20,6 +20,7 @@ cdef struct Link:  # one channel to a peer; frames leave in order, or not at all
     Buf input      # received, not handled yet
     Buf output     # to be sent
     size_t bulk    # bytes of that up to the end of the last bulk frame
+    size_t longest  # frame of this connection
     Loan loan      # a part of `output` that is elsewhere
 
 cdef struct FetchWindow:  # flow control for the parts of this log that one peer fetches (catchup.pyx)
@@ -102,12 +103,14 @@ cdef void log_close(Log *log, uint32_t peer, uint32_t channel) noexcept nogil:
     cdef bint broken = link.up and channel == 0
     expect(0 < peer <= REPLICAS_MAX and peer != log.me, b"a connection must be to a peer")
     link.up = False
-    link.bulk = 0
+    link.bulk = link.longest = 0
     link.loan.entry = NULL
     if channel:
         p.window.asked = p.window.next = p.window.until = 0
         p.fetch_sent = p.fetch_helped = False
         p.fetch_timeouts = 0
+        if peer == log.catchup.peer:
+            log.catchup.at = u64_min(log.catchup.at, log.now)
     else:
         p.round_trip_us = p.resent_at = 0
     buf_trim(&link.input, 0)
@@ -184,17 +187,23 @@ cdef void log_sent(Log *log, uint32_t peer, uint32_t channel, size_t size) noexc
         buf_trim(&link.output, 0)
 
 
-cdef inline bint link_has_room(size_t waiting, size_t length) noexcept nogil:
+cdef inline bint link_has_room(size_t waiting, size_t length, size_t longest) noexcept nogil:
     # Whether a frame of this length may be queued after `waiting` bytes. Long frames, even a single one of the maximum
     # length, must not keep out short ones. Otherwise a promise whose last entry never fits would never be sent.
     if length <= SHORT_BYTES:
-        return waiting < FRAME_BYTES_MAX + CHANNEL_RESERVE + CHANNEL_RESERVE * (length <= BARE_BYTES)
+        return waiting < u64_max(longest, USUAL_FRAME_BYTES_MAX) + CHANNEL_RESERVE * (1 + (length <= BARE_BYTES))
     return waiting < CHANNEL_RESERVE or waiting + length <= CHANNEL_BYTES_MAX
 
 
 cdef inline bint link_may_send(Log *log, uint32_t peer, uint32_t channel, size_t length) noexcept nogil:
     cdef Link *link = &log.peers[peer].links[channel]
-    return link.up and link_has_room(buf_size(&link.output), length)
+    return link.up and link_has_room(buf_size(&link.output), length, link.longest)
+
+
+cdef inline Buf *link_queue(Link *link, size_t length) noexcept nogil:
+    # Return the output, for a frame of this length.
+    link.longest = u64_max(link.longest, length)
+    return &link.output
 
 
 cdef inline void link_drop(Log *log, uint32_t peer, uint32_t channel) noexcept nogil:
@@ -204,7 +213,7 @@ cdef inline void link_drop(Log *log, uint32_t peer, uint32_t channel) noexcept n
 cdef void link_send(Log *log, uint32_t peer, uint32_t channel, const Head *h, const char *payload) noexcept nogil:
     # Like log_send, if the header is complete.
     if link_may_send(log, peer, channel, h.length):
-        frame_put(&log.peers[peer].links[channel].output, h, payload)
+        frame_put(link_queue(&log.peers[peer].links[channel], h.length), h, payload)
     else:
         link_drop(log, peer, channel)
 
@@ -217,7 +226,7 @@ cdef void link_send_entry(Log *log, uint32_t peer, const Head *h, const LogEntry
     if size < LONG_ENTRY_BYTES or link.loan.entry != NULL or not link_may_send(log, peer, 0, h.length):
         link_send(log, peer, 0, h, e.value.data + e.value.start)
         return
-    frame_put(&link.output, h, NULL)
+    frame_put(link_queue(link, h.length), h, NULL)
     link.loan = Loan(e, buf_size(&link.output), size)
     link.output.end += size
 
@@ -228,7 +237,7 @@ cdef bint log_offer(
     # Queue a frame if the channel is open and not full. If not, the caller keeps the payload.
     if not link_may_send(log, peer, channel, HEADER_BYTES + size):
         return False
-    frame_add(&log.peers[peer].links[channel].output, log.seed, h, payload, size)
+    frame_add(link_queue(&log.peers[peer].links[channel], HEADER_BYTES + size), log.seed, h, payload, size)
     return True
 
 

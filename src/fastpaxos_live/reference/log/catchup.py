@@ -12,9 +12,19 @@ from typing import NamedTuple
 from ..._api import DiskRead
 from ...codec.frames import BadFrame, Frame, frame_decode
 from ...spec.drops import DROP_ASKED, DROP_BUSY, DROP_NEEDLESS
-from ...spec.formats import ACCEPT, FETCH, FETCHED, FETCHED_ALL, FETCHED_COMPACTED, FETCHED_DIVERGED, HASH_KNOWN, LEARN
-from ...spec.levels import LEVEL_MEMBERS
-from ...spec.limits import FETCH_AHEAD_MAX, SERVED_MAX
+from ...spec.formats import (
+    ACCEPT,
+    FETCH,
+    FETCHED,
+    FETCHED_ALL,
+    FETCHED_COMPACTED,
+    FETCHED_DIVERGED,
+    FETCHED_READING,
+    HASH_KNOWN,
+    LEARN,
+)
+from ...spec.levels import LEVEL_LARGE_VALUES, LEVEL_MEMBERS
+from ...spec.limits import FETCH_AHEAD_MAX, FRAME_BYTES_MAX, SERVED_MAX
 from . import machines as M
 from .disk import LogDisk
 from .divergence import Divergence
@@ -44,7 +54,7 @@ class CatchUp:
     divergence: Divergence
     dropped: list[int]
     peer: int = 0  # that was asked; 0: no FETCH is outstanding
-    at: int = 0  # when it was asked, or last sent something
+    at: int = 0  # when it was asked, or last sent something; during a long read, when that should end
     first: int = 0  # the first instance asked for
     skip: int = 0  # failed FETCHes since the last progress; each moves on to another peer
     follows: bool = False  # ACCEPTs have come without a gap since entries were last missed
@@ -143,6 +153,10 @@ class CatchUp:
 
     def on_fetched(self, id: int, frame: Frame) -> None:
         """Handle the end of a peer's reply."""
+        if frame.flags == FETCHED_READING:  # or each peer in turn would be asked, and send the entry
+            if id == self.peer and frame.instance == self.first:
+                self.at = self.clock.now + self.settings.storing_us(min(frame.extra, FRAME_BYTES_MAX))
+            return
         if not self._ends_fetch(id, frame):
             self.dropped[DROP_NEEDLESS] += 1
             return
@@ -214,10 +228,19 @@ class FetchServer:
             self._send_fetched(id, first, FETCHED_DIVERGED)
         elif not entries.is_durable(first):
             self._send_fetched(id, first)
+        elif self._is_long(entries.place(first).length) and self._is_serving(self.peers[id]):
+            self.dropped[DROP_BUSY] += 1
         else:
             position, length, _ = entries.place(first)
             available = self.disk.durable_position - position
             self._read(id, first, DiskRead(position, max(length, min(available, self.settings.fetch_bytes))))
+
+    def _is_long(self, length: int) -> bool:
+        return length > max(self.settings.fetch_bytes, self.settings.long_frame_bytes)
+
+    def _is_serving(self, peer: Peer) -> bool:
+        # Whether an earlier reply is under way. A FETCH that has timed out most likely repeats its request.
+        return peer.window.reads > 0 or self._is_long(len(peer.links[1].output))
 
     def _advance(self, window: FetchWindow, first: int) -> bool:
         # Move the window for a FETCH, and return whether the reply is in transit already.
@@ -239,6 +262,9 @@ class FetchServer:
         window = self.peers[id].window
         window.reads += 1
         window.part, window.end = read.length, read.position + read.length
+        if self._is_long(read.length) and self.members.levels.current >= LEVEL_LARGE_VALUES:
+            frame = self.members.frame(FETCHED, instance=first, extra=read.length, flags=FETCHED_READING)
+            self.peers[id].links[1].send(frame)
 
     def may_read_ahead(self, peer: Peer) -> bool:
         """Return whether to try the next part. Only one or two may be queued: forwarded requests share the channel."""

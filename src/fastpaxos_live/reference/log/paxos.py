@@ -539,6 +539,8 @@ class PaxosLog:
         if channel:
             peer.window.asked = peer.window.next = peer.window.until = peer.fetch_timeouts = 0
             peer.fetch_sent = peer.fetch_helped = False
+            if id == self.catchup.peer:
+                self.catchup.at = min(self.catchup.at, self.time.now)
         elif was_up:
             peer.round_trip_us = peer.resent_at = 0
             self.events.raise_event(M.M_DISCONNECTED, source=id)

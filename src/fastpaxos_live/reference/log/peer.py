@@ -14,11 +14,11 @@ from ...spec.limits import (
     BARE_BYTES,
     CHANNEL_BYTES_MAX,
     CHANNEL_RESERVE,
-    FRAME_BYTES_MAX,
     LAG_LEASES,
     LAG_US_MIN,
     LATE_MAX,
     SHORT_BYTES,
+    USUAL_FRAME_BYTES_MAX,
 )
 from .entries import Entries
 from .machines import Machines
@@ -28,14 +28,15 @@ PAUSE_BEATS = 4  # no ACCEPTs for this long after a follower reports a long gap;
 ROUND_TRIP_AGING = 256  # the shortest round trip grows by this part with each heartbeat, since routes change
 
 
-def has_room(waiting: int, length: int) -> bool:
-    """Return whether a frame of `length` bytes may be queued after `waiting` bytes.
+def has_room(waiting: int, length: int, longest: int = 0) -> bool:
+    """Return whether a frame of `length` bytes may be queued after `waiting` bytes, of frames up to `longest`.
 
     Long frames, even a single one of the maximum length, must not keep out short ones. Otherwise a promise whose last
     entry never fits after the others would never be sent.
     """
     if length <= SHORT_BYTES:
-        return waiting < FRAME_BYTES_MAX + CHANNEL_RESERVE + CHANNEL_RESERVE * (length <= BARE_BYTES)
+        reserve = CHANNEL_RESERVE + CHANNEL_RESERVE * (length <= BARE_BYTES)
+        return waiting < max(longest, USUAL_FRAME_BYTES_MAX) + reserve
     return waiting < CHANNEL_RESERVE or waiting + length <= CHANNEL_BYTES_MAX
 
 
@@ -48,23 +49,25 @@ class Link:
     input: bytearray = field(default_factory=bytearray)  # received, not handled yet
     output: bytearray = field(default_factory=bytearray)  # to be sent
     bulk: int = 0  # bytes of the output up to the end of the last bulk frame
+    longest: int = 0  # frame of this connection
 
     def close(self) -> None:
         """Close the channel; frames in transit are lost."""
         self.up = False
-        self.bulk = 0
+        self.bulk = self.longest = 0
         self.input.clear()
         self.output.clear()
 
     def may_send(self, length: int) -> bool:
         """Return whether the channel is open and can queue a frame of `length` bytes."""
-        return self.up and has_room(len(self.output), length)
+        return self.up and has_room(len(self.output), length, self.longest)
 
     def offer(self, frame: bytes) -> bool:
         """Queue a frame if `may_send`; return whether it was queued."""
         if not self.may_send(len(frame)):
             return False
         self.output += frame
+        self.longest = max(self.longest, len(frame))
         return True
 
     def send(self, frame: bytes) -> bool:

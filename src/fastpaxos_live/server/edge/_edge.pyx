@@ -229,7 +229,7 @@ cdef class Edge:
         self.choose_fsync(str(fsync))
         w.segment_bytes = storage.segment_bytes
         w.reserve = reserve_bytes(w.segment_bytes)
-        w.end = position
+        w.end, w.ahead = position, storage.ahead
         w.ready = storage.files
         w.allocates = allocates_safely(storage.directory.path)
         if not writer_map(w):

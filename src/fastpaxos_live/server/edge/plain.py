@@ -65,7 +65,7 @@ class Edge:
         self.hooks = hooks
         self.clients = 0
         self.halted = False
-        self._storage = storage
+        self._storage, self._begins = storage, position
         storage.open_last(position)
         self.disk = Disk(self, storage, fsync)
         self.watch = Watch(loop)
@@ -79,6 +79,7 @@ class Edge:
         self._timer_us = 0
 
     def start(self) -> None:
+        self.disk.prepare_ahead(self._begins)
         self.touch()
 
     def keep_free(self, size: int) -> None:
@@ -648,6 +649,7 @@ class Disk:
 
     def _submit(self, group: DiskWrite) -> None:
         self._position = group.position
+        self.prepare_ahead(group.position + len(group.data))
         self._writing = self._run(self._writer, partial(self._write, group), self._written, lambda: self._submit(group))
 
     def _write(self, group: DiskWrite) -> int:
@@ -676,6 +678,13 @@ class Disk:
         if inside > self._storage.segment_bytes // 2 and self._prepared <= number:
             self._prepared = number + 1
             self._prepare(number + 1)
+
+    def prepare_ahead(self, end: int) -> None:
+        """Make the files for `Storage.ahead`, behind a log that ends there."""
+        number = (end + self._storage.ahead) // self._storage.segment_bytes
+        if self._storage.ahead and number > self._prepared:
+            self._prepared = number
+            self._prepare(number)
 
     def _prepare(self, number: int) -> None:
         self._preparing = True

@@ -79,7 +79,7 @@ cdef extern from *:
     static int writer_is_lost(int directory, const char *name, int file, uint64_t size) {
         struct stat named, held;
         if (fstatat(directory, name, &named, 0)) return errno == ENOENT;
-        return !fstat(file, &held) && (named.st_ino != held.st_ino || (uint64_t)held.st_size != size);
+        return (uint64_t)named.st_size != size || (file >= 0 && !fstat(file, &held) && named.st_ino != held.st_ino);
     }
     static uint64_t writer_clock_us(void) {
         struct timespec now;
@@ -211,7 +211,7 @@ cdef struct Writer:
     size_t size
     uint64_t position
     bint sync              # sync the group whatever the policy
-    bint has_checked       # that `made` is still in the directory, for this group
+    bint has_checked       # that the prepared files are still in the directory, for this group
     int error              # errno of the first failure
     const char *failed     # the action that failed
     uint64_t submitted_us  # when the group was handed over
@@ -237,6 +237,7 @@ cdef struct Writer:
     char *header           # of a segment file; number and checksum are filled in
     char *zeros            # STAGE_BYTES; never written, so they take no memory
     uint64_t reserve       # bytes of the last file to keep free if the next one can't be prepared
+    uint64_t ahead         # see `Storage.ahead`
     # The thread's fields.
     Policy policy
     uint64_t interval_us
@@ -371,23 +372,38 @@ cdef inline bint writer_fits(Writer *w) noexcept nogil:
 
 
 cdef inline bint writer_must_check(Writer *w) noexcept nogil:
-    # Whether the group is the first to need the prepared file, which may have waited for days.
-    if not w.busy or w.has_checked or w.made.file < 0:
-        return False
-    return w.made.number <= (w.position + w.size) // w.segment_bytes
+    # Whether the group is the first to need a prepared file, which may have waited for days.
+    return w.busy and not w.has_checked and writer_first_unused(w) <= (w.position + w.size) // w.segment_bytes
+
+
+cdef inline uint64_t writer_first_unused(Writer *w) noexcept nogil:
+    # Return the number of the first file that no group has needed.
+    cdef uint64_t number = w.end // w.segment_bytes + 1
+    return min(number, w.made.number) if w.made.file >= 0 else number
 
 
 cdef void writer_check(Writer *w) noexcept nogil:
-    # Have the prepared file made again if it was removed. The caller holds the lock, which is free meanwhile.
+    # Have those files made again, from the first that was removed. The caller holds the lock, which is free meanwhile.
     cdef char name[24]
+    cdef uint64_t number, end = min(w.ready, (w.position + w.size) // w.segment_bytes + 1)
+    cdef int file
     w.has_checked = True
     pthread_mutex_unlock(&w.lock)
-    snprintf(name, sizeof(name), b"log.%08llx", <unsigned long long>w.made.number)
-    if writer_is_lost(w.directory, name, w.made.file, SEGMENT_HEADER + w.segment_bytes):
-        writer_discard_new(w, NULL, 0)
-        writer_close(w, &w.made)
-        w.ready = w.made.number
+    for number in range(writer_first_unused(w), end):
+        snprintf(name, sizeof(name), b"log.%08llx", <unsigned long long>number)
+        file = w.made.file if w.made.number == number else -1
+        if writer_is_lost(w.directory, name, file, SEGMENT_HEADER + w.segment_bytes):
+            writer_discard_new(w, NULL, 0)
+            if w.made.file >= 0 and w.made.number >= number:
+                writer_close(w, &w.made)
+            w.ready = number
+            break
     pthread_mutex_lock(&w.lock)
+
+
+cdef inline bint writer_lacks_ahead(Writer *w) noexcept nogil:
+    # The waiting group counts: once it is reported, the next large write may be admitted.
+    return w.ahead and w.ready * w.segment_bytes <= (w.position + w.size if w.busy else w.end) + w.ahead
 
 
 cdef bint writer_needs_slice(Writer *w) noexcept nogil:
@@ -396,6 +412,8 @@ cdef bint writer_needs_slice(Writer *w) noexcept nogil:
     cdef uint64_t inside = w.end % w.segment_bytes
     if w.busy and not writer_fits(w):
         return True
+    if writer_lacks_ahead(w):
+        return w.allocates or not w.busy or w.credit > 0
     if w.ready > w.end // w.segment_bytes + 1:
         return False
     if w.allocates:
@@ -416,7 +434,9 @@ cdef int writer_prepare(Writer *w) noexcept nogil:
     w.retry_at_us = writer_clock_us() + RETRY_US if shortage else 0
     if error and not shortage:
         return error
-    if shortage or w.ready > ready:  # after a shortage the limit lasts until the file is complete
+    if shortage or w.ready > ready:  # after a shortage the limit lasts until all files are complete
+        if not shortage and writer_lacks_ahead(w):
+            shortage = w.shortage
         limit = w.ready * w.segment_bytes - w.reserve if shortage else 0
         if limit != w.limit:
             eventfd_write(w.event, 1)
