@@ -59,9 +59,8 @@ def answer(result: dict[str, Any]) -> str:
     elif not row["is_kept"] and _contention(result, window):
         doubts.append("the machine was busy")
     if row["is_kept"] and result["settings"].get("overlap"):
-        aim += ", if requests overlap on a connection" + "; No if each waits for a reply" * bool(
-            _connections_needed(row)
-        )
+        aim += ", if requests overlap on a connection"
+        aim += "; No if each waits for a reply" * bool(_connections_needed(row))
     return f'{word}: "{row["fsync"]}" {verb} {aim}' + f" (uncertain: {', and '.join(doubts)})" * bool(doubts)
 
 
