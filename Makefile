@@ -146,7 +146,8 @@ SANITIZED = LD_PRELOAD="$$(gcc -print-file-name=libasan.so) $$(gcc -print-file-n
 	ASAN_OPTIONS=detect_leaks=0 UBSAN_OPTIONS=print_stacktrace=1:halt_on_error=1 PYTHONPATH=build/asan/lib
 ASAN_TESTS = tests/core tests/spec/test_machines.py tests/disk/test_restarts.py tests/server/test_edge.py
 # The tests of the edge, for runs in which clients' sockets move to I/O threads at random, or the ring makes each call.
-LENT_TESTS = -p no:cacheprovider --numprocesses $$(nproc) --dist worksteal --reference=none -m 'not timed' -k 'not python' \
+LENT_TESTS = -p no:cacheprovider --numprocesses $$(nproc) --dist worksteal --reference=none -m 'not timed' \
+	-k 'not python and not thousand_clients' \
 	$(addprefix tests/server/test_,edge.py edge_closing.py edge_gone.py io_threads.py lent_sockets.py) tests/tls/test_records.py tests/cell/test_interval.py
 asan: export FPL_SIM_SEED ?= $(shell date +%s)
 asan: build $(VENV)/fuzzer

@@ -10,7 +10,7 @@ from rich.console import Console
 from fastpaxos_live import _busy
 
 from ..places import CHECKOUT
-from ..report import machine, markdown
+from ..report import machine, markdown, results
 from ..report import report as report_run
 from ..report.results import OUT
 from ..runs import docs as docs_run
@@ -98,6 +98,9 @@ def docs(
     if found := [file for file, line in zip(files, lines, strict=True) if line[0] not in lacking]:
         try:
             tables(found, pictures, marked, allow_busy, allow_partial)
+            if not failed and all(line.split() in lines for line in docs_run.OF_MANUAL):
+                shown = [file for file, line in zip(found, lines, strict=True) if " ".join(line) in docs_run.OF_MANUAL]
+                results.keep(report_run.read(shown), pictures / markdown.KEPT)
         except typer.Exit:
             print(f"bench: `tables {out}/* --out {pictures} --into PAGE` uses these results", file=sys.stderr)
             if not failed:

@@ -155,10 +155,10 @@ def commands(
     ] = False,
     keys: Annotated[int | None, typer.Option(min=1000, help="With --saturated; by default 5 million.")] = None,
     io_threads: Annotated[int | None, typer.Option(min=1, max=128, help="With --saturated; by default 2.")] = None,
-    cores: Annotated[int | None, typer.Option(min=1, help="With --saturated: derive what so many cores reach.")] = None,
     growth: Annotated[
         bool, typer.Option("--growth", help="Instead, list the small requests that cost more on a huge value.")
     ] = False,
+    cores: Annotated[int | None, typer.Option(min=1, help="With --saturated: derive what so many cores reach.")] = None,
 ) -> None:
     """Compare the processor time of a cell and of Redis for each command, and for what applications send."""
     if words if saturated else keys or io_threads or cores:

@@ -13,9 +13,9 @@ from typing import Any, NamedTuple
 from ..load.sizes import short_size
 from ..systems.policies import MARKED, fsync_of
 from . import intervals
-from .choice import Limits, all_limits, load_text, more_text, setting_text
+from .choice import Limits, all_limits, load_text, more_text
 from .intervals import Interval
-from .kinds import bytes_text
+from .kinds import bytes_text, rounded_text
 from .latencies import p99_text
 from .results import Row
 
@@ -169,7 +169,7 @@ def _about_result(evidence: Evidence, chosen: Candidate) -> str:
     has_p99 = intervals.has_samples(99, row.get("samples", inf))
     tail = f"a p99 of {p99_text(row)}" if has_p99 else "too few samples for a p99"
     misses = f", but {row['misses']:,} of its replies were nil or empty" if row.get("misses") else ""
-    return f"With {setting_text(row)}, {load} has {row['rps']:,.0f} requests/s and {tail}{misses}."
+    return f"With these settings, the load {load} reaches {rounded_text(row['rps'])} requests/s and {tail}{misses}."
 
 
 def _rounded(number: float) -> str:

@@ -10,7 +10,7 @@ from itertools import takewhile
 from pathlib import Path
 from textwrap import fill
 
-from . import headlines, overviews
+from . import front, headlines, overviews
 from .figures import Axis, Bars, Dots, to_png
 from .kinds import TITLES as TITLES
 from .kinds import Result, _failover_lines, advice_table, peer_title, peer_versus, rounded_text
@@ -37,6 +37,7 @@ FORMER = {
     "lone": "latency", "tails": "latency", "distance": "latency", "beside-writers": "latency",
 }  # fmt: skip
 PICTURES = "docs/measure"  # beside the page of results
+KEPT = "results.json.xz"  # there, the results of the run that the pages show
 PLACE = re.compile(r"(<!-- bench: ([\w-]+) -->\r?\n).*?(<!-- end -->)", re.S)
 _PICTURES = {  # below these tables
     "outage": [f"![{ABOUT}]({FILE})"],
@@ -46,6 +47,7 @@ _PICTURES = {  # below these tables
 _PICTURED = ("outage", "headline", "throughput", "sweep", "advice", "table1", "sentinels")
 _RATES = ("others", "throughput")  # the tables of `peers` that the manual also has for an emulated cloud
 _BUSY = re.compile(r"^\*While this was measured, (.*)\.\*$", re.M)  # as `_marked` writes it
+_MAIN_PARTS = ("XXH3", "log append", "batch seal", "acceptor")  # of `hotpath`, for the manual
 _NAMED_MAX = 3  # rows or columns in a message
 
 
@@ -61,14 +63,9 @@ def make(
     `check` sees the tables before anything is written, and may raise. Raises ReportError.
     """
     need("matplotlib")
-    runs = sorted(read(paths), key=lambda run: str(run.get("date")))
-    runs = [run for run in runs if "incomplete" not in run]
-    cloud = next(filter(_is_cloud, reversed(runs)), None)
-    # The other tables describe the real hardware, but waits in commits are always measured on emulated one.
-    runs = [run for run in runs if not emulation(run) or run["kind"] == "commits"]
+    runs = _complete(paths)
     try:
-        tables = _tables(runs, shows) | _ratios(runs, cloud) | (_cloud(cloud) if cloud else {})
-        tables |= {name: tables[today] for name, today in FORMER.items() if today in tables}
+        tables = _all_tables(runs, shows)
         if not tables:
             raise ReportError(f"no current result of peers, sweep, latency or failover in {', '.join(map(str, paths))}")
         if check:
@@ -89,6 +86,19 @@ def make(
     except OSError as error:
         raise ReportError(f"{error.filename or out}: {error.strerror}") from None
     return tables
+
+
+def _complete(paths: Sequence[Path]) -> list[Result]:
+    return [run for run in sorted(read(paths), key=lambda run: str(run.get("date"))) if "incomplete" not in run]
+
+
+def _all_tables(runs: Sequence[Result], shows: Mapping[str, Show] | None = None) -> dict[str, str]:
+    cloud = next(filter(_is_cloud, reversed(runs)), None)
+    # The other tables describe the real hardware, but waits in commits are always measured on emulated one.
+    runs = [run for run in runs if not emulation(run) or run["kind"] == "commits"]
+    tables = _tables(runs, shows) | _ratios(runs, cloud) | _front(runs) | (_cloud(cloud) if cloud else {})
+    tables = {name: front.steady(text) for name, text in tables.items()}
+    return tables | {name: tables[today] for name, today in FORMER.items() if today in tables}
 
 
 def put(page: Path, tables: dict[str, str]) -> list[str]:
@@ -202,6 +212,22 @@ def _ratios(runs: Sequence[Result], cloud: Result | None = None) -> dict[str, st
     return _marked(filter(None, [table1, peers, saturation, cloud]), {"ratios": _table(headlines.COLUMNS, rows)})
 
 
+def _front(runs: Sequence[Result]) -> dict[str, str]:
+    table1, peers = _newest(runs, "table1", _has_five), _newest(runs, "peers", lambda run: "ranges" in run["rows"][0])
+    tables = {}
+    if peers and (rates := front.rates(peers)).rows:
+        tables |= _marked([peers], {"rates": _table(rates.lines()[0], rates.lines()[1:])})
+    if table1 and "rps_of_rounds" in table1["rows"][0]:
+        tables |= _marked([table1], {"paper-table": "\n\n".join(map(_titled, front.paper_tables(table1)))})
+        if peers and _has_rivals(peers):
+            tables |= _marked([table1, peers], {"summary": front.summary(table1, peers)})
+    if run := _newest(runs, "hotpath", lambda run: True):
+        main = run | {"rows": [row for row in run["rows"] if row["part"].startswith(_MAIN_PARTS)]}
+        if parts := [part for part in parts_of(main) if isinstance(part, Table) and part.rows]:
+            tables |= _marked([run], {"main-parts": _titled(parts[0])})
+    return tables
+
+
 def _with_range(ratio: headlines.Ratio) -> str:
     return f"**{rounded_text(ratio.value)}** ({rounded_text(ratio.low)} to {rounded_text(ratio.high)})"
 
@@ -271,9 +297,10 @@ def _ratios_picture(run: Result) -> Bars:
 def _machine(run: Result) -> str:
     facts, settings = run["machine"], run["settings"]
     core = f" The core was{build(run)[1:]}." if build(run) else ""
+    commit = f" at commit {str(run['commit'])[:8]}" if run.get("commit") else ""
     return (
-        f"Measured on {run['date'][:10]} with {facts['processors']} cores ({facts['processor']}), Linux and "
-        f"{facts['file_system']}; an fdatasync takes {facts['fdatasync_us_p50'] / 1000:.2f} ms.{core}\n"
+        f"Measured on {run['date'][:10]}{commit} with {facts['processors']} cores ({facts['processor']}), Linux and "
+        f"{facts['file_system']}.\nAn fdatasync takes {facts['fdatasync_us_p50'] / 1000:.2f} ms.{core}\n"
         f"The systems took turns in {settings['rounds']} rounds of {settings['seconds']:g} s for each load."
     )
 

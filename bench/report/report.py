@@ -141,25 +141,26 @@ def read(paths: Sequence[Path]) -> list[Result]:
     found: dict[tuple[Any, ...], Result] = {}
     for path in paths:
         for file in sorted([*path.glob("*.json"), *path.glob("runs/*.json")]) if path.is_dir() else [path]:
-            result = _load(file)
-            # Loads may run side by side, so only their figures tell them apart.
-            rows = str(result["rows"]) if result["kind"] == "load" else ""
-            found.setdefault((result["kind"], str(result.get("date")), str(result.get("commit")), rows), result)
+            for result in _load(file):
+                # Loads may run side by side, so only their figures tell them apart.
+                rows = str(result["rows"]) if result["kind"] == "load" else ""
+                found.setdefault((result["kind"], str(result.get("date")), str(result.get("commit")), rows), result)
     if not found:
         raise ReportError(f"no results in {', '.join(map(str, paths))}: run another command of bench first")
     return list(found.values())
 
 
-def _load(file: Path) -> Result:
+def _load(file: Path) -> list[Result]:
     try:
-        result = results.load(file)
+        found = results.load_kept(file) if file.suffix == ".xz" else [results.load(file)]
     except ValueError as error:
         raise ReportError(str(error)) from None
-    rows = result["rows"]
-    good = isinstance(result["kind"], str) and isinstance(result["machine"], dict)
-    if not good or not isinstance(rows, list) or not all(isinstance(row, dict) for row in rows):
-        raise ReportError(f"{file}: not a result of bench")
-    return result
+    for result in found:
+        rows = result["rows"]
+        good = isinstance(result["kind"], str) and isinstance(result["machine"], dict)
+        if not good or not isinstance(rows, list) or not all(isinstance(row, dict) for row in rows):
+            raise ReportError(f"{file}: not a result of bench")
+    return found
 
 
 def _by_kind(found: Sequence[Result]) -> dict[str, list[Result]]:

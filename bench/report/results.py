@@ -2,6 +2,7 @@
 
 import fcntl
 import json
+import lzma
 import os
 import shutil
 import sys
@@ -117,12 +118,31 @@ def save(result: dict[str, Any], out: Path) -> Path:
     return path
 
 
+def keep(found: Sequence[dict[str, Any]], path: Path) -> None:
+    """Write these results into one compressed file, without the directories that they measured."""
+    kept = [one | {"machine": {key: of for key, of in one["machine"].items() if key != "directory"}} for one in found]
+    path.write_bytes(lzma.compress(json.dumps(kept, separators=(",", ":")).encode()))
+
+
+def load_kept(path: Path) -> list[dict[str, Any]]:
+    """Read the results that `keep` has written. Raises ValueError, one line."""
+    try:
+        found = json.loads(lzma.decompress(path.read_bytes()))
+    except (OSError, ValueError, lzma.LZMAError) as error:
+        raise ValueError(f"{path}: not a result: {error}") from None
+    return [_checked(path, one) for one in (found if isinstance(found, list) else [found])]
+
+
 def load(path: Path) -> dict[str, Any]:
     """Read a result from its file. Raises ValueError, one line, if the file has no result."""
     try:
         found = json.loads(path.read_text())
     except (OSError, ValueError) as error:
         raise ValueError(f"{path}: not a result: {error}") from None
+    return _checked(path, found)
+
+
+def _checked(path: Path, found: Any) -> dict[str, Any]:
     if not isinstance(found, dict) or not {"kind", "machine", "settings", "rows"} <= found.keys():
         raise ValueError(f"{path}: not a result of bench")
     return found

@@ -76,7 +76,7 @@ def tables(rows: Sequence[dict[str, Any]], cores: int) -> Parts:
     names = list(dict.fromkeys(row["name"] for row in rows))
     times = {(row["way"], row["name"]): f"{row['loop_us']:.2f}" for row in rows}
     headings = [f"{name}\n{what}" for what in ("measured us", "derived ceiling") for name in names]
-    table = Table.headed(f"ways to use {cores} cores", "way", *headings)
+    table = Table.headed(f"ways to use {cores} cores", "way", *headings, name="ways")
     for way, rates in ceilings(rows, cores).items():
         table.add_row(
             way, *(times.get((way, name), "") for name in names), *(f"{round(rates[name], -4):,.0f}" for name in names)

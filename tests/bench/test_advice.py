@@ -91,8 +91,8 @@ def test_a_limit_that_no_load_reaches_never_wins():
 def test_the_advice_quotes_the_row_that_it_names():
     grid = replace(BYTES, batch_bytes=(M, 4 * M), shapes=(Shape(50, 16),), fsync=("always",))
     found = advised(lambda setting, _: 1000 if setting.batch_bytes == M else 9000, 0, grid, rounds=1, noise=0)
-    rate = int(re.search(r"always, 1024 KiB, .* has ([\d,]+) requests", found["result"])[1].replace(",", ""))
-    assert rate < 2000
+    rate = int(re.search(r"With these settings, .* reaches ([\d,]+) requests", found["result"])[1].replace(",", ""))
+    assert found["batch_bytes"] == M and rate < 2000
 
 
 @pytest.mark.parametrize(

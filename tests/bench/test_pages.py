@@ -9,7 +9,7 @@ from bench.__main__ import app
 from bench.cli.options import parse_sizes
 from bench.cli.settings import _words
 from bench.load.redis_benchmark import Shape
-from bench.report import kinds, machine, markdown, paper, results
+from bench.report import front, kinds, machine, markdown, paper, results
 from bench.report.report import machine_line
 from bench.report.tables import Table, print_parts
 from bench.runs import commits, docs, peers
@@ -130,12 +130,12 @@ def test_docs_can_run_only_what_the_manual_shows():
     assert {*kinds_of("latency")} == {"commits", "latency"}
 
 
-def peers_result(rates, sync_ms=0, delay_ms=0):
+def peers_result(rates, sync_ms=0, delay_ms=0, factor=2):
     """Return a result in which the cell has these rates in its two loads, and each other system 1,000."""
     others = {"redis alone": "Redis 8.8.0", "valkey WAITAOF": "Valkey 9.1.0", "etcd": "etcd 3.5.30"}
     rows = []
     for depth, rate in zip((1, 16), rates, strict=True):
-        found = {"compiled": (rate / 2, rate, 2 * rate)} | dict.fromkeys(others, (1000, 1000, 1000))
+        found = {"compiled": (rate / factor, rate, factor * rate)} | dict.fromkeys(others, (1000, 1000, 1000))
         rounds = {name: [{"rps": one, "p50_ms": 1, "p99_ms": 2} for one in each] for name, each in found.items()}
         rows.append(peers.row(Workload("SET", Shape(50, depth), 100), rounds))
     settings = {
@@ -161,9 +161,27 @@ def test_the_ratios_of_the_readme_are_means_and_worst_loads():
     assert markdown._lost(table, table.replace("| GET |", "| HGET |")) == ""
 
 
+def test_pages_leave_out_noisy_figures():
+    run = peers_result((8000, 500))  # the cell's rounds differ by a factor of four
+    made = markdown._all_tables([run])
+    assert "| 50 clients | noisy | 1,000 (2.00 ms) |" in made["rates"] and "| noisy | 1,000 ±0% |" in made["others"]
+    assert front.steady("| 1,246 ±55% | 0.5 ±50% |") == "| noisy | 0.5 ±50% |"
+
+
+def test_kept_results_make_the_same_tables(tmp_path):
+    run = peers_result((8000, 500))
+    run["machine"]["directory"] = str(tmp_path)
+    results.keep([run], kept := tmp_path / markdown.KEPT)
+    [found] = markdown._complete([kept])
+    assert markdown._all_tables([found]) == markdown._all_tables([run]) and "directory" not in found["machine"]
+    kept.write_bytes(kept.read_bytes()[:-9])
+    with pytest.raises(markdown.ReportError, match="not a result"):
+        markdown._complete([kept])
+
+
 def test_only_the_emulation_that_the_manual_describes_is_its_cloud(tmp_path):
     for rate, sync_ms in (3000, 0), (4000, 1), (5000, 2):
-        results.save(peers_result((rate, rate), sync_ms, sync_ms), tmp_path)
+        results.save(peers_result((rate, rate), sync_ms, sync_ms, 1.5), tmp_path)
     made = markdown.make([tmp_path], tmp_path)
     assert made["cloud"].count("| 4,000 ") == 4 and "| 3,000 " in made["others"]
     assert "5,000" not in "".join(made.values())

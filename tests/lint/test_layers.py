@@ -517,8 +517,13 @@ def test_both_cores_have_the_interface(module: object) -> None:
 
 
 def test_the_text_speaks_of_the_project_only() -> None:
-    leaks = re.compile("/" + "work/|/" + "tmp/|" + "TO" + "DO|FIX" + "ME|NotImplemented" + "Error")
+    usual = "bin|dev|etc|lib|mnt|opt|proc|run|srv|sys|usr|var|fastpaxos_live|snapshot|undo|v3"  # the last are in URLs
+    of_tests = "1|api\\w*|archive|bootstrap|cells|data|execute|goog|home|no|runAsNonRoot|se|state|x"
     files = [*sources(".py", ".pyi", ".pyx", ".pxd", ".pxi"), *(ROOT / "docs").rglob("*.md")]
     files += [*ROOT.glob("*.md"), ROOT / "Makefile", ROOT / "pyproject.toml"]
-    wrong = [str(path.relative_to(ROOT)) for path in files if leaks.search(path.read_text())]
+    wrong = []
+    for path in files:
+        allowed = f"{usual}|{of_tests}" if path.is_relative_to(ROOT / "tests") else usual
+        leaks = rf"(?<![\w.}}>)\]*/:])/(?!(?:{allowed})/)\w+/\w|TOD[O]|FIXM[E]|NotImplemented[E]rror"
+        wrong += [f"{path.relative_to(ROOT)}: {found}" for found in re.findall(leaks, path.read_text())]
     assert wrong == []

@@ -574,6 +574,7 @@ RENAMED: dict[str, dict[str, object]] = {
     },
     "reference.commands.request": {"DEPART": 11, "NEWER": 12},
     "reference.replica.client": {
+        "Client.untold": "unknowns_owed", "Client(untold)": "unknowns_owed",
         "Client.is_script": "needs", "Client(is_script)": "needs", "Client.is_postponed": "waits",
         "Client(is_postponed)": "waits",
     },

@@ -140,8 +140,8 @@ class Limits(Struct, frozen=True):
         Use(level=2)] = FEED_BYTES
     busy_ms_max: Annotated[int, _within(
         0, 15_000, "How long a [large script or transaction](limits.md#time) may hold up the cell. The limit is never "
-        "more than a quarter of `write_timeout_ms`. With 0, it is about 0.1 s. Give all replicas the same "
-        "value."),
+        "more than a quarter of `write_timeout_ms`. The first run, of a sixth of `election_timeout_ms`, comes on "
+        "top. Give all replicas the same value."),
         Use(level=3)] = 2000
     undo_s: Annotated[int, _within(
         0, 10 * 366 * 86_400, "How far back [`undo`](../operate/undo.md) and `replay` can go. A replica keeps replaced "
@@ -168,9 +168,9 @@ class Limits(Struct, frozen=True):
         _tuning("batch_requests", level=LEVEL_TRIALS, logged_level=LEVEL_TRIALS)] = 0
     sync_mark: Annotated[bool, Meta(
         description="If true, each sync of a replica's log is followed by one of "
-        "[its mark](../start/guarantees.md#faults-that-are-handled). It then notices zeroes in its last synced writes "
-        'even after a loss of power. Under `fsync = "always"`, each write waits for two syncs instead of one. A '
-        "replica that can't write the mark exits."),
+        "[its sync mark](../start/guarantees.md#faults-that-are-handled). It then notices zeroes in its last synced "
+        'writes even after a loss of power. Under `fsync = "always"`, each write waits for two syncs instead of one. '
+        "A replica that can't write the mark exits."),
         Use("sync-mark", level=6, parse=values.flag, may_be_tried=True)] = False
     io_uring: Annotated[bool, Meta(
         description="If true, a replica's loop reads from many clients in one system call, and sends to them in one, "

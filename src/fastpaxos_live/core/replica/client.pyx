@@ -211,8 +211,8 @@ cdef struct Client:         # a connection to this replica, or one that a peer f
     uint8_t has_hung_up     # its FIN has come, perhaps behind unread requests
     uint8_t ignores_replies  # as _api.ReplicaDriver.ignores_replies
     # The last errors of a connection that ends, as far as they are not in `output` yet.
-    uint32_t untold         # UNKNOWN
-    uint32_t untried        # TRYAGAIN, after those
+    uint32_t unknowns_owed  # the number of -UNKNOWN replies among them
+    uint32_t untried        # that of -TRYAGAIN replies, which follow
     uint8_t told_reason
     # For replica_check.
     uint32_t hooked         # its hooks

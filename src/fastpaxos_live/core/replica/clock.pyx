@@ -45,7 +45,7 @@ cdef void mclock_begin(
     own_ms = ahead_ms + CLOCK_BOUND_MS if ahead_ms > CLOCK_NEAR_MS else 0
     lost_ms = wall - u64_min(wall, c.base_ms) if lag_ms else 0   # against the copy
     c.lag_ms = u64_min(u64_max(lag_ms + lost_ms, own_ms) if has_copy else lag_ms + own_ms, FAR_MS - 1)
-    c.number = 0   # until it has served
+    c.number = 0   # the clock belongs to no master until this one serves
     c.is_relied_on |= lag_ms > 0   # no log shows what clients have read under an earlier master
 
 

@@ -69,7 +69,7 @@ cdef inline void client_drop_replies(Client *c) noexcept nogil:
     buf_leave(&c.output)
     c.replies = 0
     c.unmuted = 0
-    c.untold = 0
+    c.unknowns_owed = 0
 
 
 cdef bint replica_reply(ReplicaState *replica, Client *c, const char *reply, size_t size) noexcept nogil:
@@ -198,8 +198,8 @@ cdef void replica_on_drained(ReplicaState *replica, Client *c) noexcept nogil:
     elif c.pipeline_bytes and client_is_idle(c):
         c.may_continue = c.pipeline_bytes >= PIPELINE_BYTES
         c.writes = c.pipeline_bytes = 0
-    if db_unlikely(c.is_dismissed | c.untold):
-        if c.untold:
+    if db_unlikely(c.is_dismissed | c.unknowns_owed):
+        if c.unknowns_owed:
             client_tell(c)
             client_account(replica, c)
         replica_let_go(replica, c)
@@ -294,7 +294,7 @@ cdef void replica_end(ReplicaState *replica, Client *c, bint is_lost, int reason
         tells = tells and not c.is_within_reply   # an error would pass for data there
         client_drop_replies(c)
     if tells:
-        c.untold = unknown if c.hearing == HEARING_ALL else u64_min(unknown, UNKNOWNS_MAX)
+        c.unknowns_owed = unknown if c.hearing == HEARING_ALL else u64_min(unknown, UNKNOWNS_MAX)
         c.untried = client_waiting_requests(c, UNKNOWNS_MAX) if c.writes else 0
         c.told_reason = reason
         client_tell(c)
@@ -306,9 +306,9 @@ cdef void replica_end(ReplicaState *replica, Client *c, bint is_lost, int reason
 
 cdef void client_tell(Client *c) noexcept nogil:
     # Write the next part of the last errors. They may be many times longer than their requests.
-    cdef uint32_t count = u64_min(c.untold, UNKNOWNS_MAX)
-    cdef uint32_t untried = 0 if c.untold > count else c.untried
-    c.untold -= count
+    cdef uint32_t count = u64_min(c.unknowns_owed, UNKNOWNS_MAX)
+    cdef uint32_t untried = 0 if c.unknowns_owed > count else c.untried
+    c.unknowns_owed -= count
     for _ in range(count):
         client_write_last(c, ERR_UNKNOWN[c.told_reason], strlen(ERR_UNKNOWN[c.told_reason]))
     for _ in range(untried):

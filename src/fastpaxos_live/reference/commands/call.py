@@ -110,7 +110,7 @@ class Call:
         self.words = unpack_words(self.items[0][1]) if self.opcode in WORDS else []
         self.keys = [key for key, _ in self.items]
         self.opened: dict[bytes, Collection] = {}  # by key (collections.py)
-        self.has_looked = False  # at a key, there
+        self.has_looked = False  # whether the command has looked up a collection's key
         self._randoms = 0
         self._afforded = 0  # the most members that it has asked `afford` for
         self._cost = 0  # the highest cost of such a request

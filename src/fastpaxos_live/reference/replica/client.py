@@ -348,8 +348,8 @@ class Client:
     has_hung_up: bool = field(default=False, kw_only=True)  # its FIN has come, perhaps behind unread requests
     ignores_replies: bool = field(default=False, kw_only=True)  # as `_api.ReplicaDriver.ignores_replies`
     # The last errors of a connection that ends, as far as they are not in `output` yet.
-    untold: int = field(default=0, kw_only=True)  # UNKNOWN
-    untried: int = field(default=0, kw_only=True)  # TRYAGAIN, after those
+    unknowns_owed: int = field(default=0, kw_only=True)  # the number of -UNKNOWN replies among them
+    untried: int = field(default=0, kw_only=True)  # that of -TRYAGAIN replies, which follow
     told_reason: int = field(default=0, kw_only=True)
 
     # --- questions of the machines
@@ -419,7 +419,7 @@ class Client:
         self.output.clear()
         self.replies = 0
         self.unmuted = 0
-        self.untold = 0
+        self.unknowns_owed = 0
 
     def unread_bytes(self) -> int:
         """Return the size of the replies that the client has not read, here and on their way."""

@@ -40,7 +40,7 @@ class Clock:
         own_ms = ahead_ms + CLOCK_BOUND_MS if ahead_ms > CLOCK_NEAR_MS else 0
         lost_ms = max(wall - self.base_ms, 0) if lag_ms else 0  # against the copy
         self.lag_ms = min(max(lag_ms + lost_ms, own_ms) if has_copy else lag_ms + own_ms, FAR_MS - 1)
-        self.number = 0  # until it has served
+        self.number = 0  # the clock belongs to no master until this one serves
         self.is_relied_on |= lag_ms > 0  # no log shows what clients have read under an earlier master
         self.sealed_ms = 0
 

@@ -165,7 +165,7 @@ class Replies:
         elif client.pipeline_bytes and client.is_idle():
             client.may_continue = client.pipeline_bytes >= PIPELINE_BYTES
             client.writes = client.pipeline_bytes = 0
-        if client.untold:
+        if client.unknowns_owed:
             self._tell(client)
             self.clients.account(client)
         self.let_go(client)
@@ -216,7 +216,7 @@ class Replies:
             tells = tells and not client.is_within_reply  # an error would pass for data there
             client.drop_replies()
         if tells:
-            client.untold = unknown if client.hearing == machine.HEARING_ALL else min(unknown, UNKNOWNS_MAX)
+            client.unknowns_owed = unknown if client.hearing == machine.HEARING_ALL else min(unknown, UNKNOWNS_MAX)
             client.untried = client.waiting_requests(UNKNOWNS_MAX) if client.writes else 0
             client.told_reason = reason
             self._tell(client)
@@ -227,9 +227,9 @@ class Replies:
 
     def _tell(self, client: Client) -> None:
         # Writes the next part of the last errors. They may be many times longer than their requests.
-        reason, count = client.told_reason, min(client.untold, UNKNOWNS_MAX)
-        client.untold -= count
+        reason, count = client.told_reason, min(client.unknowns_owed, UNKNOWNS_MAX)
+        client.unknowns_owed -= count
         for _ in range(count):
             client.write_last(ERR_UNKNOWN[reason])
-        for _ in range(0 if client.untold else client.untried):
+        for _ in range(0 if client.unknowns_owed else client.untried):
             client.write_last(ERR_NOT_DONE[reason])

@@ -1243,7 +1243,7 @@ replica_section = Section(
     Field(
         "memory_sweeps",
         lambda v: v.checks["sweeps"],
-        "Full passes of the memory scrubber since the start.",
+        "Scrub passes over all memory since the start.",
         metric="fastpaxos_memory_sweeps_total",
     ),
     Field("memory_entries_checked", lambda v: v.checks["entries"], "Entries that the scrubber has checked."),

@@ -44,7 +44,7 @@ class _Timer:
 
 
 class Cells:
-    """Those of one run. They share their events and their time."""
+    """The cells of one simulated cluster. They share their events and their time."""
 
     def __init__(self, seed: int) -> None:
         self.all: list[Cell] = []

@@ -1,0 +1,93 @@
+"""The figures that a reader sees first: the README's rates and summary, and the paper's table in the paper's form."""
+
+import re
+from collections.abc import Mapping, Sequence
+from textwrap import fill
+from typing import Any
+
+from . import headlines, paper
+from .intervals import _deviation_text
+from .kinds import Result, peer_title, rounded_text
+from .latencies import latency_text
+from .results import Row
+from .tables import Table
+
+# Pages leave out a figure whose rounds have a larger standard deviation, in percent of their mean.
+README_SPREAD_MAX, MANUAL_SPREAD_MAX = 25, 50
+NOISY = "noisy"
+_SPREAD = re.compile(r"[\d,.]+ +\N{PLUS-MINUS SIGN}(\d+)%")
+_LOADS = {
+    "SET 1 x 1, 5 B": "1 client",
+    "SET 50 x 1, 100 B": "50 clients",
+    "SET 50 x 16, 100 B": "50 clients with pipelines of 16",
+}
+_SYSTEMS = {"compiled": "{}", "etcd": "{}, 3 members", "valkey WAITAOF": "{} of 2 replicas", "redis alone": "one {}"}
+_COLUMNS = 120
+
+
+def steady(text: str, spread_max: int = MANUAL_SPREAD_MAX) -> str:
+    """Return the text without the figures whose spread is too large."""
+    return _SPREAD.sub(lambda found: NOISY if int(found[1]) > spread_max else found[0], text)
+
+
+def _figure(figures: Mapping[str, Any], key: str) -> str:
+    spread = _deviation_text(figures.get(f"{key}_of_rounds", ()))
+    return steady(f"{rounded_text(figures[key])} {spread}", README_SPREAD_MAX).partition(" ")[0]
+
+
+def _rate_and_p99(figures: Mapping[str, Any]) -> str:
+    if "rps" not in figures:
+        return ""
+    rate, p99 = _figure(figures, "rps"), _figure(figures, "p99_ms") if "p99_ms" in figures else NOISY
+    return rate if NOISY in (rate, p99) else f"{rate} ({p99} ms)"
+
+
+def rates(peers: Result) -> Table:
+    """Return the rates of SETs beside those of other systems, from a result of `peers`."""
+    names = [name for name in _SYSTEMS if name in peers["settings"]["guarantees"]]
+    titles = (_SYSTEMS[name].format(peer_title(peers, name)) for name in names)
+    table = Table.headed("", "SETs a second (p99)", *titles)
+    for row in peers["rows"]:
+        if row["load"] in _LOADS:
+            table.add_row(_LOADS[row["load"]], *(_rate_and_p99(row["results"].get(name, {})) for name in names))
+    return table
+
+
+def summary(table1: Result, peers: Result) -> str:
+    """Return two sentences: the mean and the worst load beside a lone server, and the paper's loads."""
+    *_, lone = headlines._of_peers(peers)
+    python, published = headlines._of_paper(table1)
+    return fill(
+        f"Over {len(lone.ratios)} loads, a cell of three has {lone.mean.value:.2f} times the rate of "
+        f"{lone.beside.replace(', without', ' without')}; under its worst load ({lone.worst.load}) it has "
+        f"{lone.worst.value:.2f}. Under the paper's loads, five replicas have {python.mean.value:.0f} times the rate "
+        f"of our Python reference, and {published.mean.value:.0f} times what the paper reports for machines of 2006.",
+        _COLUMNS,
+    )
+
+
+def paper_tables(table1: Result) -> list[Table]:
+    """Return the paper's table with our figures beside it, for each size of cell; the largest first."""
+    rows: Sequence[Row] = table1["rows"]
+    tables = []
+    for size in sorted({row["replicas"] for row in rows}, reverse=True):
+        columns = "workers", "file size", "Paxos", "3DB", "compiled", "reference", "compiled / Paxos"
+        table = Table.headed(f"{size} replicas", "test", *columns, "compiled, ms", "reference, ms")
+        for ours, python in zip(rows[::2], rows[1::2], strict=True):
+            if ours["replicas"] == size:
+                table.add_row(*_paper_row(ours, python))
+        tables.append(table)
+    return tables
+
+
+def _paper_row(ours: Row, python: Row) -> list[str]:
+    low, high = ours["paper_figure_with_snapshots"], f"{ours['paper_figure']:g}"
+    return [
+        ours["unit"],
+        *paper.label(ours["workers"], ours["value_bytes"]).split(" x "),
+        high if low is None else f"{low:g}-{high}",
+        f"{ours['paper_figure_3db']:g}",
+        *(f"{rounded_text(of['figure'])} {_deviation_text(of['rps_of_rounds'])}".rstrip() for of in (ours, python)),
+        f"{rounded_text(ours['to_paper'])}x",
+        *("/".join(latency_text(of, key, ".3g") for key in ("p50_ms", "p99_ms")) for of in (ours, python)),
+    ]
