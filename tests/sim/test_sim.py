@@ -28,7 +28,7 @@ FRESH, MANY_FRESH = 3, 3 + 100 * MORE  # seeds
 # On both cores: new seeds, and their seconds.
 COMPARED = {
     "swarm": (20, 10.0), "collections": (40, 3.0), "queues": (20, 3.0), "troubled_long_steps": (20, 4.0),
-    "open_loop": (3, 5.0), "moves": (12, 4.0), "cluster": (6, 4.0),
+    "open_loop": (3, 5.0), "moves": (12, 4.0), "cluster": (6, 4.0), "long_entries": (10, 2.0),
 }  # fmt: skip
 MEGABYTES = {"bulk", "backpressure", "large"}  # plans that only the long tests run
 SPECIAL = [plan for plan in PLANS if plan != "swarm"]

@@ -41,7 +41,7 @@ def test_an_entry_that_takes_five_timeouts_causes_no_election(core, replicas):
     assert cell.replicas[master].status()["heard"] == list(cell.ids)
     assert cell.replicas[master].glance().lease_us_left == 0
     cell.until(lambda: cell.replies[master])
-    assert cell.replies[master] == b"+OK\r\n" and not cell.sent(PREVOTE)
+    assert cell.replies[master] == b"+OK\r\n" and not cell.sent(PREVOTE) and not cell.sent(FETCH)
     assert len(cell.sent(ACK, instance=0, sent=0)) <= (replicas - 1) * (WAY_US // BEAT_US + 1)
 
 

@@ -50,7 +50,7 @@ cdef void catchup_poll(Log *log) noexcept nogil:
     # disk by now, and without its vote there may be no master. And a voter that missed a change waits in vain for the
     # votes of those that have left.
     cdef Machines *s = &log.machines
-    cdef uint64_t due = s.acceptor.until
+    cdef uint64_t due = u64_max(s.acceptor.until, election_receiving(s))   # or a peer would send that entry, too
     if not catchup_may_miss_change(log):
         return
     if s.acceptor.state != ACCEPTOR_NONVOTING:

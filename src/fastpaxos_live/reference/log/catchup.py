@@ -87,7 +87,7 @@ class CatchUp:
         a, s = self.acceptor, self.settings
         if not self._may_miss_change():
             return
-        due = a.until
+        due = max(a.until, M.election_receiving(self.entries.machines))  # or a peer would send that entry, too
         if a.state != M.ACCEPTOR_NONVOTING:
             due = max(due, a.silent_until) + self.entries.machines.give_up
         if self.clock.now >= max(due, self.at + 2 * s.beat_us):
