@@ -1,6 +1,10 @@
 """A read by itself may exceed the limits of other commands, if its cost fits a third of the election timeout."""
 
+import re
+import socket
+
 import pytest
+from tests.compat.redis_server.witness import redis_server
 from tests.kit.solo import WALL_MS, Solo
 
 from fastpaxos_live.spec.errors import ADVICE_PAGES, ERR_LONG_READ, ERR_REPLY, ERR_SKIPPED, ERR_VISITED
@@ -14,7 +18,7 @@ from fastpaxos_live.spec.operations import (
     VISIT_BYTES,
     VISITED_MAX,
 )
-from fastpaxos_live.testing import request
+from fastpaxos_live.testing import HOST, request
 
 NAME_BYTES = 7
 STEP = 10_000
@@ -64,7 +68,7 @@ def test_a_sorted_set_of_a_million_names_is_read_with_the_default_settings():
     assert solo.ask(f"ZRANGE k 0 {most - 1} WITHSCORES") == array([w for name in names(0, most) for w in (name, b"0")])
     assert solo.ask(f"ZRANGE k 0 {most} WITHSCORES") == ERR_LONG_READ
     assert solo.ask(f"ZRANDMEMBER k {COUNT}").count(b"$7") == COUNT and solo.ask("DUMP k")[:1] == b"$"
-    assert solo.ask("ZINTERCARD 2 k k") == ERR_VISITED
+    assert solo.ask("ZINTERCARD 2 k k") == solo.ask("ZINTER 2 k k") == ERR_VISITED
     assert solo.ask("EVAL return#redis.call('zrange','k',0,-1) 0").startswith(ERR_VISITED.rstrip())
     assert solo.ask("ZRANGESTORE other k 0 -1")[:4] == b"-ERR" and solo.ask("EXISTS other") == b":0\r\n"
 
@@ -104,3 +108,88 @@ def test_fields_that_have_expired_count_for_the_time(hidden, fits):
     solo.now += 101_000
     solo.replica.clock(solo.now, WALL_MS + solo.now // 1000)  # a turn would begin to remove them
     assert solo.ask("HGETALL k") == (array([b"stays", b"v"]) if fits else ERR_SKIPPED)
+
+
+def _members(command, words):
+    return lambda some: [(command, b"k", *(word for name in some for word in words(name)))]
+
+
+def _consumers(some):
+    for name in some:
+        yield b"XADD", b"k", b"1-%d" % (1 + int(name)), b"f", b"v"
+        yield b"XREADGROUP", b"GROUP", b"g", name, b"STREAMS", b"k", b">"
+
+
+# By kind: how many members stay within the limit of other commands, what adds some, and reads of the same cost.
+LIKE_REDIS = {
+    "list": (VISITED_MAX, _members(b"RPUSH", lambda name: (name,)), ["LRANGE k 0 -1"]),
+    "set": (VISITED_MAX, _members(b"SADD", lambda name: (name,)), ["SMEMBERS k", "SRANDMEMBER k 2000000"]),
+    "hash": (
+        VISITED_MAX, _members(b"HSET", lambda name: (name, b"")),
+        ["HGETALL k", "HKEYS k", "HVALS k", "HRANDFIELD k 2000000"]),
+    "zset": (
+        VISITED_MAX, _members(b"ZADD", lambda name: (b"0", name)),
+        ["ZRANGE k 0 -1", "ZREVRANGE k 0 -1", "ZRANGEBYSCORE k 0 0", "ZRANGEBYLEX k - +", "ZRANDMEMBER k 2000000"]),
+    "consumers": (VISITED_MAX // 4, _consumers, ["XINFO CONSUMERS k g", "XPENDING k g"]),
+    "groups": (
+        VISITED_MAX // 4, lambda some: [(b"XGROUP", b"CREATE", b"k", name, b"$") for name in some], ["XINFO GROUPS k"]),
+}  # fmt: skip
+
+
+def _sent(redis, requests):
+    """Return the bytes of the replies."""
+    redis.sendall(requests + b"PING\r\n")
+    replies = bytearray()
+    while not replies.endswith(b"+PONG\r\n"):
+        replies += redis.recv(1 << 20) or pytest.fail("Redis has closed the connection")
+    return bytes(replies[:-7])
+
+
+def _comparable(line, reply):
+    """Return a reply without what may differ from Redis's: idle times, and the order where it has none."""
+    if line.startswith(("S", "H", "ZRANDMEMBER")):
+        return sorted(reply.split())
+    return re.sub(rb"\$\d\r\n(idle|inactive)\r\n:-?\d+\r\n|\*[68]\r\n", b"", reply)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("kind", LIKE_REDIS)
+def test_a_read_equals_that_of_redis_up_to_the_limit(tmp_path, kind):
+    (usual, adding, reads), most = LIKE_REDIS[kind], VISITED_MAX + STEP
+    budget = cost(most, NAME_BYTES * most) if usual == VISITED_MAX else 120_000_000  # the rows of streams are longer
+    solo = Solo("cython", level_stored=LEVEL_MAX, step_cost_max=budget // 2)
+
+    def writes(first, end):
+        for at in range(first, end, 250):
+            yield [request(*words) for words in adding(names(at, at + 250))]
+
+    begin = [request(*b"XGROUP CREATE k g $ MKSTREAM".split())] * (usual < VISITED_MAX)
+    for some in filter(None, (begin, *writes(0, usual))):
+        solo.send(b"".join(some))
+    count, replies = usual, {}
+    while True:
+        for some in writes(count, count + STEP):
+            solo.send(b"".join(some))
+        if solo.ask(reads[0]) == ERR_LONG_READ:
+            break
+        count, replies = count + STEP, {line: solo.ask(line) for line in (*reads, *["DUMP k"] * (not begin))}
+    assert count > usual and {solo.ask(line) for line in replies} == {ERR_LONG_READ}
+    with redis_server(tmp_path) as port, socket.create_connection((HOST, port)) as redis:
+        if payload := replies.pop("DUMP k", b""):  # Redis takes it, and then has the same members
+            assert _sent(redis, request(b"RESTORE", b"k", b"0", payload.split(b"\r\n", 1)[1][:-2])) == b"+OK\r\n"
+        for some in filter(None, (begin, *writes(0, count))) if begin else ():
+            _sent(redis, b"".join(some))
+        expected = {line: _comparable(line, _sent(redis, line.encode() + b"\r\n")) for line in replies}
+        assert [line for line, reply in replies.items() if _comparable(line, reply) != expected[line]] == []
+
+
+@pytest.mark.long
+def test_pending_entries_are_not_searched_beyond_the_limit():
+    solo = Solo("cython", level_stored=LEVEL_MAX, step_cost_max=10**10)
+    solo.ask("XGROUP CREATE k g $ MKSTREAM")
+    add = b"for n = 1, ARGV[1] do redis.call('XADD', 'k', '*', 'f', 1) end "
+    read = b"redis.call('XREADGROUP', 'GROUP', 'g', 'c', 'STREAMS', 'k', '>') return 1"
+    for _ in range(0, COUNT, STEP):
+        assert solo.send(request(b"EVAL", add + read, b"0", b"%d" % STEP)) == b":1\r\n"
+    assert solo.ask("XPENDING k g").startswith(b"*4\r\n:%d\r\n" % COUNT)
+    assert solo.ask("XPENDING k g IDLE 1000000 - + 1") == ERR_VISITED

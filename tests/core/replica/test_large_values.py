@@ -1,7 +1,7 @@
 """From LEVEL_LARGE_VALUES on, the settings may allow strings and values of hashes of up to 128 MiB."""
 
 import pytest
-from tests.kit.solo import Solo
+from tests.kit.solo import WALL_MS, Solo
 
 from fastpaxos_live.spec.errors import ADVICE_PAGES, ERR_NOT_LARGE, ERR_REPLY, ERR_SCRIPT_WRITES, ERR_VALUE
 from fastpaxos_live.spec.levels import LEVEL_LARGE_VALUES, LEVEL_MAX
@@ -140,3 +140,20 @@ def test_small_changes_of_the_largest_bitmap_are_cheap() -> None:
     assert solo.replica.status()["instance_applied"] - before < 10
     assert b"long_steps:0\r\n" in solo.ask("INFO everything")
     assert solo.ask("BITCOUNT k") == b":1701\r\n"
+
+
+@CORES
+def test_large_requests_take_turns_and_short_ones_pass(core: str) -> None:
+    solo, data = solo_with(core), request(b"SET", b"k", bytes(34 * MIB))
+    replica, conns = solo.replica, (2, 3, 4)
+    for conn in conns:
+        solo.open(conn)
+        replica.feed_client(conn, data[:100])
+    for conn in conns:
+        replica.feed_client(conn, data[100:])
+    replica.turn(solo.now, WALL_MS + solo.now // 1000)  # the disk has not written the first one yet
+    assert replica.memory()["clients"] < 2.1 * len(data), "the other two have no second copy"
+    assert solo.ask("PING") == b"+PONG\r\n"
+    for _ in range(10):
+        solo.turn()
+    assert [replica.drain_client(conn) for conn in conns] == [OK] * 3

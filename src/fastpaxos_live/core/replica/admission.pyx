@@ -1,6 +1,7 @@
 # Admission: every reason to refuse or delay a request, in the order in which a request meets them.
 #
-#  1. admit_request, after parsing: it is too large, has too many keys, or is large but stores no large value.
+#  1. admit_request, after parsing: it is too large, has too many keys, or is large but stores no large value. Before
+#     that, admit_large lets large requests take turns.
 #  2. admit_queued, after MULTI: the memory is full. transaction.pyx has the rules of MULTI itself.
 #  3. admit_level, if it is above the level that the cell is known to have: refuse it, wait, or let the master decide.
 #     Then replica_route, at a replica that is not the master: redirect it, forward it, or wait for a master.
@@ -86,6 +87,30 @@ cdef bint admit_long(const Settings *s, Client *c) noexcept nogil:
         if c.request.kind > RESP_WRITE or db_is_oversized(request_op(c)):
             return client_reject(c, REPLY_ERR_NOT_LARGE)
     return True
+
+
+cdef bint admit_large(ReplicaState *replica, Client *c) noexcept nogil:
+    # Whether to go on parsing a large request. Its operation is a second copy, and the log makes more. So it waits
+    # while another one has such copies here, unless none has had its turn for write_timeout.
+    cdef uint64_t since = u64_max(c.request.waiting_since, replica.large_at)
+    cdef bint is_taken = replica.flight_memory + replica.open.growth.memory > USUAL_REQUEST_BYTES_MAX
+    cdef const Client *other
+    cdef uint32_t i
+    if c.peer or c.parser.skipping or resp_missing(&c.parser, buf_size(&c.input)):
+        return True
+    if c.request.waiting_since and replica.now - since > replica.settings.write_timeout_us:
+        return True
+    for i in range(replica.clients.capacity):
+        other = replica.clients.items[i]
+        if other != NULL and other != c:
+            is_taken |= other.request.kind != RESP_NOTHING and request_size(other) > USUAL_REQUEST_BYTES_MAX
+            is_taken |= u64_max(buf_size(&other.stream.outbox), buf_size(&other.stream.kept)) > USUAL_REQUEST_BYTES_MAX
+    if not is_taken:
+        c.request.waiting_since, replica.large_at = 0, replica.now
+        return True
+    c.request.waiting_since = c.request.waiting_since or replica.now
+    connection_stuck(c)
+    return request_park(replica, c, WAITS_TURN)
 
 
 cdef void replica_limit_sizes(ReplicaState *replica) noexcept nogil:

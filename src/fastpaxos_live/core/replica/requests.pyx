@@ -119,8 +119,11 @@ cdef inline void replica_end_input(ReplicaState *replica, Client *c) noexcept no
 
 cdef bint replica_parse(ReplicaState *replica, Client *c) noexcept nogil:
     cdef const char *data = c.input.data + c.input.start
-    cdef int status = resp_next(&c.parser, data, buf_size(&c.input))
     cdef bint refused = False
+    cdef int status
+    if db_unlikely(c.parser.left) and c.parser.total > USUAL_REQUEST_BYTES_MAX and not admit_large(replica, c):
+        return False
+    status = resp_next(&c.parser, data, buf_size(&c.input))
     debug_expect(c.request.kind == RESP_NOTHING, b"the previous request must be done before the next is parsed")
     if db_unlikely(c.is_guarded):
         status = access_limit(c, status)

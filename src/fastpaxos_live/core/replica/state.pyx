@@ -119,6 +119,7 @@ cdef struct ReplicaState:
     uint64_t follower_reads                # of these, under a sub-lease
     uint64_t futile_writes                 # of the reads, writes that needed no entry
     uint64_t refused_memory                # requests for which there was no memory
+    uint64_t large_at                      # when a large request last had its turn
     uint64_t memory_peak                   # the most bytes used so far
     uint64_t elections                     # how often this replica became master
     uint32_t last_master                   # 0: none was known yet

@@ -7,7 +7,7 @@ input from a connection can know that a request fits.
 
 from ...codec.integer import parse_integer
 from ...codec.rdb import RDB_MORE_BYTES
-from ...spec.limits import ARGUMENTS_MAX, BULK_BYTES_MAX, INLINE_BYTES_MAX, REQUEST_SLACK
+from ...spec.limits import ARGUMENTS_MAX, BULK_BYTES_MAX, INLINE_BYTES_MAX, REQUEST_SLACK, USUAL_REQUEST_BYTES_MAX
 
 MORE, REQUEST, TOO_LARGE, BROKEN = range(4)
 
@@ -68,6 +68,11 @@ class Parser:
     def under_way(self) -> bool:
         """Return whether `args` belong to a request that is not whole yet."""
         return self._left > 0
+
+    def has_large(self, size: int) -> bool:
+        """Return whether the request that is not whole yet is large, and its next argument is within `size` bytes."""
+        is_large = self._left > 0 and self._total > USUAL_REQUEST_BYTES_MAX and not self._skipping
+        return is_large and (self._bulk == _NONE or self._at + self._bulk + 2 <= size)
 
     def announced(self) -> int:
         """Return the number of arguments of the request that is not whole yet, or 0."""

@@ -1,6 +1,7 @@
 """Admission: every reason to refuse or delay a request, in the order in which a request meets them.
 
-1. `admit_request`, after parsing: it is too large, has too many keys, or is large but stores no large value.
+1. `admit_request`, after parsing: it is too large, has too many keys, or is large but stores no large value. Before
+   that, `admit_large` lets large requests take turns.
 2. `admit_queued`, after MULTI: the memory is full. `transaction.py` has the rules of MULTI itself.
 3. `admit_level`, if it is above the level that the cell is known to have: refuse it, wait, or let the master decide.
    Then `route`, at a replica that is not the master: redirect it, forward it, or wait for a master.
@@ -79,7 +80,7 @@ from ..commands.bounds import Growth, handled_bytes, made_bytes
 from ..commands.cost import cost, is_cheap
 from ..commands.follow import is_replica
 from ..commands.reply_bounds import change_bound, giving_bound, reply_bound, takes_long
-from ..commands.request import READ, WRITE
+from ..commands.request import NOTHING, READ, WRITE
 from ..commands.sessions import is_settled
 from ..commands.sizes import is_oversized
 from ..commands.weights import has_long_outlier
@@ -181,6 +182,7 @@ class Admission:
         self._wait_at_ceiling: Callable[[Client], bool]  # likewise
         self.answer_futile: Callable[[Client], bool] = lambda client: False  # `Futile` sets it
         self._clustering = batches._clustering
+        self._large_at = 0  # when a large request last had its turn
         self._room = RoomQueue(scheduler, batches)
 
     # --- 1. after parsing
@@ -199,6 +201,26 @@ class Admission:
             client.reject(ERR_NOT_LARGE)
             return False
         return True
+
+    def admit_large(self, client: Client) -> bool:
+        """Return whether to go on parsing a large request.
+
+        Its operation is a second copy, and the log makes more. So it waits while another one has such copies here,
+        unless none has had its turn for write_timeout.
+        """
+        now, since = self.clock.now, max(client.waiting_since, self._large_at)
+        if client.peer or (client.waiting_since and now - since > self.config["write_timeout_us"]):
+            return True
+        sizes = [self.batches.flight_memory + self.batches.open.growth.memory]
+        for other in self.replies.clients.local.values():
+            if other is not client:
+                sizes += len(other.data) * (other.kind != NOTHING), len(other.stream.outbox), other.stream._kept_bytes
+        if max(sizes) <= USUAL_REQUEST_BYTES_MAX:
+            client.waiting_since, self._large_at = 0, now
+            return True
+        client.waiting_since = client.waiting_since or now
+        machine.connection_stuck(client)
+        return self.scheduler.park(client, _WAITS_TURN)
 
     # --- 2. after MULTI
     def admit_queued(self, client: Client) -> bool:

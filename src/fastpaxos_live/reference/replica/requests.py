@@ -130,6 +130,8 @@ class Requests:
 
     def _parse(self, client: Client) -> bool:
         parser = client.parser
+        if parser.has_large(len(client.input)) and not self.admission.admit_large(client):
+            return False
         status = parser.next(client.input, 0)
         if client.is_guarded:
             status = self.access.limit(client, status)
