@@ -50,7 +50,7 @@ def test_a_stored_cell_keeps_its_level_until_the_upgrade_is_finished(
         said(0, "status", "--wait", "1m")
         for _ in range(2):
             assert said(0, "upgrade", "finish").endswith(
-                f"level {LEVEL_MAX} on all replicas; a rollback is no longer possible, except to 0.6.0\n")
+                f"level {LEVEL_MAX} on all replicas; a rollback is no longer possible\n")
         result = json.loads(said(0, "upgrade", "status", "--json"))
         assert (result["level"], result["rollback_possible"], result["next"]["action"]) == (LEVEL_MAX, False, "none")
         assert formats() == {LEVEL_MAX + 3}

@@ -1,4 +1,4 @@
-"""All that docs/operate/upgrade.md lists beside the replicas goes through an upgrade from 0.5.0."""
+"""All that docs/operate/upgrade.md lists beside the replicas goes through an upgrade from 0.6.0."""
 
 import json
 import os
@@ -29,12 +29,12 @@ pytestmark = pytest.mark.long
 
 @pytest.fixture
 def former():
-    return release_env(RELEASED_LEVELS[5])
+    return release_env(RELEASED_LEVELS[6])
 
 
 @contextmanager
 def old_cell(folder, former, replicas=1):
-    """Yield a cell of 0.5.0, and a function that restarts its replicas with this version."""
+    """Yield a cell of 0.6.0, and a function that restarts its replicas with this version."""
     envs = dict.fromkeys(range(1, replicas + 1), former)
 
     def switch():
@@ -87,11 +87,11 @@ def test_the_archive_lacks_no_write_and_finish_waits_for_its_archiver(tmp_path, 
             switch()
             await_write(cell, url)
             said = json.loads(run("upgrade", "status", cell.addresses(), "--json").stdout)
-            assert [(one["path"], one["level"], one["replaced"]) for one in said["readers"]] == [("/undo", 5, False)]
+            assert [(one["path"], one["level"], one["replaced"]) for one in said["readers"]] == [("/undo", 6, False)]
             refused = finish(cell)
             assert refused.returncode == 1 and "Nothing was changed" in refused.stderr
             assert "an archiver" in refused.stderr and "its last request was at 20" in refused.stderr
-            assert {cell.info(i)["level_needed"] for i in cell.ids} == {5}
+            assert {cell.info(i)["level_needed"] for i in cell.ids} == {6}
             archiver.terminate()
             assert archiver.wait(WAIT_S) == 0
         with unit_of_archiver(cell, url, {}) as archiver:
@@ -133,7 +133,7 @@ def test_a_forgotten_archiver_is_slowed_down_and_told_why(tmp_path, former):
 
 def test_an_archiver_of_the_same_level_is_not_slowed_down(tmp_path):
     url = tmp_path / "archive"
-    with Cell(tmp_path / "cell", 1) as cell, Archiver(cell, url, env=release_env(RELEASED_LEVELS[6])):
+    with Cell(tmp_path / "cell", 1) as cell, Archiver(cell, url):
         await_write(cell, url)
         cell.client(1).save()
         wait_until(lambda: len([*url.glob("*/*/note/[!.]*")]) == 2, "the base of the day")
@@ -197,7 +197,7 @@ def test_up_goes_on_or_finish_names_its_replica(tmp_path, former, is_in_place):
         connect(port).shutdown()
         assert run("status", "--wait", "1m", address).returncode == 0
         done = run("upgrade", "finish", address)
-        assert done.returncode == 0 if is_in_place else "runs version 0.5.0, and needs" in done.stderr
+        assert done.returncode == 0 if is_in_place else "runs version 0.6.0, and needs" in done.stderr
         assert connect(port).set("k", 1) and up.poll() is None
     finally:
         up.terminate()

@@ -4,7 +4,7 @@ import pytest
 
 from fastpaxos_live._core import ForestProbe, Probe
 from fastpaxos_live.spec.collections import TYPE_LIST
-from fastpaxos_live.spec.operations import REPLY_BYTES_MAX
+from fastpaxos_live.spec.limits import LARGE_VALUE_BYTES_MAX
 from fastpaxos_live.testing import request
 
 LONG = b"x" * (1 << 20)
@@ -41,11 +41,11 @@ def test_a_command_hashes_a_long_value_at_most_once(requests, times):
 def test_a_pass_over_long_members_hashes_a_bounded_part():
     forest = ForestProbe()
     core = forest.new(TYPE_LIST)
-    for _ in range(140):
+    for _ in range(270):
         core.insert(0, LONG)
     core, before = core.share(), forest.hashed
-    assert sum(1 for _ in core.walk()) == 140
-    assert (forest.hashed - before) // len(LONG) == 2 * REPLY_BYTES_MAX // len(LONG)
+    assert sum(1 for _ in core.walk()) == 270
+    assert (forest.hashed - before) // len(LONG) == 2 * LARGE_VALUE_BYTES_MAX // len(LONG)
 
 
 def test_long_names_count_for_each_key_of_xreadgroup():

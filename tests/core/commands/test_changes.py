@@ -130,7 +130,7 @@ def test_a_read_counts_by_its_part(text: str) -> None:
     ("SADD k {members}", "SINTERCARD 1 k LIMIT 1", "SINTERCARD 2 k k"),
 ])  # fmt: skip
 def test_a_search_ends_the_turn_only_if_it_goes_far(core: str, fill: str, early: str, late: str) -> None:
-    solo, answered = Solo(core, level_stored=LEVEL_PIECES), []
+    solo, answered = Solo(core, level_stored=LEVEL_PIECES, level_max=LEVEL_PIECES), []
     assert solo.ask(fill.format(members=" ".join(map(str, range(5000))))).startswith(b":")
     for text in early, late:
         solo.replica.feed_client(1, request(*text.encode().split()) * 20)
