@@ -63,6 +63,8 @@ cdef bint replica_client_calls(ReplicaState *replica, uint32_t conn) noexcept no
 # It gets its replies, and is in no transaction.
 cdef bint replica_client_is_plain(ReplicaState *replica, uint32_t conn) noexcept nogil
 cdef bint replica_client_gets_pushes(ReplicaState *replica, uint32_t conn) noexcept nogil  # or causes them, by tracking
+cdef bint replica_client_is_tracked(ReplicaState *replica, uint32_t conn) noexcept nogil
+cdef bint replica_client_is_target(ReplicaState *replica, uint32_t conn) noexcept nogil    # of a REDIRECT
 cdef bint replica_client_is_blocked(ReplicaState *replica, uint32_t conn) noexcept nogil   # by BLPOP or the like
 # After `answer`: run its next requests now, so that a pipeline of calls needs no turn for each.
 cdef void replica_client_go_on(ReplicaState *replica, uint32_t conn) noexcept nogil

@@ -2,11 +2,12 @@
 
 import os
 import re
+import select
 import signal
 import socket
 import time
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, suppress
+from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 from threading import Event
 from types import SimpleNamespace
@@ -21,7 +22,7 @@ from fastpaxos_live.server import processors
 from fastpaxos_live.server.processors import Load, ThreadUse, suggestion
 from fastpaxos_live.server.sockets import raise_file_limit
 from fastpaxos_live.service.system import IoThreads
-from fastpaxos_live.testing import LONG_LEASE, Cell, Closed, Connection, listens, request, wait_until
+from fastpaxos_live.testing import LONG_LEASE, WAIT_S, Cell, Closed, Connection, listens, request, wait_until
 
 SHAKEN = {"FPL_LEND_ALWAYS": "1"}
 # The variables of a replica that makes its calls on clients' sockets in that way.
@@ -273,3 +274,100 @@ def test_a_stop_waits_for_the_rest_that_the_kernel_has_refused(single):
 def test_busy_threads_do_not_hide_a_starved_loop():
     spent = IoThreads(processor_s=1000.0)
     assert ThreadUse(SimpleNamespace(threads=lambda: spent)).processor_s() <= time.process_time() - 1000
+
+
+def sockets_of_threads(cell):
+    """Return how many sockets the loop watches only for a hang-up."""
+    count = 0
+    for path in Path(f"/proc/{cell.pid(1)}/fdinfo").iterdir():
+        with suppress(OSError):
+            masks = [int(mask, 16) for mask in re.findall(r"tfd:\s+\d+ events:\s+(\w+)", path.read_text())]
+            count += sum(mask & (select.EPOLLIN | select.EPOLLRDHUP) == select.EPOLLRDHUP for mask in masks)
+    return count
+
+
+def is_stopped(cell):
+    return all(") T " in path.read_text() for path in Path(f"/proc/{cell.pid(1)}/task").glob("*/stat"))
+
+
+@contextmanager
+def paused(cell):
+    cell.pause(1)
+    try:
+        wait_until(lambda: is_stopped(cell), "the pause")
+        yield
+    finally:
+        cell.resume(1)
+
+
+@pytest.fixture
+def threaded(tmp_path):
+    """Start a replica that chooses by itself which sockets move."""
+    if processors.processors() < 2:
+        pytest.skip("needs a second processor")
+    with Cell(tmp_path, 1, limits={"io_threads": 2}, env={1: {"FPL_LEND_ALWAYS": "0"}}) as cell:
+        yield cell
+
+
+def crowd_at_a_thread(cell, stack):
+    """Return idle connections whose sockets a thread has."""
+
+    def have_moved():
+        with paused(cell):
+            for link in links:
+                link.send(request(b"PING"))
+        assert all(link.reply() == b"+PONG" for link in links)
+        return sockets_of_threads(cell) >= before + len(links)
+
+    before = sockets_of_threads(cell)
+    links = [stack.enter_context(Connection(cell.ports[1])) for _ in range(10)]
+    wait_until(have_moved, "the move of the sockets")
+    return links
+
+
+def test_no_element_goes_to_one_of_many_workers_that_have_hung_up_together(threaded):
+    raise_file_limit(3100)
+    with ExitStack() as stack:
+        admin = stack.enter_context(threaded.client(1))
+        workers = [stack.enter_context(Connection(threaded.ports[1])) for _ in range(3000)]
+        for worker in workers:
+            worker.send(request(b"BLPOP", b"jobs", b"0"))
+        wait_until(lambda: admin.info()["blocked_clients"] == len(workers), "the waiters")
+        producer = crowd_at_a_thread(threaded, stack)[0]
+        with paused(threaded):
+            for worker in workers:
+                worker.close()
+            producer.send(request(b"RPUSH", b"jobs", b"x"))
+        assert producer.reply() == b":1"
+        wait_until(lambda: admin.info()["blocked_clients"] == 0, "the end of the waiters")
+        assert admin.llen("jobs") == 1
+
+
+def test_a_job_does_not_overtake_the_invalidation_for_a_target_that_a_thread_had(single):
+    with on_the_loop(single) as producer, single.client(1) as admin:
+        for _ in range(40):
+            with Connection(single.ports[1]) as target, Connection(single.ports[1]) as worker:
+                id = target.ask(b"CLIENT", b"ID")[1:]
+                target.send(request(b"HELLO", b"3"))
+                target.socket.recv(1 << 16)
+                assert worker.ask(b"CLIENT", b"TRACKING", b"ON", b"REDIRECT", id) == b"+OK"
+                worker.ask(b"GET", b"k")
+                worker.send(request(b"BLPOP", b"jobs", b"0"))
+                wait_until(lambda: admin.info("clients")["blocked_clients"] == 1, "the waiter")
+                producer.send(request(b"MULTI") + request(b"SET", b"k", b"1") + request(b"RPUSH", b"jobs", b"x"))
+                producer.send(request(b"EXEC"))
+                assert select.select([worker.socket], [], [], WAIT_S)[0]
+                assert select.select([target.socket], [], [], 0)[0], "the job came first"
+                assert [producer.reply() for _ in range(6)][-1] == b":1"
+
+
+def test_sockets_with_long_requests_do_not_move_for_each_of_them(threaded):
+    with ExitStack() as stack:
+        links = crowd_at_a_thread(threaded, stack)
+        before = lent(threaded, 1)[0]
+        for _ in range(10):
+            with paused(threaded):
+                for link in links:
+                    link.send(request(b"EXISTS", *[b"k" * 1000] * 20))
+            assert all(link.reply() == b":0" for link in links)
+        assert lent(threaded, 1)[0] - before <= 2 * len(links)

@@ -33,7 +33,7 @@ class IoThreads(NamedTuple):
     sends: int = 0
     processor_s: float = 0.0
     suggested: int = 0  # a higher count for which cores are idle while the loop is saturated; 0: there is none
-    ring: str = "off"  # io_uring, which the loop uses without other threads: "on", "off" or "refused"
+    ring: str = "off"  # io_uring, which the loop uses for its own sockets: "on", "off" or "refused"
     ring_jobs: int = 0  # reads and sends through it
 
 

@@ -154,6 +154,14 @@ cdef bint replica_client_gets_pushes(ReplicaState *replica, uint32_t conn) noexc
     return replica.clients.items[conn].marks != 0
 
 
+cdef bint replica_client_is_tracked(ReplicaState *replica, uint32_t conn) noexcept nogil:
+    return replica.clients.items[conn].marks & MARK_TRACKED != 0
+
+
+cdef bint replica_client_is_target(ReplicaState *replica, uint32_t conn) noexcept nogil:
+    return replica.clients.items[conn].marks & MARK_REDIRECTED != 0
+
+
 cdef bint replica_client_is_blocked(ReplicaState *replica, uint32_t conn) noexcept nogil:
     return replica.clients.items[conn].waiter != NULL
 

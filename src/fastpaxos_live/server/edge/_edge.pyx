@@ -731,6 +731,8 @@ cdef int edge_round(Edge self, int count, bint *again) noexcept nogil:
     profile_stage(p, STAGE_SORT)
     profile_round(p, self.log)
     error = edge_dispatch(self, count)
+    if not error and count == EVENTS_MAX and self.io.started:
+        error = edge_dispatch_rest(self)
     if error:
         return error
     profile_stage(p, STAGE_PEERS)
@@ -836,6 +838,20 @@ cdef int edge_dispatch(Edge self, int count) noexcept nogil:
                     &self.profiled, HANDED_TO_DURABLE, (profile_ns() - self.profiled.handed_ns) // 1000
                 )
                 log_durable(self.log, self.write_end)
+    return 0
+
+
+cdef int edge_dispatch_rest(Edge self) noexcept nogil:
+    # The same for the events that did not fit. A thread's requests don't wait in line with these, and must not overtake
+    # a hang-up. The kernel reports the oldest first, and has at most one for each socket.
+    cdef uint32_t _
+    cdef int count, error
+    for _ in range(self.conns_used // EVENTS_MAX + 1):
+        count = epoll_wait(self.epoll, self.events, EVENTS_MAX, 0)
+        self.profiled.wait_calls += 1
+        error = edge_dispatch(self, count)
+        if error or count < EVENTS_MAX:
+            return error
     return 0
 
 

@@ -15,7 +15,7 @@ cdef enum:
 cdef enum:  # the queues
     TO_READ
     TO_SEND
-    TO_POST  # to send, once the mailbox of an I/O thread has room
+    TO_POST  # to send, once an I/O thread has made room in its mailbox, or returned a socket that is missed
     QUEUES
 
 cdef struct Tls
@@ -49,6 +49,7 @@ cdef struct Socket:
     uint8_t ownership       # the loop's state in ownership.py
     uint8_t thread          # the index of that thread
     uint8_t must_return
+    uint8_t is_missed       # invalidations for another connection may wait for its return
     uint8_t stays           # for so many reads it does not move
     uint16_t posted         # bytes of replies since the thread's last read
     uint16_t active_ms      # when that was

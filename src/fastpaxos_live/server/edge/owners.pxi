@@ -63,6 +63,8 @@ cdef void edge_give(Edge self, uint32_t conn) noexcept nogil:
     cdef Message *message
     if client.file < 0 or client.ownership != AT_LOOP or client.received != NULL or not client.readable:
         return
+    if client.is_missed:
+        return
     if client.stays:
         client.stays -= 1
         return
@@ -165,6 +167,7 @@ cdef inline void edge_receive(Edge self, Message *message) noexcept nogil:
         client.posted = 0
         if message.size == PIECE_BYTES:
             client.must_return = client.reads_here = 1
+            edge_let_stay(self, client)
         # The core wanted these bytes when the read was permitted. If it has ended the connection since, they never run.
         if not replica_client_ends(self.state, conn):
             replica_client_copy(self.state, conn, message_data(message), message.size)
@@ -190,15 +193,18 @@ cdef inline size_t edge_post_replies(Edge self, uint32_t conn) noexcept nogil:
     cdef Message *message
     cdef size_t size
     if loop_steps[client.ownership][<int>RECALL] == FORBIDDEN:
+        edge_miss(self, conn)
         return 0
     message = mailbox_space(box)
     if message == NULL:
+        edge_miss(self, conn)
         edge_push(self, TO_POST, conn)
         return 0
     size = replica_client_output(self.state, conn, &data)
     # A thread has sent all that was posted before its last read but one. So it holds at most twice this limit.
     if client.posted + size > PIECE_BYTES or client.ownership == IS_STUCK or edge_needs_socket(self, conn):
-        client.stays = rand_r(&self.io.seed) % 2 if self.io.is_shaken else STAY_READS
+        edge_let_stay(self, client)
+        edge_miss(self, conn)
         edge_post(self, conn, message, RECALL, 0)
         return 0
     if size and edge_defers_reply(self, conn, size):
@@ -226,6 +232,31 @@ cdef inline size_t edge_post_replies(Edge self, uint32_t conn) noexcept nogil:
     return size
 
 
+cdef inline void edge_let_stay(Edge self, Socket *client) noexcept nogil:
+    client.stays = rand_r(&self.io.seed) % 2 if self.io.is_shaken else STAY_READS
+
+
+cdef void edge_miss(Edge self, uint32_t conn) noexcept nogil:
+    # Nothing can be sent to this client for now. If another one has named it in a REDIRECT while it was away, its first
+    # invalidation waits, and a job must not overtake that.
+    if not self.conns[conn].is_missed and replica_client_is_target(self.state, conn):
+        self.conns[conn].is_missed = self.conns[conn].must_return = 1
+        self.io.missed += 1
+
+
+cdef bint edge_holds_replies(Edge self, uint32_t conn) noexcept nogil:
+    # While sockets are missed, the replies of tracked clients wait. Call this before a send of the loop.
+    cdef Socket *client = &self.conns[conn]
+    if client.is_missed:
+        client.is_missed = 0
+        self.io.missed -= 1
+        edge_retry_posts(self)
+    elif client.file >= 0 and replica_client_is_tracked(self.state, conn):
+        edge_push(self, TO_POST, conn)
+        return True
+    return False
+
+
 cdef inline void edge_deliver(Edge self) noexcept nogil:
     cdef uint32_t i
     for i in range(self.io.started):
@@ -233,7 +264,7 @@ cdef inline void edge_deliver(Edge self) noexcept nogil:
 
 
 cdef inline void edge_retry_posts(Edge self) noexcept nogil:
-    # A mailbox may have room again.
+    # The reason for their wait may have gone.
     while self.queues[TO_POST].length:
         edge_push(self, TO_SEND, edge_pop(self, TO_POST))
 

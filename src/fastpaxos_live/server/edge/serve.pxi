@@ -154,6 +154,8 @@ cdef void edge_send_clients(Edge self) noexcept nogil:
         if self.conns[conn].ownership != AT_LOOP:
             sent += edge_post_replies(self, conn)
             continue
+        if self.io.missed and edge_holds_replies(self, conn):
+            continue
         if self.conns[conn].file >= 0:
             sent += edge_send_client(self, conn, may_lend)
         if self.conns[conn].file >= 0 and (self.conns[conn].rest != NULL or self.conns[conn].kept):

@@ -59,6 +59,7 @@ cdef struct Threads:  # the loop's record of them
     uint32_t started    # they stay until the stop
     uint32_t in_use     # the first so many get sockets
     uint32_t given      # sockets so far
+    uint32_t missed     # sockets with `is_missed`
     uint32_t first      # whose requests the last round took first; `started` stands for the loop
     int event           # the loop's eventfd
     bint is_shaken      # for tests: move sockets whenever that is possible, and recall them at random
