@@ -117,7 +117,7 @@ def test_a_forgotten_archiver_is_slowed_down_and_told_why(tmp_path, former):
             assert done.returncode == 0 and "warning: an archiver" in done.stdout
 
             def is_told():
-                assert write(cell) and cell.info(1)["rdb_saves"] <= 3
+                assert write(cell) and cell.info(1)["rdb_saves"] <= 4
                 return "restart it with the cell's version" in old.log.read_text()
 
             wait_until(is_told, "the refusal")

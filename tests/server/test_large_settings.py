@@ -1,0 +1,42 @@
+"""What follows from a `value_bytes_max` above 32 MiB: the election timeout, a joiner's settings, and hints."""
+
+from pathlib import Path
+
+import pytest
+
+from fastpaxos_live.config.cell import CellConfig, ConfigError, FsyncPolicy, parse_config
+from fastpaxos_live.config.inherited import inherited
+from fastpaxos_live.ops.health.settings import of_large_values
+from fastpaxos_live.ops.local.cell import config_text
+from fastpaxos_live.spec.levels import LEVEL_LARGE_VALUES
+
+MIB = 1 << 20
+
+
+def cell_with(most: int, more: str = "") -> CellConfig:
+    text = config_text(3, 7001, FsyncPolicy("always"), cell_id=5)
+    return parse_config(f"{text}\n[limits]\nvalue_bytes_max = {most}\n{more}", Path("/cells/test/cell.toml"))
+
+
+def test_the_default_election_timeout_follows_the_limit() -> None:
+    assert [cell_with(most).lease.patience_ms for most in (32 * MIB, 32 * MIB + 1, 128 * MIB)] == [600, 2000, 2000]
+    assert cell_with(128 * MIB, "[lease]\nelection_timeout_ms = 600").lease.patience_ms == 600
+    with pytest.raises(ConfigError, match="value_bytes_max"):
+        cell_with(128 * MIB + 1)
+
+
+def test_a_joiner_inherits_the_limit_only_if_each_release_of_the_level_takes_it() -> None:
+    lower, higher = (inherited(cell_with(128 * MIB), LEVEL_LARGE_VALUES + more) for more in (-1, 0))
+    assert "value_bytes_max" not in lower.tables["limits"]
+    assert lower.withheld == [f"FASTPAXOS_VALUE_BYTES_MAX={128 * MIB}"]
+    assert higher.tables["limits"]["value_bytes_max"] == 128 * MIB
+
+
+def test_a_short_timeout_gets_a_hint() -> None:
+    def info(name: str, timeout_ms: int) -> dict[str, object]:
+        settings = f"value_bytes_max={128 * MIB},request_bytes_max={16 * MIB},election_timeout_ms={timeout_ms}"
+        return {"replica": name, "level": LEVEL_LARGE_VALUES, "settings_of_large_values": settings}
+
+    assert not [*of_large_values([info("r1", 2000), info("r2", 3000)])]
+    [hint] = of_large_values([info("r1", 2000), info("r2", 600)])
+    assert hint.endswith("raise election_timeout_ms to 2000 at r2")
