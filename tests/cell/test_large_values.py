@@ -49,7 +49,15 @@ def fill(client: redis.Redis) -> list[object]:
 
 def found(client: redis.Redis) -> list[object]:
     """Return digests, since pytest would take minutes to show a difference of the values."""
-    return [digest(client.get("{a}bits") or b""), digest(client.hget("{a}jobs", "job") or b""), client.hlen("{a}jobs")]
+
+    def read() -> list[object]:
+        try:
+            values = client.get("{a}bits"), client.hget("{a}jobs", "job")
+        except redis.ConnectionError:  # a master that is replaced closes the connections whose replies it holds
+            return []
+        return [*(digest(value or b"") for value in values), client.hlen("{a}jobs")]
+
+    return wait_until(read, "a master that stays")
 
 
 def test_a_field_goes_through_a_follower_and_outlasts_the_master(tmp_path: Path) -> None:
