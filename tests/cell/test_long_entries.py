@@ -147,7 +147,7 @@ def in_the_middle(folder, replicas, mib, share):
 
 @cells
 @sizes
-@pytest.mark.parametrize("share", [0.5, 0.98])
+@pytest.mark.parametrize("share", [0.5, 0.999])  # then each promise may carry the entry
 def test_a_killed_master_costs_one_election(tmp_path, replicas, mib, share):
     with in_the_middle(tmp_path, replicas, mib, share) as (cell, master):
         restarted, witness, *_ = others(cell, master)

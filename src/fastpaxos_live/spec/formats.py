@@ -35,7 +35,7 @@ PREVOTE_REPLY = 7
 """number, flags 1 = would promise, commit, extra = promised, sent = after a no, the time (us) until it may be a yes, 0:
 unknown"""
 PROPOSE = 8
-"""number"""
+"""number, flags 1 = wait, and do not answer: a long ENTRY is arriving. Only a program of level 7 gets that"""
 ENTRY = 9
 """number and commit of the PROMISE it belongs to, instance, extra = number it was accepted at; payload = value"""
 PROMISE = 10

@@ -53,7 +53,7 @@ Followed = event()  # this replica's acceptor promised or followed another repli
 Stand = event(number=Number)  # propose this number
 # More bytes of an Entry for the current attempt arrived. yes: the entry was here before, and extends the deadline once.
 Progress = event(source=Replica, commit=Instance, instance=Instance, yes=Bool)
-Arriving = event(number=Number, wait=Time)  # more bytes of a long Accept: they show for that long that its sender lives
+Arriving = event(number=Number, wait=Time)  # its owner sends a long Accept, or gets a long Entry: wait that long
 Go = event()  # the commit index has grown
 Elected = event(number=Number, high=Instance)
 Boosted = event(number=Number)

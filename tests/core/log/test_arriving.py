@@ -223,3 +223,16 @@ def test_a_peer_that_dies_during_a_long_read_is_not_waited_for(core):
     cell.run(BEAT_US)
     cell.stop(*long_reads(cell, late))
     cell.until(lambda: long_reads(cell, late), 2 * LEASE_US)
+
+
+@pytest.mark.parametrize("replicas", [3, 5])
+def test_a_candidate_has_time_for_promises_that_carry_a_long_entry(core, replicas):
+    cell, master = start(core, replicas, rate=0)
+    cell.lose = {ACK}
+    cell.run(BEAT_US)
+    cell.stop(master)
+    cell.lose, cell.slow = set(), {(id, other): RATE for id in cell.replicas for other in cell.others(id)}
+    assert pause_us(cell, cell.replicas) < 2 * WAY_US + TIMEOUT_US
+    assert sum(cell.rows(id, "coordinator.stand") for id in cell.replicas) == 1
+    cell.settle()
+    assert {cell.get(id, b"k") for id in cell.replicas} == {VALUE}

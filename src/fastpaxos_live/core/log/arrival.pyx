@@ -149,6 +149,8 @@ cdef bint arrival_on_frame(Log *log, uint32_t peer, const Head *h, const char *d
         catchup_maybe_fetch(log, peer, h)   # as if the frame were lost: the disk or catch-up is behind
     elif h.type == GONE and log_level(log) < LEVEL_TOKENS:
         paxos_drop(log, DROP_NEEDLESS)   # this replica could not pass it on
+    elif h.type == PROPOSE and h.flags:
+        arrival_raise_arriving(log, h.number, log.settings.lease_us)
     elif message_of[h.type]:
         arrival_on_message(log, peer, h, data)
     elif h.type == FETCH:
@@ -226,21 +228,39 @@ cdef void arrival_on_partial(Log *log, uint32_t peer, uint32_t channel, size_t n
         arrival_raise_progress(log, peer, &h, arrival_repetition_counts(log, peer, &h, False))
     elif h.type == LEARN:
         log.catchup.at = log.now
-    elif h.length >= log.settings.long_frame_bytes and not channel and h.type == ACCEPT:
-        arrival_on_arriving(log, peer, h.number, new, buf_size(input) < new + HEADER_BYTES)
+    if h.length >= log.settings.long_frame_bytes and not channel:
+        arrival_on_arriving(log, peer, &h, new, buf_size(input) < new + HEADER_BYTES)
 
 
-cdef void arrival_on_arriving(Log *log, uint32_t id, uint64_t number, size_t new, bint is_first) noexcept nogil:
-    # Take the `new` bytes of a long ACCEPT for a heartbeat, as of the time up to which its bytes have paid.
+cdef void arrival_on_arriving(Log *log, uint32_t id, const Head *h, size_t new, bint is_first) noexcept nogil:
+    # Take the `new` bytes of a long frame for a sign of life, as of the time up to which its bytes have paid.
     cdef Peer *peer = &log.peers[id]
-    cdef Message m = paxos_event(log, M_ARRIVING)
+    cdef Coordinator *c = &log.machines.coordinator
+    cdef Head out
+    cdef uint32_t other
     cdef uint64_t until, earned_us = new * ARRIVING_US // log.settings.long_frame_bytes
     peer.paid_until = log.now if is_first else u64_min(log.now, peer.paid_until + earned_us)
     until = peer.paid_until + log.settings.lease_us
-    if log.now >= peer.arriving_at + log.settings.beat_us and until > log.now:
-        if host_owner(&log.machines, number) == id:
-            peer.arriving_at, m.number, m.wait = log.now, number, until - log.now
-            paxos_step(log, &m, NULL)
+    if log.now < peer.arriving_at + log.settings.beat_us or until <= log.now:
+        return
+    peer.arriving_at = log.now
+    if h.type == ACCEPT and host_owner(&log.machines, h.number) == id:
+        arrival_raise_arriving(log, h.number, until - log.now)
+    elif h.type == ENTRY and c.state == COORDINATOR_PREPARING:
+        out = log_head(log, PROPOSE, c.number)
+        if h.number != c.number:   # an answer to an earlier attempt holds up the one to this attempt
+            arrival_raise_progress(log, id, &out, True)
+        # The others must wait, too. A plain PROPOSE would make them send their entries again.
+        out.flags = 1
+        for other in range(1, log.replicas + 1):
+            if members_is_reached(log, other, 0) and log.peers[other].level_max >= LEVEL_LARGE_VALUES:
+                log_send(log, other, 0, &out, NULL, 0)
+
+
+cdef void arrival_raise_arriving(Log *log, uint64_t number, uint64_t wait_us) noexcept nogil:
+    cdef Message m = paxos_event(log, M_ARRIVING)
+    m.number, m.wait = number, wait_us
+    paxos_step(log, &m, NULL)
 
 
 cdef void arrival_raise_progress(Log *log, uint32_t peer, const Head *h, bint counts) noexcept nogil:

@@ -280,6 +280,9 @@ cdef void paxos_send_message(Log *log, uint32_t to, const Message *m) noexcept n
         paxos_drop(log, DROP_ASKED)
         return
     if m.type == M_PROMISE:
+        if log.peers[to].shown_at == m.number:   # a second copy would hold up the answers to the new master
+            paxos_drop(log, DROP_ASKED)
+            return
         paxos_send_entries(log, to, m)
     if to == log.me or to == ALL:
         memset(&own, 0, sizeof(own))
@@ -341,6 +344,7 @@ cdef void paxos_send_entries(Log *log, uint32_t to, const Message *promise) noex
     cdef Message m
     cdef EventSource source
     cdef Head h
+    cdef bint has_long = False, has_all = True
     while instance <= promise.high:
         e = entries_get(log, instance)
         if to == log.me:
@@ -358,8 +362,11 @@ cdef void paxos_send_entries(Log *log, uint32_t to, const Message *promise) noex
             h.instance = instance
             h.commit = promise.commit
             h.extra = e.number
-            log_send(log, to, 0, &h, e.value.data + e.value.start, buf_size(&e.value))
+            has_long |= buf_size(&e.value) >= log.settings.long_frame_bytes
+            has_all &= log_send(log, to, 0, &h, e.value.data + e.value.start, buf_size(&e.value))
         instance += 1
+    if has_long and has_all:
+        log.peers[to].shown_at = promise.number
 
 
 cdef inline bint paxos_is_stuck(Log *log, const LogEntry *e) noexcept nogil:

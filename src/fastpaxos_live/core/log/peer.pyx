@@ -79,10 +79,11 @@ cdef struct Peer:
     uint64_t repeat_number       # sequence number of the promise that it repeats after a reconnect
     uint64_t repeat_from         # last entry received when the current repetition began
     uint64_t repeat_before       # last entry received when the previous repetition began
-    # Long ACCEPTs, which hold up the heartbeats.
+    # Long frames, which hold up all others.
     uint64_t paid_until          # the bytes of its present one have earned the time up to here
     uint64_t arriving_at         # when the machines last heard of one
     uint64_t taking_at           # when it last said that one of this replica is arriving
+    uint64_t shown_at            # the number of the last promise that brought it a long entry, on this connection
 
 
 # Links.
@@ -112,7 +113,7 @@ cdef void log_close(Log *log, uint32_t peer, uint32_t channel) noexcept nogil:
         if peer == log.catchup.peer:
             log.catchup.at = u64_min(log.catchup.at, log.now)
     else:
-        p.round_trip_us = p.resent_at = 0
+        p.round_trip_us = p.resent_at = p.shown_at = 0
     buf_trim(&link.input, 0)
     buf_trim(&link.output, 0)
     if broken:

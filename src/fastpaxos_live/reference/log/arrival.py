@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from ...codec.frames import BadFrame, Frame, frame_decode, frame_length, value_level
 from ...spec import formats as F
 from ...spec.drops import DROP_FAR, DROP_NEEDLESS, DROP_REPLACED, DROP_SOON, DROP_UNASKED
-from ...spec.levels import LEVEL_TOKENS
+from ...spec.levels import LEVEL_LARGE_VALUES, LEVEL_TOKENS
 from ...spec.limits import (
     ARRIVING_US,
     CHANNEL_RESERVE,
@@ -79,7 +79,7 @@ class Arrival:
             while at < size and (n := frame_length(seed, link.input, at)):
                 if at + n > size:
                     self._on_partial(id, link.input, at)
-                    if n >= self.settings.long_frame_bytes and not channel and link.input[at + 13] == F.ACCEPT:
+                    if n >= self.settings.long_frame_bytes and not channel:
                         self._on_arriving(id, link.input, at, len(data))
                     break
                 frame = frame_decode(seed, link.input, at, n)
@@ -162,6 +162,8 @@ class Arrival:
             self.catchup.maybe_fetch(id, frame)  # as if the frame were lost: the disk or catch-up is behind
         elif type == F.GONE and self.members.levels.current < LEVEL_TOKENS:
             self.dropped[DROP_NEEDLESS] += 1  # this replica could not pass it on
+        elif type == F.PROPOSE and frame.flags:
+            self.events.raise_event(M.M_ARRIVING, number=frame.number, wait=self.settings.lease_us)
         elif type in MESSAGE_OF:
             self._on_message(frame, data)
         elif type == F.FETCH:
@@ -213,14 +215,24 @@ class Arrival:
             self.catchup.at = self.clock.now
 
     def _on_arriving(self, id: int, data: bytearray, at: int, new: int) -> None:
-        """Take the `new` bytes of a long ACCEPT for a heartbeat, as of the time up to which its bytes have paid."""
+        """Take the `new` bytes of a long frame for a sign of life, as of the time up to which its bytes have paid."""
         peer, s, now = self.peers[id], self.settings, self.clock.now
         is_first = len(data) - at < new + F.HEADER_BYTES
         peer.paid_until = now if is_first else min(now, peer.paid_until + new * ARRIVING_US // s.long_frame_bytes)
         number, until = int.from_bytes(data[at + 24 : at + 32], "little"), peer.paid_until + s.lease_us
-        if now >= peer.arriving_at + s.beat_us and until > now and Questions.owner(number) == id:
-            peer.arriving_at = now
+        if now < peer.arriving_at + s.beat_us or until <= now:
+            return
+        peer.arriving_at, c = now, self.machines.coordinator
+        if data[at + 13] == F.ACCEPT and Questions.owner(number) == id:
             self.events.raise_event(M.M_ARRIVING, number=number, wait=until - now)
+        elif data[at + 13] == F.ENTRY and c.state == M.COORDINATOR_PREPARING:
+            if number != c.number:  # an answer to an earlier attempt holds up the one to this attempt
+                self.events.raise_event(M.M_PROGRESS, source=id, yes=True)
+            # The others must wait, too. A plain PROPOSE would make them send their entries again.
+            frame = self.members.frame(F.PROPOSE, number=c.number, flags=1)
+            for other in self.members.ids:
+                if self.members.is_reached(other, 0) and self.peers[other].level_max >= LEVEL_LARGE_VALUES:
+                    self.peers[other].links[0].send(frame)
 
     def _repetition_counts(self, id: int, commit: int, instance: int, whole: bool) -> bool:
         """Return whether an ENTRY that was received before extends the election's deadline.

@@ -266,6 +266,9 @@ class Events:
             self.dropped[DROP_ASKED] += 1
             return
         if type == M.M_PROMISE:
+            if self.peers[to].shown_at == m.number:  # a second copy would hold up the answers to the new master
+                self.dropped[DROP_ASKED] += 1
+                return
             self._send_entries(to, m)
         if to == me or to == M.ALL:
             self.step(m, EventSource(b"", b"", self.clock.wall))
@@ -312,6 +315,7 @@ class Events:
 
     def _send_entries(self, to: int, promise: M.Message) -> None:
         # All entries above the commit index go before the promise, in order.
+        has_long, has_all = False, True
         for instance in range(promise.commit + 1, promise.high + 1):
             entry = self.entries.get(instance)
             if to == self.settings.replica:
@@ -320,9 +324,12 @@ class Events:
                     accepted=entry.number)
                 self.step(m, EventSource(b"", entry.value, 0))
             else:
-                self.peers[to].links[0].send(self.members.frame(
+                has_long |= len(entry.value) >= self.settings.long_frame_bytes
+                has_all &= self.peers[to].links[0].send(self.members.frame(
                     ENTRY, number=promise.number, commit=promise.commit, instance=instance, extra=entry.number,
                     payload=entry.value))
+        if has_long and has_all:
+            self.peers[to].shown_at = promise.number
 
     def _send_accept(self, to: int, m: M.Message, source: EventSource) -> None:
         # Propose an entry, to this replica's acceptor first, or send an accepted one again.

@@ -542,7 +542,7 @@ class PaxosLog:
             if id == self.catchup.peer:
                 self.catchup.at = min(self.catchup.at, self.time.now)
         elif was_up:
-            peer.round_trip_us = peer.resent_at = 0
+            peer.round_trip_us = peer.resent_at = peer.shown_at = 0
             self.events.raise_event(M.M_DISCONNECTED, source=id)
 
     def feed(self, peer: int, channel: int, data: bytes) -> bool:

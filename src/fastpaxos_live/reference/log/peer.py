@@ -148,10 +148,11 @@ class Peer:
     repeat_from: int = 0  # last entry received when the current repetition began
     repeat_before: int = 0  # last entry received when the previous repetition began
     first_asked: int = 0  # the master's commit index that its first request to rejoin named
-    # Long ACCEPTs, which hold up the heartbeats.
+    # Long frames, which hold up all others.
     paid_until: int = 0  # the bytes of its present one have earned the time up to here
     arriving_at: int = 0  # when the machines last heard of one
     taking_at: int = 0  # when it last said that one of this replica is arriving
+    shown_at: int = 0  # the number of the last promise that brought it a long entry, on this connection
 
 
 @dataclass(slots=True)

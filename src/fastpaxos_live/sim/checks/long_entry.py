@@ -18,7 +18,7 @@ KEY = b"long"  # no client uses it
 UNITS = 96  # of `Plan.long_frame_bytes` in the value, as in one of 96 MiB
 TIMEOUTS = 5  # that it takes over a link
 WRITE_US_MAX = 2_500_000  # that it takes on a disk
-TRIPS = 4  # over a link and to a disk: from the master, with a promise, from a successor, and by catch-up
+TRIPS = 6  # over a link and to a disk: from the master, with three promises, from a successor, and by catch-up
 
 
 class _Writer:
@@ -56,7 +56,8 @@ def check_long_entry(world: "World", advance: Callable[[int], None]) -> None:
     world.count("long_entry")
     _Writer(world, master, encode(b"SET", KEY, value))
     if kills:
-        advance(world.now + int(random.uniform(0.2, 0.9) * way_us))
+        # Just after its way, all may have accepted it, so that each promise carries it.
+        advance(world.now + int(way_us * random.choice((random.uniform(0.2, 0.9), 1.05))))
         master.crash()
         world.after(1000, master.start)
     until = world.now + TRIPS * (way_us + WRITE_US_MAX) + 10 * plan.silence_us_max
