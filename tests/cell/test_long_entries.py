@@ -19,6 +19,7 @@ MIB = 1 << 20
 GIGABIT = 125_000_000  # bytes a second
 SLOW_WRITES = Fault(LOGS, Call.WRITE, delay_ms=8, bytes_max=MIB)  # about as many
 TIMEOUT_MS = 600
+DEPOSED = "this machine took longer than the election timeout to copy the value"
 
 pytestmark = pytest.mark.long
 sizes = pytest.mark.parametrize("mib", [32, 100])
@@ -134,25 +135,25 @@ def test_a_cell_with_an_earlier_release(tmp_path, master, way_ms):
 
 @contextmanager
 def in_the_middle(folder, replicas, mib, share):
-    """Yield a cell and its master, when that share of an entry has reached the followers."""
+    """Yield a cell, its master and its epoch, when that share of an entry has reached the followers."""
     rate = min(GIGABIT, (replicas - 1) * mib * MIB // 2)  # so that the test can't miss the moment
     with slowed(folder, replicas, mib, rate, lease={"election_timeout_ms": TIMEOUT_MS}) as (cell, line, _):
         master, before = cell.master(), line.passed
+        epoch = cell.info(master)["epoch"]
         with send(cell, master, mib):
             wait_until(lambda: line.passed > before + share * (replicas - 1) * mib * MIB, "a part of the entry")
-            if cell.master() != master:
-                pytest.skip("this machine took longer than the election timeout to copy the value")
-            yield cell, master
+            yield cell, master, epoch
 
 
 @cells
 @sizes
 @pytest.mark.parametrize("share", [0.5, 0.999])  # then each promise may carry the entry
 def test_a_killed_master_costs_one_election(tmp_path, replicas, mib, share):
-    with in_the_middle(tmp_path, replicas, mib, share) as (cell, master):
+    with in_the_middle(tmp_path, replicas, mib, share) as (cell, master, first):
         restarted, witness, *_ = others(cell, master)
         cell.kill(master, restarted)
-        epoch = cell.info(witness)["epoch"]
+        if (epoch := cell.info(witness)["epoch"]) != first:
+            pytest.skip(DEPOSED)
         cell.start(restarted)
         found = length(cell)
         assert found in (0, mib * MIB)
@@ -164,7 +165,9 @@ def test_a_killed_master_costs_one_election(tmp_path, replicas, mib, share):
 @cells
 @sizes
 def test_a_stopped_master_is_replaced(tmp_path, replicas, mib):
-    with in_the_middle(tmp_path, replicas, mib, 0.3) as (cell, master):
+    with in_the_middle(tmp_path, replicas, mib, 0.3) as (cell, master, _):
+        if cell.master() != master:
+            pytest.skip(DEPOSED)
         cell.pause(master)
         begun = time.monotonic()
         wait_until(lambda: any(cell.info(id)["role"] == "master" for id in others(cell, master)), "a successor")
