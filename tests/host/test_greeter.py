@@ -52,6 +52,13 @@ def meet(caller, called):
     return verdict(caller, ends[0].peer, called.id), verdict(called, ends[1].peer, None)
 
 
+def test_two_empty_disks_connect_only_in_a_generation():
+    first, second = (Side(id, generation=0, incarnation=0) for id in (2, 3))
+    assert all(verdict.startswith("Inquiry") for verdict in meet(first, second))
+    assert meet(Side(1, 1), second) == ("", "") and meet(first, second) == ("", "")
+    assert first.adopted == second.adopted == [1]
+
+
 @pytest.mark.parametrize(("level", "other"), [(1, {"program": 1}), (1, {}), (2, {}), (2, {"stored": 2})])
 def test_programs_connect_if_each_supports_the_level_of_the_other(level, other):
     first, second = Side(1, level), Side(2, 1, **other)

@@ -84,7 +84,7 @@ class Refused(Exception):
 
 
 class Inquiry(Refused):
-    """The handshake only exchanged the members, with a lower id or a removed replica. Nothing is wrong."""
+    """The handshake only exchanged the members, as with a lower id or a removed replica. Nothing is wrong."""
 
 
 class Seating(Protocol):
@@ -469,6 +469,9 @@ class Greeter:
         if self._notes is not None:
             self._notes.join_if_blank(hello.past)
             self._notes.check_own(self._own, hello.past)
+            # One of them would adopt a generation later, and then hand its entries to a disk that is not in it.
+            if hello.past.lives and not self._notes.past().generation:
+                raise Inquiry(f"neither this replica nor {hello.name} has joined a generation yet")
         if dialled is None:
             self._check_call(hello)
         elif hello.replica != dialled:
