@@ -21,6 +21,7 @@ from tests.kit.programs import command, run
 from tests.kit.releases import release_env
 
 from fastpaxos_live.config.layout import ADMIN_OFFSET, PEER_OFFSET
+from fastpaxos_live.service.readers import FUTILE
 from fastpaxos_live.spec.levels import LEVEL_MAX
 from fastpaxos_live.testing import HOST, WAIT_S, Cell, connect, free_ports, wait_until
 
@@ -117,7 +118,8 @@ def test_a_forgotten_archiver_is_slowed_down_and_told_why(tmp_path, former):
             assert done.returncode == 0 and "warning: an archiver" in done.stdout
 
             def is_told():
-                assert write(cell) and cell.info(1)["rdb_saves"] <= 4
+                # After its first snapshot it tries the log once more, which begins the count anew.
+                assert write(cell) and cell.info(1)["rdb_saves"] <= 1 + FUTILE
                 return "restart it with the cell's version" in old.log.read_text()
 
             wait_until(is_told, "the refusal")
@@ -131,9 +133,11 @@ def test_a_forgotten_archiver_is_slowed_down_and_told_why(tmp_path, former):
             assert new.metric("gaps_total") == 0
 
 
-def test_an_archiver_of_the_same_level_is_not_slowed_down(tmp_path):
+def test_an_archiver_of_the_same_level_is_not_slowed_down(tmp_path, former):
     url = tmp_path / "archive"
-    with Cell(tmp_path / "cell", 1) as cell, Archiver(cell, url):
+    with old_cell(tmp_path / "cell", former) as (cell, switch), ExitStack() as stack:
+        switch()
+        stack.enter_context(Archiver(cell, url, env=former))
         await_write(cell, url)
         cell.client(1).save()
         wait_until(lambda: len([*url.glob("*/*/note/[!.]*")]) == 2, "the base of the day")
@@ -141,7 +145,8 @@ def test_an_archiver_of_the_same_level_is_not_slowed_down(tmp_path):
         for saves in range(2, 12):
             cell.client(1).execute_command("BGSAVE", "SCHEDULE")
             wait_until(lambda saves=saves: cell.info(1)["rdb_saves"] >= saves, "the snapshot")
-            assert not json.loads(run("upgrade", "status", cell.addresses(), "--json").stdout)["warnings"]
+            [warning] = json.loads(run("upgrade", "status", cell.addresses(), "--json").stdout)["warnings"]
+            assert "asks for snapshots" not in warning
 
 
 def test_each_advice_to_finish_checks_the_readers(tmp_path, former):
