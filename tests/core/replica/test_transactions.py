@@ -71,6 +71,20 @@ def test_only_replicas_send_operations(cell: Cell, me: int) -> None:
     assert cell.get(cell.master(), b"k") is None
 
 
+def test_a_transaction_that_only_the_master_finds_too_large_ends_the_watches(core: str) -> None:
+    cell = Cell(core, redirect=FORWARD, value_bytes_max=1024).ready()
+    me = cell.others(cell.master())[0]
+    cell.own[me] = {"value_bytes_max": MIB}
+    cell.stop(me)
+    cell.boot(me)
+    cell.settle()
+    large = f"SET k {'v' * 2000}"
+    assert talk(cell, me, "WATCH w", "MULTI", large, "EXEC") == ["OK", "OK", "QUEUED", "-ERR"]
+    assert talk(cell, me, "SET w 1", "MULTI", "PING", "EXEC")[-1] == "[PONG]"
+    assert talk(cell, me, "WATCH w", large) == ["OK", "-ERR"]
+    assert talk(cell, me, "SET w 2", "MULTI", "PING", "EXEC")[-1] == "-", "another request keeps them"
+
+
 def test_requests_after_it_wait_for_a_watch(cell: Cell, me: int) -> None:
     """Neither what the client wrote before nor its own requests in the same pipeline count as changes."""
     lines = [b"SET a 1", b"WATCH a b", b"MULTI", b"SET b 2", b"EXEC", b"GET b"]

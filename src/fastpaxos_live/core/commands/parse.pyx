@@ -35,7 +35,7 @@ cdef struct RespParser:
     int64_t bulk              # size of the current bulk string; -1: none
     uint64_t total            # bytes of the current request so far, as received
     bint skipping             # the request is too large: skip to its end
-    Buf words                 # unquoted words of an inline command
+    Buf words                 # unquoted words of an inline command, or the name of a skipped one
     char unexpected[48]       # text of the one error that shows input
 
 # The name of a command or an option as three integers, for fast comparison: in upper case, and padded with zeros.
@@ -260,11 +260,20 @@ cdef int resp_bulk_line(RespParser *p, const char *data, size_t size) noexcept n
     p.scanned = 0
     p.bulk = bulk
     if (<size_t>bulk > p.value_bytes_max and not resp_is_payload(p, data)) or p.total > p.request_bytes_max:
-        p.skipping = True
-        resp_args_reset(p)
+        resp_skip(p, data)
     if p.skipping:
         p.bulk += 2
     return RESP_GO_ON
+
+
+cdef void resp_skip(RespParser *p, const char *data) noexcept nogil:
+    # Keep nothing of the request but its name.
+    if not p.skipping:
+        buf_clear(&p.words)
+        if p.argc:
+            buf_add(&p.words, resp_arg(p, data, 0), u64_min(p.args[0].size, NAME_BYTES_MAX))
+    p.skipping = True
+    resp_args_reset(p)
 
 
 cdef bint resp_is_payload(const RespParser *p, const char *data) noexcept nogil:

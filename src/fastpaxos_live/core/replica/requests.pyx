@@ -144,6 +144,8 @@ cdef bint replica_parse(ReplicaState *replica, Client *c) noexcept nogil:
     if status == RESP_TOO_LARGE:
         c.request.command = 0
         admit_request(replica, c, True)
+        if c.packs and transaction_was_skipped(c):   # like any EXEC, it ends the watches
+            c.request.kind = RESP_UNWATCH
     elif c.packs and (transaction_unpack(replica, c, data) or echo_take(replica, c, data)):
         request_note_needs(replica, c)
     else:

@@ -238,6 +238,13 @@ cdef bint transaction_unpack(ReplicaState *replica, Client *c, const char *data)
     return True
 
 
+cdef bint transaction_was_skipped(const Client *c) noexcept nogil:
+    # Whether the request that was too large is a forwarded transaction. Its replica may have higher limits.
+    cdef const Buf *name = &c.parser.words
+    cdef size_t size = strlen(FORWARDED_EXEC)
+    return buf_size(name) == size and not memcmp(name.data + name.start, FORWARDED_EXEC, size)
+
+
 # Watched keys.
 cdef bint queue_watches(const Queue *q, size_t end, uint32_t database, const Item *key) noexcept nogil:
     # Whether one of the tests up to there is about this key.

@@ -16,6 +16,7 @@ _ENDS = b" \t\n\r"  # these end a word outside quotes; the other blanks only sep
 _ESCAPES = {ord("n"): 10, ord("r"): 13, ord("t"): 9, ord("b"): 8, ord("a"): 7}
 _HEX = b"0123456789abcdefABCDEF"
 TLS_HELLO = b"\x16\x03"  # the beginning of a handshake record, of any version
+_NAME_BYTES_MAX = 24
 _NONE = -1  # no bulk string has begun
 
 
@@ -33,6 +34,7 @@ class Parser:
         (None: REQUEST_SLACK more).
         """
         self.args: list[bytes] = []  # of the last REQUEST
+        self.skipped = b""  # the name of the last request that was TOO_LARGE
         self.consumed = 0  # bytes from `start` that the owner may drop now
         self.error = b""  # the message, after BROKEN; empty: this is no Redis client, and gets no reply
         self.value_bytes_max = value_bytes_max
@@ -175,6 +177,8 @@ class Parser:
         self._scanned = 0
         self._bulk = size
         if (size > self.value_bytes_max and not self._is_payload()) or self._total > self.request_bytes_max:
+            if not self._skipping:
+                self.skipped = self.args[0][:_NAME_BYTES_MAX] if self.args else b""
             self._skipping = True
             self.args = []
         if self._skipping:

@@ -45,7 +45,7 @@ from .client import (
 )
 from .client_pause import Postponing
 from .follower_reads import FollowerReads
-from .forward import Forwarding
+from .forward import FORWARDED_EXEC, Forwarding
 from .reads import Reads
 from .replies import CLOSED, MASTER_CHANGED, Replies
 from .stopping import stopping_error
@@ -152,6 +152,8 @@ class Requests:
         if status == TOO_LARGE:
             client.command = ""
             self.admission.admit_request(client, oversized=True)
+            if client.packs and parser.skipped == FORWARDED_EXEC:  # like any EXEC, it ends the watches
+                client.kind = UNWATCH
         elif not client.packs or not (self.transactions.unpack(client) or echoes.take(self.log, client)):
             client.kind, client.data = encode(parser.args, client.resp, parser.value_bytes_max, client.database)
             name = parser.args[0].upper()
