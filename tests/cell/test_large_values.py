@@ -1,7 +1,9 @@
 """Values of up to 128 MiB go through failures, snapshots and all tools that move data."""
 
+import os
 import random
 import shutil
+import threading
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
@@ -17,6 +19,7 @@ from tests.kit.following import CAUGHT_UP, Follower
 from tests.kit.releases import release_env
 from xxhash import xxh3_64_hexdigest as digest
 
+from fastpaxos_live.ops import feedback
 from fastpaxos_live.spec.levels import LEVEL_LARGE_VALUES
 from fastpaxos_live.spec.limits import LARGE_VALUE_BYTES_MAX
 from fastpaxos_live.testing import HOST, Cell, Connection, connect, request, wait_until
@@ -119,6 +122,26 @@ def test_they_move_between_cells_whatever_the_setting_of_the_target(tmp_path: Pa
         assert found(second.client(1)) == stored
 
 
+def test_a_bitmap_that_keeps_changing_moves_whole(tmp_path: Path) -> None:
+    def change() -> int:
+        with clusters.client(first) as client:
+            count = 0
+            while not is_moved.is_set():
+                assert client.setbit("{a}bits", count * 1_000_003 % (BITS - 1), 1) == 0
+                count += 1
+        return count
+
+    is_moved = threading.Event()
+    with clusters.cells(tmp_path, 2, limits=LARGE, lease=PATIENT) as (first, second), ThreadPoolExecutor(1) as pool:
+        first.client(1).setbit("{a}bits", BITS - 1, 1)
+        changes = pool.submit(change)
+        try:
+            clusters.tool("add", first, second, "--yes")
+        finally:
+            is_moved.set()
+        assert changes.result() > 0 and second.client(1).bitcount("{a}bits") == changes.result() + 1
+
+
 def test_import_names_the_setting_and_copies_with_it(tmp_path: Path, tool: Tools) -> None:
     advice = f"the largest key needs [limits] value_bytes_max = {LARGE_VALUE_BYTES_MAX} at all replicas"
     with redis_server(tmp_path) as port:
@@ -137,6 +160,49 @@ def test_import_names_the_setting_and_copies_with_it(tmp_path: Path, tool: Tools
                 said = tool("import", name, cell, "--allow-partial")
                 assert [one["key"] for one in said["left_out_keys"]] == ["queue"] and "largest key" not in tool.err
                 assert found(cell.client(1)) == stored
+
+
+@pytest.mark.parametrize("type", ["string", "hash", "list"])
+def test_import_names_the_setting_before_its_first_write(
+    tmp_path: Path, tool: Tools, monkeypatch: pytest.MonkeyPatch, type: str
+) -> None:
+    said, size = [], 3 * MIB
+    with redis_server(tmp_path) as port, Cell(tmp_path / "cell", 1, limits={"value_bytes_max": 2 * MIB}) as cell:
+        source, client, url = connect(port), cell.client(1), f"redis://{HOST}:{port}"
+        source.mset(dict.fromkeys(map(str, range(3000)), "short"))
+        source.set("smaller", bytes(size - 1))
+        later = connect(port, db=1)
+        if type == "string":
+            later.set("k", bytes(size))
+        elif type == "hash":
+            later.hset("k", mapping=dict.fromkeys(range(20_000), "short") | {"long": bytes(size)})
+        else:
+            later.rpush("k", *range(3000), bytes(size))
+        advice = f"the largest key needs [limits] value_bytes_max = {size} at all replicas"
+        monkeypatch.setattr(feedback, "warn", lambda line: said.append((line, client.dbsize())))
+        assert tool("import", url, cell, code=1)["needs_value_bytes_max"] == size
+        assert [one for one in said if "largest key" in one[0]] == [(advice, 0)] and client.dbsize() == 3000
+        client.flushall()
+        source.config_set("repl-diskless-sync-delay", 1000)  # so no dump comes
+        source.config_set("repl-diskless-sync", "yes")
+        with Follower(tmp_path / "log", url, cell.addresses()) as follower:
+            follower.wait_for(advice)
+
+
+def test_import_makes_no_first_pass_over_a_small_server(tmp_path: Path, tool: Tools) -> None:
+    with redis_server(tmp_path) as port, Cell(tmp_path / "cell", 1) as cell:
+        (source := connect(port)).set("k", "v")
+        assert tool("import", f"redis://{HOST}:{port}", cell)["written"] == 1
+        assert "cmdstat_memory|usage" not in source.info("commandstats")
+
+
+def test_all_passes_of_an_import_share_a_password_from_a_pipe(tmp_path: Path, tool: Tools) -> None:
+    reader, writer = os.pipe()
+    with open(reader), redis_server(tmp_path) as port, Cell(tmp_path / "cell", 1) as cell:
+        with open(writer, "w") as pipe:
+            pipe.write("word\n")
+        connect(port).pipeline().set("k", "v").config_set("requirepass", "word").execute()
+        assert tool("import", f"redis://{HOST}:{port}", cell, "--password-file", f"/dev/fd/{reader}")["written"] == 1
 
 
 def test_import_follows_large_writes(tmp_path: Path) -> None:

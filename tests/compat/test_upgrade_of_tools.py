@@ -145,8 +145,7 @@ def test_an_archiver_of_the_same_level_is_not_slowed_down(tmp_path, former):
         for saves in range(2, 12):
             cell.client(1).execute_command("BGSAVE", "SCHEDULE")
             wait_until(lambda saves=saves: cell.info(1)["rdb_saves"] >= saves, "the snapshot")
-            [warning] = json.loads(run("upgrade", "status", cell.addresses(), "--json").stdout)["warnings"]
-            assert "asks for snapshots" not in warning
+            assert "asks for snapshots" not in run("upgrade", "status", cell.addresses(), "--json").stdout
 
 
 def test_each_advice_to_finish_checks_the_readers(tmp_path, former):

@@ -9,7 +9,7 @@ import typer
 
 from ..ops.errors import CommandFailed
 from ..ops.migrate.follow import command
-from ..ops.migrate.read.source import is_address, url_of
+from ..ops.migrate.read.source import PasswordFile, is_address, url_of
 from ..ops.migrate.report import Report
 from ..ops.migrate.selection import Selection
 from ..ops.migrate.write import importer
@@ -83,7 +83,7 @@ def import_(
     databases or the one in the URL (redis://HOST:PORT/3). Keys that change during the import may have either value,
     unless it follows the source.
     """
-    selection = Selection.of(match, exclude, db)
+    selection, password_file = Selection.of(match, exclude, db), password_file and PasswordFile(password_file)
     _check_databases(selection, source)
     if require_compatible and (abandon or not _is_server(source)):
         raise typer.BadParameter("--require-compatible needs a running server as the source")

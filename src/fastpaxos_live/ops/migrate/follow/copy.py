@@ -13,6 +13,7 @@ from ....text import InputError
 from ... import feedback
 from ...errors import CommandFailed
 from ..batch import count_of
+from ..read.server import announce_setting
 from ..read.tally import Tally
 from ..selection import Selection
 from . import load
@@ -271,6 +272,8 @@ class Copy:
     # --- the dumps
     def _load(self) -> None:
         void = Position(self.source.layout, [])
+        tally = Tally(self.cells.longest, takes_collections=True, selection=self.sieve.selection, _is_verbatim=True)
+        announce_setting([shard.url for shard in self.source.shards], tally, one_node=True)
         if not self._position.layout:  # from now on the cell's time stands still
             self._apply(Step(), void)
             self.has_only_held = True
@@ -281,7 +284,6 @@ class Copy:
         self.has_only_held = self._may_replace = False
         self.sieve.stale.clear()
         self._apply(flush, void)
-        tally = Tally(self.cells.longest, takes_collections=True, selection=self.sieve.selection, _is_verbatim=True)
         count = 0
 
         def counted(keys: Iterable[T]) -> Iterator[T]:

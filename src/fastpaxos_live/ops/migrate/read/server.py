@@ -7,6 +7,7 @@ restarted meanwhile, or that holds only some of the keys. So each step also chec
 import os
 import re
 from bisect import bisect_right
+from collections import deque
 from collections.abc import Generator, Iterable, Iterator
 from contextlib import closing, suppress
 from dataclasses import dataclass, field
@@ -33,6 +34,7 @@ from ....disk.tools.dumps._dumps import from_replies
 from ....spec.collections import FIELD_DEADLINE_MAX
 from ....spec.limits import DATABASES_MAX
 from ....text import Address, InputError, Url, parse_address
+from ... import feedback
 from ...cluster.cells import REPAIR
 from ...cluster.layout import check_has_map, is_in_cluster, layout_of, only_one, owners_in, remote_of, surveyed
 from ...errors import CommandFailed
@@ -45,7 +47,8 @@ from . import paging
 from .dump import Dump
 from .pipeline import ask_about, ask_each, exchange
 from .rdb import UNREAD
-from .tally import Found, Other, Tally, now_ms, shown
+from .sizes import may_exceed, measure
+from .tally import STRING, Found, Other, Tally, now_ms, shown
 
 STEP_KEYS = 1000
 STEP_BYTES = 1 << 20
@@ -55,7 +58,6 @@ PAGED_ATTEMPTS = 3
 EMPTY_MASTER_S = 2.0  # for the reply of a cluster's master without slots
 TIMEOUT_S = 30.0
 DUMP_TIMEOUT_S = 600.0
-STRING = "string"
 GONE = -2  # the reply to PTTL or PEXPIRETIME: the key was removed meanwhile
 CLUSTER_SLOTS = 16384
 PASSWORD_VARIABLES = ("REDISCLI_AUTH", "VALKEYCLI_AUTH")
@@ -135,6 +137,19 @@ def all_keys(url: Url, tally: Tally, one_node: bool) -> Iterator[Batch | Found]:
             tally.notes.append(f"{url} is a cluster: read all {len(masters)} of its masters")
     except (redis.RedisError, ValueError, TypeError) as error:  # TypeError: an option in the URL that no client has
         raise CommandFailed(f"{place}: {reason_of(url, error)}") from None
+
+
+def announce_setting(urls: Iterable[Url], tally: Tally, one_node: bool) -> None:
+    """Warn of the setting that the largest key needs, after a pass over the sizes. The copy reports any failure."""
+    first = Tally(tally.longest, selection=tally.selection, _only_measures=True)
+    with feedback.progress() as bar, suppress(CommandFailed):
+        task = bar.add_task("checking the sizes of keys", total=None)
+        first.show = lambda text: bar.update(task, description=text)
+        for url in urls:
+            deque(all_keys(url, first, one_node), 0)
+    if advice := first.advice():
+        feedback.warn(advice)
+        tally._advised = first._needed
 
 
 def _cell_in_cluster(url: Url) -> Info | None:
@@ -295,6 +310,8 @@ def _of_server(url: Url, tally: Tally, master: Master | None) -> Iterator[Batch 
     with closing(connect(url)) as server:
         info: Any = server.info()
         identity = identity_of(info)
+        if tally._only_measures and not may_exceed(info, tally):
+            return
         _read_extras(server, info, tally)
         tally.is_lone_redis = not info.get("cluster_enabled")
         counts = {int(name[2:]): found["keys"] for name, found in info.items() if re.fullmatch("db[0-9]+", name)}
@@ -365,12 +382,16 @@ def _of_database(url: Url, database: int, identity: object, tally: Tally) -> Ite
     ):
         patient.response_callbacks.clear()
         reader = Reader(server, patient, place, tally)
-        cursor = b""
+        cursor, seen = b"", 0
         while cursor != b"0":
             cursor, found = _ask(server, b"SCAN", cursor or b"0", b"COUNT", b"%d" % STEP_KEYS)
             keys = [*filter(selection.patterns.has, found)] if selection.has_patterns else found
             tally.excluded += len(found) - len(keys)
-            if keys:
+            if tally._only_measures:
+                if keys and place < tally._databases:
+                    measure(server, patient, keys, tally)
+                tally.show(f"checking the sizes in db{database}: {(seen := seen + len(found))} keys")
+            elif keys:
                 yield from reader.batches(keys) if place < tally._databases else _unread(keys, place)
             _check_identity(server, identity)  # redis-py reconnects silently
 

@@ -2,6 +2,7 @@
 
 import os
 from collections.abc import Iterator
+from functools import cached_property
 
 from ....client.password import Password
 from ....disk.snapshots import Entry
@@ -12,6 +13,15 @@ from . import files, server
 from .tally import Tally
 
 PASSWORD_BYTES_MAX = 1 << 16  # of its file
+
+
+class PasswordFile(str):
+    """The name of such a file, for a command that needs its password several times: it may be a pipe."""
+
+    @cached_property
+    def password(self) -> str:
+        """Raises InputError."""
+        return _password_at(self)
 
 
 def entries_of(source: str, tally: Tally, password_file: str | None, one_node: bool) -> Iterator[Entry | Compound]:
@@ -32,7 +42,8 @@ def batches_of(
 def url_of(source: str, password_file: str | None) -> Url:
     url = parse_url(source if is_url(source) else f"redis://{source.strip()}")
     if password_file is not None:
-        text = server.FromFile(_password_at(password_file))
+        named = password_file if isinstance(password_file, PasswordFile) else PasswordFile(password_file)
+        text = server.FromFile(named.password)
         # A pipe can be read only once.
         text.renewable = Password(
             text.encode(), lambda: _password_at(password_file).encode() if os.path.isfile(password_file) else None)

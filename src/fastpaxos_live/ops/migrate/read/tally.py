@@ -21,6 +21,7 @@ PASSED = "deadline has passed"
 TOO_LONG = "longer than the cell allows"
 FIELDS_EXPIRE = "with fields that expire"
 ONLY_STRINGS = "the cell takes only strings until `fastpaxos-live upgrade finish` has raised its level"
+STRING = "string"
 MODULE = "module"  # the type of a module's value in a file
 NAMED_MAX = 20  # keys, for each reason
 _SHOWN_BYTES = 200  # of a key
@@ -55,6 +56,7 @@ class Tally:
     _databases: float = field(default=DATABASES_MAX, kw_only=True)  # from this number on, values are of no use
     _takes_timed: bool = field(default=True, kw_only=True)  # fields that expire
     _is_verbatim: bool = field(default=False, kw_only=True)  # no clock changes a deadline, or makes it pass
+    _only_measures: bool = field(default=False, kw_only=True)  # a server yields no keys, and only sets `_needed`
     # By reason: the database, the key, and the name of a module's type.
     _named: dict[str, list[tuple[int, bytes, str]]] = field(default_factory=dict, init=False)
     _unselected: int = field(default=0, init=False)  # of `left`: in other databases than that of the URL
@@ -115,8 +117,7 @@ class Tally:
             reason = f"of type hash {FIELDS_EXPIRE}, before `fastpaxos-live upgrade finish`"
         elif is_too_long(found, self.longest):
             reason = TOO_LONG
-            if not is_too_long(found, LARGE_VALUE_BYTES_MAX):
-                self._needed = max(self._needed, longest_of(found))
+            self.note_length(found.key, found.type if isinstance(found, Compound) else STRING, longest_of(found))
         else:
             return True
         self._leave(reason, found.database, found.key, module)
@@ -130,7 +131,13 @@ class Tally:
     def leave_string(self, database: int, key: bytes, size: int) -> None:
         """Count a string that is too long, and was not read."""
         self._leave(TOO_LONG, database, key)
-        if size <= LARGE_VALUE_BYTES_MAX:
+        self.note_length(key, STRING, size)
+
+    def note_length(self, key: bytes, type: str, longest: int) -> None:
+        """Note the length of a string, or of the longest member of a collection, for `advice`."""
+        size = max(len(key), longest)
+        may_be_large = type in (STRING, HASH) and len(key) <= USUAL_VALUE_BYTES_MAX
+        if self.longest < size <= (LARGE_VALUE_BYTES_MAX if may_be_large else USUAL_VALUE_BYTES_MAX):
             self._needed = max(self._needed, size)
 
     def advice(self) -> str:
@@ -142,7 +149,7 @@ class Tally:
 
     def new_advice(self) -> str:
         """Return `advice` if it has changed since the last call, and else ""."""
-        before, self._advised = self._advised, self._needed
+        before, self._advised = self._advised, max(self._advised, self._needed)
         return self.advice() if self._needed > before else ""
 
     def _take_libraries(self, libraries: Mapping[bytes, bytes]) -> None:

@@ -7,7 +7,7 @@ import redis
 
 from ....disk.snapshots import Entry
 from ....spec.limits import VALUE_BYTES_MAX
-from ....text import InputError, is_url
+from ....text import InputError, Url, is_url
 from ... import feedback
 from ...cluster.layout import is_in_cluster
 from ...errors import CommandFailed
@@ -16,6 +16,7 @@ from ..batch import Batch
 from ..compound import Compound
 from ..gaps import REFUSAL, Gaps, gaps_of
 from ..read.extras import Extras
+from ..read.server import announce_setting
 from ..read.source import batches_of, is_address, url_of
 from ..read.tally import Tally
 from ..report import Forecast, Report
@@ -61,6 +62,8 @@ def run(source: str, target: Target | Spread, options: Options) -> Report:
     tally = _tally_for(cells_of(target), options)
     gaps = _gaps(source, cells_of(target), options)
     gaps.announce(must_fit=options.must_fit)
+    if url := _url_of(source, options):
+        announce_setting([url], tally, options.one_node)
     evictions = {cell: cell.evictions() for cell in cells_of(target)}
     count = copy(batches_of(source, tally, options.password_file, options.one_node), tally, target)
     try:
@@ -114,13 +117,15 @@ def advise_standalone(cells: list[Target]) -> None:
 
 
 def _gaps(source: str, cells: list[Target], options: Options) -> Gaps:
-    if not is_url(source) and not is_address(source):
-        return Gaps()
+    url = _url_of(source, options)
+    return gaps_of(url, cells, options.one_node) if url else Gaps()
+
+
+def _url_of(source: str, options: Options) -> Url | None:
     try:
-        url = url_of(source, options.password_file)
+        return url_of(source, options.password_file) if is_url(source) or is_address(source) else None
     except InputError:
-        return Gaps()  # reading the source reports that, with the exit code of a failed import
-    return gaps_of(url, cells, options.one_node)
+        return None  # reading the source reports that, with the exit code of a failed import
 
 
 def _tally_for(cells: list[Target], options: Options) -> Tally:
