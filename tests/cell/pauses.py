@@ -36,6 +36,7 @@ from tests.cell import pauses_service as service
 from tests.cell.pauses_checker import Record, check
 from tests.cell.pauses_clients import CLOSE_S, Client, Connection, Kind
 from tests.cell.pauses_history import History, Request, parse
+from tests.cell.pauses_listeners import QUEUE, Listeners
 from tests.cell.pauses_strangers import Goners, Strangers
 from tests.kit import ROOT
 from tests.kit.releases import release_env
@@ -130,6 +131,10 @@ class Run:
             self.history.live.append(b"nothing")
             for work in self._background():
                 self._spawn(work)
+            # An earlier build may lack their commands.
+            listeners = Listeners(self)
+            listening = [*map(asyncio.create_task, listeners.work() if self.options.source == ROOT / "src" else ())]
+            self._tasks.update(listening)
             until = self.now() + self.options.seconds
             for number, step in enumerate(self._course()):
                 if number >= len(SCRIPT) and self.now() > until:
@@ -137,6 +142,13 @@ class Run:
                 await self._disturb(*step)
                 await self._settle()
                 show(self)
+            if listening:
+                for task in listening:
+                    if not task.cancel():
+                        task.result()
+                await asyncio.wait(listening)
+                left = await self._settled(self.cell.ids[0], b"LRANGE", QUEUE, b"0", b"-1")
+                listeners.audit([item[1] for item in left] if isinstance(left, list) else [])
             await self._audit()
         finally:
             for task in self._tasks:
@@ -395,6 +407,7 @@ class Run:
             "replicas": self.options.replicas,
             "seconds": self.options.seconds,
             **{name: self.counts[name] for name in ("connections", "replies", "gone", "strangers")},
+            **{name: self.counts[name] for name in ("jobs", "messages", "invalidations")},
             "disturbances": dict(Counter(f"{e.kind}{' of the master' if e.of_master else ''}" for e in self.events)),
             "takeovers": len(took),
             "takeover_s": {"median": statistics.median(took), "most": took[-1]} if took else {},
@@ -543,6 +556,7 @@ def _lines(found: dict[str, Any]) -> list[str]:
     lines = [
         f"{found['replicas']} replicas, {found['seconds']:g} s: {found['replies']:,} replies on "
         f"{found['connections']:,} connections, {found['gone']} clients vanished, {found['strangers']:,} strangers",
+        f"{found['jobs']:,} jobs, {found['messages']:,} messages, {found['invalidations']:,} invalidations",
         "disturbances: " + ", ".join(f"{count} x {kind}" for kind, count in sorted(found["disturbances"].items())),
     ]
     if took := found["takeover_s"]:

@@ -15,4 +15,5 @@ def test_pauses(tmp_path: Path) -> None:
     assert found["takeovers"] > 0
     assert found["replies"] > 1000
     assert found["gone"] > 10
+    assert min(found["jobs"], found["messages"], found["invalidations"]) > 10
     assert found["strangers"] > 100
