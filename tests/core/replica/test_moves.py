@@ -10,7 +10,7 @@ from tests.kit.moves import AWAITED, OWN, THEIRS, WANTED, Owner
 
 from fastpaxos_live.codec.chunks import entries_of, entry_encode, piece_encode
 from fastpaxos_live.codec.ops import op_encode
-from fastpaxos_live.host.cluster.reign import Step
+from fastpaxos_live.host.cluster.reign import Step, steps_encode
 from fastpaxos_live.spec.cluster import (
     PHASE_LOADING,
     PHASE_SWEEPING,
@@ -131,6 +131,22 @@ def test_followers_of_the_target_have_the_same_keys(core):
     target.load(source.writes())
     target.settle()
     assert len({(one.status()["keys"], one.status()["state_sum"]) for one in target.replicas.values()}) == 1
+
+
+@pytest.mark.long
+def test_steady_writes_at_the_target_do_not_keep_out_a_large_value(core):
+    size = 40 << 20
+    source, target = Owner("cython", value_bytes_max=size), Owner(core, AWAITED, 3)
+    source.say(f"SETRANGE {{m}} {size - 1} x")
+    [part], before = source.export(), target.state
+    target.post("INCR own")
+    target.replica._propose_steps(steps_encode(before, [part]))
+    for _ in range(20):
+        target.step()
+        target.post("INCR own")
+    assert target.state.steps == before.steps + 1
+    target.serve()
+    assert target.answers(21) + target.say("STRLEN {m}") == [*range(1, 22), size]
 
 
 # --- expiry

@@ -134,10 +134,12 @@ cdef void clustering_on_role(ReplicaState *replica) noexcept nogil:
 
 cdef inline size_t clustering_due_bytes(ReplicaState *replica, const Batch *b) noexcept nogil:
     # Return the size of the steps, if they can end this batch.
-    cdef size_t size = buf_size(&replica.clustering.steps)
+    cdef size_t size = buf_size(&replica.clustering.steps), counted
     if not size or log_is_paused(&replica.log) or log_full(&replica.log, batch_size(b) + size):
         return 0
-    return 0 if b.count and buf_size(&b.body) - VALUE_BYTES + size > PARTS_BYTES_MAX else size
+    # A large value can't wait for an empty batch: under steady writes there is none.
+    counted = size if log_level(&replica.log) < LEVEL_LARGE_VALUES else u64_min(size, PARTS_BYTES_MAX // 2)
+    return 0 if b.count and buf_size(&b.body) - VALUE_BYTES + counted > PARTS_BYTES_MAX else size
 
 
 cdef void clustering_add_steps(ReplicaState *replica, Batch *b) noexcept nogil:

@@ -8,6 +8,7 @@ from ...codec.check import sound_size
 from ...codec.ops import op_code, op_decode, op_encode, op_places
 from ...spec import cluster as spec
 from ...spec.errors import ERR_SCRIPT_SLOT, ERR_SUSPENDED, ERR_UNSERVED
+from ...spec.levels import LEVEL_LARGE_VALUES
 from ...spec.operations import LEVELS, OP_CLOCK, OP_CLUSTER, OP_REPLY, OP_SESSION, PARTS_BYTES_MAX
 from ..commands.ownership import gone, is_elsewhere, refusal, slot_of
 from ..commands.request import WRITE
@@ -97,7 +98,9 @@ class Clustering:
         size = len(self._steps)
         if not size or self._log.is_paused() or self._log.full(len(batch.body) + batch._marks_bytes + size):
             return 0
-        return 0 if batch.count and len(batch.body) + size > PARTS_BYTES_MAX else size
+        # A large value can't wait for an empty batch: under steady writes there is none.
+        counted = size if self._log.level() < LEVEL_LARGE_VALUES else min(size, PARTS_BYTES_MAX // 2)
+        return 0 if batch.count and len(batch.body) + counted > PARTS_BYTES_MAX else size
 
     def add_steps(self, batch: Batch) -> None:
         """End a batch that is being sealed with the steps. So no script in it has run on an older map."""
