@@ -8,15 +8,15 @@ from ..report.headlines import CLOUD_DELAY_MS, CLOUD_SYNC_MS
 from ..report.printed import Show
 from ..report.tables import Printer, parts_of
 
-_PEERS = "peers --alone --beside valkey --beside etcd --seconds 0.7"
+_PEERS = "peers --alone --beside valkey --beside etcd --seconds 1.5"
 _SETS = "SET:1x1:5,SET:50x1,SET:50x16"
 OF_MANUAL = (
     f"{_PEERS} --load {_SETS},GET:50x1,GET:50x16,SET:16x1:64K,HSET:50x1,ZADD:50x16,scripts,bullmq",
     f"{_PEERS} --sync {CLOUD_SYNC_MS}ms --delay {CLOUD_DELAY_MS}ms --load {_SETS}",
     "sweep --quick", "failover --times 10 --beside valkey", "outage",
     *(f"failover --times 3 --fault {fault}" for fault in ("stop", "cut", "hang", "transfer")),
-    "latency --commits", "commands --saturated --cores 16", "recovery", "table1 --quick", "hotpath --seconds 0.05",
-    "cost --seconds 3 --loads SET:50x1,SET:50x64,GET:50x16,HSET:50x16",
+    "latency --commits", "commands --saturated --cores 16", "recovery", "table1 --no-snapshots --seconds 3",
+    "hotpath --seconds 0.1", "cost --seconds 3 --loads SET:50x1,SET:50x64,GET:50x16,HSET:50x16",
 )  # fmt: skip
 # The manual has no tables of the further ones. The report has their tables and their methods.
 COMMANDS = (
