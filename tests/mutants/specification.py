@@ -1,4 +1,16 @@
-"""Known mistakes of protocols like this one, planted in the specifications. `check` and `sim` both look for each."""
+"""Known mistakes of protocols like this one, planted in the specifications. `check` and `sim` both look for each.
+
+These changes are equivalent to the protocol, so no check can find them, and they are not planted:
+
+* With three replicas, the paper's rule for lost disks and the bugs of "a lost promise": the majority that names a new
+  disk is both other replicas, so it includes any candidate.
+* Counting the answers of a replaced disk. A non-voting replica gives none; older promises belong to attempts that end
+  when the new disk is named, older ACKs are below that entry, and the start-up wait covers older grants.
+* Letting the new disk vote one instance later, or naming it before the epoch entry: the same majorities decide.
+* Proposing a change before the epoch entry, or without draining: the same majorities decide, in the same order.
+* Skipping ENLIST if a change adds or removes a single voter: each new majority overlaps the old one that accepted it.
+* A group header that calls all earlier groups durable: a group is written only when they are.
+"""
 
 from fastpaxos_live.mutants.spec_mutant import SpecMutant
 

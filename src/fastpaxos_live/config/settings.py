@@ -227,7 +227,7 @@ class Lease(Struct, frozen=True):
 
 
 _Policy: Any = Literal[tuple(POLICIES)]
-_ENCODING = "OBJECT ENCODING reports %s. The storage does not change, and beyond 4,096 members the setting is ignored."
+_ENCODING = "OBJECT ENCODING reports %s."
 
 
 class RedisTable(Struct, frozen=True, rename="kebab"):
