@@ -15,6 +15,11 @@ Environment variables:
   With FPL_SANITIZE=thread it is the thread sanitizer (`make tsan`).
 """
 
+import sys
+
+if sys.platform != "linux":  # before the imports that other systems lack
+    sys.exit("fastpaxos_live runs only on Linux: use a container or a virtual machine. Redis clients may run anywhere")
+
 import fcntl
 import hashlib
 import os
@@ -22,7 +27,6 @@ import re
 import runpy
 import shutil
 import subprocess
-import sys
 import tempfile
 import threading
 import time

@@ -86,6 +86,15 @@ def checkout(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Checkout:
     return Checkout(tmp_path)
 
 
+@pytest.mark.parametrize(
+    ("platform", "lack"), [("darwin", "del os.sched_getaffinity"), ("win32", "sys.modules['fcntl'] = None")]
+)
+def test_another_system_is_told_that_it_needs_linux(platform, lack):
+    program = f"import os, sys, setuptools; sys.platform = '{platform}'; {lack}; exec(open('setup.py').read())"
+    done = subprocess.run([sys.executable, "-c", program], cwd=ROOT, capture_output=True, text=True)
+    assert done.returncode == 1 and "only on Linux" in done.stderr and "Traceback" not in done.stderr
+
+
 @pytest.mark.long
 def test_the_right_library_is_in_place_after_an_interruption_and_after_a_quick_build(checkout):
     (checkout.root / "dying").write_text('while [ "$1" != -o ]; do shift; done; touch "$2"; exit 1')
