@@ -2,13 +2,14 @@
 
 import re
 from collections.abc import Mapping, Sequence
+from statistics import fmean, stdev
 from textwrap import fill
 from typing import Any
 
 from . import headlines, paper
 from .intervals import _deviation_text
 from .kinds import Result, peer_title, rounded_text
-from .latencies import latency_text
+from .latencies import latency_text, shown
 from .results import Row
 from .tables import Table
 
@@ -21,7 +22,12 @@ _LOADS = {
     "SET 50 x 1, 100 B": "50 clients",
     "SET 50 x 16, 100 B": "50 clients with pipelines of 16",
 }
-_SYSTEMS = {"compiled": "{}", "etcd": "{}, 3 members", "valkey WAITAOF": "{} of 2 replicas", "redis alone": "one {}"}
+_SYSTEMS = {
+    "compiled": "{}",
+    "etcd": "{}, 3 members",
+    "valkey WAITAOF": "{} for 1 of 2 replicas",
+    "redis alone": "one {}",
+}
 _COLUMNS = 120
 
 
@@ -31,14 +37,16 @@ def steady(text: str, spread_max: int = MANUAL_SPREAD_MAX) -> str:
 
 
 def _figure(figures: Mapping[str, Any], key: str) -> str:
-    spread = _deviation_text(figures.get(f"{key}_of_rounds", ()))
-    return steady(f"{rounded_text(figures[key])} {spread}", README_SPREAD_MAX).partition(" ")[0]
+    rounds = figures.get(f"{key}_of_rounds", ())
+    is_noisy = len(rounds) > 1 and 100 * stdev(rounds) > README_SPREAD_MAX * fmean(rounds)
+    return NOISY if is_noisy else rounded_text(figures[key])
 
 
 def _rate_and_p99(figures: Mapping[str, Any]) -> str:
     if "rps" not in figures:
         return ""
-    rate, p99 = _figure(figures, "rps"), _figure(figures, "p99_ms") if "p99_ms" in figures else NOISY
+    has_p99 = shown(dict(figures), "p99_ms") is not None and "p99_ms" not in figures.get("bounds", ())
+    rate, p99 = _figure(figures, "rps"), _figure(figures, "p99_ms") if has_p99 else NOISY
     return rate if NOISY in (rate, p99) else f"{rate} ({p99} ms)"
 
 
@@ -57,8 +65,9 @@ def summary(table1: Result, peers: Result) -> str:
     """Return two sentences: the mean and the worst load beside a lone server, and the paper's loads."""
     *_, lone = headlines._of_peers(peers)
     python, published = headlines._of_paper(table1)
+    cell = peer_title(peers, "compiled")
     return fill(
-        f"Over {len(lone.ratios)} loads, a cell of three has {lone.mean.value:.2f} times the rate of "
+        f"Over {len(lone.ratios)} loads, a {cell} has {lone.mean.value:.2f} times the rate of "
         f"{lone.beside.replace(', without', ' without')}; under its worst load ({lone.worst.load}) it has "
         f"{lone.worst.value:.2f}. Under the paper's loads, five replicas have {python.mean.value:.0f} times the rate "
         f"of our Python reference, and {published.mean.value:.0f} times what the paper reports for machines of 2006.",
@@ -89,5 +98,5 @@ def _paper_row(ours: Row, python: Row) -> list[str]:
         f"{ours['paper_figure_3db']:g}",
         *(f"{rounded_text(of['figure'])} {_deviation_text(of['rps_of_rounds'])}".rstrip() for of in (ours, python)),
         f"{rounded_text(ours['to_paper'])}x",
-        *("/".join(latency_text(of, key, ".3g") for key in ("p50_ms", "p99_ms")) for of in (ours, python)),
+        *("/".join(latency_text(of, key, ".2f") for key in ("p50_ms", "p99_ms")) for of in (ours, python)),
     ]

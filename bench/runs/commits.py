@@ -26,6 +26,7 @@ DELAY_MS = 10.0
 SYNC_MS = 30.0
 SAMPLES = 20
 NEIGHBOURS = 12
+NO_WAIT = 0.1  # of a commit; shorter times are processor time, which the emulation is not there to measure
 
 Words = Sequence[str]
 
@@ -121,6 +122,8 @@ def tables(result: dict[str, Any]) -> Parts:
 
     def text(row: dict[str, Any], beside: str) -> str:
         waits = result["waits"][row["name"]][beside] if "waits" in result else ()
+        if waits and max(waits) < NO_WAIT:
+            return f"<{NO_WAIT}"
         return f"{row[beside]:.2f}" + (f" \N{PLUS-MINUS SIGN}{stdev(waits):.2f}" if len(waits) > 1 else "")
 
     settings = result["settings"]

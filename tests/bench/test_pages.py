@@ -168,6 +168,60 @@ def test_pages_leave_out_noisy_figures():
     assert front.steady("| 1,246 ±55% | 0.5 ±50% |") == "| noisy | 0.5 ±50% |"
 
 
+@pytest.mark.parametrize(
+    ("flaw", "shown"),
+    [
+        ({}, "8,000 (2.00 ms)"),
+        ({"p99_ms_of_rounds": [1.5, 2, 2.5]}, "8,000 (2.00 ms)"),
+        ({"p99_ms_of_rounds": [1.495, 2, 2.505]}, "8,000"),  # which rounds to 25 %
+        ({"samples": 499}, "8,000"),
+        ({"bounds": ["p99_ms"]}, "8,000"),
+    ],
+)
+def test_the_readme_has_only_a_p99_that_is_steady_and_known(flaw, shown):
+    run = peers_result((8000, 500), factor=1.1)
+    run["rows"][0]["results"]["compiled"] |= flaw
+    assert front.rates(run).lines()[1][:2] == ["50 clients", shown]
+
+
+def kept_result(kind):
+    return next(one for one in results.load_kept(ROOT / markdown.PICTURES / markdown.KEPT) if one["kind"] == kind)
+
+
+def test_the_readme_names_what_was_measured():
+    run = peers_result((8000, 500))
+    run["settings"]["replicas"] = 5
+    assert "Valkey, WAITAOF for 1 of 2 replicas" in front.rates(run).lines()[0]
+    assert "a cell of 5 has 2.00 times the rate of Redis 8.8.0" in front.summary(kept_result("table1"), run)
+
+
+def test_the_papers_table_has_five_replicas_first_and_plain_latencies():
+    run = kept_result("table1")
+    for row in run["rows"]:
+        row |= {"p50_ms": 5, "p99_ms": 1234, "samples": 500 if row["core"] == "compiled" else 499}
+    five, three = front.paper_tables(run)
+    assert (five.title, three.title) == ("5 replicas", "3 replicas")
+    assert five.lines()[5][:5] == ["KB/s", "4", "8 KB", "777-949", "217"]
+    assert five.lines()[5][-2:] == ["5.00/1234.00", "5.00/-"]
+
+
+def test_requests_that_wait_for_no_commit_get_a_bound():
+    waits = {"GET": [0.005, 0.03], "SET": [0.01, 0.21]}
+    run = {
+        "settings": {"delay_ms": 10, "sync_ms": 30, "samples": 2, "neighbours": 1},
+        "rows": [{"name": name} | dict.fromkeys(commits.BESIDE, sum(each) / 2) for name, each in waits.items()],
+        "waits": {name: dict.fromkeys(commits.BESIDE, each) for name, each in waits.items()},
+    }
+    assert [line[1] for line in next(commits.tables(run)).lines()[1:]] == ["<0.1", "0.11 ±0.14"]
+
+
+def test_the_pages_show_the_kept_run():
+    made = markdown._all_tables(markdown._complete([ROOT / markdown.PICTURES / markdown.KEPT]))
+    for page in ROOT / "README.md", *ROOT.glob("docs/**/*.md"):
+        for place in markdown.PLACE.finditer(page.read_text()):
+            assert place[0] == f"{place[1]}{made[place[2]]}\n{place[3]}", page
+
+
 def test_kept_results_make_the_same_tables(tmp_path):
     run = peers_result((8000, 500))
     run["machine"]["directory"] = str(tmp_path)
