@@ -20,7 +20,7 @@ cdef struct DbCall:
     uint64_t afforded    # the most members that it has asked db_affords for
     uint64_t cost        # the highest cost of such a request
     uint64_t skipped     # hidden fields that it has visited
-    bint has_looked      # at a key (collections.pyx)
+    bint has_looked      # whether the command has looked up a collection's key
 
 # Upper bounds for the lengths of the values that an operation finds under its keys.
 cdef struct Lengths:
