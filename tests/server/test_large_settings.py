@@ -3,12 +3,14 @@
 from pathlib import Path
 
 import pytest
+from tests.core.replica.test_large_values import solo_with
 
 from fastpaxos_live.config.cell import CellConfig, ConfigError, FsyncPolicy, parse_config
 from fastpaxos_live.config.inherited import inherited
 from fastpaxos_live.ops.health.settings import of_large_values
 from fastpaxos_live.ops.local.cell import config_text
 from fastpaxos_live.spec.levels import LEVEL_LARGE_VALUES
+from fastpaxos_live.testing import request
 
 MIB = 1 << 20
 
@@ -40,3 +42,21 @@ def test_a_short_timeout_gets_a_hint() -> None:
     assert not [*of_large_values([info("r1", 2000), info("r2", 3000)])]
     [hint] = of_large_values([info("r1", 2000), info("r2", 600)])
     assert hint.endswith("raise election_timeout_ms to 2000 at r2")
+
+
+@pytest.mark.parametrize("count", [36, 48])
+def test_a_transaction_has_all_replies_of_the_service_or_none(monkeypatch: pytest.MonkeyPatch, count: int) -> None:
+    solo, reply = solo_with("cython", 40 * MIB), b"+%b\r\n" % (b"x" * MIB)
+    solo.service.cell.config = cell_with(40 * MIB)
+
+    async def run(*_: object) -> bytes:
+        return reply
+
+    monkeypatch.setattr(solo.service.dispatcher, "_execute_note", run)
+    for words in [b"MULTI"], *[[b"INFO"]] * count:
+        solo.send(request(*words))
+    answer = solo.ask("EXEC")
+    if count < 41:
+        assert answer.startswith(b"*%d\r\n" % count) and answer.count(b"+") == count
+    else:
+        assert answer.startswith(b"-ERR a transaction has at most")

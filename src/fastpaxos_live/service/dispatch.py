@@ -193,7 +193,8 @@ class Dispatcher:
 
     # --- transactions
     async def _execute_transaction(self, client: Client) -> object:
-        await execute_notes(self._replica, client, partial(self._execute_note, client))
+        run = partial(self._execute_note, client)
+        await execute_notes(self._replica, client, run, self._cell.config.limits.value_bytes_max)
         self._touch()
         return LATER
 

@@ -11,6 +11,7 @@ import msgspec
 from .._api import DEFERRED, ReplicaDriver
 from ..host.runtime import sleep
 from ..spec.commands import Command
+from ..spec.limits import LARGE_VALUE_BYTES_MAX, REQUEST_SLACK
 from ..spec.operations import PARTS_BYTES_MAX
 from .arguments import Args, option
 from .clients import Client
@@ -36,9 +37,15 @@ def note_for(args: Args) -> bytes:
     return DEFERRED + msgspec.msgpack.encode(args)
 
 
-async def execute_notes(replica: ReplicaDriver, client: Client, run: Callable[[Args], Awaitable[bytes]]) -> None:
+async def execute_notes(
+    replica: ReplicaDriver,
+    client: Client,
+    run: Callable[[Args], Awaitable[bytes]],
+    value_bytes_max: int = LARGE_VALUE_BYTES_MAX,
+) -> None:
     """Run the notes of a client's transaction in order, and give their replies to the core, which does the rest."""
     replies: list[bytes] = []
+    most = max(PARTS_BYTES_MAX, value_bytes_max + REQUEST_SLACK)  # never below the core's limit
     size = 0
     step_calls = 0
     step_size = 0
@@ -47,7 +54,7 @@ async def execute_notes(replica: ReplicaDriver, client: Client, run: Callable[[A
             await sleep(0)
             step_calls = 0
             step_size = 0
-        is_too_long = size > PARTS_BYTES_MAX  # the core will refuse the transaction
+        is_too_long = size > most  # the core will refuse the transaction
         replies.append(b"" if is_too_long else await run(msgspec.msgpack.decode(note[len(DEFERRED) :])))
         size += len(replies[-1])
         step_calls += 1
