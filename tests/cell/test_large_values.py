@@ -122,18 +122,23 @@ def test_they_move_between_cells_whatever_the_setting_of_the_target(tmp_path: Pa
         assert found(second.client(1)) == stored
 
 
-def test_a_bitmap_that_keeps_changing_moves_whole(tmp_path: Path) -> None:
+@pytest.mark.parametrize(("size", "memory"), [(LARGE_VALUE_BYTES_MAX, 0), (48 * MIB, 256 * MIB)])
+def test_a_bitmap_that_keeps_changing_moves_whole(tmp_path: Path, size: int, memory: int) -> None:
+    """Its old version has to wait for its turn in the copy, also if it exceeds an eighth of the memory limit."""
+
     def change() -> int:
         with clusters.client(first) as client:
             count = 0
             while not is_moved.is_set():
-                assert client.setbit("{a}bits", count * 1_000_003 % (BITS - 1), 1) == 0
+                assert client.setbit("{a}bits", count * 1_000_003 % (8 * size - 1), 1) == 0
                 count += 1
         return count
 
-    is_moved = threading.Event()
-    with clusters.cells(tmp_path, 2, limits=LARGE, lease=PATIENT) as (first, second), ThreadPoolExecutor(1) as pool:
-        first.client(1).setbit("{a}bits", BITS - 1, 1)
+    is_moved, limits = threading.Event(), {"value_bytes_max": size, "memory_bytes_max": memory}
+    with clusters.cells(tmp_path, 2, limits=limits, lease=PATIENT) as (first, second), ThreadPoolExecutor(1) as pool:
+        first.client(1).setbit("{a}bits", 8 * size - 1, 1)
+        for part in range(20):
+            first.client(1).mset({f"{{a}}{part}.{n}": bytes(200) for n in range(5000)})
         changes = pool.submit(change)
         try:
             clusters.tool("add", first, second, "--yes")

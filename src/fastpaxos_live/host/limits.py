@@ -122,3 +122,6 @@ class HostLimits:
 
     # --- the watch over the files (healing.py)
     files_check_s: float = 1.0  # between two checks that they are still there; 0: there are none
+
+    # --- large values. From the configuration
+    move_value_bytes: int = 0  # that a move may keep besides `move_bytes`: one value, if their limit was raised

@@ -42,7 +42,7 @@ from ..peers.seats import Membership, Seat
 from ..peers.tokens import TOKEN_BYTES
 from ..service.commands.introspection import fill_caches
 from ..service.service import Service
-from ..spec.limits import REPLAY_WORK_MAX, REPLICAS_MAX, REQUEST_SLACK
+from ..spec.limits import REPLAY_WORK_MAX, REPLICAS_MAX, REQUEST_SLACK, VALUE_BYTES_DEFAULT
 from ..text import escape
 from . import losses
 from .admin.http import Admin
@@ -182,6 +182,7 @@ async def serve(
     host_limits = HostLimits(
         limits.snapshot_log_bytes, limits.snapshot_s, Retention(limits.past_s * 1000, limits.past_log_bytes),
         undo_s=limits.undo_s, undo_bytes=limits.undo_bytes, wait_master_s=limits.wait_master_ms / 1000,
+        move_value_bytes=limits.value_bytes_max if limits.value_bytes_max > VALUE_BYTES_DEFAULT else 0,
         step_down_s=(2 * max(lease.patience_ms, lease.replica_ms) - lease.replica_ms) / 1000)
     host = Host(
         runtime, host_limits, OsDirectory(me.data), Identity(config.id, config.name, me.id, me.name), new=new,

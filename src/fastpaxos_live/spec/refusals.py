@@ -37,12 +37,12 @@ LIMITS = (
          "ERR LIB-VER has at most", "ERR Protocol error: too big", "ERR only strings and the values of hashes")),
     Limit(
         "reply_size", "a reply that is too long",
-        "ask for it in pages; no setting raises this limit",
+        "ask for it in pages; for a plain read, raise [limits] value_bytes_max above 32 MiB",
         ("ERR reply too large", f"{_UNDONE}the reply to a request may have", "ERR too many keys for KEYS",
          "ERR a script can't list more than")),
     Limit(
         "transaction_size", "a transaction or a script with too many commands or bytes",
-        "divide it; no setting raises this limit",
+        "divide it; for its bytes, raise [limits] value_bytes_max above 32 MiB",
         ("ERR a transaction has at most", "ERR FPL.MULTIOP takes at most", f"{_UNDONE}a transaction may return",
          f"{_UNDONE}the writes of a request may have")),
     Limit(

@@ -149,6 +149,7 @@ class Source:
             wanted[first : last + 1] = b"\1" * (last + 1 - first)
         limit = reign.replica.memory()["limit"]
         budget = min(limits.move_bytes, max(limit // 8, limits.move_bytes // 16) if limit else limits.move_bytes)
+        budget += limits.move_value_bytes  # a change of one bit keeps all of a value, and a slot can't be divided
         if not reign.replica._begin_export(bytes(wanted), 2 * budget):
             reign.context._move_waits_until = reign.context.now() + limits.move_silence_s / 2
             raise Refusal("TRYAGAIN the source is writing a snapshot")
