@@ -56,6 +56,17 @@ def test_only_strings_and_the_values_of_hashes_may_be_large(core: str) -> None:
     assert solo.ask("EVAL redis.call('rpush','k',redis.call('get','s')) 0") == ERR_SCRIPT_WRITES
 
 
+@CORES
+def test_a_member_keeps_its_limit_also_in_a_request_of_the_usual_size(core: str) -> None:
+    """`import` and `undo` would leave out its key."""
+    solo, large = solo_with(core), b"v" * (32 * MIB + 1)
+    for words in [b"RPUSH", b"k", large], [b"HSET", b"k", large, b"v"], [b"SET", large, b"v"]:
+        assert is_reply(solo, words, ERR_NOT_LARGE)
+    assert is_reply(solo, [b"RPUSH", b"k", large[1:], b"more"], b":2\r\n")
+    assert is_reply(solo, [b"SET", b"s", large], OK) and is_reply(solo, [b"HSET", b"h", b"f", large], ONE)
+    assert solo.ask("EVAL redis.call('rpush','k',redis.call('get','s')) 0") == ERR_SCRIPT_WRITES
+
+
 @pytest.mark.long
 @CORES
 def test_each_way_to_store_a_large_value(core: str) -> None:

@@ -86,6 +86,9 @@ cdef bint admit_long(const Settings *s, Client *c) noexcept nogil:
     if u64_min(request_size(c), s.request_bytes_max) > USUAL_REQUEST_BYTES_MAX:
         if c.request.kind > RESP_WRITE or db_is_oversized(request_op(c)):
             return client_reject(c, REPLY_ERR_NOT_LARGE)
+    elif u64_min(request_size(c), s.value_bytes_max) > USUAL_VALUE_BYTES_MAX:
+        if c.request.kind <= RESP_WRITE and db_is_oversized(request_op(c)):
+            return client_reject(c, REPLY_ERR_NOT_LARGE)
     return True
 
 

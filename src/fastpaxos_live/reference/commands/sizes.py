@@ -14,8 +14,17 @@ def parts_bytes_max(value_bytes_max: int) -> int:
 
 
 def is_oversized(operation: bytes) -> bool:
-    """Return whether an operation, or one of its parts, is longer than any but those that store large values may be."""
-    return any(len(part) > USUAL_REQUEST_BYTES_MAX and not _stores_large(part) for part in op_parts(operation))
+    """Return whether an operation, or one of its parts, is large as only those that store large values may be."""
+    return not all(_is_of_usual_size(part) or _stores_large(part) for part in op_parts(operation))
+
+
+def _is_of_usual_size(part: bytes) -> bool:
+    # Whether the usual limits would allow it. A request may be a little longer than any of its keys and words.
+    if not USUAL_VALUE_BYTES_MAX < len(part) <= USUAL_REQUEST_BYTES_MAX:
+        return len(part) <= USUAL_VALUE_BYTES_MAX
+    opcode, _, _, items = op_decode(part, 0)
+    words = unpack_words(items[0][1]) if opcode in WORDS else []
+    return all(len(text) <= USUAL_VALUE_BYTES_MAX for text in (*words, *(key for key, _ in items)))
 
 
 def _stores_large(part: bytes) -> bool:

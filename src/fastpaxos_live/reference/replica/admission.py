@@ -55,6 +55,7 @@ from ...spec.limits import (
     PIPELINE_PAUSE_US,
     REQUEST_KEYS_MAX,
     USUAL_REQUEST_BYTES_MAX,
+    USUAL_VALUE_BYTES_MAX,
     WORK_HEAVY,
 )
 from ...spec.operations import (
@@ -196,8 +197,10 @@ class Admission:
         if is_long and client.kind in (READ, WRITE) and op_keys(client.data) > REQUEST_KEYS_MAX:
             client.reject(ERR_MANY_KEYS)
             return False
-        is_large = min(len(client.data), self.replies.clients.request_bytes_max) > USUAL_REQUEST_BYTES_MAX
-        if is_large and (client.kind not in (READ, WRITE) or is_oversized(client.data)):
+        clients, is_operation = self.replies.clients, client.kind in (READ, WRITE)
+        is_large = min(len(client.data), clients.request_bytes_max) > USUAL_REQUEST_BYTES_MAX
+        is_large |= is_operation and min(len(client.data), clients.value_bytes_max) > USUAL_VALUE_BYTES_MAX
+        if is_large and (not is_operation or is_oversized(client.data)):
             client.reject(ERR_NOT_LARGE)
             return False
         return True
