@@ -64,7 +64,7 @@ def test_a_good_campaign(capsys: pytest.CaptureFixture[str]) -> None:
 @pytest.mark.long
 def test_seconds_without_an_answer_are_not_active() -> None:
     """The last second is one: by then clients have sent all their requests."""
-    outcome = Case(1, seconds=10.0).world().run()
+    outcome = Case(1, plan="basic", seconds=10.0).world().run()
     assert 1 < outcome.active_seconds < outcome.virtual_seconds == 10.0
     assert Case(1, plan="basic", seconds=2.0, settings=(("clients", 0),)).world().run().active_seconds == 0
 
