@@ -117,6 +117,16 @@ def test_a_read_by_itself_may_return_twice_the_largest_value(core: str) -> None:
 
 
 @CORES
+def test_the_names_of_large_values_can_be_listed(core: str) -> None:
+    solo, large = solo_with(core, 34 * MIB), b"v" * (34 * MIB)
+    for name in b"a", b"b", b"c":
+        assert is_reply(solo, [b"HSET", b"h", name, large], ONE)
+    assert sorted(solo.ask("HKEYS h").split()) == [b"$1", b"$1", b"$1", b"*3", b"a", b"b", b"c"]
+    assert solo.ask("HVALS h")[:200] == solo.ask("HGETALL h")[:200] == TOO_LONG
+    assert solo.ask("EVAL return#redis.call('hkeys','h') 0").startswith(TOO_LONG[:-2]), "replicas must agree on that"
+
+
+@CORES
 def test_a_lower_level_keeps_its_limits_also_for_short_requests(core: str) -> None:
     solo = solo_with(core, level=LEVEL_LARGE_VALUES - 1)
     reply = solo.send(request(b"SET", b"k", b"v" * (32 * MIB + 1)))

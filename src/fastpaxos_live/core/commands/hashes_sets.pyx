@@ -32,10 +32,15 @@ cdef inline void members_show(
 
 cdef bint db_reply_members(DbCall *call, Collection *c, int shows) noexcept nogil:
     # Reply with all of a hash or set. Return False after an error: that is too much.
-    cdef uint64_t count = coll_count(c)
+    cdef uint64_t count = coll_count(c), size = coll_bytes(c, 0, count)
     cdef Cursor cur
     cdef bint more
-    if not db_affords_read(call, count, coll_bytes(c, 0, count)):
+    if db_unlikely(size > REPLY_BYTES_MAX) and shows == SHOWS_MEMBERS and count <= SCAN_KEYS_MAX and db_is_lone(call):
+        size, more = 0, coll_at(c, 0, &cur)  # a few large values must not keep their names back
+        while more:
+            size += cur.member.size
+            more = cursor_next(&cur)
+    if not db_affords_read(call, count, size):
         return False
     if c.type == TYPE_SET:
         reply_set(call.out, count, call.resp)

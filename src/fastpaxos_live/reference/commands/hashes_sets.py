@@ -12,7 +12,7 @@ from ...spec.errors import ERR_PATTERN, ERR_REPLY, ERR_SYNTAX, ERR_WORK
 from ...spec.events import EVENT_HDEL, EVENT_SREM
 from ...spec.levels import LEVEL_FIELDS
 from ...spec.limits import FRAME_BYTES_MAX, SCAN_BYTES_MAX, SCAN_KEYS_MAX
-from ...spec.operations import SCORE_VISITS
+from ...spec.operations import REPLY_BYTES_MAX, SCORE_VISITS
 from ...spec.types.hashes import (
     ERR_MEMBERS_CURSOR,
     ERR_NOVALUES,
@@ -51,7 +51,10 @@ def _shown(call: Call, c: Collection, record: Record, shows: int, resp: int) -> 
 
 def all_members(call: Call, c: Collection, shows: int) -> bytes:
     """Return all of a hash or set as a reply. Raises Refused if that is too much."""
-    call.afford_read(c.count, c.bytes_of(0, c.count))
+    size = c.bytes_of(0, c.count)
+    if shows == SHOWS_MEMBERS and size > REPLY_BYTES_MAX and c.count <= SCAN_KEYS_MAX and call.all.is_lone_read:
+        size = sum(len(record.member) for record in c.walk())  # a few large values must not keep their names back
+    call.afford_read(c.count, size)
     parts = [part for record in c.walk() for part in _shown(call, c, record, shows, call.resp)]
     if c.type == TYPE_SET:
         return set_head(c.count, call.resp) + b"".join(parts)
