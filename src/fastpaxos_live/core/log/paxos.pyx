@@ -246,11 +246,11 @@ cdef inline uint32_t log_leader(Log *log) noexcept nogil:
 
 cdef uint32_t log_master(Log *log) noexcept nogil:
     cdef Acceptor *a = &log.machines.acceptor
-    cdef uint64_t until
     if log_serving(log):
         return log.me
-    until = u64_max(a.until, election_awaited(&log.machines))
-    return a.master if a.master and a.master != log.me and log.now < until and log.peers[a.master].links[1].up else 0
+    if log.now >= a.until and log.now >= election_awaited(&log.machines):
+        return 0
+    return a.master if a.master and a.master != log.me and log.peers[a.master].links[1].up else 0
 
 
 cdef inline bint log_leads(const Log *log) noexcept nogil:
