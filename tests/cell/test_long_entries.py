@@ -119,7 +119,8 @@ def test_the_master_stays(tmp_path, replicas, mib):
         assert line.passed < (replicas + 0.5) * mib * MIB  # once to the master, and once to each follower
 
 
-@pytest.mark.parametrize("core", CORES)
+# On a busy machine, the reference core takes longer than the election timeout to copy the value.
+@pytest.mark.parametrize("core", ["cython", pytest.param("python", marks=pytest.mark.timed)])
 def test_the_master_stays_for_five_timeouts(tmp_path, core):
     limits = {"write_timeout_ms": 30_000}
     with slowed(tmp_path, 3, 32, 64 * MIB * 1000 // (5 * TIMEOUT_MS), limits, core=core) as (cell, _, _):
