@@ -4,7 +4,7 @@ import pytest
 from tests.kit.hand import BEAT_US, CELL_ID, CLIENT, LEASE_US, Cell, frames_of
 
 from fastpaxos_live.codec.frames import frame_encode
-from fastpaxos_live.spec.formats import ACK, FETCH, HEARTBEAT, LEARN, PREVOTE
+from fastpaxos_live.spec.formats import ACK, ENTRY, FETCH, HEARTBEAT, LEARN, PREVOTE, PROPOSE
 from fastpaxos_live.spec.limits import ARRIVING_US, DISK_BYTES_HIGH, STORING_US
 from fastpaxos_live.testing import request
 
@@ -236,3 +236,17 @@ def test_a_candidate_has_time_for_promises_that_carry_a_long_entry(core, replica
     assert sum(cell.rows(id, "coordinator.stand") for id in cell.replicas) == 1
     cell.settle()
     assert {cell.get(id, b"k") for id in cell.replicas} == {VALUE}
+
+
+def test_a_candidate_names_its_number_only_once_its_promise_is_durable(core):
+    cell = Cell(core, long_frame_bytes=UNIT, patience_us=TIMEOUT_US).newest()
+    master = cell.master()
+    cell.held = {*cell.others(master)}
+    cell.stop(master)
+    cell.wire.clear()
+    cell.until(lambda: any(cell.rows(id, "coordinator.stand") for id in cell.held))
+    candidate, other = sorted(cell.held, key=lambda id: not cell.rows(id, "coordinator.stand"))
+    late_answer = frame_encode(CELL_ID, ENTRY, other, 1, number=1, instance=100, payload=VALUE)
+    cell.feed(candidate, other, 0, late_answer[: 10 * UNIT])
+    cell.step()
+    assert cell.rows(candidate, "coordinator.partial_entry") and not cell.sent(PROPOSE)

@@ -250,6 +250,8 @@ cdef void arrival_on_arriving(Log *log, uint32_t id, const Head *h, size_t new, 
         out = log_head(log, PROPOSE, c.number)
         if h.number != c.number:   # an answer to an earlier attempt holds up the one to this attempt
             arrival_raise_progress(log, id, &out, True)
+        if not c.votes:   # its own promise comes first: until that is durable, nobody may see the number
+            return
         # The others must wait, too. A plain PROPOSE would make them send their entries again.
         out.flags = 1
         for other in range(1, log.replicas + 1):

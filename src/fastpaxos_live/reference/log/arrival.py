@@ -228,6 +228,8 @@ class Arrival:
         elif data[at + 13] == F.ENTRY and c.state == M.COORDINATOR_PREPARING:
             if number != c.number:  # an answer to an earlier attempt holds up the one to this attempt
                 self.events.raise_event(M.M_PROGRESS, source=id, yes=True)
+            if not c.votes:  # its own promise comes first: until that is durable, nobody may see the number
+                return
             # The others must wait, too. A plain PROPOSE would make them send their entries again.
             frame = self.members.frame(F.PROPOSE, number=c.number, flags=1)
             for other in self.members.ids:
