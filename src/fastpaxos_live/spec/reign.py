@@ -12,6 +12,7 @@ class Reign:
     heard: Map[Replica, Time]              # send time of the newest frame that each replica answered
     since: Time                            # when it last began, got new members, committed while opening, or was `taken`
     takers: Replicas                       # have said since then that a long Accept is arriving
+    queued: Time                           # when one last said so: frames that were sent until then come late
     beat: Time                             # time of the next heartbeat
 
     def commit(r): return own.acceptor.chosen
@@ -30,7 +31,9 @@ class Reign:
     def patience(r): return max(PATIENCE + own.coordinator.backoff, sync_time())
     def stuck(r, now: Time): return r.held_up() and now >= r.since + LEASE_GRANT + r.patience()
 
-    def hear(r, m):
+    def hear(r, m):  # the frames behind a long Accept may take more than a timeout, too
+        if m.sent <= r.queued and m.sent > r.heard[m.sender]:
+            r.taken(m)
         r.heard[m.sender] = max(r.heard[m.sender], m.sent)
 
     def taken(r, m):  # heartbeats queue behind a long Accept. While a majority takes it, it waits, but has no lease
@@ -90,6 +93,7 @@ class Reign:
         r.acked[m.sender] = max(r.acked[m.sender], m.instance)
         r.hear(m)
         if m.instance == 0:
+            r.queued = m.now
             r.taken(m)
         r.commit_ready(m)
 

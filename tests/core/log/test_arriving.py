@@ -250,3 +250,16 @@ def test_a_candidate_names_its_number_only_once_its_promise_is_durable(core):
     cell.feed(candidate, other, 0, late_answer[: 10 * UNIT])
     cell.step()
     assert cell.rows(candidate, "coordinator.partial_entry") and not cell.sent(PROPOSE)
+
+
+def test_the_master_waits_for_answers_to_the_frames_behind_a_long_entry(core):
+    cell, master = start(core)
+    cell.held = {*cell.others(master)}
+    cell.until(lambda: cell.unfinished.keys() == cell.held)
+    backlog = max(map(len, cell.under_way.values()))
+    cell.slow = dict.fromkeys(cell.slow, backlog * 1000 // (2 * TIMEOUT_US))
+    cell.run(3 * TIMEOUT_US)
+    assert not cell.rows(master, "reign.no_quorum")
+    cell.held.clear()
+    cell.until(lambda: cell.replies[master])
+    assert cell.replies[master] == b"+OK\r\n"
