@@ -254,8 +254,9 @@ def test_a_candidate_names_its_number_only_once_its_promise_is_durable(core):
 
 def test_the_master_waits_for_answers_to_the_frames_behind_a_long_entry(core):
     cell, master = start(core)
+    cell.run(WAY_US * 9 // 10)
     cell.held = {*cell.others(master)}
-    cell.until(lambda: cell.unfinished.keys() == cell.held)
+    cell.until(lambda: all(len(cell.unfinished.get(id, (0, b""))[1]) > len(VALUE) for id in cell.held))
     backlog = max(map(len, cell.under_way.values()))
     cell.slow = dict.fromkeys(cell.slow, backlog * 1000 // (2 * TIMEOUT_US))
     cell.run(3 * TIMEOUT_US)
