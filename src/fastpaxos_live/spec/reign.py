@@ -31,9 +31,7 @@ class Reign:
     def patience(r): return max(PATIENCE + own.coordinator.backoff, sync_time())
     def stuck(r, now: Time): return r.held_up() and now >= r.since + LEASE_GRANT + r.patience()
 
-    def hear(r, m):  # the frames behind a long Accept may take more than a timeout, too
-        if m.sent <= r.queued and m.sent > r.heard[m.sender]:
-            r.taken(m)
+    def hear(r, m):
         r.heard[m.sender] = max(r.heard[m.sender], m.sent)
 
     def taken(r, m):  # heartbeats queue behind a long Accept. While a majority takes it, it waits, but has no lease
@@ -105,6 +103,8 @@ class Reign:
 
     def heartbeat_acked(r: "opening | serving", m: HeartbeatAck):
         when(m.number == r.number)
+        if m.sent <= r.queued and m.sent > r.heard[m.sender]:  # the backlog behind a long Accept may outlast a timeout
+            r.taken(m)
         r.hear(m)
 
     def resend(r: "opening | serving", m: Nack):  # unchanged, with its original send time
