@@ -5,6 +5,7 @@ from dataclasses import replace
 import pytest
 
 from fastpaxos_live.codec.frames import value_encode
+from fastpaxos_live.codec.ops import op_encode
 from fastpaxos_live.sim.checks.history import Clocks, Log, check_answers
 from fastpaxos_live.sim.checks.queues import QUEUES, Jobs
 from fastpaxos_live.sim.checks.requests import FOREVER, TYPED_DATABASE, Kind, Request, typed
@@ -84,3 +85,11 @@ def test_the_clients_send_each_write_on_collections() -> None:
     names = [row.name for module in MODULES.values() for row in module.COMMANDS]
     unsent = [name for name in names if opcode(name) in operations.WRITES - sent]
     assert unsent == ["pfdebug"]
+
+
+@pytest.mark.parametrize(("deadline", "is_right"), [(6000, True), (7000, False)])
+def test_a_deadline_that_is_read_includes_the_clock_offset(deadline: int, is_right: bool) -> None:
+    write = asked("HSETEX h1 PX 5000 FIELDS 1 m v", 10, 30, 1)
+    read = asked("HPEXPIRETIME h1 FIELDS 1 m", 50, 60, [deadline])
+    log = log_of({20: write.operation(), 40: op_encode(operations.OP_CLOCK, 0, 1000, [])})
+    assert (check_answers([write, read], log, Clocks(ahead_ms=10)) is None) == is_right

@@ -145,6 +145,7 @@ class Log:
         self.times = [0]  # log time
         self.least_offsets = [0]  # of the clock, before each instance
         self._levels = [self.model.level]
+        self._offsets = [(0, self.model.offsets[-1])]  # each clock offset, after the place from which it holds
         self.told = [0]  # the time from which a write counts the time left
         self.states: dict[bytes, Places] = {}  # by key: Entry or None
         self.writes: dict[bytes, Places] = {}  # by operation: its replies
@@ -175,6 +176,8 @@ class Log:
             self.states[key].add(self.last, model.entries[key])
         for operation, reply, changed in run_entry(model, model.operations(header, value)):
             self.last += 1
+            if model.offsets[-1] != self._offsets[-1][1]:
+                self._offsets.append((self.last, model.offsets[-1]))
             if messages := messages_in(operation):
                 self.published |= dict.fromkeys(messages, self.applied_at[len(self.starts) - 1])
             elif reply is not WAITS and not op_has(operation, _JUDGED_ELSEWHERE):
@@ -210,6 +213,11 @@ class Log:
         while entry is not None and change <= last:
             entry, change = self.seen(key, change)
         return entry is not None
+
+    def offsets(self, first: int, last: int) -> list[int]:
+        """Return the clock offsets that hold from one place to the other."""
+        before = [offset for place, offset in self._offsets if place <= first]
+        return [before[-1], *(offset for place, offset in self._offsets if first < place <= last)]
 
     def view(self, seen: Mapping[bytes, Entry | None]) -> Model:
         """Return a model with only these keys."""
@@ -396,8 +404,10 @@ class HistoryCheck:
         view = self.log.view(seen)
         view.told_ms, view.resp = request.shown, 2 if request.script else view.resp
         for view.level in {self.log._levels[self.log.instance(at)] for at in (place, until)}:  # which shapes replies
-            if view.run(request.encoded())[0] == request.reply:
-                return True
+            for offset in self.log.offsets(place, until):  # which a deadline in wall time includes
+                view.offsets = [offset]
+                if view.run(request.encoded())[0] == request.reply:
+                    return True
         return False
 
     def _time_left(self, entry: Entry | None, reply: object, request: Request, place: int, until: int) -> bool:
