@@ -368,7 +368,7 @@ def test_promise_that_was_sent_binds_across_a_crash(cell):
     with pytest.raises(Violation, match="lower"):
         cell.glance(1, glance(promised=6), 0, 0)
     with pytest.raises(Violation, match="after it answered"):
-        cell.sent(1, [frame(ACK, 6)], boot_us=20)
+        cell.sent(1, [frame(ACK, 6, 1)], boot_us=20)
 
 
 def test_promise_that_is_durable_binds_across_a_crash(cell):
@@ -406,21 +406,21 @@ def test_acknowledgement_of_what_was_learned(cell):
 
 
 def test_order_within_a_turn_is_free(cell):
-    cell.durable(1, group(7, (ACCEPT, 6, 0, 77), (PROMISED, 7, 0, 0)))
-    cell.sent(1, [frame(PROMISE, 7), frame(ACK, 6)], boot_us=10)
+    cell.durable(1, group(7, (ACCEPT, 6, 1, 77), (PROMISED, 7, 0, 0)))
+    cell.sent(1, [frame(PROMISE, 7), frame(ACK, 6, 1)], boot_us=10)
     with pytest.raises(Violation, match="after it answered"):
-        cell.sent(1, [frame(ACK, 6)], boot_us=20)
+        cell.sent(1, [frame(ACK, 6, 1)], boot_us=20)
 
 
 def test_frames_that_waited_for_a_full_connection_may_have_an_older_number(cell):
-    cell.durable(1, group(7, (ACCEPT, 6, 0, 77), (PROMISED, 7, 0, 0)))
-    cell.sent(1, [frame(ACK, 6)], boot_us=10)
+    cell.durable(1, group(7, (ACCEPT, 6, 1, 77), (PROMISED, 7, 0, 0)))
+    cell.sent(1, [frame(ACK, 6, 1)], boot_us=10)
     cell.sent(1, [frame(PROMISE, 7)], boot_us=20)
-    cell.sent(1, [frame(ACK, 6)], 30, 6)
+    cell.sent(1, [frame(ACK, 6, 1)], 30, 6)
     with pytest.raises(Violation, match="after it answered"):
-        cell.sent(1, [frame(ACK, 5)], 40, 6)
+        cell.sent(1, [frame(ACK, 5, 1)], 40, 6)
     with pytest.raises(Violation, match="after it answered"):
-        cell.sent(1, [frame(ACK, 6)], boot_us=50)
+        cell.sent(1, [frame(ACK, 6, 1)], boot_us=50)
 
 
 def test_silence_after_a_start(cell):
@@ -438,7 +438,8 @@ def test_silence_after_a_start(cell):
 def test_a_promise_while_a_master_may_rely_on_an_answer(kind):
     now, first, second = 0, 1 << 24 | 2 << 16, 2 << 24 | 3 << 16
     cell = CellCheck(3, lambda master, sent: (sent + 100 - now) * (master == 2))
-    cell.sent(1, [frame(kind, first, sent=40), frame(HEARTBEAT_ACK, first, sent=30)], boot_us=10)
+    cell.views[1].accepted[first] = 1
+    cell.sent(1, [frame(kind, first, 1, sent=40), frame(HEARTBEAT_ACK, first, sent=30)], boot_us=10)
     cell.views[1].begin(quiet_until=0)  # it crashed and lost its memory
     cell.durable(1, group(second, (PROMISED, second, 0, 0)))
     now = 139
@@ -451,10 +452,11 @@ def test_a_promise_while_a_master_may_rely_on_an_answer(kind):
 @pytest.mark.parametrize("kind", [HEARTBEAT_ACK, ACK])
 def test_a_grant_that_a_new_incarnation_would_not_know(kind):
     cell = CellCheck(3, exceeds=lambda replica, master, sent: (replica, master) == (1, 2))
-    cell.sent(1, [frame(kind, 1 << 24 | 3 << 16, sent=40)], boot_us=10)
-    cell.sent(1, [frame(kind, 2 << 24 | 2 << 16)], boot_us=10)  # nothing that another replica could rely on
+    cell.views[1].accepted = {1 << 24 | 3 << 16: 1, 2 << 24 | 2 << 16: 1}
+    cell.sent(1, [frame(kind, 1 << 24 | 3 << 16, 1, sent=40)], boot_us=10)
+    cell.sent(1, [frame(kind, 2 << 24 | 2 << 16, 1)], boot_us=10)  # nothing that another replica could rely on
     with pytest.raises(Violation, match="replica 1 grants replica 2 a longer lease"):
-        cell.sent(1, [frame(kind, 2 << 24 | 2 << 16, sent=50)], boot_us=20)
+        cell.sent(1, [frame(kind, 2 << 24 | 2 << 16, 1, sent=50)], boot_us=20)
 
 
 def test_a_promise_to_the_master_that_relies_on_it():
