@@ -406,14 +406,16 @@ def test_acknowledgement_of_what_was_learned(cell):
 
 
 def test_order_within_a_turn_is_free(cell):
-    cell.durable(1, group(7, (ACCEPT, 6, 1, 77), (PROMISED, 7, 0, 0)))
+    cell.durable(1, group(7, (ACCEPT, 6, 0, 77), (PROMISED, 7, 0, 0)))
+    cell.views[1].accepted[6] = 1
     cell.sent(1, [frame(PROMISE, 7), frame(ACK, 6, 1)], boot_us=10)
     with pytest.raises(Violation, match="after it answered"):
         cell.sent(1, [frame(ACK, 6, 1)], boot_us=20)
 
 
 def test_frames_that_waited_for_a_full_connection_may_have_an_older_number(cell):
-    cell.durable(1, group(7, (ACCEPT, 6, 1, 77), (PROMISED, 7, 0, 0)))
+    cell.durable(1, group(7, (ACCEPT, 6, 0, 77), (PROMISED, 7, 0, 0)))
+    cell.views[1].accepted[6] = 1
     cell.sent(1, [frame(ACK, 6, 1)], boot_us=10)
     cell.sent(1, [frame(PROMISE, 7)], boot_us=20)
     cell.sent(1, [frame(ACK, 6, 1)], 30, 6)
