@@ -281,7 +281,7 @@ class RedisTable(Struct, frozen=True, rename="kebab"):
         0, INTEGER_MAX, _ENCODING % "`listpack` for a hash with at most this many fields"),
         _encoding()] = 512
     hash_max_listpack_value: Annotated[int, _within(
-        0, INTEGER_MAX, _ENCODING % "`listpack` for a hash with no longer field or value than this", "bytes"),
+        0, INTEGER_MAX, _ENCODING % "`listpack` for a hash whose fields and values have at most this size", "bytes"),
         _encoding(parse=values.size())] = 64
     hll_sparse_max_bytes: Annotated[int, _within(
         0, INTEGER_MAX, "Up to how many bytes a HyperLogLog stays sparse."),
@@ -296,7 +296,7 @@ class RedisTable(Struct, frozen=True, rename="kebab"):
         0, INTEGER_MAX, _ENCODING % "`listpack` for a set with at most this many members"),
         _encoding()] = 128
     set_max_listpack_value: Annotated[int, _within(
-        0, INTEGER_MAX, _ENCODING % "`listpack` for a set with no longer member than this", "bytes"),
+        0, INTEGER_MAX, _ENCODING % "`listpack` for a set whose members have at most this size", "bytes"),
         _encoding()] = 64
     stream_node_max_entries: Annotated[int, _within(
         0, INTEGER_MAX, "In steps of how many entries a stream is trimmed with `~`."),
@@ -305,7 +305,7 @@ class RedisTable(Struct, frozen=True, rename="kebab"):
         0, INTEGER_MAX, _ENCODING % "`listpack` for a sorted set with at most this many members"),
         _encoding()] = 128
     zset_max_listpack_value: Annotated[int, _within(
-        0, INTEGER_MAX, _ENCODING % "`listpack` for a sorted set with no longer member than this", "bytes"),
+        0, INTEGER_MAX, _ENCODING % "`listpack` for a sorted set whose members have at most this size", "bytes"),
         _encoding(parse=values.size())] = 64
 
 
