@@ -19,6 +19,7 @@ from tests.kit.following import CAUGHT_UP, Follower
 from tests.kit.releases import release_env
 from xxhash import xxh3_64_hexdigest as digest
 
+from fastpaxos_live.cli.application import run
 from fastpaxos_live.ops import feedback
 from fastpaxos_live.spec.levels import LEVEL_LARGE_VALUES
 from fastpaxos_live.spec.limits import LARGE_VALUE_BYTES_MAX
@@ -122,29 +123,42 @@ def test_they_move_between_cells_whatever_the_setting_of_the_target(tmp_path: Pa
         assert found(second.client(1)) == stored
 
 
-@pytest.mark.parametrize(("size", "memory"), [(LARGE_VALUE_BYTES_MAX, 0), (48 * MIB, 256 * MIB)])
-def test_a_bitmap_that_keeps_changing_moves_whole(tmp_path: Path, size: int, memory: int) -> None:
-    """Its old version has to wait for its turn in the copy, also if it exceeds an eighth of the memory limit."""
+@pytest.mark.parametrize(
+    ("size", "memory", "bitmaps"), [(LARGE_VALUE_BYTES_MAX, 0, 1), (48 * MIB, 256 * MIB, 1), (48 * MIB, 512 * MIB, 4)]
+)
+def test_a_bitmap_that_keeps_changing_moves_whole(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str], size: int, memory: int, bitmaps: int
+) -> None:
+    """Its old version has to wait for its turn in the copy, also if it exceeds an eighth of the memory limit.
+
+    Several may be too much. Then the command's advice must work.
+    """
 
     def change() -> int:
         with clusters.client(first) as client:
             count = 0
             while not is_moved.is_set():
-                assert client.setbit("{a}bits", count * 1_000_003 % (8 * size - 1), 1) == 0
+                assert client.setbit(keys[count % bitmaps], count * 1_000_003 % (8 * size - 1), 1) == 0
                 count += 1
         return count
 
     is_moved, limits = threading.Event(), {"value_bytes_max": size, "memory_bytes_max": memory}
+    keys = [f"{{a}}bits{n}" for n in range(bitmaps)]
     with clusters.cells(tmp_path, 2, limits=limits, lease=PATIENT) as (first, second), ThreadPoolExecutor(1) as pool:
-        first.client(1).setbit("{a}bits", 8 * size - 1, 1)
+        for key in keys:
+            first.client(1).setbit(key, 8 * size - 1, 1)
         for part in range(20):
             first.client(1).mset({f"{{a}}{part}.{n}": bytes(200) for n in range(5000)})
         changes = pool.submit(change)
         try:
-            clusters.tool("add", first, second, "--yes")
+            code = run(["cluster", "add", first.addresses(), second.addresses(), "--yes"])
         finally:
             is_moved.set()
-        assert changes.result() > 0 and second.client(1).bitcount("{a}bits") == changes.result() + 1
+        if code:
+            assert bitmaps > 1 and "Pause the clients that write to it" in capsys.readouterr().err
+            changes.result()
+            clusters.tool("add", first, second, "--yes")
+        assert changes.result() > 0 and sum(map(second.client(1).bitcount, keys)) == changes.result() + bitmaps
 
 
 def test_import_names_the_setting_and_copies_with_it(tmp_path: Path, tool: Tools) -> None:

@@ -214,6 +214,10 @@ class Mover:
         is_too_much = str(refusal) in (TOO_BUSY, TOO_SLOW) and count(transfer.slots) > 1
         if is_too_much:
             self._most = count(transfer.slots) // 2
+        elif str(refusal) == TOO_BUSY:
+            raise CommandFailed(
+                f"can't move {described(self._cluster, transfer)}: {refusal.reason}",
+                "Pause the clients that write to it, above all to its large values, and run the command again.")
         elif not refusal.is_transient:
             raise CommandFailed(f"can't move {described(self._cluster, transfer)}: {refusal.reason}")
         if refusal.reason != self._reason:
