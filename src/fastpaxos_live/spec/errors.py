@@ -7,7 +7,8 @@ from .pushes import SUBSCRIBE_ARGUMENTS_MAX, SUBSCRIBE_BYTES_MAX
 ERR_INTEGER = b"-ERR value is not an integer or out of range\r\n"
 ERR_OVERFLOW = b"-ERR increment or decrement would overflow\r\n"
 ERR_TOO_LONG = b"-ERR string exceeds maximum allowed size (proto-max-bulk-len)\r\n"
-ERR_REPLY = b"-ERR reply too large: at most %d bytes of values\r\n" % REPLY_BYTES_MAX
+ERR_REPLY_HEAD, ERR_REPLY_TAIL = b"-ERR reply too large: at most ", b" bytes of values\r\n"  # around the limit
+ERR_REPLY = b"%b%d%b" % (ERR_REPLY_HEAD, REPLY_BYTES_MAX, ERR_REPLY_TAIL)
 ERR_HANDLED = (
     b"-ERR nothing was done: a transaction may return and copy at most %d bytes of values\r\n" % HANDLED_BYTES_MAX
 )

@@ -109,7 +109,9 @@ def test_a_read_by_itself_may_return_twice_the_largest_value(core: str) -> None:
     assert is_reply(solo, [b"HRANDFIELD", b"h", b"1", b"WITHVALUES"], pair)
     assert is_reply(solo, [b"HMGET", b"h", b"f", b"f"], b"*2\r\n" + 2 * bulk(large))
     assert is_reply(solo, [b"MGET", b"s", b"s"], b"*2\r\n" + 2 * bulk(large))
-    for line in "HMGET h f f f", "MGET s s s", "HGETDEL h FIELDS 1 f", "HGETEX h FIELDS 1 f":
+    for line in "HMGET h f f f", "MGET s s s", "HRANDFIELD h -3 WITHVALUES":
+        assert solo.ask(line)[:200].startswith(b"-ERR reply too large: at most %d bytes of values" % (140 * MIB))
+    for line in "HGETDEL h FIELDS 1 f", "HGETEX h FIELDS 1 f":
         assert solo.ask(line)[:200].startswith(ERR_REPLY[:-2])
     assert solo.ask("BITOP NOT other s").startswith(b"-ERR values too long for BITOP")
     assert solo.ask("EVAL return#redis.call('hmget','h','f') 0").startswith(TOO_LONG[:-2]), "others keep the limit"
@@ -121,8 +123,10 @@ def test_the_names_of_large_values_can_be_listed(core: str) -> None:
     solo, large = solo_with(core, 34 * MIB), b"v" * (34 * MIB)
     for name in b"a", b"b", b"c":
         assert is_reply(solo, [b"HSET", b"h", name, large], ONE)
-    assert sorted(solo.ask("HKEYS h").split()) == [b"$1", b"$1", b"$1", b"*3", b"a", b"b", b"c"]
-    assert solo.ask("HVALS h")[:200] == solo.ask("HGETALL h")[:200] == TOO_LONG
+    for line in "HKEYS h", "HRANDFIELD h 3":
+        assert sorted(solo.ask(line).split()) == [b"$1", b"$1", b"$1", b"*3", b"a", b"b", b"c"]
+    for line in "HVALS h", "HGETALL h", "HRANDFIELD h 3 WITHVALUES":
+        assert solo.ask(line)[:200] == TOO_LONG.replace(b"%d" % (64 * MIB), b"%d" % (68 * MIB))
     assert solo.ask("EVAL return#redis.call('hkeys','h') 0").startswith(TOO_LONG[:-2]), "replicas must agree on that"
 
 

@@ -243,15 +243,28 @@ cdef inline bint db_is_lone(const DbCall *call) noexcept nogil:
     return call.items - OP_BYTES == call.all.lone_read
 
 
+cdef inline uint64_t db_reply_max(const DbCall *call) noexcept nogil:
+    return u64_max(REPLY_BYTES_MAX, call.all.lone_reply_max) if db_is_lone(call) else REPLY_BYTES_MAX
+
+
 cdef inline bint db_exceeds_reply(const DbCall *call, uint64_t bytes) noexcept nogil:
     # Whether values of so many bytes are too much for the reply of a read.
-    return db_unlikely(bytes > REPLY_BYTES_MAX) and (bytes > call.all.lone_reply_max or not db_is_lone(call))
+    return db_unlikely(bytes > REPLY_BYTES_MAX) and bytes > db_reply_max(call)
+
+
+cdef void db_refuse_reply(DbCall *call, const char *advice) noexcept nogil:
+    # Reply with the error for that, which names the limit in force.
+    cdef char digits[24]
+    digits[integer_format(<int64_t>db_reply_max(call), digits)] = 0
+    reply_text(call.out, REPLY_ERR_REPLY_HEAD)
+    reply_text(call.out, digits)
+    db_advise(call, REPLY_ERR_REPLY_TAIL, advice)
 
 
 cdef bint db_affords_large_read(DbCall *call, uint64_t visited, uint64_t replied) noexcept nogil:
     # The limits of db_affords stand for a time, but are counts, on which all replicas agree. Here the time decides.
     if db_exceeds_reply(call, replied):
-        db_advise(call, REPLY_ERR_REPLY, REPLY_ADVICE_PAGES)
+        db_refuse_reply(call, REPLY_ADVICE_PAGES)
     elif COST_VISIT * visited + COST_CHANGE * call.skipped + COST_REPLIED_BYTE * replied > call.all.lone_cost_max:
         reply_text(call.out, REPLY_ERR_SKIPPED if call.skipped > CHANGED_MAX else REPLY_ERR_LONG_READ)
     else:

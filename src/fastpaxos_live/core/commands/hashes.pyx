@@ -31,7 +31,7 @@ cdef void db_run_hmget(DbCall *call) noexcept nogil:
         bytes += value.size
         if db_exceeds_reply(call, bytes):
             call.out.end = call.out.start + before
-            db_advise(call, REPLY_ERR_REPLY, REPLY_ADVICE_PAGES)
+            db_refuse_reply(call, REPLY_ADVICE_PAGES)
             return
         reply_bulk(call.out, value.at, value.size)
 

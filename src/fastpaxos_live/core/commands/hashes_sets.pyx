@@ -30,8 +30,8 @@ cdef inline void members_show(
         reply_bulk(out, cur.value.at, cur.value.size)
 
 
-cdef bint db_reply_members(DbCall *call, Collection *c, int shows) noexcept nogil:
-    # Reply with all of a hash or set. Return False after an error: that is too much.
+cdef uint64_t members_shown_bytes(DbCall *call, Collection *c, int shows) noexcept nogil:
+    # Return the bytes that a reply with all members counts for.
     cdef uint64_t count = coll_count(c), size = coll_bytes(c, 0, count)
     cdef Cursor cur
     cdef bint more
@@ -40,7 +40,15 @@ cdef bint db_reply_members(DbCall *call, Collection *c, int shows) noexcept nogi
         while more:
             size += cur.member.size
             more = cursor_next(&cur)
-    if not db_affords_read(call, count, size):
+    return size
+
+
+cdef bint db_reply_members(DbCall *call, Collection *c, int shows) noexcept nogil:
+    # Reply with all of a hash or set. Return False after an error: that is too much.
+    cdef uint64_t count = coll_count(c)
+    cdef Cursor cur
+    cdef bint more
+    if not db_affords_read(call, count, members_shown_bytes(call, c, shows)):
         return False
     if c.type == TYPE_SET:
         reply_set(call.out, count, call.resp)
@@ -228,7 +236,7 @@ cdef void members_reply_random(DbCall *call, Collection *c, int64_t count, int s
         bytes += cur.member.size + (cur.value.size if shows == SHOWS_BOTH else 0)
         if db_exceeds_reply(call, bytes):
             call.out.end = call.out.start + before
-            reply_text(call.out, REPLY_ERR_REPLY)
+            db_refuse_reply(call, b"\r\n")
             break
         if nests:
             reply_array(call.out, 2)
@@ -257,7 +265,7 @@ cdef void db_run_random_members(DbCall *call) noexcept nogil:
     elif not call.words:
         reply_null(call.out, call.resp)
     elif count >= size or not size:
-        if db_affords_read(call, each * <uint64_t>size, coll_bytes(c, 0, <uint64_t>size)):
+        if db_affords_read(call, each * <uint64_t>size, members_shown_bytes(call, c, shows)):
             members_reply_random(call, c, size, shows)
     elif max(count, -count) > RANDOM_MEMBERS_MAX:
         reply_text(call.out, REPLY_ERR_RANDOM_MANY)

@@ -37,7 +37,7 @@ cdef bint db_fits(DbCall *call, int64_t *present) noexcept nogil:
             present[0] += 1
             total += 0 if db_is_collection(entry) else entry.value_size
     if db_exceeds_reply(call, total):
-        db_advise(call, REPLY_ERR_REPLY, REPLY_ADVICE_PAGES)
+        db_refuse_reply(call, REPLY_ADVICE_PAGES)
         return False
     reply_number(call.out, c'*', call.count)
     return True

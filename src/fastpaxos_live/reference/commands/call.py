@@ -25,6 +25,8 @@ from ...spec.errors import (
     ERR_INTEGER,
     ERR_LONG_READ,
     ERR_REPLY,
+    ERR_REPLY_HEAD,
+    ERR_REPLY_TAIL,
     ERR_SKIPPED,
     ERR_SYNTAX,
     ERR_TIME,
@@ -207,12 +209,19 @@ class Call:
 
     def exceeds_reply(self, size: int) -> bool:
         """Return whether values of so many bytes are too much for the reply of a read."""
-        return size > REPLY_BYTES_MAX and (size > self.all.lone_reply_max or not self.all.is_lone_read)
+        return size > self._reply_max()
+
+    def reply_refusal(self, advice: bytes) -> bytes:
+        """Return the error for that, which names the limit in force."""
+        return self.advised(b"%b%d%b" % (ERR_REPLY_HEAD, self._reply_max(), ERR_REPLY_TAIL), advice)
+
+    def _reply_max(self) -> int:
+        return max(REPLY_BYTES_MAX, self.all.lone_reply_max) if self.all.is_lone_read else REPLY_BYTES_MAX
 
     def _afford_large_read(self, visited: int, replied: int) -> None:
         # The limits of `afford` stand for a time, but are counts, on which all replicas agree. Here the time decides.
         if self.exceeds_reply(replied):
-            raise Refused(self.advised(ERR_REPLY, ADVICE_PAGES))
+            raise Refused(self.reply_refusal(ADVICE_PAGES))
         if COST_VISIT * visited + COST_CHANGE * self._skipped + COST_REPLIED_BYTE * replied > self.all.lone_cost_max:
             raise Refused(ERR_SKIPPED if self._skipped > CHANGED_MAX else ERR_LONG_READ)
 

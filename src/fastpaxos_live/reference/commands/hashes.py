@@ -5,7 +5,7 @@ from ...codec.ops import Operation
 from ...codec.real import INFINITE, REAL_BYTES_MAX, add_reals, format_real, parse_real
 from ...codec.reply import OK, array, bulk, integer
 from ...spec.collections import TYPE_HASH
-from ...spec.errors import ADVICE_PAGES, ERR_INFINITE, ERR_OVERFLOW, ERR_REAL, ERR_REPLY
+from ...spec.errors import ADVICE_PAGES, ERR_INFINITE, ERR_OVERFLOW, ERR_REAL
 from ...spec.events import EVENT_HINCRBY, EVENT_HINCRBYFLOAT, EVENT_HSET
 from ...spec.operations import COST_DIGIT, COST_REAL
 from ...spec.types.hashes import (
@@ -41,7 +41,7 @@ def run_hget(call: Call) -> bytes:
 def run_hmget(call: Call) -> bytes:
     values = [_value(call, field) for field in call.words]
     if call.exceeds_reply(sum(len(value) for value in values if value)):
-        return call.advised(ERR_REPLY, ADVICE_PAGES)
+        return call.reply_refusal(ADVICE_PAGES)
     return array([call.null if value is None else bulk(value) for value in values])
 
 

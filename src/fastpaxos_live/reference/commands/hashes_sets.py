@@ -8,7 +8,7 @@ from ...codec.integer import INTEGER_MAX, INTEGER_MIN, parse_integer
 from ...codec.reply import array, bulk, integer, pairs, set_head
 from ...codec.score import score
 from ...spec.collections import TYPE_HASH, TYPE_SET, TYPE_ZSET
-from ...spec.errors import ERR_PATTERN, ERR_REPLY, ERR_SYNTAX, ERR_WORK
+from ...spec.errors import ERR_PATTERN, ERR_SYNTAX, ERR_WORK
 from ...spec.events import EVENT_HDEL, EVENT_SREM
 from ...spec.levels import LEVEL_FIELDS
 from ...spec.limits import FRAME_BYTES_MAX, SCAN_BYTES_MAX, SCAN_KEYS_MAX
@@ -49,12 +49,17 @@ def _shown(call: Call, c: Collection, record: Record, shows: int, resp: int) -> 
     return parts
 
 
-def all_members(call: Call, c: Collection, shows: int) -> bytes:
-    """Return all of a hash or set as a reply. Raises Refused if that is too much."""
+def _shown_bytes(call: Call, c: Collection, shows: int) -> int:
+    """Return the bytes that a reply with all members counts for."""
     size = c.bytes_of(0, c.count)
     if shows == SHOWS_MEMBERS and size > REPLY_BYTES_MAX and c.count <= SCAN_KEYS_MAX and call.all.is_lone_read:
         size = sum(len(record.member) for record in c.walk())  # a few large values must not keep their names back
-    call.afford_read(c.count, size)
+    return size
+
+
+def all_members(call: Call, c: Collection, shows: int) -> bytes:
+    """Return all of a hash or set as a reply. Raises Refused if that is too much."""
+    call.afford_read(c.count, _shown_bytes(call, c, shows))
     parts = [part for record in c.walk() for part in _shown(call, c, record, shows, call.resp)]
     if c.type == TYPE_SET:
         return set_head(c.count, call.resp) + b"".join(parts)
@@ -188,7 +193,7 @@ def run_random_members(call: Call) -> bytes:
     each = SCORE_VISITS if shows == SHOWS_BOTH and call.flags == TYPE_ZSET else 1
     ranks: Iterator[int]
     if count >= c.count or not c.count:
-        call.afford_read(each * c.count, c.bytes_of(0, c.count))
+        call.afford_read(each * c.count, _shown_bytes(call, c, shows))
         ranks = iter(range(c.count))
     elif abs(count) > RANDOM_MEMBERS_MAX:
         return ERR_RANDOM_MANY
@@ -199,7 +204,7 @@ def run_random_members(call: Call) -> bytes:
     for record in map(c.at, ranks):
         size += len(record.member) + len(record.value) * (shows == SHOWS_BOTH)
         if call.exceeds_reply(size):
-            return ERR_REPLY
+            return call.reply_refusal(b"\r\n")
         shown = _shown(call, c, record, shows, call.resp)
         parts += [array(shown)] if shows == SHOWS_BOTH and call.resp == 3 else shown
     return array(parts)

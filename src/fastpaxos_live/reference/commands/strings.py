@@ -19,7 +19,6 @@ from ...spec.errors import (
     ERR_MSETEX_PAIRS,
     ERR_OVERFLOW,
     ERR_REAL,
-    ERR_REPLY,
     ERR_SYNTAX,
     ERR_TOO_LONG,
     ERR_VALUE,
@@ -83,7 +82,7 @@ def run_get(call: Call) -> bytes:
 
 def run_mget(call: Call) -> bytes:
     if not fit_reply(call.find(), call):
-        return call.advised(ERR_REPLY, ADVICE_PAGES)
+        return call.reply_refusal(ADVICE_PAGES)
     values = (call.store.string(key) for key, _ in call.items)
     return array([call.null if value is None else bulk(value) for value in values])
 
