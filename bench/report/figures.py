@@ -208,7 +208,8 @@ def _errors(values: Sequence[Number], ranges: Sequence[tuple[float, float]]) -> 
     """Return how far the ranges reach below the values, and above them."""
     if not ranges:
         return None
-    return [[abs(ends[side] - (value or 0.0)) for value, ends in zip(values, ranges, strict=True)] for side in (0, 1)]
+    pairs = list(zip(values, ranges, strict=True))
+    return [[0.0 if value is None else abs(ends[side] - value) for value, ends in pairs] for side in (0, 1)]
 
 
 # --- plotly
@@ -412,13 +413,14 @@ def _png_lines(drawing: Any, axes: Any, figure: Lines) -> None:
     for series, mark, dashes in _curves(figure):
         style = mark.for_png() | {"zorder": 3, "linestyle": DASHES[dashes][1]}
         style |= {"color": MUTED, "linewidth": 1, "zorder": 2} if series.muted else {}
-        if series.x_ranges or series.y_ranges:
-            errors = _errors(series.y, series.y_ranges), _errors(series.x, series.x_ranges)
-            axes.errorbar(series.x, series.y, *errors, fmt="none", ecolor=style["color"], elinewidth=0.8, alpha=0.45)
         pairs = zip(series.x, series.y, strict=True)
         points = [(x, y) if _on(figure.x, x) and _on(figure.y, y) else (math.nan, math.nan) for x, y in pairs]  # a gap
+        xs, ys = [x for x, _ in points], [y for _, y in points]
+        if series.x_ranges or series.y_ranges:
+            errors = _errors(series.y, series.y_ranges), _errors(series.x, series.x_ranges)
+            axes.errorbar(xs, ys, *errors, fmt="none", ecolor=style["color"], elinewidth=0.8, alpha=0.45)
         axes.plot(
-            [x for x, _ in points], [y for _, y in points], label=None if series.muted else series.name, markersize=5,
+            xs, ys, label=None if series.muted else series.name, markersize=5,
             drawstyle="steps-post" if figure.stepped else "default", **style,
         )  # fmt: skip
     _png_axis(axes, "x", figure.x, _all(series.x for series in figure.series))

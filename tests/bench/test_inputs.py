@@ -103,3 +103,10 @@ def test_names_are_plain_text_in_pictures(tmp_path):
         figures.Lines("lines", name, [figures.Series(name, [1], [1], [name])], figures.Axis("x"), figures.Axis("y")),
     ):
         assert figures.to_png(figure, tmp_path).exists() and "u003ca href" not in figures.to_html(figure)
+
+
+@pytest.mark.long
+def test_a_withheld_figure_is_a_gap_in_a_curve_with_ranges(tmp_path):
+    series = figures.Series("p99", [1, 2, 3], [2, None, 4], y_ranges=[(1, 3), (2, 90), (3, 5)])
+    figure = figures.Lines("lines", "title", [series], figures.Axis("x"), figures.Axis("y", from_zero=True))
+    assert figures.to_png(figure, tmp_path).exists() and "90" not in figures.to_html(figure).split("error_y")[1][:60]
