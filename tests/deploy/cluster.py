@@ -132,7 +132,9 @@ class Cluster:
         if stopping := self.pods.pop(name, None):
             self.stops.append((name, [other for other, pod in self.pods.items() if pod.is_ready]))
             code = stop(stopping.process, timeout=spec["terminationGracePeriodSeconds"])
-            assert code == 0 or spec["restartPolicy"] == "Never"
+            # An archiver whose cell has gone first can't know that the archive has all.
+            is_unsure = code == 1 and name.startswith("archiver") and not self.endpoints("client")
+            assert code == 0 or is_unsure or spec["restartPolicy"] == "Never"
         self.request("DELETE", f"{PODS}/{name}?gracePeriodSeconds=0")
 
     def _node_for(self, name: str, spec: dict[str, Any]) -> Machine | None:
