@@ -96,8 +96,8 @@ MUTANTS = (
     ),
     SpecMutant(
         "one acknowledgement commits", "reign",
-        "r.hear(m)\n        r.commit_ready(m)",
-        "r.hear(m)\n        send(me, Commit(m.instance))",
+        "r.taken(m)\n        r.commit_ready(m)",
+        "r.taken(m)\n        send(me, Commit(m.instance))",
     ),
     SpecMutant(
         "the lease counts from the receipt", "reign",

@@ -98,7 +98,9 @@ def test_a_planted_text_with_an_unknown_name_is_noticed():
 
 def test_every_bug_can_be_planted() -> None:
     """Also those that only the long tests look for: their texts follow the code."""
-    for mutant in IN_CODE:
+    for known in MUTANTS:
+        assert (PACKAGE / f"{SPEC}{known.mutant.file}.py").read_text().count(known.mutant.old) == 1, known.mutant.name
+    for mutant in ALL:
         source = (PACKAGE / f"{mutant.module}.py").read_text()
         assert source.count(mutant.old) == 1, mutant.name
         changed = source.replace(mutant.old, mutant.new)
