@@ -166,8 +166,9 @@ def test_every_fault_happens(campaign: Run) -> None:
 def assert_the_same_run(seed: int, seconds: float, plan: str) -> Outcome:
     compiled, reference = (run_seed(seed, core, seconds, plan) for core in ("cython", "python"))
     command = Case(seed, plan=plan, seconds=seconds).command()
-    assert compiled.violation is None, command
-    for name in ("trace_hash", "operations", "rows"):
+    assert compiled.violation is None and reference.violation is None, command
+    whole_run = () if compiled.trace_hash_at_long_flip else ("trace_hash", "operations", "rows")
+    for name in ("trace_hash_at_long_flip", *whole_run):
         assert getattr(compiled, name) == getattr(reference, name), command
     return compiled
 

@@ -9,6 +9,7 @@ from ...disk.names import snapshot_instance
 from ...spec.eviction import POLICY_VOLATILE
 from ...spec.formats import FAULT_START, FAULT_STATE
 from ...spec.limits import CHECKED_BYTES, DATABASES_MAX, GROWN_ENTRY, GROWN_SHARE, STATES_COMPARED
+from ...spec.operations import EDITED_BYTES
 from ..checks.excuses import Excuse
 from ..checks.invariants import Violation
 from .environment import Environment, Process
@@ -60,6 +61,8 @@ class Memory:
             is_value = len(value) >= VALUE_BYTES_MIN and bit % (8 * len(value) + 64) < 8 * len(value)
             if is_value and (deadline or tries > TRIES // 2):
                 self.values.append(Flipped(key, value, replica.checks()["sweeps"], resized=replica.weighed() != weight))
+                if len(value) > EDITED_BYTES and not self.world.outcome.trace_hash_at_long_flip:
+                    self.world.outcome.trace_hash_at_long_flip = self.world.trace.digest()
                 if self.world.plan.snapshot_us and not self.node.saving.busy and random.random() < 0.5:
                     self._in_snapshot = key + value
                     self.node.saving.ask()  # a periodic one seldom begins before the fault is found
