@@ -89,6 +89,8 @@ def test_the_end_of_a_trial_confirms_no_write_before_its_sync(tmp_path, disks):
 
 def test_a_failed_sync_ends_an_idle_replica(tmp_path, disks):
     with cell_with(tmp_path, disks, 200) as cell, Connection(cell.ports[1]) as link:
+        client = cell.client(1)  # the sync of the cell's first entries must not fail before the write is confirmed
+        assert client.set("k", "earlier") and client.waitaof(1, 0, 0) == [1, 0]
         begin_sync(link, disks, Fault(LOGS, Call.SYNC, errno.EIO))
         assert cell.wait_end(1) != 0 and "fdatasync of the log failed" in cell.log(1).read_text()
 
