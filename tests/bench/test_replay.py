@@ -92,7 +92,9 @@ def figures_of(name, directory):
     with fresh_redis(directory / "real") as port, running(name, port):
         counted(port, lambda: time.sleep(4))  # until the first pages have expired
         real = counted(port, lambda: time.sleep(SECONDS))
-        bench("capture", f"{HOST}:{port}", "--seconds", SECONDS, "--out", file)
+        captured = counted(port, lambda: bench("capture", f"{HOST}:{port}", "--seconds", SECONDS, "--out", file))
+    # MONITOR adds to the traffic, but not to the growth, which varies by chance from one period to the next.
+    real |= {figure: captured[figure] for figure in NOISE}
     assert MARK not in file.read_text()
     workload = workload_file.read(str(file))
     with fresh_redis(directory / "replay") as port, closing(Driver([Server(Address(HOST, port))])) as driver:
