@@ -102,7 +102,9 @@ cdef inline void buf_leave(Buf *b) noexcept nogil:
     # Like buf_free, for buffers of which many are freed together. The allocator keeps free memory below any block that
     # is still in use, however small, so large buffers return their pages first. Not for buffers that come and go: they
     # would fault their pages in each time.
-    if b.capacity >= HEAVY_BYTES:
+    if b.capacity < HEAVY_BYTES:
+        free(b.data)
+    elif not spares_postpone(b.data, b.capacity):
         pages_give_back(b.data, b.capacity)
-    free(b.data)
+        free(b.data)
     memset(b, 0, sizeof(Buf))

@@ -4,6 +4,9 @@
 # in again, which costs several times as much as to fill it. A spare that is not used for a second goes back. None of
 # this is observable, so the reference does not have it.
 #
+# It takes the system about 0.1 s to take back a gigabyte, and many clients may close at once. So what a turn frees
+# beyond RETURNED_BYTES_MAX waits for later turns, or until another buffer grows.
+#
 # The spares belong to the process, whose cores may run in several threads. One that finds them in use does without.
 
 cdef extern from *:
@@ -29,11 +32,17 @@ cdef enum:
     SPARES_BYTES_MAX = 64 << 20  # of all
     SPARES_MAX = 128
     SPARE_US = 1000000           # how long one is kept
+    RETURNED_BYTES_MAX = 128 << 20
 
 cdef struct Spare:
     char *block     # from the allocator
     size_t size     # of the block
     uint64_t since  # when it was left
+
+# The first bytes of a block that waits to be returned.
+cdef struct Postponed:
+    Postponed *next  # the one that was left before it
+    size_t size      # of the block
 
 cdef struct Spares:
     Spare items[SPARES_MAX]  # the oldest first
@@ -41,6 +50,9 @@ cdef struct Spares:
     size_t bytes             # of their blocks
     size_t bytes_max         # 0 until a replica takes a turn: nothing else would return them
     uint64_t now             # at the last turn
+    bint has_turns           # a replica will take another one
+    size_t returned          # bytes of large blocks that were freed since the last turn
+    Postponed *postponed     # the newest first
 
 cdef Spares spares
 
@@ -63,6 +75,33 @@ cdef size_t spares_free_oldest() noexcept nogil:
     return size
 
 
+cdef bint spares_postpone(char *block, size_t size) noexcept nogil:
+    # Keep a block that is no longer needed for a later turn. Return False if the caller must free it now.
+    cdef Postponed *postponed = <Postponed *>block
+    cdef bint waits
+    if size < SPARE_BYTES_MIN or not spares_try_lock():
+        return False
+    waits = spares.has_turns and spares.returned >= RETURNED_BYTES_MAX
+    if waits:
+        postponed.next, postponed.size, spares.postponed = spares.postponed, size, postponed
+    else:
+        spares.returned += size
+    spares_unlock()
+    return waits
+
+
+cdef size_t spares_return(size_t least) noexcept nogil:
+    # Free postponed blocks of at least so many bytes, if there are any, and return their size.
+    cdef Postponed *postponed
+    cdef size_t freed = 0
+    while spares.postponed != NULL and freed < least:
+        postponed, spares.postponed = spares.postponed, spares.postponed.next
+        freed += postponed.size
+        pages_give_back(postponed, postponed.size)
+        free(postponed)
+    return freed
+
+
 cdef char *spares_take(size_t size) noexcept nogil:
     # Return the newest block of this size, which is the most likely to be in a cache; NULL if there is none.
     cdef char *block = NULL
@@ -74,13 +113,17 @@ cdef char *spares_take(size_t size) noexcept nogil:
         index -= 1
     if index:
         block = spares_remove(index - 1)
+    else:
+        spares_return(size)   # no limit counts these
     spares_unlock()
     return block
 
 
 cdef inline void spares_give(char *block, size_t size) noexcept nogil:
     # Keep a block of the allocator, or free it.
-    if not SPARE_BYTES_MIN <= size <= SPARE_BYTES_MAX or not spares_keep(block, size):
+    if size < SPARE_BYTES_MIN:
+        free(block)
+    elif (size > SPARE_BYTES_MAX or not spares_keep(block, size)) and not spares_postpone(block, size):
         free(block)
 
 
@@ -103,7 +146,8 @@ cdef void spares_tidy(uint64_t now, uint64_t bytes_max) noexcept nogil:
     cdef size_t freed = 0
     if not spares_try_lock():
         return
-    spares.now = now
+    spares.now, spares.has_turns = now, True
+    spares.returned = spares_return(RETURNED_BYTES_MAX) if spares.postponed != NULL else 0
     spares.bytes_max = u64_min(bytes_max, SPARES_BYTES_MAX)
     while spares.count and freed < SPARE_BYTES_MAX:
         if spares.bytes <= spares.bytes_max and now - spares.items[0].since < SPARE_US:
@@ -115,7 +159,8 @@ cdef void spares_tidy(uint64_t now, uint64_t bytes_max) noexcept nogil:
 cdef void spares_free() noexcept nogil:
     # Return all blocks, and keep none until the next turn.
     if spares_try_lock():
-        spares.bytes_max = 0
+        spares.bytes_max, spares.has_turns = 0, False
+        spares_return(<size_t>-1)
         while spares.count:
             spares_free_oldest()
         spares_unlock()
