@@ -193,3 +193,19 @@ def test_pending_entries_are_not_searched_beyond_the_limit():
         assert solo.send(request(b"EVAL", add + read, b"0", b"%d" % STEP)) == b":1\r\n"
     assert solo.ask("XPENDING k g").startswith(b"*4\r\n:%d\r\n" % COUNT)
     assert solo.ask("XPENDING k g IDLE 1000000 - + 1") == ERR_VISITED
+
+
+@pytest.mark.parametrize(
+    ("adding", "read"),
+    [("SADD k {0}", "SRANDMEMBER k {}"), ("HSET k {0} v{0}", "HRANDFIELD k {} WITHVALUES"),
+     ("ZADD k {0} m{0}", "ZRANDMEMBER k {} WITHSCORES")],
+)  # fmt: skip
+@pytest.mark.parametrize("members", [5, 1500])
+def test_both_cores_choose_the_same_members_in_the_same_order(adding, read, members):
+    """The compiled one looks them up in the order of their ranks."""
+    command, _, each = adding.partition(" k ")
+    filling = f"{command} k " + " ".join(map(each.format, range(members)))
+    solos = [Solo(core, level_stored=LEVEL_MAX, level_max=LEVEL_MAX) for core in ("cython", "python")]
+    for line in filling, *map(read.format, (0, 1, -1, 2, 4, -7, 700, 1499, 1500, -4000)):
+        compiled, reference = (solo.ask(line) for solo in solos)
+        assert compiled == reference and compiled[:1] != b"-", line[:40]

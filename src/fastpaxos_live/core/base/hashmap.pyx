@@ -38,6 +38,14 @@ cdef void hashes_grow(Hashes *map) noexcept nogil:
     free(old)
 
 
+cdef void hashes_reserve(Hashes *map, size_t count) noexcept nogil:
+    # Give a map that has no slots yet room for so many hashes.
+    map.bits = HASHES_BITS_MIN
+    while 2 * count > <size_t>1 << map.bits:
+        map.bits += 1
+    map.slots = <Hashed *>memory_zeroed(sizeof(Hashed) << map.bits)
+
+
 cdef void hashes_put(Hashes *map, uint64_t hash, uint64_t number, uint64_t seed) noexcept nogil:
     # Set the number of a hash. `seed` is the same each time.
     cdef Hashed *slot

@@ -215,20 +215,33 @@ cdef uint64_t members_distinct_rank(DbCall *call, Hashes *moved, uint64_t size, 
     return rank - 1 if rank else other
 
 
+cdef Pick *members_pick(DbCall *call, Collection *c, int64_t count, Cursor *cur) noexcept nogil:
+    # Choose at least one member, and find them. A negative count allows repetitions.
+    cdef uint64_t size = coll_count(c)
+    cdef uint32_t wanted = <uint32_t>max(count, -count), i
+    cdef Pick *picks = <Pick *>memory_zeroed(wanted * sizeof(Pick))
+    cdef Hashes moved
+    memset(&moved, 0, sizeof(Hashes))
+    if count > 0:
+        hashes_reserve(&moved, wanted)
+    for i in range(wanted):
+        picks[i].rank = members_distinct_rank(call, &moved, size, i) if count > 0 else db_random(call) % size
+    hashes_free(&moved)
+    coll_find_picks(c, picks, wanted, cur)
+    return picks
+
+
 cdef void members_reply_random(DbCall *call, Collection *c, int64_t count, int shows) noexcept nogil:
     # A negative count allows repetitions. Any other one is at most that of the members.
     cdef uint64_t size = coll_count(c), picks = <uint64_t>max(count, -count), bytes = 0, i
     cdef bint nests = shows == SHOWS_BOTH and call.resp == 3
     cdef size_t before = buf_size(call.out)
-    cdef Hashes moved
     cdef Cursor cur
-    memset(&moved, 0, sizeof(Hashes))
+    cdef Pick *chosen = members_pick(call, c, count, &cur) if count < 0 or 0 < picks < size else NULL
     reply_array(call.out, 2 * picks if shows == SHOWS_BOTH and not nests else picks)
     for i in range(picks):
-        if count < 0:
-            coll_at(c, db_random(call) % size, &cur)
-        elif picks < size:
-            coll_at(c, members_distinct_rank(call, &moved, size, i), &cur)
+        if chosen != NULL:
+            coll_at_pick(&chosen[i], picks - 1 - i, &cur)
         elif i:
             cursor_next(&cur)
         else:
@@ -241,7 +254,7 @@ cdef void members_reply_random(DbCall *call, Collection *c, int64_t count, int s
         if nests:
             reply_array(call.out, 2)
         members_show(call, call.out, c, &cur, shows, call.resp)
-    hashes_free(&moved)
+    free(chosen)
 
 
 cdef void db_run_random_members(DbCall *call) noexcept nogil:

@@ -305,6 +305,39 @@ cdef bint coll_at(const Collection *c, uint64_t rank, Cursor *cur) noexcept nogi
     return True
 
 
+cdef void coll_find_picks(const Collection *c, Pick *picks, uint32_t count, Cursor *cur) noexcept nogil:
+    # Find many ranks, roughly in ascending order: a seek and the check of its leaf then serve all picks in that leaf.
+    cdef uint64_t width = coll_count(c) // count + 1
+    cdef uint32_t *buckets = <uint32_t *>memory_zeroed(count * sizeof(uint32_t))
+    cdef uint32_t i, at
+    cdef Pick *pick
+    for i in range(count):
+        at = <uint32_t>(picks[i].rank // width)
+        picks[i].next, buckets[at] = buckets[at], i + 1
+    cursor_clear(cur)
+    for i in range(count):
+        at = buckets[i]
+        while at:
+            pick = &picks[at - 1]
+            if cur.first <= pick.rank < cur.first + pack_count(cur.pack):
+                cur.index = pick.rank - cur.first
+                cursor_read(cur)
+            else:
+                coll_at(c, pick.rank, cur)
+            at, pick.pack, pick.member, pick.index = pick.next, cur.pack, cur.member.at, <uint32_t>cur.index
+    free(buckets)
+
+
+cdef void coll_at_pick(const Pick *pick, uint64_t following, Cursor *cur) noexcept nogil:
+    # Put the cursor of coll_find_picks on one of them.
+    cdef const Pick *ahead = pick + u64_min(following, 8)
+    tree_prefetch(ahead.pack)
+    tree_prefetch(pack_ends(ahead.pack) + ahead.index * cur.tree.shape.strings)
+    tree_prefetch(ahead.member)
+    cur.pack, cur.index, cur.first = pick.pack, pick.index, pick.rank - pick.index
+    cursor_read(cur)
+
+
 cdef void coll_remove(Collection *c, uint64_t first, uint64_t end) noexcept nogil:
     # Remove a range: in O(log n), but from a sorted set one by one.
     cdef Tree by_hash

@@ -17,6 +17,14 @@ cdef struct TreePlace:
     size_t depth                     # of the leaf in `path`
     size_t index                     # in the leaf; its count after the last record
 
+# One of many ranks that are looked up together.
+cdef struct Pick:
+    uint64_t rank       # that is wanted
+    const char *pack    # that has it
+    const char *member  # to prefetch
+    uint32_t index      # in the pack
+    uint32_t next       # 1 + the next pick in its bucket, or 0
+
 # A record of a collection, from which its neighbours are near.
 cdef struct Cursor:
     Text member        # in a stream, the key
