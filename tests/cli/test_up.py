@@ -126,7 +126,7 @@ def child_of(tmp_path: Path, program: str) -> Child:
 
 
 def test_a_child_that_cannot_start(tmp_path: Path) -> None:
-    program = "import sys; print('noise'); sys.exit('fastpaxos-live: it is full')"
+    program = "import sys; print('noise', flush=True); sys.exit('fastpaxos-live: it is full')"
     child = child_of(tmp_path, program)
     wait_until(child.has_ended, "its end")
     assert child.problem == "r1 exited with code 1: it is full"

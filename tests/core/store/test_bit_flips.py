@@ -1,9 +1,11 @@
 """Memory corruption (PML 6.2): it is found before anything is answered, and the affected replica exits."""
 
-import ctypes
+import mmap
+import os
 import re
 from collections import defaultdict, deque
 from collections.abc import Callable
+from contextlib import suppress
 from pathlib import Path
 from random import Random
 from typing import Any
@@ -166,11 +168,15 @@ def flip_in_heap(data: bytes, bit: int) -> int:
     """Change a bit of each copy of `data` that the allocator has given out; return their number."""
     with open("/proc/self/maps") as maps:
         first, *_, end = (int(at, 16) for line in maps if "[heap]" in line for at in line.split()[0].split("-"))
-    heap = (ctypes.c_ubyte * (end - first)).from_address(first)
-    places = [found.start() for found in re.finditer(re.escape(data), heap)]
-    for at in places:
-        heap[at + (bit >> 3)] ^= 1 << (bit & 7)
-    return len(places)
+    # The heap may shrink meanwhile. Through this file, that is an error of a read, and no segmentation fault.
+    step, count = 1 << 20, 0
+    with open("/proc/self/mem", "r+b", buffering=0) as memory, mmap.mmap(-1, step + len(data) - 1) as part:
+        for start in range(first, end, step):
+            with suppress(OSError):
+                size = os.preadv(memory.fileno(), [part], start)
+                for at in [found.start() + (bit >> 3) for found in re.compile(re.escape(data)).finditer(part, 0, size)]:
+                    count += os.pwrite(memory.fileno(), bytes([part[at] ^ 1 << (bit & 7)]), start + at)
+    return count
 
 
 USES_OF_A_KEY: dict[str, Callable[[Any], object]] = {
