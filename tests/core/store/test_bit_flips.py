@@ -169,14 +169,17 @@ def flip_in_heap(data: bytes, bit: int) -> int:
     with open("/proc/self/maps") as maps:
         first, *_, end = (int(at, 16) for line in maps if "[heap]" in line for at in line.split()[0].split("-"))
     # The heap may shrink meanwhile. Through this file, that is an error of a read, and no segmentation fault.
-    step, count = 1 << 20, 0
+    step, pattern, places = 1 << 20, re.compile(re.escape(data)), []
     with open("/proc/self/mem", "r+b", buffering=0) as memory, mmap.mmap(-1, step + len(data) - 1) as part:
         for start in range(first, end, step):
             with suppress(OSError):
                 size = os.preadv(memory.fileno(), [part], start)
-                for at in [found.start() + (bit >> 3) for found in re.compile(re.escape(data)).finditer(part, 0, size)]:
-                    count += os.pwrite(memory.fileno(), bytes([part[at] ^ 1 << (bit & 7)]), start + at)
-    return count
+                places += [start + found.start() for found in pattern.finditer(part, 0, size)]
+        changed = bytes([data[bit >> 3] ^ 1 << (bit & 7)])  # `data` may be among the copies
+        for at in places:
+            with suppress(OSError):
+                os.pwrite(memory.fileno(), changed, at + (bit >> 3))
+    return len(places)
 
 
 USES_OF_A_KEY: dict[str, Callable[[Any], object]] = {
