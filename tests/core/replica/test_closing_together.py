@@ -3,6 +3,7 @@
 from pathlib import Path
 
 import pytest
+from tests.core.store.test_block import PLAIN_ALLOCATOR
 from tests.kit.solo import Solo
 
 from fastpaxos_live.testing import request
@@ -10,7 +11,7 @@ from fastpaxos_live.testing import request
 MIB = 1 << 20
 CLIENTS, REPLY_MIB = range(2, 18), 30
 
-pytestmark = pytest.mark.long
+pytestmark = [pytest.mark.long, PLAIN_ALLOCATOR]
 
 
 def resident_mib():
