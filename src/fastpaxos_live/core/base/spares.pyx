@@ -32,7 +32,7 @@ cdef enum:
     SPARES_BYTES_MAX = 64 << 20  # of all
     SPARES_MAX = 128
     SPARE_US = 1000000           # how long one is kept
-    RETURNED_BYTES_MAX = 128 << 20
+    RETURNED_BYTES_MAX = 128 << 20  # of large blocks that a turn frees
 
 cdef struct Spare:
     char *block     # from the allocator
@@ -114,7 +114,7 @@ cdef char *spares_take(size_t size) noexcept nogil:
     if index:
         block = spares_remove(index - 1)
     else:
-        spares_return(size)   # no limit counts these
+        spares_return(size)   # no limit counts postponed blocks, so they go before a new one comes
     spares_unlock()
     return block
 

@@ -253,7 +253,7 @@ cdef inline bint db_exceeds_reply(const DbCall *call, uint64_t bytes) noexcept n
 
 
 cdef void db_refuse_reply(DbCall *call, const char *advice) noexcept nogil:
-    # Reply with the error for that, which names the limit in force.
+    # Reply with the error for too large a reply. It names the limit in force.
     cdef char digits[24]
     digits[integer_format(<int64_t>db_reply_max(call), digits)] = 0
     reply_text(call.out, REPLY_ERR_REPLY_HEAD)

@@ -329,7 +329,7 @@ cdef void coll_find_picks(const Collection *c, Pick *picks, uint32_t count, Curs
 
 
 cdef void coll_at_pick(const Pick *pick, uint64_t following, Cursor *cur) noexcept nogil:
-    # Put the cursor of coll_find_picks on one of them.
+    # Put the cursor that coll_find_picks has used on a pick, and prefetch one of the `following` picks.
     cdef const Pick *ahead = pick + u64_min(following, 8)
     tree_prefetch(ahead.pack)
     tree_prefetch(pack_ends(ahead.pack) + ahead.index * cur.tree.shape.strings)

@@ -19,8 +19,8 @@ cdef struct TreePlace:
 
 # One of many ranks that are looked up together.
 cdef struct Pick:
-    uint64_t rank       # that is wanted
-    const char *pack    # that has it
+    uint64_t rank       # in the collection
+    const char *pack    # the leaf or packed collection with that rank
     const char *member  # to prefetch
     uint32_t index      # in the pack
     uint32_t next       # 1 + the next pick in its bucket, or 0

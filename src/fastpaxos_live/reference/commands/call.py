@@ -212,7 +212,7 @@ class Call:
         return size > self._reply_max()
 
     def reply_refusal(self, advice: bytes) -> bytes:
-        """Return the error for that, which names the limit in force."""
+        """Return the error for too large a reply. It names the limit in force."""
         return self.advised(b"%b%d%b" % (ERR_REPLY_HEAD, self._reply_max(), ERR_REPLY_TAIL), advice)
 
     def _reply_max(self) -> int:

@@ -39,5 +39,5 @@ class Outcome:
     follower_reads: int = 0  # reads that were answered under a sub-lease
     excuses: set[Excuse] = field(default_factory=set)  # without which it might not have passed
     futile_writes: int = 0  # writes that were answered as reads
-    # Up to the first flipped bit in a long value. The reference may notice that earlier, since it checks all pieces.
+    # The hash up to the first flipped bit in a long value, which the reference may notice earlier: it checks it all.
     trace_hash_at_long_flip: str = ""
