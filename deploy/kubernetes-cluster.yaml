@@ -104,7 +104,7 @@ spec:
             matchLabels: {app.kubernetes.io/name: fastpaxos, app.kubernetes.io/instance: cell-1}
       containers:
         - name: replica
-          image: registry.invalid/fastpaxos-live:0.7.0
+          image: registry.invalid/fastpaxos-live:0.8.0
           securityContext:
             allowPrivilegeEscalation: false
             capabilities:
@@ -215,7 +215,7 @@ spec:
             matchLabels: {app.kubernetes.io/name: fastpaxos, app.kubernetes.io/instance: cell-2}
       containers:
         - name: replica
-          image: registry.invalid/fastpaxos-live:0.7.0
+          image: registry.invalid/fastpaxos-live:0.8.0
           securityContext:
             allowPrivilegeEscalation: false
             capabilities:
@@ -326,7 +326,7 @@ spec:
             matchLabels: {app.kubernetes.io/name: fastpaxos, app.kubernetes.io/instance: cell-3}
       containers:
         - name: replica
-          image: registry.invalid/fastpaxos-live:0.7.0
+          image: registry.invalid/fastpaxos-live:0.8.0
           securityContext:
             allowPrivilegeEscalation: false
             capabilities:

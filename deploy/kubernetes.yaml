@@ -85,7 +85,7 @@ spec:
             matchLabels: {app.kubernetes.io/name: fastpaxos}
       containers:
         - name: replica
-          image: registry.invalid/fastpaxos-live:0.7.0
+          image: registry.invalid/fastpaxos-live:0.8.0
           securityContext:
             allowPrivilegeEscalation: false
             capabilities:

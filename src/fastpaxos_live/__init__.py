@@ -2,6 +2,6 @@
 
 from ._compat import aliases as _names
 
-__version__ = "0.7.0"
+__version__ = "0.8.0"
 
 _names.install(__name__, _names.MOVED, _names.RENAMED)

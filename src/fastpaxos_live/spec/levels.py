@@ -8,9 +8,9 @@ Nothing changes within a level that a release has had. A rule of a later level i
 compares with the level in force; an operation names its level in its row.
 """
 
-LEVEL_MAX = 7
+LEVEL_MAX = 8
 
-RELEASES = {1: "0.1.0", 2: "0.2.0", 3: "0.3.0", 4: "0.4.0", 5: "0.5.0", 6: "0.6.0", 7: "0.7.0"}
+RELEASES = {level: f"0.{level}.0" for level in range(1, 9)}
 """The first release that supports each level."""
 
 # --- the rules that each level brought. Operations, such as those of clusters and FPL.FOLLOW, are in operations.py
