@@ -1,36 +1,33 @@
-"""Record what a release offers and stores, in `releases/NAME`. Run it once for each release, with a built checkout:
+"""Record what a release stores, in `releases/NAME`. Run it once for each release, with a built checkout of it:
 
-    PYTHONPATH=RELEASE/src:RELEASE .venv/bin/python tests/compat/record.py NAME [RESULT.json ...]
+    PYTHONPATH=RELEASE/src .venv/bin/python tests/compat/record.py NAME
 
-The results are those of the release's `python -m bench` commands; their keys are recorded, too.
+First add a cell with what its level has brought. `manual.py` records what the release's manual shows.
 """  # noqa: D400
 
 import json
-import pkgutil
+import shutil
 import sys
 import tarfile
 import tempfile
 import threading
 import time
-from importlib import import_module
-from importlib.util import find_spec
 from pathlib import Path
 
-import interface
+import full_archive
+import full_cell
+import full_cluster
+import full_history
+import full_large
+import full_pieces
+from interface import program
 
-import fastpaxos_live
+from fastpaxos_live.client import Client
+from fastpaxos_live.embed import Log
 from fastpaxos_live.testing import Cell, free_ports
 
 LIMITS = {"segment_bytes": 1 << 16}  # the smallest, so that a short log has several files
 DEADLINE_MS = 7_000_000_000_000  # in 2191
-PARTS = {one.name for one in pkgutil.iter_modules(fastpaxos_live.__path__)}
-IS_FIRST = "embed" not in PARTS  # the first release has one database, and neither snapshots nor sessions
-
-HAS_TYPES = "scripts" in PARTS  # the release of level 2 brought collections, scripts, users and changes of members
-HAS_CLUSTERS = find_spec("fastpaxos_live.cli.cluster") is not None  # that of level 3, with eviction and expiring fields
-HAS_UNDO = find_spec("fastpaxos_live.cli.undo") is not None  # that of level 4, with the clock offset
-HAS_ARCHIVES = find_spec("fastpaxos_live.cli.archive") is not None  # that of level 5, with trials
-HAS_PIECES = HAS_TYPES and import_module("fastpaxos_live.spec.levels").LEVEL_MAX >= 6  # and templates of streams
 
 
 def write(client, round):
@@ -46,8 +43,6 @@ def write(client, round):
     client.delete(f"key:{round}:3", f"key:{round - 1}:4")
     client.pexpireat(f"key:{round}:5", DEADLINE_MS)
     client.persist(f"key:{round - 1}:5")
-    if IS_FIRST:
-        return
     client.setbit("bits", 70_000 + round, 1)
     client.setrange("range", 10 * round, "range")
     client.incrbyfloat("float", 0.1)
@@ -60,14 +55,9 @@ def write(client, round):
 def contents(cell):
     """Return all keys with their values and deadlines, as the release shows them."""
     found = {}
-    for database in range(1 if IS_FIRST else 16):
+    for database in range(16):
         with cell.client(cell.master(), db=database) as client:
-            if IS_FIRST:  # it can't list keys
-                tried = [f"{kind}:{a}" for kind in ("due", "many") for a in range(5)] + ["", "counter", "text"]
-                tried += [f"key:{round}:{i}" for round in range(3) for i in range(40)]
-                keys = [key for key in (*(key.encode() for key in tried), bytes(range(256))) if client.exists(key)]
-            else:
-                keys = client.keys()
+            keys = client.keys()
             assert len(keys) == client.dbsize()
             if keys:
                 found[database] = {key.hex(): [client.get(key).hex(), client.pexpiretime(key)] for key in sorted(keys)}
@@ -79,9 +69,7 @@ def store_cell(directory, replicas, killed):
         for round in range(3):
             with cell.client(cell.master()) as client:
                 write(client, round)
-            if not IS_FIRST and round < 2:
-                from fastpaxos_live.client import Client
-
+            if round < 2:
                 with Client(f"127.0.0.1:{cell.ports[1]}") as client:  # it opens a session
                     client.incr("counter")
                 cell.wait_equal()
@@ -90,8 +78,8 @@ def store_cell(directory, replicas, killed):
                         client.save()
         found = contents(cell)
         cell.wait_equal()
-        if not IS_FIRST and not killed:
-            interface.program("backup", f"127.0.0.1:{cell.ports[1]}", directory.with_suffix(".backup"))
+        if not killed:
+            program("backup", f"127.0.0.1:{cell.ports[1]}", directory.with_suffix(".backup"))
         for i in () if killed else cell.ids:
             assert cell.stop(i) == 0
     for path in (cell.config, *map(cell.log, cell.ids)):  # they have paths of the machine
@@ -101,8 +89,6 @@ def store_cell(directory, replicas, killed):
 
 def store_full_cell(directory):
     """Store all types in snapshots and in the log after them, and changes of members in both."""
-    import full_cell
-
     sessions = []
 
     def write_round(round):
@@ -131,8 +117,8 @@ def store_full_cell(directory):
             "contents": full_cell.contents(cell, cell.master()), "members": full_cell.members(cell),
             "replicas": cell.running(), "sessions": sessions, "time": int(time.time()),
         }  # fmt: skip
-        interface.program("backup", f"127.0.0.1:{cell.ports[1]}", directory.with_suffix(".backup"))
-        exported = interface.program("export", directory.with_suffix(".backup"))
+        program("backup", f"127.0.0.1:{cell.ports[1]}", directory.with_suffix(".backup"))
+        exported = program("export", directory.with_suffix(".backup"))
         assert cell.stop(7) == 0  # the others are killed
     for path in {*map(cell.config_of, cell.ids), *map(cell.log, cell.ids)}:
         path.unlink()
@@ -142,22 +128,19 @@ def store_full_cell(directory):
 
 def store_cluster(directory):
     """Store evictions, expiring fields and a move of a slot in snapshots, and again in the logs after them."""
-    import full_cell
-    import full_cluster
-
     cells = full_cluster.cells(directory, full_cell.PORTS.start)
     with full_cell.fixed_ports(), cells[0], cells[1]:
-        interface.program("cluster", "add", *(cell.addresses() for cell in cells))
+        program("cluster", "add", *(cell.addresses() for cell in cells))
         for round, (owner, tag) in enumerate(full_cluster.TAGS):
             with cells[owner].client(1, protocol=2) as client:
                 slot = full_cluster.write(client, tag)
             if round < 2:
-                interface.program("cluster", "move", cells[1 - owner].addresses(), slot)
+                program("cluster", "move", cells[1 - owner].addresses(), slot)
             if round == 0:
-                interface.program("cluster", "call", cells[0].addresses(), "SAVE")
+                program("cluster", "call", cells[0].addresses(), "SAVE")
         found = [full_cluster.described(cell) | {"contents": full_cell.contents(cell, 1, 1)} for cell in cells]
-        interface.program("backup", cells[0].addresses(), directory.with_suffix(".backup"))
-        exported = interface.program("export", directory.with_suffix(".backup"))
+        program("backup", cells[0].addresses(), directory.with_suffix(".backup"))
+        exported = program("export", directory.with_suffix(".backup"))
         assert cells[0].stop(1) == 0  # the other one is killed
     for cell in cells:
         cell.config.unlink()
@@ -168,15 +151,13 @@ def store_cluster(directory):
 
 def store_history(directory, backup, scratch):
     """Store a restored cell with settings of its own, a clock offset, and a deletion that can be undone."""
-    import full_history
-
     cell = full_history.cell(directory, full_history.clock_variables(scratch, 0))
-    interface.program("restore", backup, "--config", cell.config, "--name", "r1")
+    program("restore", backup, "--config", cell.config, "--name", "r1")
     with cell:
         with cell.client(1, single_connection_client=True) as client:
             full_history.write(client, scratch)
         found = full_history.described(cell) | {"time": int(time.time()) + full_history.STEP_S}
-        interface.program("backup", cell.addresses(), directory.with_suffix(".backup"))
+        program("backup", cell.addresses(), directory.with_suffix(".backup"))
     assert any(cell.data(1).glob("undo.*"))
     cell.config.unlink()
     cell.log(1).unlink()
@@ -185,15 +166,13 @@ def store_history(directory, backup, scratch):
 
 def store_archived(directory):
     """Store a cell, and an archive with two histories: that of the cell, and that of one which was restored from it."""
-    import full_archive
-
     url, found = directory.with_suffix(".archive"), {}
     with full_archive.cell(directory) as first, full_archive.archived(first, url):
         with first.client(1) as client:
             full_archive.write(client)
         found["first"] = full_archive.described(first)
     second = full_archive.cell(directory.with_name("unarchived"))
-    interface.program("restore", url, "--config", second.config, "--name", "r1")
+    program("restore", url, "--config", second.config, "--name", "r1")
     with second, full_archive.archived(second, url):
         with second.client(1) as client:
             client.rpush("orders", "after the restore")
@@ -206,9 +185,6 @@ def store_archived(directory):
 
 def store_pieces(directory):
     """Store pieces and templates in snapshots and in the logs after them, with an epoch that began after a pause."""
-    import full_cell
-    import full_pieces
-
     with full_pieces.cell(directory) as cell:
         for round in range(3):
             with cell.client(cell.master(), protocol=2) as client:
@@ -222,16 +198,32 @@ def store_pieces(directory):
                 cell.start()
                 cell.wait_ready()
         found = full_cell.contents(cell, cell.master(), 1)
-        interface.program("backup", cell.addresses(), directory.with_suffix(".backup"))
+        program("backup", cell.addresses(), directory.with_suffix(".backup"))
     for path in (cell.config, *map(cell.log, cell.ids)):
         path.unlink()
     directory.with_suffix(".json").write_text(json.dumps(found))
 
 
+def store_large(directory):
+    """Store large values in a snapshot and in the log after it, in an archive, and in a backup."""
+    with full_large.cell(directory) as cell:
+        with full_archive.archived(cell, directory.with_suffix(".archive")), cell.client(1) as client:
+            full_large.write(client)
+        found = full_large.described(cell)
+        cell.kill()
+        shutil.copytree(cell.data(1), killed := directory.with_name("killed"))  # a backup takes another snapshot
+        cell.start()
+        cell.wait_ready()
+        program("backup", cell.addresses(), directory.with_suffix(".backup"))
+    shutil.rmtree(cell.data(1))
+    killed.rename(cell.data(1))
+    cell.config.unlink()
+    cell.log(1).unlink()
+    directory.with_suffix(".json").write_text(json.dumps(found))
+
+
 def store_embedded(directory):
     """Store the values 0 to 29, with snapshots of their list after 9 and 19."""
-    from fastpaxos_live.embed import Log
-
     values, taken = [], []
 
     def apply(instance, value):
@@ -256,33 +248,28 @@ def anonymous(member):
     return member
 
 
-def main(name, *results):
+def pack(directory, out):
+    with tarfile.open(out / f"{directory.name}.tar.xz", "w:xz") as archive:
+        for path in sorted(directory.iterdir()):
+            archive.add(path, path.name, filter=anonymous)
+
+
+def main(name):
     out = Path(__file__).parent / "releases" / name
     out.mkdir(parents=True, exist_ok=True)
     with tempfile.TemporaryDirectory() as temporary:
-        stored = Path(temporary) / "stored"
+        stored, large = Path(temporary) / "stored", Path(temporary) / "large"
         store_cell(stored / "one", 1, killed=False)
         store_cell(stored / "three", 3, killed=True)
-        if not IS_FIRST:
-            store_embedded(stored / "embedded")
-        if HAS_TYPES:
-            store_full_cell(stored / "full")
-        if HAS_CLUSTERS:
-            store_cluster(stored / "cluster")
-        if HAS_UNDO:
-            store_history(stored / "history", stored / "one.backup", Path(temporary))
-        if HAS_ARCHIVES:
-            store_archived(stored / "archived")
-        if HAS_PIECES:
-            store_pieces(stored / "pieces")
-        with tarfile.open(out / "stored.tar.xz", "w:xz") as archive:
-            for path in sorted(stored.iterdir()):
-                archive.add(path, path.name, filter=anonymous)
-        lines = {*interface.names(), *interface.flags(), *interface.settings(), *interface.answers(Path(temporary))}
-        lines.update(interface.cluster_answers(Path(temporary)) if HAS_CLUSTERS else ())
-    for path in results:
-        lines.update(interface.result(json.loads(Path(path).read_text())))
-    (out / "interface.txt").write_text("".join(f"{line}\n" for line in sorted(lines)))
+        store_embedded(stored / "embedded")
+        store_full_cell(stored / "full")
+        store_cluster(stored / "cluster")
+        store_history(stored / "history", stored / "one.backup", Path(temporary))
+        store_archived(stored / "archived")
+        store_pieces(stored / "pieces")
+        pack(stored, out)
+        store_large(large / "large")  # apart, so that only its test has to unpack it
+        pack(large, out)
 
 
 if __name__ == "__main__":

@@ -8,7 +8,7 @@ from hashlib import sha1
 
 import pytest
 import redis
-from tests.compat import full_archive, full_cell, full_cluster, full_history, full_pieces
+from tests.compat import full_archive, full_cell, full_cluster, full_history, full_large, full_pieces
 from tests.compat.interface import called
 from tests.compat.recorded import FOLDER, RELEASED_LEVELS, RELEASES, unpack
 
@@ -246,6 +246,19 @@ def test_a_cell_keeps_its_long_strings_and_the_shared_names_of_its_streams(store
             full_pieces.write(full_cell.asker(client), 3)
         cell.wait_equal()
     assert list(stored.glob("*/r*/lost.*")) == []
+
+
+@pytest.mark.long
+@since("6d01ac90")
+@pytest.mark.parametrize("source", ["directory", "backup", "archive"])
+def test_a_cell_keeps_its_large_values(release, tmp_path, source):
+    unpack(release, tmp_path, "large")
+    cell = full_large.cell(tmp_path / ("large" if source == "directory" else "restored"))
+    if source != "directory":
+        called("restore", tmp_path / f"large.{source}", "--config", cell.config, "--name", "r1")
+    with cell:
+        assert full_large.described(cell) == json.loads((tmp_path / "large.json").read_text())
+    assert list(tmp_path.glob("*/r1/lost.*")) == []
 
 
 @since("11d03f4")

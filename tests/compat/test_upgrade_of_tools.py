@@ -1,4 +1,4 @@
-"""All that docs/operate/upgrade.md lists beside the replicas goes through an upgrade from 0.6.0."""
+"""All that docs/operate/upgrade.md lists beside the replicas goes through an upgrade from the last release."""
 
 import json
 import os
@@ -22,7 +22,7 @@ from tests.kit.releases import release_env
 
 from fastpaxos_live.config.layout import ADMIN_OFFSET, PEER_OFFSET
 from fastpaxos_live.service.readers import FUTILE
-from fastpaxos_live.spec.levels import LEVEL_MAX
+from fastpaxos_live.spec.levels import LEVEL_MAX, RELEASES
 from fastpaxos_live.testing import HOST, WAIT_S, Cell, connect, free_ports, wait_until
 
 pytestmark = pytest.mark.long
@@ -30,12 +30,18 @@ pytestmark = pytest.mark.long
 
 @pytest.fixture
 def former():
+    return release_env(RELEASED_LEVELS[LEVEL_MAX - 1])
+
+
+@pytest.fixture
+def nameless():
+    """Return the variables that run 0.6.0, whose archiver states no version, and goes on at any level."""
     return release_env(RELEASED_LEVELS[6])
 
 
 @contextmanager
 def old_cell(folder, former, replicas=1):
-    """Yield a cell of 0.6.0, and a function that restarts its replicas with this version."""
+    """Yield a cell of that release, and a function that restarts its replicas with this version."""
     envs = dict.fromkeys(range(1, replicas + 1), former)
 
     def switch():
@@ -88,11 +94,12 @@ def test_the_archive_lacks_no_write_and_finish_waits_for_its_archiver(tmp_path, 
             switch()
             await_write(cell, url)
             said = json.loads(run("upgrade", "status", cell.addresses(), "--json").stdout)
-            assert [(one["path"], one["level"], one["replaced"]) for one in said["readers"]] == [("/undo", 6, False)]
+            readers = [(one["path"], one["level"], one["replaced"]) for one in said["readers"]]
+            assert readers == [("/undo", LEVEL_MAX - 1, False)]
             refused = finish(cell)
             assert refused.returncode == 1 and "Nothing was changed" in refused.stderr
             assert "an archiver" in refused.stderr and "its last request was at 20" in refused.stderr
-            assert {cell.info(i)["level_needed"] for i in cell.ids} == {6}
+            assert {cell.info(i)["level_needed"] for i in cell.ids} == {LEVEL_MAX - 1}
             archiver.terminate()
             assert archiver.wait(WAIT_S) == 0
         with unit_of_archiver(cell, url, {}) as archiver:
@@ -107,10 +114,10 @@ def test_the_archive_lacks_no_write_and_finish_waits_for_its_archiver(tmp_path, 
     assert old.returncode == 1 and "this program can't apply" in old.stderr
 
 
-def test_a_forgotten_archiver_is_slowed_down_and_told_why(tmp_path, former):
+def test_a_forgotten_archiver_is_slowed_down_and_told_why(tmp_path, nameless):
     url = tmp_path / "archive"
-    with old_cell(tmp_path / "cell", former) as (cell, switch):
-        with Archiver(cell, url, env=former) as old:
+    with old_cell(tmp_path / "cell", nameless) as (cell, switch):
+        with Archiver(cell, url, env=nameless) as old:
             await_write(cell, url)
             switch()
             await_write(cell, url)
@@ -133,11 +140,11 @@ def test_a_forgotten_archiver_is_slowed_down_and_told_why(tmp_path, former):
             assert new.metric("gaps_total") == 0
 
 
-def test_an_archiver_of_the_same_level_is_not_slowed_down(tmp_path, former):
+def test_an_archiver_of_the_same_level_is_not_slowed_down(tmp_path, nameless):
     url = tmp_path / "archive"
-    with old_cell(tmp_path / "cell", former) as (cell, switch), ExitStack() as stack:
+    with old_cell(tmp_path / "cell", nameless) as (cell, switch), ExitStack() as stack:
         switch()
-        stack.enter_context(Archiver(cell, url, env=former))
+        stack.enter_context(Archiver(cell, url, env=nameless))
         await_write(cell, url)
         cell.client(1).save()
         wait_until(lambda: len([*url.glob("*/*/note/[!.]*")]) == 2, "the base of the day")
@@ -201,7 +208,7 @@ def test_up_goes_on_or_finish_names_its_replica(tmp_path, former, is_in_place):
         connect(port).shutdown()
         assert run("status", "--wait", "1m", address).returncode == 0
         done = run("upgrade", "finish", address)
-        assert done.returncode == 0 if is_in_place else "runs version 0.6.0, and needs" in done.stderr
+        assert done.returncode == 0 if is_in_place else f"runs version {RELEASES[LEVEL_MAX - 1]}," in done.stderr
         assert connect(port).set("k", 1) and up.poll() is None
     finally:
         up.terminate()
