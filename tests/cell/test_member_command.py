@@ -126,7 +126,7 @@ def test_an_operator_grows_repairs_and_shrinks_a_cell(tmp_path: Path, member: Me
         assert "Repeat the command" in member("promote", at(cell, 1), "r2", "r3", "--wait=0", code=1)
         cell.start(2, 3)
         grown = cell.member("add", *places)
-        assert standings(grown) == "r1 r2 r3" and "take --new off" in grown["next"][0]
+        assert standings(grown) == "r1 r2 r3"
         cell.wait_counting()
 
         assert json.loads(member("transfer", at(cell, 2), "r3", "--json"))["master"] == "r3" == f"r{cell.master()}"

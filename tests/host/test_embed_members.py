@@ -5,6 +5,7 @@ from concurrent.futures import Future, ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
+from structlog.testing import capture_logs
 
 from fastpaxos_live.embed import Log, Refused, Removed
 from fastpaxos_live.testing import HOST, WAIT_S, free_ports, wait_until
@@ -35,7 +36,7 @@ def start(tmp_path: Path) -> Iterator:
 
 def test_a_log_grows_moves_and_loses_its_first_member(start) -> None:
     a, b, c, moved = (f"{HOST}:{port}" for port in free_ports(4))
-    first = start({"a": a}, "a", new=True)
+    first = start({"a": a}, "a", new=True, bootstrap="majority")
     second, third = start({"a": a, "b": b}, "b", join=True), start({"c": c, "a": a}, "c", join=True)
     first.log.submit(b"early").result(WAIT_S)
     members = first.log.change_members(add={"b": b, "c": c}).result(WAIT_S)
@@ -55,6 +56,30 @@ def test_a_log_grows_moves_and_loses_its_first_member(start) -> None:
     third = start({"c": c, "a": a}, "c", join=True)  # neither address is true any more
     second.log.submit(b"late").result(WAIT_S)
     wait_until(lambda: third.values == second.values == [b"early", b"late"], "the same values")
+
+
+def test_a_sole_member_with_new_does_not_grow(start) -> None:
+    a, b, c = (f"{HOST}:{port}" for port in free_ports(3))
+    first = start({"a": a}, "a", new=True)
+    start({"a": a, "b": b}, "b", join=True), start({"c": c, "a": a}, "c", join=True)
+    first.log.change_members(add={"b": b, "c": c}).result(WAIT_S)
+    with pytest.raises(Refused, match="a runs with new=True.*start it without new=True$"):
+        first.log.change_members(promote=["b", "c"]).result(WAIT_S)
+    first.log.stop()
+    first.ended.result(WAIT_S)
+    members = start({"a": a}, "a").log.change_members(promote=["b", "c"]).result(WAIT_S)
+    assert all(seat.is_voter for seat in members.values())
+
+
+def test_a_new_log_waits_for_all_its_members(start) -> None:
+    members = {name: f"{HOST}:{port}" for name, port in zip("abc", free_ports(3), strict=True)}
+    with capture_logs() as lines:
+        submitted = start(members, "a", new=True).log.submit(b"first")
+        start(members, "b", new=True)
+        wait_until(lambda: submitted.done() or "has no data, and waits for c" in str(lines), "the two to meet")
+    assert not submitted.done()
+    start(members, "c", new=True)
+    submitted.result(WAIT_S)
 
 
 def test_a_member_that_waits_to_be_added_can_be_stopped(start) -> None:

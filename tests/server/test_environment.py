@@ -80,7 +80,7 @@ def test_variables_replace_the_files_values_and_no_others(path: Path) -> None:
     assert (str(cell.fsync), cell.reads, cell.align, cell.name) == ("interval:2000", "quorum", 4096, "Other")
     assert (cell.limits.past_s, cell.limits.memory_bytes_max, cell.limits.window) == (3600, 64 << 20, 4)
     assert [str(replica.data) for replica in cell.replicas] == ["/a", "/d$"]
-    assert (cell.core, cell.bootstrap) == ("python", "majority")
+    assert (cell.core, cell.bootstrap) == ("python", "all")
 
 
 def test_the_file_alone_is_read_as_ever(path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

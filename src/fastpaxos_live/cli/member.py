@@ -237,10 +237,6 @@ def next_steps(before: View, after: View) -> list[str]:
         f"{row['name']}={host_text(row)}` (add the hosts that it must keep, with commas), and copy its two files"
         for row in after["members"] if row["name"] in moved and has_tls(after)
     ]  # fmt: skip
-    if len(first := voters_in(before)) == 1 < len(voters) and first[0] in voters:
-        steps.append(
-            f"if the file of {first[0]} lists no other replica, take --new off its command line: on an empty disk it "
-            "would found a second cell")
     if old != new:
         steps.append(f"check the cell with `{_program()} status --wait 1m {client_of(after)}`")
     return steps

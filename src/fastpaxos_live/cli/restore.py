@@ -132,7 +132,7 @@ def _advice(target: Destination, config: Path | None) -> str:
     if cell is None or one is None:
         return f"`fastpaxos-live {_start_of(data)}"
     options = f" --config {config}" * (config is not None) + f" --name {one.name}"
-    options += " --new" * (cell.bootstrap == "all")
+    options += " --new" * cell.is_provisioned
     return f"`fastpaxos-live serve{options}` starts it"
 
 

@@ -71,8 +71,8 @@ def serve(
         bool,
         typer.Option(
             "--new", envvar="FASTPAXOS_NEW",
-            help='Let an empty data directory found a new cell, instead of rebuilding from the peers. With bootstrap = '
-            '"all", which `init` writes, it is safe on every start; otherwise give it only on the first.',
+            help='Let an empty data directory found a new cell, if all its replicas are empty. It may stay on the '
+            'command line, unless the file has bootstrap = "majority".',
         ),
     ] = False,
     core: Annotated[
@@ -113,7 +113,9 @@ def serve(
     cell, known = settings() if again is None or not again.count else when_valid(again, settings)
     chosen = choose_core(core, cell)
     _warn_of_slips(cell)
-    new = new and join is None and not (again is not None and again.has_opened)
+    new = new and join is None
+    is_sole_founder = partial(_founds_alone, config, settings) if new and cell.founds_alone else None
+    new = new and not (again is not None and again.has_opened)
     os.environ[LOG_FORMAT] = log_format.value  # for the last line of a compiled core that fails
     from ..server.main import run  # late, since the other commands don't need its imports
 
@@ -123,8 +125,15 @@ def serve(
     with _naming_causes(chosen, paths):
         code = run(
             cell, name, new=new, core=chosen, log_level=log_level.value, log_format=log_format.value, restart=again,
-            known=known)
+            known=known, is_sole_founder=is_sole_founder)
     raise typer.Exit(code)
+
+
+def _founds_alone(config: Path | None, settings: Callable[[], tuple[CellConfig, object]]) -> bool:
+    # Reads the settings of a sole founder as its next start would. A pipe can't be read twice.
+    with suppress(ConfigError):
+        return config is None or not os.path.isfile(config) or settings()[0].founds_alone
+    return True
 
 
 @contextmanager

@@ -101,7 +101,7 @@ class CellConfig:
     secret: Path | None = None  # file with the secret, absolute
     limits: Limits = Limits()
     lease: Lease = Lease()
-    bootstrap: str = "majority"  # or "all": the replicas that must be blank and running to found the cell
+    bootstrap: str = "all"  # or "majority": the replicas that must be blank and running to found the cell
     insecure: bool = True  # replicas may listen beyond loopback; a file has to say so
     secret_value: bytes | None = field(default=None, repr=False)  # from the environment, in place of a file
     secret_setting: str = "[cell] secret"  # what named the file, for errors
@@ -122,6 +122,7 @@ class CellConfig:
     redis: RedisTable = RedisTable()
     tls_cert_file: Path | None = None  # absolute
     tls_key_file: Path | None = None  # absolute
+    is_provisioned: bool = False  # it states `bootstrap = "all"`, as `init` does, which also makes the secret
 
     def __post_init__(self) -> None:
         if isinstance(self.reads, Limits):  # the first release takes `limits` and `lease` in these two positions
@@ -132,6 +133,11 @@ class CellConfig:
     def may_be_public(self) -> bool:
         """Whether replicas may listen beyond loopback: both clients and peers are authenticated, or `insecure`."""
         return self.insecure or bool((self.password_file or self.password) and (self.secret or self.secret_value))
+
+    @property
+    def founds_alone(self) -> bool:
+        """Whether `--new` on one empty disk is enough for a new cell, although the file has not asked for that risk."""
+        return self.bootstrap == "all" and len(self.replicas) == 1
 
     @property
     def is_standalone(self) -> bool:
@@ -247,6 +253,7 @@ def config_of(
         "unixsocketperm": int(cell.unixsocketperm, 8),
         "secret": None if cell.secret is None else parse_secret(cell.secret, base),
         "limits": limits,
+        "is_provisioned": data["cell"].get("bootstrap") == "all",
         "password_file": None if password_file is None else parse_path(
             password_file, "file", "[cell] requirepass_file", base),
         "tls_dir": parse_tls(cell, base),

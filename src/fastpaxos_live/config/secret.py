@@ -66,9 +66,9 @@ def without_digits(error: str, path: Path) -> str:
 def may_make_secret(cell: CellConfig) -> bool:
     """Return whether a missing secret is one that no machine has yet, as far as this one can tell.
 
-    With `bootstrap = "all"`, `--new` says nothing about that: the file was not copied, or was lost with a disk.
+    In a provisioned cell, `--new` says nothing about that: the file was not copied, or was lost with a disk.
     """
-    if cell.bootstrap == "all" or cell.is_managed:
+    if cell.is_provisioned or cell.is_managed:
         return False
     return not any(os.path.exists(replica.data / META) for replica in cell.replicas)
 

@@ -376,10 +376,10 @@ class CellTable(Struct, frozen=True):
         "secret."),
         _SET_BY_UP] = False
     bootstrap: Annotated[Literal["majority", "all"], Meta(
-        description='Which replicas it takes to create a new cell. With `"majority"`, any majority with empty '
-        'directories does, so use `--new` for the first start only. With `"all"`, it takes all replicas, and that '
-        "option may stay."),
-        Use(level=2, is_set_by_up=True)] = "majority"
+        description='Which replicas it takes to create a new cell. With `"all"`, `--new` may stay on the command '
+        'line. With `"majority"`, any majority with empty directories does, even if a replica that is down has data, '
+        "so use that option for the first start only."),
+        Use(level=2, is_set_by_up=True)] = "all"
     listen: Annotated[str, Meta(
         description='The interfaces on which replicas [listen](../operate/configure.md#listening): `"auto"` for those '
         'of their own addresses, `"*"` for all, or a list of hosts with commas. The ports are those of their '

@@ -6,6 +6,7 @@ _E = TypeVar("_E", bound=Exception)
 
 _ARGUMENTS = {
     ", or use `member replace`": "",
+    "append a [[replica]] table for each new voter to its file, or ": "",
     "--force": "force=True",
     "--new": "new=True",
     "`member add`": "`add`",

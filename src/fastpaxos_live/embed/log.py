@@ -126,7 +126,7 @@ class Log:
         self, members: Mapping[str, str], name: str, data: str | Path, on_value: Callable[[int, bytes], None], *,
         on_snapshot: Callable[[int, BinaryIO], None] | None = None, cell: int, secret: bytes | None = None,
         new: bool = False, fsync: str = "always", core: str | None = None, finish_upgrade: bool = False,
-        join: bool = False,
+        join: bool = False, bootstrap: str = "all",
     ) -> None:
         """Configure the member. Raises ValueError for invalid settings.
 
@@ -136,11 +136,14 @@ class Log:
         member. With `finish_upgrade`, this member raises the log to the highest level of this release as soon as it is
         the master and all members support that; no earlier release can then be a member.
 
-        Once `change_members` was used, the log decides who the members are. A member that it adds is started with
-        `join`, and with `members` that name itself and any running member.
+        A new log begins once all its members run with `new`. With `bootstrap="majority"` a majority is enough, even
+        if a member that is down has data. Once `change_members` was used, the log decides who the members are. A
+        member that it adds is started with `join`, and with `members` that name itself and any running member.
         """
         if join and (new or len(members) < 2):
             raise ValueError("a member that joins is not `new`, and needs the address of another one")
+        if bootstrap not in ("all", "majority"):
+            raise ValueError(f'bootstrap is "all" or "majority", not {bootstrap!r}')
         self._joins = join
         self._finishes_upgrade = finish_upgrade
         self._core = core or "cython"
@@ -158,7 +161,7 @@ class Log:
             path=Path(data), name=embedded_name(cell), id=cell,
             replicas=tuple(_member(id, *member, Path(data)) for id, member in enumerate(members.items(), 1)),
             fsync=parse_fsync(fsync), core=None, redirect="auto", reads="lease", align=GROUP_ALIGN, secret=None,
-            limits=Limits(window=WINDOW), lease=Lease(),
+            limits=Limits(window=WINDOW), lease=Lease(), bootstrap=bootstrap,
         )  # fmt: skip
         self._me = self._config.replica(name)  # as the log has it, once the member runs
         self._seats = {replica.name: replica.seat() for replica in self._config.replicas}
@@ -346,7 +349,8 @@ class Log:
                 host = Host(
                     runtime, LIMITS, directory, Identity(config.id, config.name, me.id, me.name), new=new,
                     replicas=len(config.replicas), fsync=str(config.fsync), segment_bytes=SEGMENT_BYTES, reuse=False,
-                    seats=[replica.seat() for replica in config.replicas], known=known)
+                    seats=[replica.seat() for replica in config.replicas], known=known,
+                    begins_with_all=config.bootstrap == "all")
                 try:
                     with unshared(directory.descriptors):
                         return await self._serve(runtime, host)
@@ -460,6 +464,8 @@ class Log:
         self._saver = Saver(host.context, host.files, self._reports)
         warn_of_copy_on_write(str(me.data))
         host.start(self._saver, config.lease.replica_ms * 1000)
+        if self._new and config.founds_alone:
+            host.run_as_sole_founder(lambda: True)
         return links
 
     def _follow(self, roster: Roster) -> None:

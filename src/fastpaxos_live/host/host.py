@@ -29,6 +29,7 @@ from .context import Context
 from .exits import Fatal, LevelUnsupported, MustRebuild, Outnumbered
 from .faults import MemoryFaults
 from .following import Following, _replaced, check_member
+from .founding import watch_founding
 from .headroom import Headroom
 from .healing import FileWatch, Healer
 from .health import Health
@@ -183,6 +184,12 @@ class Host:
         """Return the application for a replica of the key-value store. `keep_free` is that of the edge."""
         headroom = Headroom(self.context, self.files.written, keep_free)
         return Snapshots(self.context, self.files, self._turns, saving, headroom)
+
+    def run_as_sole_founder(self, is_still: Callable[[], bool]) -> None:
+        """Keep the cell from growing while `is_still`, which may read files, says so (`founding.py`)."""
+        context = self.context
+        context.is_sole_founder, context.reads_as_sole_founder = True, is_still
+        context.spawn(watch_founding, context)
 
     def tune(self, writer: LogWriter, batch_bytes: int, window: int, batch_requests: int = 0) -> LogTuning:
         """Let the logged settings of the store replace the configured ones. Call this before `start`."""

@@ -17,6 +17,7 @@ from ..spec.formats import CHANGE_ABSENT, LEARNER, REMOVED, VOTER
 from ..spec.levels import LEVEL_ADDED, LEVEL_MEMBERS
 from ..spec.limits import MEMBER_TEXT_BYTES_MAX, REPLICAS_MAX
 from .context import Context
+from .founding import reread_founding
 from .handover import HandOverFailed, hand_over
 from .runtime import sleep
 
@@ -190,6 +191,8 @@ async def change(context: Context, request: Request) -> Outcome:
     ones: that takes two entries.
     """
     own = context.data_dir.meta.replica_id
+    if request.promote:
+        await reread_founding(context)
     present, wanted, successor = await _prepare(context, request)
     if (is_done := _is_done(context, request, present, wanted)) or request.dry_run:
         return Outcome(wanted, not is_done)
@@ -237,6 +240,7 @@ async def _prepare(context: Context, request: Request) -> tuple[list[Member], li
         present, is_last = members_in_force(context), context.now() >= deadline
         added = replica.delivered() if replica.levels().current >= LEVEL_ADDED else 0
         wanted, peers = next_members(present, request, added), replica.peer_states()
+        _check_founder(context, present, wanted)
         committed = status["instance_committed"]
         unfit = {
             each.replica: reason for each in present if each.replica != own
@@ -275,6 +279,15 @@ def _check_master(context: Context) -> None:
     if (level := context.replica.levels().current) < LEVEL_MEMBERS:
         raise Refused(f"the cell has level {level}, and changes of members need level {LEVEL_MEMBERS}: upgrade all "
                       "replicas, and run `fastpaxos-live upgrade finish`")
+
+
+def _check_founder(context: Context, present: Sequence[Member], wanted: Sequence[Member]) -> None:
+    before, after = ({each.replica for each in some if each.is_voter} for some in (present, wanted))
+    if context.is_sole_founder and len(before) == 1 and after != before:
+        raise Refused(
+            f"{context.roster.name} runs with --new, and has no valid configuration that lists another replica, so on "
+            "an empty disk it would found a second cell: append a [[replica]] table for each new voter to its file, "
+            "or start it without --new")
 
 
 async def _propose(context: Context, members: list[Member]) -> None:

@@ -100,12 +100,13 @@ class ServeError(Exception):
 
 def run(
     config: CellConfig, name: str, *, new: bool, core: str, log_level: str = "info", log_format: str = "text",
-    restart: Restart | None = None, known: Membership | None = None,
+    restart: Restart | None = None, known: Membership | None = None, is_sole_founder: Callable[[], bool] | None = None,
 ) -> int:
     """Serve until SIGINT or SIGTERM, and end the process. If it never served, return the exit code.
 
     `new` formats the data directory first. Where the next start helps, `restart` makes it; without one the exit code
-    is AGAIN. A replica that has joined got `known` from the cell.
+    is AGAIN. A replica that has joined got `known` from the cell. One that starts as a sole founder
+    (`host/founding.py`) has `is_sole_founder`, which reads its configuration again.
     """
     blocked = signal.pthread_sigmask(signal.SIG_BLOCK, STOPS)  # before the first thread: see StopRequest
     stop = StopRequest()
@@ -120,7 +121,8 @@ def run(
         structlog.contextvars.bind_contextvars(replica=name)
         for text in misspelled_variables():
             log.warning(text)
-        uvloop.run(serve(config, name, stop, new=new, core=core, restart=restart, known=known))
+        uvloop.run(serve(
+            config, name, stop, new=new, core=core, restart=restart, known=known, is_sole_founder=is_sole_founder))
     except Stopped:
         log.info("stopped before it served")
     except (ServeError, *REFUSALS) as error:
@@ -158,7 +160,7 @@ def go_on(restart: Restart, stop: StopRequest, reason: Exception) -> int:
 
 async def serve(
     config: CellConfig, name: str, stop: StopRequest, *, new: bool, core: str, restart: Restart | None = None,
-    known: Membership | None = None,
+    known: Membership | None = None, is_sole_founder: Callable[[], bool] | None = None,
 ) -> None:
     """Run one replica until it is asked to stop or must not go on; then end the process, or restart it.
 
@@ -188,7 +190,7 @@ async def serve(
         runtime, host_limits, OsDirectory(me.data), Identity(config.id, config.name, me.id, me.name), new=new,
         replicas=len(config.replicas), fsync=str(config.fsync), segment_bytes=limits.segment_bytes,
         seats=[replica.seat() for replica in config.replicas], known=known, begins_with_all=config.bootstrap == "all")
-    if new and len(config.replicas) > 1 and config.bootstrap != "all" and not host.data_dir.is_new:
+    if new and config.bootstrap != "all" and not host.data_dir.is_new:
         log.warning('--new is safe on every start only with [cell] bootstrap = "all"')
     if restart is not None:
         restart.has_opened = True
@@ -196,7 +198,10 @@ async def serve(
             reap_earlier()
     code = 0
     try:
-        await Process(config, me, secret, runtime, host, stop, core, listening, certificates).run(stop)
+        process = Process(config, me, secret, runtime, host, stop, core, listening, certificates)
+        if is_sole_founder is not None:
+            host.run_as_sole_founder(is_sole_founder)
+        await process.run(stop)
         log.info("stopped")
     except Fatal as error:
         code = error.exit_code

@@ -140,7 +140,7 @@ class Destination(NamedTuple):
 
 
 def _makes_secret(cell: CellConfig, replica: ReplicaConfig) -> bool:
-    return replica.id == 1 and cell.bootstrap != "all"  # the machines must not each make their own
+    return replica.id == 1 and not cell.is_provisioned  # the machines must not each make their own
 
 
 def restore_one(job: Restore, size: int, cell: CellConfig, replica: ReplicaConfig, other_members: bool = False) -> None:

@@ -35,6 +35,7 @@ CHECKS = {
 _OCCASIONAL = {
     "processors": ("no loop is saturated while cores are idle", "saturated"),
     "files": ("the replicas take the same settings of the cell from their files", "unequal_files"),
+    "founding": ("no replica would found a second cell if it lost its disk", "sole_founder"),
     "rights": ("each user that may read all data may also take a backup", RIGHTS),
     "limits": ("no limit has refused a request or a connection for a day", REFUSALS),
 }

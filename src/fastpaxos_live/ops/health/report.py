@@ -103,6 +103,12 @@ def _hinted(
     if said := memory.nearly_full(master):
         found.append(finding_of("memory", health.HINT, f"{said}: {memory.REMEDY}"))
     for info in answers:
+        if info.get("founds_second_cell"):
+            name = str(info["replica"])
+            found.append(finding_of(
+                "sole_founder", health.HINT,
+                f"{name} runs with --new, and its file lists no other replica, so on an empty disk it would found a "
+                "second cell: append the other voters to that file, as `member list --toml` prints them", [name]))
         if count := info.get("io_threads_suggested"):
             said = f"the loop of {info['replica']} is saturated while cores are idle"
             found.append(finding_of("saturated", health.HINT, f"{said}: send it `CONFIG SET io-threads {count}`"))

@@ -82,7 +82,7 @@ def open_cell(
     if not path.exists():
         create_cell(directory, replicas or 3, port or PORT, fsync or FsyncPolicy("always"), standalone)
     cell = load_config(path)
-    if cell.bootstrap == "all" and not any(os.path.exists(replica.data / META) for replica in cell.replicas):
+    if cell.is_provisioned and not any(os.path.exists(replica.data / META) for replica in cell.replicas):
         raise CommandFailed(
             f"{path} is for `serve`, and no replica has data here: run `fastpaxos-live serve --config {path} "
             "--name NAME --new` for each, or give `up` another --data")

@@ -1006,6 +1006,12 @@ cell_section = Section(
         "The settings that must suit [large values](limits.md#large-values). Without those, the field is absent.",
     ),
     Field(
+        "founds_second_cell",
+        lambda v: 1 if v.is_sole_founder and len(v.cell.voters) > 1 else None,
+        "1 if the replica runs with `--new`, and its file lists [none of the other voters]"
+        "(../operate/members.md#when-a-cell-of-one-grows). Otherwise the field is absent.",
+    ),
+    Field(
         "users_without_backup",
         lambda v: ",".join(f"{quote_from_bytes(name)}=sync" for name in v.without_backup()) or None,
         "Up to eight users that may read all data, but lack [a right for a backup](rights.md#own-commands), as "
