@@ -63,7 +63,6 @@ def _tests(kind: Kind, *directories: str, by_file: bool = False, marks: str = ""
 PARTS = {
     "rest": _tests(Kind.WAITS, marks="rest"),
     "releases": _tests(Kind.WAITS, "compat", by_file=True),
-    "former": _tests(Kind.WAITS, "compat/former_suites.py"),
     "cell": _tests(Kind.WAITS, "access", "tls", "pushes", "cell", "disk", "host", "server", "cli", "client", "lint"),
     "deploy": _tests(Kind.WAITS, "bench", "deploy", by_file=True),
     "compat": Part(["make", "compat"], needs="redis-server"),

@@ -1,14 +1,12 @@
 """What the importable version of the package offers to programs, as lines of text: a kind, then an item.
 
-`record.py` runs this with a release, and the tests with the checkout; so it uses only what all releases have.
+`manual.py` runs this with the last release, and `test_manual.py` with the checkout.
 """
 
-import ast
 import dis
 import inspect
 import io
 import json
-import pkgutil
 import re
 import subprocess
 import sys
@@ -19,12 +17,17 @@ from functools import cache, partial
 from http.client import HTTPConnection
 from importlib import import_module
 from itertools import pairwise
-from pathlib import Path
 from typing import get_args
 
 import typer
+import yaml
 
-import fastpaxos_live
+from fastpaxos_live.check.scopes import SCOPES
+from fastpaxos_live.cli.application import application, run
+from fastpaxos_live.config import cell as config
+from fastpaxos_live.config.environment import KNOWN
+from fastpaxos_live.ops.archive.service import COUNTERS, GAUGES
+from fastpaxos_live.sim.runs.plans import FAULTS
 from fastpaxos_live.testing import LONG_LEASE, Cell, wait_until
 
 BY_DATA = {"databases", "excuses", "faults", "followers", "parts", "rows"}  # objects whose keys are data
@@ -33,40 +36,18 @@ SAMPLED = re.compile(r"\.(short|long)_ns\.(commands|opcodes|waiting|stages\.\w+)
 ROUTES = ("/", "/healthz", "/livez", "/metrics", "/page", "/page.json", "/profile", "/readyz", "/snapshot", "/status")
 
 
-def modules():
-    """Yield the name and the file of each module that lies below no underscore."""
-    bench = import_module("bench")
-    for package in (fastpaxos_live, bench):
-        root = Path(package.__file__).parent
-        for path in sorted(root.rglob("*.py")):
-            parts = path.relative_to(root.parent).with_suffix("").parts
-            name = ".".join(parts).removesuffix(".__init__")
-            if "._" not in name and "generated" not in parts and not parts[-1].startswith(("test_", "conftest")):
-                yield name, path
+def all_of(module):
+    """Return the names that `import *` gives."""
+    found = import_module(module)
+    return getattr(found, "__all__", None) or [name for name in vars(found) if name[0] != "_"]
 
 
-def names():
-    """Yield a line for each module: `CONSTANT function(a,b=) Class(a) Class.method(*a) Class.attribute`."""
-    for module, path in modules():
-        if not _is_for_the_compiler(path):
-            yield " ".join(["module", module, *_items(import_module(module), path)])
-
-
-def _items(module, path):
-    for node in ast.parse(path.read_text()).body:
-        is_definition = isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef | ast.ClassDef)
-        for name in [node.name] if is_definition else _assigned(node):
-            if name[0] == "_" or len(name) == 1 or name in ("log", "logger"):  # a single letter is a type variable
-                continue
-            thing = getattr(module, name)
-            yield name + (_call(thing) if is_definition else "")
-            if isinstance(node, ast.ClassDef):
-                yield from (f"{name}.{key}{_call(member(thing, key))}" for key in sorted(attributes(thing)))
-
-
-def _assigned(node):
-    targets = getattr(node, "targets", [node.target] if isinstance(node, ast.AnnAssign) and node.value else [])
-    return [one.id for target in targets for one in getattr(target, "elts", [target]) if isinstance(one, ast.Name)]
+def python(module, name):
+    """Yield a line for a name, and one for each member of a class: `CONSTANT`, `function(a,b=)`, `Class.method(*a)`."""
+    thing = getattr(import_module(module), name)
+    yield f"python {module} {name}{_call(thing)}"
+    for key in attributes(thing) if inspect.isclass(thing) else ():
+        yield f"python {module} {name}.{key}{_call(member(thing, key))}"
 
 
 @cache
@@ -74,7 +55,7 @@ def attributes(kind):
     """Return the public names that the project gives to a class and to its instances."""
     found = set()
     for base in kind.__mro__:
-        if base.__module__.startswith(("fastpaxos_live", "bench")):
+        if base.__module__.startswith("fastpaxos_live"):
             found.update(vars(base), inspect.get_annotations(base))
             for method in filter(inspect.isfunction, vars(base).values()):
                 found.update(_stored(inspect.unwrap(method).__code__))
@@ -113,15 +94,12 @@ def _call(thing):
     return f"({','.join(public)})"
 
 
-def _is_for_the_compiler(path):
-    """Return whether the file is part of a state machine: Python can't import these."""
-    return path.parent.name == "spec" and (path.stem.endswith("words") or "words import *" in path.read_text())
-
-
 def parameters(function):
     """Return the parameters as words, if they are known: `=` marks one with a default, `*` one that has no position."""
     if isinstance(function, EnumType) or getattr(function, "_is_protocol", False):
         return None
+    if inspect.isclass(function) and getattr(function.__init__, "__module__", "").startswith("redis."):
+        return None  # the arguments of an inherited constructor depend on the version of redis-py
     try:
         found = inspect.signature(function).parameters.values()
     except (TypeError, ValueError):
@@ -132,11 +110,7 @@ def parameters(function):
 
 def flags():
     """Yield the commands of the program and of the benchmarks, with their options, and their defaults and choices."""
-    try:
-        program = import_module("fastpaxos_live.cli.application").application([])
-    except ModuleNotFoundError:
-        program = import_module("fastpaxos_live.cli").app
-    for prefix, app in (("fastpaxos-live", program), ("bench", import_module("bench.__main__").app)):
+    for prefix, app in (("fastpaxos-live", application([])), ("bench", import_module("bench.__main__").app)):
         for name, command in typer.main.get_command(app).commands.items():
             yield f"flag {prefix} {name}"
             for parameter in command.params:
@@ -147,14 +121,8 @@ def flags():
                     yield from _default(f"{prefix} {name} {option}", parameter.default)
                     for choice in _choices(parameter.type_descriptor.annotation):
                         yield f"flag {prefix} {name} {option} {choice}"
-    for scope in import_module("fastpaxos_live.check.scopes").SCOPES:
-        yield f"flag fastpaxos-live check --scope {scope.name}"
-    former = getattr(import_module("fastpaxos_live.sim.faults"), "FORMER_KINDS", ())
-    for fault in (*_first("sim.runs.plans", "sim.plan").FAULTS, *former):
-        yield f"flag fastpaxos-live sim --only {fault}"
-    bugs = _first("mutants.bugs", "sim.planted")
-    for name in getattr(bugs, "BY_NAME", None) or [one.name for one in bugs.PLANTED]:
-        yield f"flag fastpaxos-live sim --mutant {name}"
+    yield from (f"flag fastpaxos-live check --scope {scope.name}" for scope in SCOPES)
+    yield from (f"flag fastpaxos-live sim --only {fault}" for fault in FAULTS)
 
 
 def _default(name, value):
@@ -168,24 +136,22 @@ def _choices(annotation):
     return [choice for part in get_args(annotation) for choice in _choices(part)]
 
 
-def _first(*candidates):
-    for name in candidates:
-        try:
-            return import_module(f"fastpaxos_live.{name}")
-        except ModuleNotFoundError:
-            pass
-    raise ModuleNotFoundError(candidates[0])
-
-
 def settings():
-    config = _first("config.cell", "server.config")
-    tables = {"cell": config._Cell, "replica": config._Replica, "limits": config.Limits, "lease": config.Lease}
-    if hasattr(config, "RedisTable"):
-        tables["redis"] = config.RedisTable
-    for table, kind in tables.items():
-        yield from (f"setting {table}.{key}" for key in kind.__struct_fields__)
-        for key, value in zip(kind.__struct_fields__[::-1], kind.__struct_defaults__[::-1], strict=False):
+    """Yield the keys of a cell's file with their defaults, and the variables."""
+    for table, kind in (
+        ("cell", config._Cell), ("replica", config._Replica), ("limits", config.Limits), ("lease", config.Lease),
+        ("redis", config.RedisTable),
+    ):  # fmt: skip
+        yield from (f"setting {table}.{key}" for key in kind.__struct_encode_fields__)
+        for key, value in zip(kind.__struct_encode_fields__[::-1], kind.__struct_defaults__[::-1], strict=False):
             yield from _default(f"{table}.{key}", value)
+    yield from (f"variable {name}" for name in KNOWN)
+
+
+def deployment(root):
+    """Yield the files of `deploy` in a checkout, and the values of its chart."""
+    yield from (f"file {path.name}" for path in (root / "deploy").iterdir())
+    yield from (f"value {key}" for key in keys(yaml.safe_load((root / "deploy/chart/values.yaml").read_text())))
 
 
 def keys(value, path=""):
@@ -208,7 +174,7 @@ def program(*words):
 def called(*words, codes=(0,)):
     """Do as `program` does, in this process: most commands take less time than the start of Python."""
     with redirect_stdout(io.TextIOWrapper(io.BytesIO(), encoding="utf-8")) as out:
-        code = import_module("fastpaxos_live.cli").run([*map(str, words)])
+        code = run([*map(str, words)])
     out.seek(0)
     text = out.read()
     assert code in codes, (words, text)
@@ -217,8 +183,6 @@ def called(*words, codes=(0,)):
 
 def _printed(name, *words, **options):
     """Yield the keys of what a command prints with `--json`: one value, or one on each line."""
-    if words[0] not in _COMMANDS:
-        return
     text = (program if words[0] in ("sim", "check") else called)(*words, "--json", **options)
     try:
         values = [json.loads(text)]
@@ -226,9 +190,6 @@ def _printed(name, *words, **options):
         values = [json.loads(line) for line in text.splitlines()]
     for value in values:
         yield from (f"json {name} {key}" for key in keys(value))
-
-
-_COMMANDS = {one.name.rstrip("_") for one in pkgutil.iter_modules(import_module("fastpaxos_live.cli").__path__)}
 
 
 def _info(cell, replica):
@@ -283,20 +244,19 @@ def answers(directory):
         yield from _printed("import", "import", directory / "keys", address)
         yield from _printed("compare", "compare", directory / "backup", address, codes=(1,))
         yield from _printed("config", "config", "get", address)
-        if "undo" in _COMMANDS:
-            with cell.client(master) as client:
-                client.flushall()
-            (deletion,) = json.loads(called("deletions", address, "--json"))["deletions"]
-            yield from _printed("deletions", "deletions", address)
-            yield from _printed("undo", "undo", address, "--before", deletion["instance"])
+        with cell.client(master) as client:
+            client.flushall()
+        (deletion,) = json.loads(called("deletions", address, "--json"))["deletions"]
+        yield from _printed("deletions", "deletions", address)
+        yield from _printed("undo", "undo", address, "--before", deletion["instance"])
         for i in cell.ids:
             cell.stop(i)
+    yield from (f"metric fastpaxos_archive_{name}" for name in (*GAUGES, *(f"{name}_total" for name in COUNTERS)))
     data = cell.data(master)
     yield from _printed("restore", "restore", directory / "backup", "--data", directory / "restored")
-    if "cert" in _COMMANDS:  # `init` has `--json` from the same release on
-        yield from _printed("init", "init", "--out", directory / "new", "a=127.0.0.1")
-        yield from _printed("cert", "cert", directory / "tls", "--new-ca", "a=127.0.0.1")
-        yield from _printed("secret", "secret", "begin", directory / "cell/secret")
+    yield from _printed("init", "init", "--out", directory / "new", "a=127.0.0.1")
+    yield from _printed("cert", "cert", directory / "tls", "--new-ca", "a=127.0.0.1")
+    yield from _printed("secret", "secret", "begin", directory / "cell/secret")
     yield from _printed("verify", "verify", data)
     yield from _printed("replay", "replay", data)
     yield from _printed("recover", "recover", data)

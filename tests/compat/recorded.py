@@ -1,4 +1,4 @@
-"""The records of the releases, which `record.py` wrote."""
+"""The records of the releases, which `record.py` and `manual.py` wrote."""
 
 import lzma
 import subprocess
@@ -21,13 +21,12 @@ def unpack(release, directory, name="stored"):
     subprocess.run(["tar", "--extract", "--no-same-owner", "--directory", directory], input=archive, check=True)
 
 
-def recorded(release, *kinds):
-    """Return the lines of a release's interface that begin with one of these words."""
-    lines = (min(release, FOLDER / "8b30e404", key=RELEASES.index) / "interface.txt").read_text().splitlines()
-    return [line for line in lines if line.startswith(tuple(f"{kind} " for kind in kinds))]
+def shown(*kinds):
+    """Return the lines of the last release's manual that begin with one of these words."""
+    lines = (FOLDER / "manual.txt").read_text().splitlines()
+    return {line for line in lines if line.startswith(tuple(f"{kind} " for kind in kinds))}
 
 
 def lost_keys(result):
-    """Return the keys that a result of this benchmark had in a release, and that this one lacks."""
-    promised = {line for release in RELEASES for line in recorded(release, f"bench {result['kind']}")}
-    return sorted(promised - set(interface.result(result)))
+    """Return the keys that the manual shows for a result of this benchmark, and that this one lacks."""
+    return sorted(shown(f"bench {result['kind']}") - set(interface.result(result)))

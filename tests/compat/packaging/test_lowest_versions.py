@@ -15,7 +15,7 @@ from tests.kit import ROOT
 pytestmark = pytest.mark.long
 TESTS = (
     "tests/client/test_client.py", "tests/server/test_config.py", "tests/server/test_admin.py",
-    "tests/compat/test_interface.py", "tests/compat/test_stored.py", "tests/cell/test_environment.py",
+    "tests/compat/test_manual.py", "tests/compat/test_stored.py", "tests/cell/test_environment.py",
 )  # fmt: skip
 
 
