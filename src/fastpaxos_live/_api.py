@@ -1127,6 +1127,9 @@ class ReplicaDriver(LogInterface, ReplicaTools, _ReplicaCluster, Protocol):
         Raises ValueError unless it is shorter than OUTAGE_BYTES_MAX.
         """
 
+    def note_disk_lost(self, is_lost: bool) -> None:
+        """Let the error for a request that the log can't take name lost files as the cause, or else a full disk."""
+
     def refuse_requests(self) -> None:
         """Answer each request about data with TRYAGAIN from now on, unless it is admitted or forwarded already."""
 

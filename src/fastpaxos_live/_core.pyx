@@ -355,6 +355,9 @@ cdef class Replica(LogInterface):
             raise ValueError("the error is too long")
         memcpy(self.state.outage, <const char *>error, len(error) + 1)
 
+    def note_disk_lost(self, bint is_lost):
+        self.state.is_disk_lost = is_lost
+
     def refuse_requests(self):
         self.state.stopping = True
         client_pause_begin(&self.state, PAUSE_NONE)

@@ -95,6 +95,23 @@ def test_a_cell_that_writes_heals_and_outlasts_a_kill(tmp_path, core, ids, fsync
         outlasts_a_kill(cell, acknowledged)
 
 
+def limited(directory, program):
+    """Return the variables with which the first replica runs this program first."""
+    (directory / "sitecustomize.py").write_text(program)
+    return {1: {"PYTHONPATH": str(directory)}}
+
+
+def wait_for_looks(cell, id, seconds=1):
+    began = cell.info(id)["uptime_in_seconds"]
+    wait_until(lambda: cell.info(id)["uptime_in_seconds"] > began + seconds, "a look at the files")
+
+
+# In a large directory the scrubber needs hours.
+NO_SCRUBBER = """
+from functools import partialmethod
+from fastpaxos_live.host.limits import HostLimits
+HostLimits.__init__ = partialmethod(HostLimits.__init__, scrub_bytes_per_s=0)
+"""
 # The watch sleeps, and the file goes after the scrubber has looked at the names.
 SCRUBBER_FIRST = """
 from functools import partialmethod
@@ -107,8 +124,7 @@ scrub.check_files = lambda *_: iter(())
 
 @pytest.mark.long
 def test_a_loss_that_the_scrubber_finds_first_is_healed_as_well(tmp_path):
-    (tmp_path / "sitecustomize.py").write_text(SCRUBBER_FIRST)
-    with Cell(tmp_path / "cell", 1, env={1: {"PYTHONPATH": str(tmp_path)}}) as cell:
+    with Cell(tmp_path / "cell", 1, env=limited(tmp_path, SCRUBBER_FIRST)) as cell:
         with writing(cell, 1) as acknowledged:
             (cell.data(1) / "log.00000000").unlink()
             wait_sound(cell, 1)
@@ -133,8 +149,7 @@ def test_the_open_file_and_the_next_one_of_an_idle_replica_are_replaced(tmp_path
         wait_until(lambda: (cell.data(1) / "log.00000001").exists(), "the next file")
         cell.restart(1)  # so an earlier process has made both
         cell.wait_ready()
-        began = cell.info(1)["uptime_in_seconds"]
-        wait_until(lambda: cell.info(1)["uptime_in_seconds"] > began + 1, "a look at both files")
+        wait_for_looks(cell, 1)
         for path in sorted(cell.data(1).glob("log.*")):
             spoil(path)
         wait_noticed(cell, 1)
@@ -159,6 +174,63 @@ def test_a_prepared_file_is_made_again_before_its_first_write(tmp_path, core, sp
         cell.client(1).set("last", bytes(MIB // 2))
         outlasts_a_kill(cell, ["first", "last"])
         assert "damaged" not in cell.log(1).read_text()
+
+
+def put_back(path, stale):
+    path.with_name(".copy").write_bytes(stale)
+    path.with_name(".copy").rename(path)
+
+
+@pytest.mark.long(but=1)
+@pytest.mark.parametrize("core", CORES)
+@pytest.mark.parametrize("spoil", [replace_by_a_copy, cut_short, put_back], ids=lambda spoil: spoil.__name__)
+def test_a_file_is_spoiled_while_the_log_passes_through_it(tmp_path, core, spoil):
+    with Cell(tmp_path / "cell", 1, core, limits={"segment_bytes": MIB}, env=limited(tmp_path, NO_SCRUBBER)) as cell:
+        client, path, keys = cell.client(1), cell.data(1) / "log.00000002", [f"key:{n}" for n in range(14)]
+        for key in keys[:9]:
+            client.set(key, bytes(MIB // 4))
+        stale = path.read_bytes()
+        if spoil is not put_back:
+            spoil(path)
+        for key in keys[9:]:
+            client.set(key, bytes(MIB // 4))
+        if spoil is put_back:
+            wait_for_looks(cell, 1)
+            put_back(path, stale)
+        wait_noticed(cell, 1, "log.00000002 is lost")
+        wait_sound(cell, 1)
+        outlasts_a_kill(cell, keys)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("core", CORES)
+def test_equal_copies_of_finished_files_are_no_loss(tmp_path, core):
+    with Cell(tmp_path, 1, core, limits={"segment_bytes": MIB}) as cell:
+        keys = [f"key:{number}" for number in range(9)]
+        for key in keys:
+            cell.client(1).set(key, bytes(MIB // 4))
+        for name in "log.00000000", "log.00000001":
+            replace_by_a_copy(cell.data(1) / name)
+        wait_for_looks(cell, 1, 3)
+        assert "damaged" not in cell.log(1).read_text()
+        outlasts_a_kill(cell, keys)
+
+
+@pytest.mark.long
+def test_a_look_that_fails_is_a_finding_and_harms_no_file(tmp_path):
+    with Cell(tmp_path / "cell", 1, env=limited(tmp_path, NO_SCRUBBER)) as cell:
+        path = cell.data(1) / "log.00000000"
+        cell.client(1).set("key", 1)
+        os.link(path, tmp_path / "kept")
+        (tmp_path / "loop").symlink_to(path.name)  # stat(2) fails with ELOOP
+        (tmp_path / "loop").rename(path)
+        wait_until(lambda: "can't be checked" in cell.info(1).get("not_ready_reason", ""), "the finding", NOTICED_S)
+        with pytest.raises(redis.ResponseError, match="disk lost"):
+            cell.client(1).set("refused", 1)
+        (tmp_path / "kept").rename(path)
+        wait_until(lambda: cell.client(1).set("last", 1), "a write")
+        assert "damaged" not in cell.log(1).read_text()
+        outlasts_a_kill(cell, ["key", "last"])
 
 
 @pytest.mark.long
@@ -217,8 +289,7 @@ def test_a_replica_that_has_joined_gets_its_records_back(tmp_path):
         cell.member("promote", "r2", "r3")
         cell.client(1).set("key", 1)
         cell.wait_equal()
-        began = cell.info(3)["uptime_in_seconds"]
-        wait_until(lambda: cell.info(3)["uptime_in_seconds"] > began + 1, "a look at the files")
+        wait_for_looks(cell, 3)
         remove_files(cell, 1, *joined)
         wait_sound(cell, 1, *joined)
         assert all((cell.data(id) / name).exists() for id in joined for name in ("members.json", "cell.json"))
@@ -240,6 +311,42 @@ def test_a_master_without_a_directory_hands_over_and_the_cell_goes_on(tmp_path, 
         assert cell.info(master)["not_ready_reason"] == "files are lost: its data directory is gone"
         assert cell.client(master).exists(*acknowledged) == len(acknowledged)
         assert not cell.data(master).exists()
+
+
+@pytest.mark.long(but=1)
+@pytest.mark.parametrize("core", CORES)
+def test_writes_wait_while_a_master_without_a_directory_hands_over(tmp_path, core):
+    with Cell(tmp_path, core=core, lease=LONG_LEASE) as cell:
+        master = cell.master()
+        wait_until(lambda: cell.info(master)["failures_tolerated"] == 1, "fit successors")
+        client, replies = cell.client(master), []
+
+        def has_handed_over():
+            try:
+                replies.append(client.incr("n"))
+            except redis.ResponseError as error:
+                replies.append(error)
+            return client.info()["role"] != "master"
+
+        remove_directories(cell, master)
+        wait_until(has_handed_over, "the hand-over")
+        assert [*replies, client.incr("n")] == [*range(1, len(replies) + 2)]
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("core", CORES)
+def test_the_error_names_the_lost_files_of_the_followers(tmp_path, core):
+    with Cell(tmp_path, core=core, lease=LONG_LEASE, limits={"write_timeout_ms": 2000}) as cell:
+        master = cell.master()
+        remove_directories(cell, *{*cell.ids} - {master})
+
+        def is_refused():
+            with pytest.raises(redis.ResponseError) as raised:
+                while True:
+                    cell.client(master).set("key", 1)
+            return "disk lost, nothing was done" in str(raised.value)
+
+        wait_until(is_refused, "the error", NOTICED_S)
 
 
 @pytest.mark.long(but=1)

@@ -15,7 +15,7 @@ TOO_MUCH = [
     interface.ERR_RELOADING]
 # The compiled core gives the same replies. tests/cell/test_like_redis_py.py has the errors that no constant names.
 ERRORS = {
-    "NOTHING_DONE": [*replies.ERR_NOT_DONE, *TOO_MUCH[1:]],
+    "NOTHING_DONE": [*replies.ERR_NOT_DONE, replies.ERR_DISK_FULL, replies.ERR_DISK_LOST, *TOO_MUCH[1:]],
     "IN_DOUBT": replies.ERR_UNKNOWN,
     "DONE": [errors.ERR_OTHER_RESP, errors.ERR_NOT_KEPT],
     "SESSION_ENDED": [errors.ERR_NO_SESSION],

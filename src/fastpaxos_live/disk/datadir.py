@@ -188,11 +188,10 @@ class DataDir:
     def lacks_records(self) -> bool:
         """Return whether `remake` has a file to write. Raises OSError."""
         with self._saving:
-            names = {*self.directory.names()}  # under the lock, since a record may just be getting its first file
-            for name in (MEMBERS, JOINED, NOTES):
-                if name in names and name not in self._records and (fields := read_fields(self.directory, name)):
+            for name in (MEMBERS, JOINED, NOTES):  # under the lock, since a record may just be getting its first file
+                if name not in self._records and (fields := read_fields(self.directory, name)):
                     self._records[name] = fields
-            return not {META, *self._records} <= names
+            return not all(map(self.directory.has, (META, *self._records)))
 
     def remake(self) -> None:
         """Write the files of text again that a start needs, since some were removed. Raises OSError."""
@@ -213,7 +212,7 @@ class DataDir:
         with self._saving:
             if (begins.instance, begins.position) <= (self.meta.begins.instance, self.meta.begins.position):
                 return False
-            if snapshot_name(begins.instance) not in self.directory.names():
+            if not self.directory.has(snapshot_name(begins.instance)):
                 raise OSError(ENOENT, f"{snapshot_name(begins.instance)} is gone")
             self._change(begins=begins)
         self._discard(begins.instance)
@@ -279,7 +278,7 @@ class DataDir:
 
     def notes(self) -> dict[int, list[int]] | None:
         """Return the notes about other replicas (`peers.notes.Note`), or None if they are damaged."""
-        if NOTES not in self.directory.names():
+        if not self.directory.has(NOTES):
             return {}
         try:
             fields = _read_json(self.directory, NOTES)
@@ -318,7 +317,7 @@ class DataDir:
 
     def faults(self) -> list[dict[str, Any]]:
         """Return the evidence of memory faults, the newest last; `memory_faults.py` knows the fields."""
-        if FAULTS not in self.directory.names():
+        if not self.directory.has(FAULTS):
             return []
         try:
             return list(_read_json(self.directory, FAULTS)["faults"])
@@ -527,7 +526,7 @@ def require_rebuild(directory: Directory) -> None:
     except LostState:
         return  # it does so anyway
     first = file_name(meta.begins.position // meta.segment_bytes)
-    if first in directory.names():
+    if directory.has(first):
         begin_aside(directory, first)
 
 def check_owner(directory: Directory, identity: Identity) -> None:
@@ -728,7 +727,7 @@ def read_fields(directory: Directory, name: str) -> dict[str, Any] | None:
     """
     try:
         directory.enter(make=False)
-        return _read_json(directory, name) if name in directory.names() else None
+        return _read_json(directory, name) if directory.has(name) else None
     except (LostState, OSError):
         return None
 
@@ -756,7 +755,7 @@ def damaged_texts(directory: Directory) -> Iterator[tuple[str, str]]:
     A start can do without them, or, if `read_meta` accepts meta.json, without the part that has changed.
     """
     for name in (META, NOTES, FAULTS, MEMBERS, JOINED):
-        if name in directory.names():
+        if directory.has(name):
             try:
                 _read_json(directory, name, exactly=True)
             except LostState as error:

@@ -5,7 +5,7 @@ were created, changed or removed are durable once `Directory.sync` has returned.
 """
 
 from errno import EAGAIN, EDQUOT, EINTR, EMFILE, ENFILE, ENOENT, ENOMEM, ENOSPC
-from typing import Protocol
+from typing import NamedTuple, Protocol
 
 EXHAUSTED = frozenset({ENOSPC, EDQUOT, EMFILE, ENFILE})  # out of space or descriptors, perhaps not for long
 # A new file that fails so does not end a running replica. ENOENT: it was removed meanwhile, or its directory was.
@@ -28,6 +28,13 @@ class LostState(_OneLine):
 
     The text is one line. A replica of a larger cell then rebuilds from the others.
     """
+
+
+class Stat(NamedTuple):
+    """What identifies a file."""
+
+    inode: int  # never 0; it differs for any other file that exists at the same time
+    size: int
 
 
 class Readable(Protocol):
@@ -54,6 +61,9 @@ class File(Readable, Protocol):
     def sync(self) -> None:
         """Make everything written to the file so far durable, also data written through other descriptors."""
 
+    def stat(self) -> Stat:
+        """Describe this file, whatever has become of its name."""
+
 
 class Directory(Protocol):
     """A flat directory of files. Only `path` may be used before `enter`."""
@@ -72,15 +82,25 @@ class Directory(Protocol):
         Raises BlockingIOError if another process holds the lock.
         """
 
-    def names(self) -> list[str]: ...
+    def is_locked(self, name: str) -> bool:
+        """Return whether that name still leads to the file that `lock` has locked."""
+
+    def names(self) -> list[str]:
+        """List the files. One that another program renames meanwhile may be missing: only `has` shows an absence."""
+
+    def has(self, name: str) -> bool:
+        """Return whether there is such a file."""
+
+    def stat(self, name: str) -> Stat | None:
+        """Describe a file; None if there is no such file."""
 
     def free(self) -> int:
         """Return the free space in bytes."""
 
     def size(self, name: str) -> int: ...
 
-    def inode(self, name: str) -> int:
-        """Return a number that differs for any other file which gets that name while this one is open."""
+    def is_at_path(self) -> bool:
+        """Return whether `path` still leads to this directory."""
 
     def is_moved(self) -> bool:
         """Return whether the directory still exists, but its path no longer leads to it."""

@@ -120,7 +120,7 @@ def void_mark(directory: Directory) -> None:
 
 def has_room(directory: Directory) -> bool:
     """Return whether the file has both its blocks, so that a full disk can't fail a write of the mark."""
-    return LOCK in directory.names() and directory.size(LOCK) > MARK_BLOCK_BYTES
+    return directory.has(LOCK) and directory.size(LOCK) > MARK_BLOCK_BYTES
 
 
 def _seed(meta: Meta, run: tuple[int, int]) -> int:

@@ -158,7 +158,7 @@ def reconstruct(
 
 def is_arriving(directory: Directory, instance: int) -> bool:
     """Return whether `DataDir.install` was interrupted with this snapshot, so that the log need not lead to it."""
-    return snapshot_name(instance) + UNFINISHED in directory.names()
+    return directory.has(snapshot_name(instance) + UNFINISHED)
 
 
 def restore(

@@ -58,7 +58,7 @@ def set_aside(directory: Directory) -> None:
         if name == names[0] and file_number(name) is not None:
             directory.sync()  # without its first file the log is never taken for whole again
     directory.sync()
-    if META in directory.names():
+    if directory.has(META):
         directory.rename(META, prefix + META)
     else:
         directory.create(prefix + META).close()
@@ -92,7 +92,7 @@ def set_single_aside(directory: Directory, name: str) -> None:
 
 def move(directory: Directory, old: str, new: str) -> None:
     """Rename a file. One that has the new name is set aside, not replaced."""
-    if new in directory.names():
+    if directory.has(new):
         set_single_aside(directory, new)
         directory.sync()
     directory.rename(old, new)

@@ -57,13 +57,20 @@ class _Uncached(NamedTuple):
 
 def check_files(directory: Directory, meta: Meta, end: int) -> Iterator[int]:
     """Check that no file is missing or cut short, for a log that is written up to `end`."""
-    names, size = directory.names(), meta.segment_bytes
+    size = meta.segment_bytes
     for number in range(end // size, meta.begins.position // size - 1, -1):  # the log must leave the last bad one
-        if (name := file_name(number)) not in names or directory.size(name) != SEGMENT_HEADER_BYTES + size:
-            raise Lost(name, position=(number + 1) * size - 1)
-    if max(snapshots(directory), default=0) < meta.begins.instance:
-        raise Lost(snapshot_name(meta.begins.instance), snapshot=meta.begins.instance)
+        if (found := directory.stat(file_name(number))) is None or found.size != SEGMENT_HEADER_BYTES + size:
+            raise Lost(file_name(number), position=(number + 1) * size - 1)
+    if lost := lost_snapshot(directory, meta.begins.instance):
+        raise lost
     yield from ()
+
+
+def lost_snapshot(directory: Directory, begins: int) -> Lost | None:
+    """Return the loss if no snapshot leads to a log that begins after that instance."""
+    if not begins or directory.has(snapshot_name(begins)) or max(snapshots(directory), default=0) > begins:
+        return None
+    return Lost(snapshot_name(begins), snapshot=begins)
 
 
 def check_log(directory: Directory, meta: Meta, position: int, end: int) -> Iterator[int]:

@@ -159,7 +159,7 @@ def drop_unused(directory: Directory, begins: int, loaded: int) -> None:
     """
     for instance in snapshots(directory):
         name = snapshot_name(instance)
-        is_marked = name + UNFINISHED in directory.names()  # see `DataDir.install`
+        is_marked = directory.has(name + UNFINISHED)  # see `DataDir.install`
         if instance > loaded and is_marked:
             directory.rename(name, name + ARRIVING)
             directory.sync()  # before the marker file goes

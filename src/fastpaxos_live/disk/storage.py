@@ -26,7 +26,7 @@ from errno import EAGAIN, ENOMEM, ENOSPC
 from math import inf
 
 from ..spec.limits import SMALL_GROUP_BYTES, ZEROS_AHEAD_BYTES
-from .files import EXHAUSTED, PASSING, TRANSIENT, UNFINISHED, Directory, File, LostState
+from .files import EXHAUSTED, PASSING, TRANSIENT, UNFINISHED, Directory, File, LostState, Stat
 from .log_mark import LogMark
 from .recovery import Recovery
 from .removal import remove_replaced, remove_unfinished, remove_unused
@@ -84,6 +84,10 @@ class Storage:
         self.ahead = 0
         self.zeroes_ahead = False  # of small groups: for callers that sync each group in allocated files
         self.mark: LogMark | None = None  # of a replica that runs; each sync advances it
+        # The inode of the file with a number that has got the writes of this run, from the descriptor that wrote them.
+        # 0: that file was cut short meanwhile. None: it is unknown. A writer with its own descriptors replaces this.
+        self._written_to: dict[int, int] = {}
+        self.inode_of: Callable[[int], int | None] = self._written_to.get
         self._written = 0  # the end of the last group
         self._usual_bytes = 0  # of a group, smoothed
         self._zeroed = 0  # zeros were written ahead of the log up to this position
@@ -144,6 +148,9 @@ class Storage:
         self.first = position // self.segment_bytes  # first: a read that finds no file any more sees why
         for files in (self._made, self._reading):  # a file keeps its blocks while it is open
             _close(files, self.first)
+        for number in list(self._written_to):
+            if number < self.first:
+                self._written_to.pop(number, None)
         for name in sorted(self.directory.names()):
             number = file_number(name)
             if number is not None and number < self.first:
@@ -203,11 +210,22 @@ class Storage:
         view = memoryview(data)
         for piece, file in zip(parts, files, strict=True):
             self._dirty.add(piece.number)
-            file.pwrite(view[: piece.size], piece.offset)
+            self._put(piece, file, view[: piece.size])
             view = view[piece.size :]
         self._written = position + len(data)
         if self.zeroes_ahead:
             self._zero_ahead(parts[-1].number, position + len(data), len(data))
+
+    def _put(self, piece: Piece, file: File, data: bytes | memoryview) -> None:
+        fills = piece.offset + piece.size == SEGMENT_HEADER_BYTES + self.segment_bytes  # which would hide a cut
+        if fills or piece.number not in self._written_to:
+            self._note_inode(piece.number, file)
+        file.pwrite(data, piece.offset)
+
+    def _note_inode(self, number: int, file: File) -> None:
+        inode, size = file.stat()
+        if self._written_to.get(number) != 0:
+            self._written_to[number] = inode if size == SEGMENT_HEADER_BYTES + self.segment_bytes else 0
 
     def _forget_lost(self, position: int, size: int) -> None:
         # A prepared file may wait for days. If it was removed meanwhile, it is made again for its first group.
@@ -218,20 +236,13 @@ class Storage:
                     self._give_up(file_name(self.files) + UNFINISHED)
                     for later in range(number, self.files):
                         self._inodes.pop(later, None)
+                        self._written_to.pop(later, None)
                         if later in self._made:
                             self._made.pop(later).close()
                     self.files = number
 
     def _is_lost(self, number: int, inode: int) -> bool:
-        name, size = file_name(number), SEGMENT_HEADER_BYTES + self.segment_bytes
-        try:
-            return self.directory.inode(name) != inode or self.directory.size(name) != size
-        except FileNotFoundError:
-            return True
-
-    def _note_made(self, number: int) -> None:
-        if hasattr(self.directory, "inode"):  # a directory that was written for 0.6.0 lacks it
-            self._inodes[number] = self.directory.inode(file_name(number))
+        return self.directory.stat(file_name(number)) != Stat(inode, SEGMENT_HEADER_BYTES + self.segment_bytes)
 
     def _zero_ahead(self, number: int, end: int, size: int) -> None:
         # The log ends in the file with this number, after a group of that size.
@@ -240,7 +251,7 @@ class Storage:
             start = max(self._zeroed, end)
             self._zeroed = min(start + ZEROS_AHEAD_BYTES, (number + 1) * self.segment_bytes)
             for piece in pieces(start, self._zeroed - start, self.segment_bytes):
-                self._open[number].pwrite(bytes(piece.size), piece.offset)
+                self._put(piece, self._open[number], bytes(piece.size))
 
     def sync(self) -> None:
         """Make everything written so far durable, older files first: a log must not have holes."""
@@ -269,15 +280,18 @@ class Storage:
         for number in range(position // self.segment_bytes, self.files):
             if number not in self._made and number not in self._open:
                 self._made[number] = self.directory.open(file_name(number))
-            self._note_made(number)
+            file = self._made.get(number) or self._open[number]
+            self._inodes[number] = file.stat().inode
+            if number == position // self.segment_bytes:
+                self._note_inode(number, file)
 
     def prepare(self, number: int) -> None:
         """Create the missing files up to that number, each complete and durable. Raises NoSpace."""
         with self._preparing:
             while self.files <= number:
                 try:
-                    self._made[self.files] = self._make(self.files)
-                    self._note_made(self.files)
+                    file = self._made[self.files] = self._make(self.files)
+                    self._inodes[self.files] = file.stat().inode
                 except OSError as error:
                     if error.errno in PASSING:
                         raise NoSpace(error.errno, error.strerror) from None

@@ -40,7 +40,7 @@ class KeptDirectory(OsDirectory):
 
     def lock(self, name: str) -> None:
         """Take the lock, unless it is held."""
-        if self._lock < 0:
+        if not self.is_locked(name):
             super().lock(name)
 
     def descriptors(self) -> list[int]:

@@ -84,7 +84,7 @@ class Headroom:
         unfinished = [name for name in names if name.endswith(UNFINISHED)]
         # The log's unfinished file counts as free: the writer gives that up for the headroom.
         begun = [name for name in unfinished if file_number(name.removesuffix(UNFINISHED)) is not None]
-        free, removable = sum(map(directory.size, begun)) + directory.free(), 0
+        free, removable = sum(found.size for found in map(directory.stat, begun) if found) + directory.free(), 0
         with suppress(FileNotFoundError):  # they are being removed; the measurement after that has the result
             older = [snapshot_name(instance) for instance in snapshots(directory)[1:]]
             older += [name for name in names if name.endswith(OBSOLETE)]

@@ -6,13 +6,14 @@ but what `meta.json` records as replaced.
 
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
+from errno import ENOENT
 from math import inf
 
 from ..disk.compaction import log_end
 from ..disk.files import TRANSIENT
-from ..disk.names import snapshots
-from ..disk.presence import Presence
-from ..disk.scrub import Damaged, Lost
+from ..disk.names import snapshot_name
+from ..disk.presence import Copy, Look, Presence
+from ..disk.scrub import Damaged, Lost, lost_snapshot
 from ..disk.segments import file_name, pieces
 from .context import Context
 from .exits import reason_of
@@ -35,9 +36,13 @@ class Healer:
 
     async def is_current(self, damage: Damaged, thread: str) -> bool:
         """Return whether a start needs that place: a file that a compaction removes looks damaged. Raises OSError."""
-        kept = await self._context.run(snapshots, self._data_dir.directory, thread=thread)
-        begins = self._data_dir.meta.begins
-        return damage.snapshot in kept or damage.position >= begins.position or max(kept, default=0) < begins.instance
+        directory, instance = self._data_dir.directory, self._data_dir.meta.begins.instance
+
+        def is_snapshot_concerned() -> bool:
+            return directory.has(snapshot_name(damage.snapshot)) or lost_snapshot(directory, instance) is not None
+
+        is_concerned = await self._context.run(is_snapshot_concerned, thread=thread)
+        return is_concerned or damage.position >= self._data_dir.meta.begins.position
 
     def report(self, damage: Damaged) -> None:
         """Begin the cure, unless that of another damage covers this one, or will let it be found again."""
@@ -112,7 +117,7 @@ class FileWatch:
     def __init__(self, context: Context, health: Health, healer: Healer, snapshots: Snapshots) -> None:
         self._context, self._health, self._healer, self._snapshots = context, health, healer, snapshots
         self._replica = context.replica
-        self._presence = Presence(context.data_dir, context.storage)
+        self._presence = Presence(context.data_dir, context.storage, self._replica.durable_position())
         self._is_unlinked = False  # the log's open file is lost, and no other can be made
         self._skipped = -1  # a position in the last file that the log has left since it was lost
         self._woken, self._checked = Event(), Event()  # the second one is set after the next check
@@ -123,8 +128,12 @@ class FileWatch:
         while True:
             checked, self._checked = self._checked, Event()
             self._woken.clear()
-            with suppress(OSError, MemoryError, RuntimeError):  # a file is just being removed, or resources are short
-                await self._check()
+            with suppress(MemoryError, RuntimeError):  # resources are short
+                try:
+                    await self._check()
+                except OSError as error:
+                    if error.errno not in TRANSIENT | {ENOENT}:  # a file may just be being removed
+                        await self._note(f"its files can't be checked: {reason_of(error)}"[:TEXT_MAX], is_unlinked=True)
             checked.set()
             await self._woken.wait(self._context.limits.files_check_s)
 
@@ -132,23 +141,34 @@ class FileWatch:
         self._woken.set()
         await self._checked.wait()
 
-    def _look(self, position: int) -> tuple[bool, tuple[Damaged | None, bool]]:
+    def _look(self, position: int) -> tuple[bool, Look]:
         # One job, since the way to a thread and back costs more than both looks.
         return self._context.data_dir.directory.is_moved(), self._presence.look(position)
 
     async def _check(self) -> None:
         context, healer, healed = self._context, self._healer, self._health.healed
-        is_moved, (damage, lacks_small) = await context.run(self._look, self._replica.durable_position())
+        is_moved, (damage, copy, lacks_small) = await context.run(self._look, self._replica.durable_position())
         self._note_moved(is_moved)
         if damage is not None and await healer.is_current(damage, ANY_THREAD) and healed == self._health.healed:
             healer.report(damage)
+        if copy is not None and healer.damage is None:
+            await self._check_copy(copy)
         is_open_lost = healer.damage is not None and healer.damage.position >= self._replica.durable_position()
         failure = await self._remake(lacks_small) if lacks_small or is_open_lost else ""
         if is_open_lost and not failure and not await self._may_skip():
             failure = "its disk has no room for a new file"
-        self._note(failure, is_unlinked=is_open_lost and bool(failure))
+        await self._note(failure, is_unlinked=is_open_lost and bool(failure))
         if is_open_lost and not failure and healer.damage is not None:
             self._skip(healer.damage.position)
+
+    async def _check_copy(self, copy: Copy) -> None:
+        steps = self._presence.check_copy(copy)
+        try:
+            while await self._context.run(next, steps, 0):
+                pass
+        except Damaged as damage:
+            if await self._healer.is_current(damage, ANY_THREAD):
+                self._healer.report(max(self._presence.loss_of(copy.number), damage, key=lambda each: each.position))
 
     async def _may_skip(self) -> bool:
         # A log that waits for its next file takes no promise, either. So the cell could get no master for a backup.
@@ -160,6 +180,8 @@ class FileWatch:
         try:
             await self._context.run(self._presence.remake)
         except FileNotFoundError:
+            if await self._context.run(self._context.data_dir.directory.is_at_path):
+                raise  # only a new file was removed, so the next check tries again
             return "its data directory is gone"
         except BlockingIOError:
             return "another process has locked its data directory"
@@ -172,7 +194,7 @@ class FileWatch:
             self._health.healed += 1
         return ""
 
-    def _note(self, failure: str, *, is_unlinked: bool) -> None:
+    async def _note(self, failure: str, *, is_unlinked: bool) -> None:
         context = self._context
         if failure != self._health.lost_files:
             self._health.lost_files = failure
@@ -184,7 +206,10 @@ class FileWatch:
                     directory=context.data_dir.directory.path,
                 )
         if is_unlinked != self._is_unlinked:
+            if is_unlinked:
+                await self._health.give_way()  # first, so that writes wait for the successor, and get no error
             self._is_unlinked = is_unlinked
+            self._health.explain_refusals()
             self._replica.note_unlinked(is_unlinked)
             context.touch()
 

@@ -96,6 +96,7 @@ class Health:
         self._told_at = LONG_AGO
         self._verdict: tuple[Evidence, Assessment] | None = None  # the last one, and on what it rests
         self._outage = ""
+        self._blames_loss = False
         self._logged: int | None = None  # the number that the log has last stated, in this mastership
         self._number, self._number_at = 0, 0  # the present one, and since when
 
@@ -134,6 +135,20 @@ class Health:
             now = self._context.runtime.boot_us()
             self._send(self._facts(self._replica.status(), now), [id], now)
 
+    async def give_way(self) -> None:
+        """Hand over at once, if this replica is the master and has a fit successor: its log is lost."""
+        status, now = self._replica.status(), self._context.runtime.boot_us()
+        await self._sickness.leave(self._facts(status, now), self._fresh(status, now))
+
+    def explain_refusals(self) -> None:
+        """Tell the replica whether lost files are the reason when its log, or that of its peers, takes no entry."""
+        is_lost = bool(self.lost_files)
+        if not is_lost and any(each.facts and each.facts.lost_files for each in self._contacts.values()):
+            is_lost = not self._replica.status()["disk_full"] and any(f.lost_files for f in self.peer_facts().values())
+        if is_lost != self._blames_loss:
+            self._blames_loss = is_lost
+            self._replica.note_disk_lost(is_lost)
+
     def _lacks_space(self) -> bool:
         """Return whether full disks stop the cell's writes, or soon will: this replica's, or too many of the others."""
         status, seats = self._replica.status(), self._context.roster.seats
@@ -153,6 +168,7 @@ class Health:
             self._timekeeper.look(status, now)
             facts, fresh = self._facts(status, now), self._fresh(status, now)
             self._sickness.look(facts, fresh)
+            self.explain_refusals()
             self.on_master_login(fresh[facts.master].login if facts.master in fresh else 0)
             dismissal.look(status, facts, fresh)
             # No peer waits for the facts of a sole member, and it has no successor.

@@ -59,11 +59,18 @@ class Sickness:
                 self._attempts[reason] = _Attempt(now, min(rest_s, limits.rest_s_max))
             self._context.spawn(self._give_way, successor, reason, earlier)
 
-    async def _give_way(self, successor: int, reason: str, earlier: dict[str, _Attempt]) -> None:
+    async def leave(self, own: Facts, peers: Mapping[int, Facts]) -> None:
+        """Make one attempt now, for a log that is lost. If that fails, `look` goes on trying."""
+        if successor := _successor(own, peers):
+            await self._give_way(successor, DISK_LOST, self._attempts, timeout_s=0)
+
+    async def _give_way(
+        self, successor: int, reason: str, earlier: dict[str, _Attempt], timeout_s: float | None = None
+    ) -> None:
         log = self._context.log
         log.warning(f"the master hands over, since {reason}")
         try:
-            await hand_over(self._context, successor)
+            await hand_over(self._context, successor, timeout_s)
         except HandOverFailed as error:
             if error.reason != HAND_RELEASED:
                 self._attempts = earlier

@@ -13,6 +13,8 @@ from threading import Lock
 
 import structlog
 
+from ..disk.files import Stat
+
 RENAME_EXCHANGE = 2  # flag of Linux's renameat2
 # See ioctl_iflags(2). The numbers say that the argument is a long, but the kernel takes an int.
 FS_IOC_GETFLAGS = 2 << 30 | struct.calcsize("l") << 16 | ord("f") << 8 | 1
@@ -75,6 +77,10 @@ class OsFile:
         """Call fdatasync, which syncs the size with the data."""
         os.fdatasync(self._file)
 
+    def stat(self) -> Stat:
+        """See `File`."""
+        return _stat(os.fstat(self._file))
+
     def close(self) -> None:
         """See `File`."""
         self._directory.close_file(self._file)
@@ -95,6 +101,7 @@ class OsDirectory:
         self._lock = -1
         self._spares: list[int] = []
         self._sparing = Lock()  # if two threads closed the same descriptor, the second could close another file
+        self._naming = Lock()  # threads share one position in the directory, and a listing may miss a renamed file
 
     def spare(self) -> None:
         """Take the spare descriptors, as far as any are free."""
@@ -141,14 +148,36 @@ class OsDirectory:
         if self._lock >= 0:  # its file was removed
             former, self._lock = self._lock, -1
             os.close(former)
-        self._lock = self._open(name, os.O_CREAT)
-        fcntl.flock(self._lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        file = self._open(name, os.O_CREAT)
+        try:
+            fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except OSError:
+            os.close(file)
+            raise
+        self._lock = file
         _write_in_place(self._lock)  # it holds the log's mark, and is older than the directory's flag
+
+    def is_locked(self, name: str) -> bool:
+        """See `Directory`."""
+        named = self.stat(name)
+        return self._lock >= 0 and named is not None and named.inode == os.fstat(self._lock).st_ino
 
     def names(self) -> list[str]:
         """See `Directory`."""
-        with self._sparing:  # all threads would share one position in the directory
+        with self._naming:
+            os.lseek(self._directory, 0, os.SEEK_SET)  # btrfs lists only what existed at the last rewind
             return os.listdir(self._directory)
+
+    def has(self, name: str) -> bool:
+        """See `Directory`."""
+        return self.stat(name) is not None
+
+    def stat(self, name: str) -> Stat | None:
+        """See `Directory`."""
+        try:
+            return _stat(os.stat(name, dir_fd=self._directory))
+        except FileNotFoundError:
+            return None
 
     def free(self) -> int:
         """See `Directory`."""
@@ -159,18 +188,16 @@ class OsDirectory:
         """See `Directory`."""
         return os.stat(name, dir_fd=self._directory).st_size
 
-    def inode(self, name: str) -> int:
+    def is_at_path(self) -> bool:
         """See `Directory`."""
-        return os.stat(name, dir_fd=self._directory).st_ino
+        try:
+            return os.path.samestat(Path(self.path).stat(), os.fstat(self._directory))
+        except (FileNotFoundError, NotADirectoryError, PermissionError):
+            return False
 
     def is_moved(self) -> bool:
         """See `Directory`."""
-        try:
-            named = Path(self.path).stat()
-        except (FileNotFoundError, NotADirectoryError, PermissionError):
-            named = None
-        held = os.fstat(self._directory)
-        return held.st_nlink > 0 and not (named and os.path.samestat(named, held))
+        return not self.is_at_path() and os.fstat(self._directory).st_nlink > 0
 
     def open(self, name: str) -> OsFile:
         """See `Directory`."""
@@ -198,15 +225,17 @@ class OsDirectory:
 
     def rename(self, old: str, new: str) -> None:
         """See `Directory`."""
-        os.rename(old, new, src_dir_fd=self._directory, dst_dir_fd=self._directory)
+        with self._naming:
+            os.rename(old, new, src_dir_fd=self._directory, dst_dir_fd=self._directory)
 
     def exchange(self, one: str, other: str) -> None:
         """See `Directory`."""
         libc = ctypes.CDLL(None, use_errno=True)
         if not hasattr(libc, "renameat2"):
             raise OSError(errno.ENOSYS, os.strerror(errno.ENOSYS))
-        if libc.renameat2(self._directory, one.encode(), self._directory, other.encode(), RENAME_EXCHANGE):
-            raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
+        with self._naming:
+            if libc.renameat2(self._directory, one.encode(), self._directory, other.encode(), RENAME_EXCHANGE):
+                raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
 
     def unlink(self, name: str) -> None:
         """See `Directory`."""
@@ -218,7 +247,7 @@ class OsDirectory:
 
     def close(self) -> None:
         """See `Directory`."""
-        with self._sparing:
+        with self._naming, self._sparing:
             for file in (self._lock, *self._spares, self._directory):
                 if file >= 0:
                     os.close(file)
@@ -238,6 +267,10 @@ class ReadOnlyDirectory(OsDirectory):
         with suppress(FileNotFoundError):
             self._lock = self._open(name, 0)
             fcntl.flock(self._lock, fcntl.LOCK_SH | fcntl.LOCK_NB)
+
+
+def _stat(found: os.stat_result) -> Stat:
+    return Stat(found.st_ino, found.st_size)
 
 
 def _flags(file: int) -> int:

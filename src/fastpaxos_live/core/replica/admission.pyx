@@ -284,7 +284,7 @@ cdef bint defer_write(ReplicaState *replica, Client *c, WriteVerdict verdict) no
     if verdict == WRITE_AT_REPLICA:
         return replica_refuse(replica, c, REPLY_ERR_REPLICA)
     if verdict == WRITE_LACKS_DISK:
-        return replica_refuse(replica, c, clustering_refusal(replica, request_op(c), ERR_DISK_FULL))
+        return replica_refuse(replica, c, clustering_refusal(replica, request_op(c), replica_disk_error(replica)))
     if verdict == WRITE_LACKS_MEMORY:
         return replica_refuse_memory(replica, c)
     if verdict == WRITE_TOO_HUGE:

@@ -419,13 +419,15 @@ cdef inline void client_reply_done(ReplicaState *replica, Client *c) noexcept no
 
 
 # Failures.
-cdef inline const char *hook_error(const Batch *b, const Hook *hook, int reason, size_t *size) noexcept nogil:
+cdef inline const char *hook_error(
+    const ReplicaState *replica, const Batch *b, const Hook *hook, int reason, size_t *size
+) noexcept nogil:
     # Return the reply of a hook whose batch has no effect.
     cdef const char *text
     if hook.kind == LITERAL_HOOK:
         size[0] = hook.size
         return b.extra.data + hook.offset
-    text = ERR_DISK_FULL if reason == DISK_FULL else ERR_NOT_DONE[reason]
+    text = replica_disk_error(replica) if reason == DISK_FULL else ERR_NOT_DONE[reason]
     size[0] = strlen(text)
     return text
 
@@ -436,7 +438,7 @@ cdef void replica_fail(ReplicaState *replica, Batch *b) noexcept nogil:
     cdef size_t i, size
     cdef const char *reply
     for i in range(batch_hook_count(b)):
-        reply = hook_error(b, &hooks[i], MASTER_CHANGED, &size)
+        reply = hook_error(replica, b, &hooks[i], MASTER_CHANGED, &size)
         client_write(hooks[i].client, reply, size)
         client_reply_done(replica, hooks[i].client)
 
@@ -460,7 +462,7 @@ cdef void replica_fail_open(ReplicaState *replica, int reason) noexcept nogil:
             hooks[i].client.writes -= 1
         replica_let_go(replica, hooks[i].client)   # in place of an error, at which many clients give up
     for i in range(count):
-        reply = hook_error(b, &hooks[i], reason, &size)
+        reply = hook_error(replica, b, &hooks[i], reason, &size)
         if reason == DISK_FULL and hooks[i].kind == READ_HOOK:
             replica_read_despite_full_disk(replica, &hooks[i], last, b.extra.data + hooks[i].offset)
         elif hooks[i].client.pending and last != NULL:
@@ -482,7 +484,7 @@ cdef void replica_read_despite_full_disk(
     if c.pending and last != NULL:
         batch_hook(last, LATE_READ_HOOK, c, hook.command, op, hook.size)
     elif db_reads_expired(&replica.dbs, op, replica_master_ms(replica)):
-        client_write_text(c, ERR_DISK_FULL)   # its key has expired, and the log time can't advance
+        client_write_text(c, replica_disk_error(replica))   # its key has expired, and the log time can't advance
     else:
         replica_answer_read(replica, c, hook.command, op, hook.size, replica_shown_ms(replica), True)
 

@@ -67,7 +67,7 @@ cdef bint replica_read_through_log(ReplicaState *replica, Client *c) noexcept no
     # Answer the read after a log entry that advances the log time.
     debug_expect(replica_serving(replica), b"only the master advances the log time")
     if log_full_for(&replica.log, batch_size(replica.open), LEFT_BY_READS):
-        return replica_refuse(replica, c, ERR_DISK_FULL)
+        return replica_refuse(replica, c, replica_disk_error(replica))
     if clustering_holds_time(replica) or not admit_deferred_read(replica, c, replica.open, READ_HOOK):
         if DUE_TAKES_LONG[db_op_code(request_op(c))]:   # db_reads_expired has listed its keys
             replica_charge(replica, db_reply_bound(&replica.dbs, request_op(c), &NO_GROWTHS))
@@ -90,7 +90,7 @@ cdef bint replica_keys(ReplicaState *replica, Client *c) noexcept nogil:
     keys_resume(replica, c, &listing)
     if db_reads_expired(&replica.dbs, request_op(c), listing.clock_ms):
         if log_full_for(&replica.log, batch_size(replica.open), LEFT_BY_READS):
-            return replica_refuse(replica, c, ERR_DISK_FULL)
+            return replica_refuse(replica, c, replica_disk_error(replica))
         return replica_wait_for_expiry(replica, c)
     if db_is_replica(&replica.dbs):
         replica.dbs.shared.time_ms = replica_stamp_ms(replica)

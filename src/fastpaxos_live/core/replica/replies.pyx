@@ -27,6 +27,7 @@ cdef extern from *:
     const char **ERR_UNKNOWN
 
 cdef const char *ERR_DISK_FULL = b"-ERR disk full, nothing was done\r\n"
+cdef const char *ERR_DISK_LOST = b"-ERR disk lost, nothing was done\r\n"
 
 
 # Writing replies.
@@ -38,6 +39,11 @@ cdef inline Buf *client_begin_reply(Client *c) noexcept nogil:
     debug_expect(not host_away(c), b"a local reply must not overtake forwarded ones")
     c.replies += 1
     return &c.output
+
+
+cdef inline const char *replica_disk_error(const ReplicaState *replica) noexcept nogil:
+    # Return the reply to a request that the log can't take.
+    return ERR_DISK_LOST if replica.is_disk_lost else ERR_DISK_FULL
 
 
 cdef inline void client_write_last(Client *c, const char *reply, size_t size) noexcept nogil:

@@ -286,7 +286,7 @@ cdef class Workspace:
             reply = <bytes>REPLY_ERR_OVERSHOOT
         elif replica_lacks_disk_from(self.replica, self.first):
             self.rewind()
-            reply = <bytes>ERR_DISK_FULL
+            reply = <bytes>replica_disk_error(self.replica)
         elif has_ceilings and reply and eviction_passes(self.replica, c, gained, self.scratch.peaks):
             self.rewind()
             reply = b""

@@ -255,6 +255,9 @@ class Replica(LogInterface, ReplicaTools, ReplicaCluster):
             raise ValueError("the error is too long")
         self.admission.outage = error
 
+    def note_disk_lost(self, is_lost: bool) -> None:
+        self.admission.batches.is_disk_lost = is_lost
+
     def refuse_requests(self) -> None:
         self.requests.is_stopping = self.blocking._is_stopping = True
         self.pause_clients(PAUSE_NONE)

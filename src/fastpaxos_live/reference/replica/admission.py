@@ -105,7 +105,7 @@ from .client import (
 from .clock import Clock
 from .forward import Forwarding
 from .marks import mark_write
-from .replies import CLOSED, ERR_DISK_FULL, ERR_NOT_DONE, MASTER_CHANGED, NOT_READ, TIMED_OUT, Replies
+from .replies import CLOSED, ERR_NOT_DONE, MASTER_CHANGED, NOT_READ, TIMED_OUT, Replies
 from .room import RoomQueue
 from .watched_keys import renew
 
@@ -348,7 +348,7 @@ class Admission:
             case _Write.AT_REPLICA:
                 return self.refuse(client, ERR_REPLICA)
             case _Write.LACKS_DISK:
-                return self.refuse(client, self._clustering.refusal(client.data) or ERR_DISK_FULL)
+                return self.refuse(client, self._clustering.refusal(client.data) or self.batches.disk_error())
             case _Write.LACKS_MEMORY:
                 return self._refuse_memory(client)
             case _Write.TOO_HUGE:

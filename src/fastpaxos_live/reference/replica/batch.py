@@ -18,7 +18,7 @@ from .clock import Clock
 from .clustering import Clustering
 from .counts import Counts
 from .marks import Applier, marks_of
-from .replies import DISK_FULL, ERR_DISK_FULL, ERR_NOT_DONE, MASTER_CHANGED, TIMED_OUT, Replies
+from .replies import DISK_FULL, ERR_DISK_FULL, ERR_DISK_LOST, ERR_NOT_DONE, MASTER_CHANGED, TIMED_OUT, Replies
 
 
 class Batches:
@@ -44,6 +44,7 @@ class Batches:
         self._owes_lag = False  # the epoch began below LEVEL_LAG, so its entry lacks the bound of the clock's lag
         self._lag_at = 0  # the instance of the entry that has it instead
         self.operations = 0  # applied
+        self.is_disk_lost = False  # the log lacks files, and not space
         self._evict: Callable[[Batch], None] = lambda batch: None  # `Eviction` sets it
         self._clustering = Clustering(config, log, dbs)
 
@@ -51,6 +52,10 @@ class Batches:
     def is_disk_full(self, more: int = 0, left: int = LEFT_BY_WRITES) -> bool:
         """Return whether the disks lack space for the open batch with `more` bytes."""
         return self.log.full(len(self.open.body) + self.open._marks_bytes + more, left)
+
+    def disk_error(self) -> bytes:
+        """Return the reply to a request that the log can't take."""
+        return ERR_DISK_LOST if self.is_disk_lost else ERR_DISK_FULL
 
     def growths(self) -> list[Growth]:
         """Return the growth of each batch that may be applied before the next operation; the open one is last."""
@@ -231,13 +236,14 @@ class Batches:
         """
         last = self.in_flight[max(self.in_flight)] if self.in_flight else None
         batch, self.open = self.open, Batch()
+        error = self.disk_error() if reason == DISK_FULL else ERR_NOT_DONE[reason]
         for kind, client, _, _ in batch.hooks:
             client.pending -= 1
             if kind in (WRITE_HOOK, SCRIPT_HOOK) and client.writes:
                 client.writes -= 1
             self.replies.let_go(client)  # in place of an error, at which many clients give up
         for kind, client, command, data in batch.hooks:
-            reply = data if kind == LITERAL_HOOK else ERR_NOT_DONE[reason]
+            reply = data if kind == LITERAL_HOOK else error
             if reason == DISK_FULL and kind == READ_HOOK:
                 self._read_despite_full_disk(client, command, last, data)
             elif client.pending and last is not None:
@@ -251,7 +257,7 @@ class Batches:
         if client.pending and last is not None:
             last.hook(LATE_READ_HOOK, client, command, data)
         elif reads_expired(self.dbs, data, 0, self.clock.master_ms()):
-            client.write(ERR_DISK_FULL)  # its key has expired, and the log time can't advance
+            client.write(self.disk_error())  # its key has expired, and the log time can't advance
         else:
             self.replies.read(client, command, data, self.clock.shown_ms(), hold=True)
 

@@ -15,7 +15,7 @@ from .batch import Batches
 from .client import _WAITS_TURN, LATE_READ_HOOK, READ_HOOK, Client, Clients, Listing, Scheduler, is_exec
 from .clock import Clock
 from .forward import Forwarding
-from .replies import ERR_DISK_FULL, MASTER_CHANGED, TIMED_OUT, Replies
+from .replies import MASTER_CHANGED, TIMED_OUT, Replies
 from .watched_keys import renew
 
 
@@ -82,7 +82,7 @@ class Reads:
     def _read_through_log(self, client: Client) -> bool:
         # Answers the read after a log entry that advances the log time.
         if self.batches.is_disk_full(left=LEFT_BY_READS):
-            return self.admission.refuse(client, ERR_DISK_FULL)
+            return self.admission.refuse(client, self.batches.disk_error())
         if self.batches._holds_time() or not self.admission.admit_deferred_read(client, self.batches.open, READ_HOOK):
             if op_code(client.data, 0) in DUE_TAKES_LONG:  # `reads_expired` has listed its keys
                 self.scheduler.charge(reply_bound(self.dbs, client.data))
@@ -103,7 +103,7 @@ class Reads:
             listing = client.listing = Listing(shared.epoch, self.clock.master_ms(), now)
         if reads_expired(self.dbs, client.data, 0, listing.clock_ms):
             if self.batches.is_disk_full(left=LEFT_BY_READS):
-                return self.admission.refuse(client, ERR_DISK_FULL)
+                return self.admission.refuse(client, self.batches.disk_error())
             return self.admission.wait_for_expiry(client)
         [(pattern, _)] = op_decode(client.data, 0).items
         with seen_at(self.dbs, self.clock._stamp_ms() if is_replica(self.dbs) else shared.time_ms):

@@ -29,7 +29,8 @@ REASONS = (
     b"the replies were not taken", b"the replica has closed this connection",
 )  # fmt: skip
 ERR_DISK_FULL = b"-ERR disk full, nothing was done\r\n"
-ERR_NOT_DONE = (*(b"-TRYAGAIN %b, nothing was done\r\n" % reason for reason in REASONS), ERR_DISK_FULL)
+ERR_DISK_LOST = b"-ERR disk lost, nothing was done\r\n"
+ERR_NOT_DONE = tuple(b"-TRYAGAIN %b, nothing was done\r\n" % reason for reason in REASONS)
 ERR_UNKNOWN = tuple(b"-UNKNOWN %b, it is not known whether this was done\r\n" % reason for reason in REASONS)
 
 

@@ -46,7 +46,6 @@ from .long_steps import ANNOUNCED, READY, LongSteps
 from .marks import mark_script, mark_write
 from .readers import Readers
 from .reads import _awaits_heartbeat
-from .replies import ERR_DISK_FULL
 from .watched_keys import renew
 from .workspace import Workspace, _Driver
 
@@ -242,7 +241,7 @@ class Scripts:
             reply = ERR_OVERSHOOT
             workspace.undo()
         elif self.admission.lacks_disk_for(bytes(batch.body[first:])):
-            reply = ERR_DISK_FULL
+            reply = self.batches.disk_error()
             workspace.undo()
         elif self.phase == RUNNING and self.admission._passes_ceiling(client, gained, workspace.peaks()):
             reply = b""

@@ -245,6 +245,7 @@ cdef class Edge:
             m.seed, m.position, m.block = mark.seed, mark.position, mark.block
             m.file = writer_open(self.writer.directory, name, O_RDWR | O_CLOEXEC)
             mark.on_reopen = self._reopen_mark
+        self.storage.inode_of = self._inode_of
         self.writer.open_flags = O_RDWR | O_CLOEXEC   # the thread begins with the policy, which adds to these
         error = writer_open_last(self.writer) or writer_create_thread(&self.writer.thread, writer_main, self.writer)
         if error:
@@ -252,6 +253,13 @@ cdef class Edge:
         self.started = True
         self.loop.add_reader(self.epoll, self._on_ready)
         self.touch()
+
+    def _inode_of(self, uint64_t number):
+        cdef Inode noted
+        pthread_mutex_lock(&self.writer.lock)
+        noted = self.writer.inodes[number % INODES]
+        pthread_mutex_unlock(&self.writer.lock)
+        return noted.inode if noted.after == number + 1 else None
 
     def _reopen_mark(self):
         # The writer's thread may be using the descriptor, so its number stays.

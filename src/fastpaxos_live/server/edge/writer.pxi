@@ -81,6 +81,10 @@ cdef extern from *:
         if (fstatat(directory, name, &named, 0)) return errno == ENOENT;
         return (uint64_t)named.st_size != size || (file >= 0 && !fstat(file, &held) && named.st_ino != held.st_ino);
     }
+    static uint64_t writer_inode(int file, uint64_t size) {
+        struct stat held;
+        return fstat(file, &held) || (uint64_t)held.st_size != size ? 0 : held.st_ino;
+    }
     static uint64_t writer_clock_us(void) {
         struct timespec now;
         clock_gettime(CLOCK_MONOTONIC, &now);
@@ -143,6 +147,7 @@ cdef extern from *:
     void writer_wake(uint32_t *, pthread_mutex_t *) nogil
     uint64_t writer_free_bytes(int) nogil
     bint writer_is_lost(int, const char *, int, uint64_t) nogil
+    uint64_t writer_inode(int, uint64_t) nogil
     uint64_t writer_clock_us() nogil
     int writer_open(int, const char *, int) nogil
     int writer_pwrite(int, const char *, size_t, uint64_t) nogil
@@ -168,6 +173,7 @@ cdef enum:
     MAPPED_BYTES = 3 * STAGE_BYTES + SEGMENT_HEADER
     BLOCK_BYTES = 4096      # unit of direct writes; divides a segment, and is the size of its header
     FILES_OPEN = 2          # the current file and the one before it
+    INODES = 256            # the last files whose inodes are known
     RETRY_US = 1000000      # before retrying to prepare a file
 
 cdef enum Policy:
@@ -179,6 +185,10 @@ cdef struct SegmentFile:
     int file    # -1: none
     uint64_t number
     bint dirty  # written to since its last sync
+
+cdef struct Inode:  # see `Storage.inode_of`
+    uint64_t after  # the number of the file plus one; 0: none
+    uint64_t inode
 
 cdef struct Syncer:        # the writer's lock guards the first five fields
     uint32_t asleep        # a futex, as the writer's
@@ -227,6 +237,7 @@ cdef struct Writer:
     Policy new_policy
     uint64_t new_interval_us
     bint syncs_marks       # the setting; `mark.syncs` follows it before each group
+    Inode inodes[INODES]   # by the number of the file
     Syncer syncer
     # Constants while the thread runs.
     pthread_t thread
@@ -507,7 +518,20 @@ cdef int writer_file(Writer *w, uint64_t number, SegmentFile **found) noexcept n
     slot.number = number
     slot.dirty = False
     found[0] = slot
-    return writer_fail(w, b"open of a log file", errno) if slot.file < 0 else 0
+    if slot.file < 0:
+        return writer_fail(w, b"open of a log file", errno)
+    writer_note_inode(w, slot.file, number)
+    return 0
+
+
+cdef void writer_note_inode(Writer *w, int file, uint64_t number) noexcept nogil:
+    # Note which file gets the writes, before the first one and before any that could hide that it was cut short.
+    cdef uint64_t inode = writer_inode(file, SEGMENT_HEADER + w.segment_bytes)
+    cdef Inode *noted = &w.inodes[number % INODES]
+    pthread_mutex_lock(&w.lock)
+    if noted.after != number + 1 or noted.inode:
+        noted.after, noted.inode = number + 1, inode
+    pthread_mutex_unlock(&w.lock)
 
 
 cdef int writer_open_last(Writer *w) noexcept nogil:
@@ -560,6 +584,8 @@ cdef int writer_zero_ahead(Writer *w, SegmentFile *file) noexcept nogil:
     if w.usual_bytes >= SMALL_GROUP_BYTES or w.zeroed >= w.end + SMALL_GROUP_BYTES:
         return 0
     w.zeroed = min(start + ZEROS_AHEAD_BYTES, begins + w.segment_bytes)
+    if start < w.zeroed == begins + w.segment_bytes:
+        writer_note_inode(w, file.file, file.number)
     return writer_pwrite(file.file, w.zeros, w.zeroed - start, SEGMENT_HEADER + start - begins)
 
 
@@ -577,6 +603,8 @@ cdef int writer_write(Writer *w) noexcept nogil:
             return error
         part = min(end - position, w.segment_bytes - position % w.segment_bytes)
         file.dirty = True
+        if position % w.segment_bytes + part + BLOCK_BYTES > w.segment_bytes:
+            writer_note_inode(w, file.file, file.number)
         error = writer_put(w, file.file, data, part, position)
         if error:
             return writer_fail(w, b"write of the log", error)

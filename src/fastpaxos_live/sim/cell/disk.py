@@ -13,6 +13,7 @@ from errno import EIO, ENOENT, ENOSPC
 from functools import lru_cache
 from random import Random
 
+from ...disk.files import Stat
 from ...spec.limits import SECTOR_BYTES as SECTOR
 from ..checks.invariants import Violation
 
@@ -29,10 +30,11 @@ class Died(Exception):
 class SimFile:
     """A file, open or not. A process must not use a file that it removed: another file may have its name by then."""
 
-    __slots__ = ("data", "removed", "unreadable", "_dirty", "_disk", "_lost", "_size")
+    __slots__ = ("data", "removed", "unreadable", "_dirty", "_disk", "_inode", "_lost", "_size")
 
     def __init__(self, disk: "Disk") -> None:
         self._disk = disk
+        self._inode = disk.inodes = disk.inodes + 1
         self.data = bytearray()  # content that a read returns
         self.removed = ""  # the name that it had when its own process removed it
         self.unreadable = -1  # offset of a byte that the disk can't read
@@ -96,6 +98,10 @@ class SimFile:
                         self._lost.pop(sector, None)
         self._dirty.clear()
         self._size = len(self.data)
+
+    def stat(self) -> Stat:
+        """See `File`."""
+        return Stat(self._inode, len(self.data))
 
     def close(self) -> None:
         """See `File`."""
@@ -192,6 +198,8 @@ class Disk:
         self.capacity = capacity  # bytes; 0: no limit
         self.block_bytes = block_bytes  # a power cut during a write may destroy up to this much
         self.files: dict[str, SimFile] = {}  # in the page cache
+        self.inodes = 0  # files made so far
+        self.unlisted: set[str] = set()  # names that `names` misses
         self.trouble: Trouble | None = None
         self._injected = 0  # errors that `trouble` has returned
         self.watch: Callable[[Disk], None] | None = None  # called after a process has renamed a file
@@ -259,6 +267,11 @@ class Disk:
         self._kept = dict(self.files)  # a rename that is durable in part could leave one file with two names
         self._changes = [{} for _ in self._changes]
 
+    def replace(self, name: str, data: bytes) -> None:
+        """Give the name to another file with this content, as rsync does; a process keeps the one that it has open."""
+        self.lose([name])
+        self.put(name, data)
+
     # --- Directory
     def enter(self, *, make: bool) -> None:
         """See `Directory`."""
@@ -278,17 +291,29 @@ class Disk:
         """See `Directory`."""
         return max(0, self.capacity - sum(len(file.data) for file in self.files.values())) if self.capacity else 1 << 62
 
+    def is_locked(self, name: str) -> bool:
+        """See `Directory`."""
+        return self._locked and name in self.files
+
     def names(self) -> list[str]:
         """See `Directory`."""
-        return list(self.files)
+        return [name for name in self.files if name not in self.unlisted]
+
+    def has(self, name: str) -> bool:
+        """See `Directory`."""
+        return name in self.files
+
+    def stat(self, name: str) -> Stat | None:
+        """See `Directory`."""
+        return self.files[name].stat() if name in self.files else None
 
     def size(self, name: str) -> int:
         """See `Directory`."""
         return len(self._file(name).data)
 
-    def inode(self, name: str) -> int:
+    def is_at_path(self) -> bool:
         """See `Directory`."""
-        return id(self._file(name))
+        return True
 
     def is_moved(self) -> bool:
         """See `Directory`."""

@@ -25,7 +25,7 @@ NO_SESSION: Final = b"NOSESSION nothing was done: this session has expired, was 
 LATER_REQUEST: Final = b"ERR nothing was done: this session has had a later request"
 TOO_HEAVY: Final = b"ERR nothing was done: a transaction may return and copy at most 67108864 bytes of values"
 OF_CELL: Final = (  # the beginnings of errors that say nothing of the data
-    b"TRYAGAIN ", b"CLUSTERDOWN ", b"MOVED ", b"UNKNOWN ", b"OOM ", b"ERR disk full", b"ERR nothing was done")
+    b"TRYAGAIN ", b"CLUSTERDOWN ", b"MOVED ", b"UNKNOWN ", b"OOM ", b"ERR disk ", b"ERR nothing was done")
 
 
 class Kind(IntEnum):

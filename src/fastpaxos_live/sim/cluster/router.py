@@ -12,7 +12,7 @@ from .cells import Cell, Cells
 
 Words = tuple[bytes, ...]
 
-_ELSEWHERE = (b"TRYAGAIN", b"CLUSTERDOWN", b"UNKNOWN", b"ERR disk full")  # another replica may do better
+_ELSEWHERE = (b"TRYAGAIN", b"CLUSTERDOWN", b"UNKNOWN", b"ERR disk ")  # another replica may do better
 _PASSING = (*_ELSEWHERE, b"MOVED", b"EXECABORT")
 _OVERDUE_S = 0.04  # between two tries, long after the load
 _REPEATED = 0.1  # probability that the last request of some session is sent again before a write

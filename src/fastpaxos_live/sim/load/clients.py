@@ -38,7 +38,7 @@ if TYPE_CHECKING:
     from ..cell.world import World
 
 ERRORS = (b"TRYAGAIN", b"CLUSTERDOWN", b"MOVED", b"UNKNOWN")  # all but the last: definitely not applied
-DISK_FULL = b"ERR disk full, nothing was done"  # definitely not applied, either
+DISK_ERRORS = b"ERR disk full, nothing was done", b"ERR disk lost, nothing was done"  # definitely not applied, either
 FULL_MEMORY = b": OOM command not allowed when used memory > 'maxmemory'."  # nor this, in reply to EXEC
 LOW_LEVEL = b"nothing was done: this command needs a higher level of the cell"  # nor this
 CLOSED = b"TRYAGAIN the replica has closed this connection"  # nor this, and only such errors follow
@@ -333,7 +333,7 @@ class Client:
         if word == b"MOVED":
             setting = link.node.settings.redirect
             return setting == ALWAYS_MOVED or setting == 0 and link.redirect or link.dead
-        if reply == DISK_FULL:
+        if reply in DISK_ERRORS:
             return world.outcome.faults["no_room"] > 0
         if word in ERRORS and not (world.is_settled(request.asked) and world.members.has(link.node)):
             return True

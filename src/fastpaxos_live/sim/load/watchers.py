@@ -8,7 +8,7 @@ from ..cell.link import Error, Link, decode, encode
 from ..checks.feed import Cursor, Followed, Taken
 from ..checks.invariants import Violation
 from ..checks.requests import DATABASES, TYPED_DATABASE, Request
-from .clients import DISK_FULL, ERRORS, LOW_LEVEL
+from .clients import DISK_ERRORS, ERRORS, LOW_LEVEL
 
 if TYPE_CHECKING:
     from ..cell.world import World
@@ -116,7 +116,7 @@ class Watcher:
                 self.cursor, self._refusals = None, 0
         elif is_low:
             self.done = self.world.now >= self.world.load_until
-        elif word not in ERRORS and error != DISK_FULL:
+        elif word not in ERRORS and error not in DISK_ERRORS:
             raise Violation(f"watcher {self.id} got {bytes(error)!r:.200} for {self._words}")
 
     def _note(self, reply: list | None) -> None:

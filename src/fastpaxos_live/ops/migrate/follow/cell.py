@@ -271,7 +271,7 @@ def _placed(step: Step) -> Iterator[tuple[int, Words]]:
 def _failure(step: Step, error: str) -> CommandFailed:
     if "used memory > 'maxmemory'" in error:
         return CommandFailed("the cell is full: raise its memory limit")
-    if "disk full" in error:
+    if "disk full" in error or "disk lost" in error:
         return CommandFailed(f"the cell: {error}")
     found = re.search("nothing was done: command ([0-9]+): (.*)", error)
     if found is None and len(step.commands) != 1:
