@@ -24,7 +24,7 @@ MUTANTS = (
         "if self.known is None or known[:2] > self.known[:2]:", "if True:"),
     _planted(
         "keep the connection of a removed replica", "host/roster",
-        "return not self.is_managed or id in self.reachable and self.reachable[id].name == name", "return True"),
+        "return is_member and id not in self._parted", "return True"),
     _planted(
         "ignore the members that a peer knows", "peers/handshake",
         "self._roster.hear(hello.replica, hello.members, hello.is_applied)", "pass"),

@@ -33,6 +33,9 @@ MUTANTS = (
         "take two backups of one generation for one log", "peers/lineage",
         "return fits and not self.has_other_backup(other)", "return fits"),
     _planted(
+        "take two restores of one backup for one log", "host/roster",
+        "return log.glance().epoch if has_gone_on else 0", "return 1"),
+    _planted(
         "keep the origin of a generation in memory only", "disk/datadir",
         "if meta.level < LEVEL_ORIGINS:", "if True:"),
     _planted(

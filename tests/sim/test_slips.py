@@ -7,12 +7,15 @@ import pytest
 from fastpaxos_live.disk.tools.restore import Refused
 from fastpaxos_live.host.exits import Outnumbered
 from fastpaxos_live.host.member_changes import Request
-from fastpaxos_live.sim.faults.slips import READER, STEP_US, Operator
+from fastpaxos_live.peers.lineage import RANDOM_BITS
+from fastpaxos_live.sim.cell.disk import Disk
+from fastpaxos_live.sim.faults.slips import ATTEMPTS_APART_US, READER, STEP_US, Operator
 from fastpaxos_live.sim.runs.case import Case, run_case
 
 ACTS = {
     "resize", "reuse_name", "add_restored_learners", "restore_minority", "wipe_minority", "drill", "move_all",
-    "boot_retired", "recover_cell", "restore_cell", "mix_backups", "abandon_recovery", "restore_copy"}
+    "boot_retired", "recover_cell", "restore_cell", "mix_backups", "abandon_recovery", "restore_copy",
+    "restore_twice"}
 
 
 def slips(seed, **more):
@@ -144,6 +147,82 @@ def test_a_restored_cell_does_not_give_way_to_a_second_founding_that_lists_its_m
         others = tuple(server.seat.text().decode() for server in operator._cell.values() if server is not founder)
         operator._change(Request(add=others))
         operator._start(operator._cell.values())
+        operator._check()
+
+    act_out(monkeypatch, script)
+
+
+def restore_again(operator, servers, generation):
+    for server in servers:
+        server.stop()
+    operator._site.advance(ATTEMPTS_APART_US)
+    for server in servers:
+        server.disk = Disk("data")
+        operator._restore(server, server.file, operator._backups[-1], generation)
+    operator._touched = {*operator._cell.values()} - {*servers}
+
+
+@pytest.mark.parametrize("comes", ["first", "last", "first, before any election", "last, before any election"])
+def test_a_machine_of_an_earlier_restore_gives_way_to_the_majority_of_the_second(monkeypatch, comes):
+    def script(operator):
+        begin(operator, 3, "")
+        operator._keep_copies()
+        *again, forgotten = operator._cell.values()
+        generation = operator._restore_all(operator._backups[-1], {})
+        if "election" in comes:  # they meet, and stop within their start-up wait
+            for server in operator._cell.values():
+                server.start()
+            forgotten.host.data_dir.keep_notes(generation << RANDOM_BITS, await_notes(operator, forgotten))
+        else:
+            operator._start(operator._cell.values())
+            operator._pause(25)
+        stop_all(operator)
+        restore_again(operator, again, generation)
+        operator._start([forgotten] * ("first" in comes))
+        operator._start(again)
+        operator._await(lambda: not operator._master())
+        operator._lineage, wanted = again[0].lineage(), len(operator._keys) + 4
+        operator._await(lambda: len(operator._keys) < wanted)
+        operator._start([forgotten])
+        operator._check()
+
+    act_out(monkeypatch, script)
+
+
+def await_notes(operator, server):
+    while len(notes := server.host.notes.known()) < 2:
+        operator._site.advance(STEP_US // 10)
+    assert not server.host.roster.restored_epoch()
+    return notes
+
+
+def test_a_disk_that_has_met_both_restores_leaves_the_one_that_it_did_not_choose(monkeypatch):
+    def script(operator):
+        first = begin(operator, 3, "")
+        operator._keep_copies()
+        _, late, forgotten = operator._cell.values()
+        generation = operator._restore_all(operator._backups[-1], {})
+        operator._start([first, forgotten])  # so nobody has a note of the late one
+        operator._pause(25)
+        stop_all(operator)
+        restore_again(operator, [first, late], generation)
+        forgotten.start()
+        monkeypatch.setattr(forgotten, "_turn", lambda *_: None)  # it hangs, and only makes handshakes
+        late.start()
+        operator._await(lambda: not late.links)
+        operator._go_on_with([first, late])
+        operator._await(lambda: "lost state" not in str(forgotten.verdict) and not forgotten.host.data_dir.lost)
+
+    act_out(monkeypatch, script)
+
+
+def test_one_disk_that_is_restored_again_gives_way_to_the_cell(monkeypatch):
+    def script(operator):
+        odd = begin(operator, 3, "restore_cell")
+        operator._pause(25)
+        restore_again(operator, [odd], operator._newest)
+        operator._touched = {odd}
+        odd.start()
         operator._check()
 
     act_out(monkeypatch, script)

@@ -169,8 +169,12 @@ class DataDir:
     def adopt(self, generation: int) -> None:
         """Record the generation of the cell that this disk belongs to.
 
-        Call this before the replica takes anything from others.
+        Call this before the replica takes anything from others. Notes from before a rebuild would count again if they
+        have that generation, and may be about the disks of another restore.
         """
+        with suppress(OSError):  # they are written again within a second
+            if NOTES in self.directory.names():
+                self.keep_notes(generation, {})
         self._save(generation=generation, origin=0)
 
     def note_origin(self, origin: int) -> None:

@@ -23,7 +23,8 @@ def load_notes(context: Context, *, was_used: bool = False) -> Notes:
     data_dir.note_origin(origin := origin_of(data_dir.meta, replica.highest() > 0))
     return Notes(
         data_dir.meta.disk_id, past._replace(origin=origin), replica, data_dir.adopt, was_used=was_used,
-        founding=context.roster.founding, written_ms=LastWrite(replica).wall_ms, keep_origin=data_dir.note_origin)
+        founding=context.roster.founding, written_ms=LastWrite(replica).wall_ms, keep_origin=data_dir.note_origin,
+        epoch=context.roster.restored_epoch)
 
 
 async def keep_notes(context: Context, notes: Notes) -> None:
@@ -31,7 +32,7 @@ async def keep_notes(context: Context, notes: Notes) -> None:
     kept, is_last, has_failed = None, False, False
     while not is_last:
         is_last = await context.stopping.wait(context.limits.notes_s)
-        past = notes.past()._replace(written_ms=0)
+        past = notes.past()._replace(written_ms=0, epoch=0)
         if past == kept:
             continue
         try:

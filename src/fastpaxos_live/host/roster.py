@@ -17,13 +17,22 @@ from collections.abc import Callable, Iterable
 from contextlib import suppress
 from typing import NamedTuple, Protocol
 
-from .._api import PeerState
+from .._api import PeerState, Progress
 from ..codec.frames import members_decode, members_managed
 from ..disk.datadir import DataDir, DataDirError, read_fields, read_meta
 from ..disk.files import Directory, LostState
 from ..disk.names import MEMBERS
 from ..peers.handshake import Hello
-from ..peers.lineage import LOST, RANDOM_BITS, Dispute, Lineage, founding_of, is_recovered, is_restored
+from ..peers.lineage import (
+    LOST,
+    RANDOM_BITS,
+    Dispute,
+    Lineage,
+    are_of_one_restore,
+    founding_of,
+    is_recovered,
+    is_restored,
+)
 from ..peers.notes import Forgotten
 from ..peers.refusals import Refusals
 from ..peers.seats import Membership, Seat, membership_of, seat_of
@@ -43,6 +52,7 @@ class Follows(Protocol):
     def members_instance(self) -> int: ...
     def delivered(self) -> int: ...
     def peer_states(self) -> list[PeerState]: ...
+    def glance(self) -> Progress: ...
     def highest(self) -> int: ...
     def incarnation(self) -> int: ...
     def durable_position(self) -> int: ...
@@ -159,6 +169,8 @@ class Roster:
         self._founding = 0  # by the own log
         self._witnesses: dict[str, _Witness] = {}  # by name, since a configuration may have other ids than the log
         self._rivals: dict[str, _Witness] = {}  # likewise
+        self._early_peers: dict[int, int] = {}  # the epochs of those that connected before the own log had one
+        self._parted: frozenset[int] = frozenset()  # those of them that have turned out to be of another restore
         self._has_given_way = False
         self._log = log
         self._now = now
@@ -203,6 +215,34 @@ class Roster:
         """Return the founding of the cell, or 0 if this replica does not know it yet."""
         self.poll()
         return self._founding or (self.known.founding if self.known is not None else 0)
+
+    def restored_epoch(self) -> int:
+        """Return the epoch of a restored log in which a master has begun one, and otherwise 0.
+
+        Before that the log ends with the backup, or with an entry of `restore`, whose members have no names.
+        """
+        log = self._log
+        if not is_restored(self._data_dir.meta.generation) or not self._is_evidence():
+            return 0
+        has_gone_on = log.delivered() > log.members_instance() or any(m.text for m in members_decode(log.members()))
+        return log.glance().epoch if has_gone_on else 0
+
+    def meet(self, peer: int, epoch: int) -> None:
+        """Note the `restored_epoch` of a peer whose connection was accepted."""
+        self._parted -= {peer}
+        self._early_peers.pop(peer, None)
+        if epoch and not self.restored_epoch():
+            self._early_peers[peer] = epoch
+
+    def _part_from_other_restores(self) -> None:
+        if own := self.restored_epoch():
+            self._parted = frozenset(id for id, its in self._early_peers.items() if not are_of_one_restore(own, its))
+            self._early_peers.clear()
+            self._publish()
+
+    def _is_evidence(self) -> bool:
+        # A snapshot may be a backup, whose members the entry after it replaces.
+        return self._log.delivered() > self._data_dir.meta.begins.instance or self._log.incarnation() > 0
 
     def subscribe(self, on_change: Callable[[], object]) -> None:
         """Have this called after each change, from within `poll` or a handshake."""
@@ -299,13 +339,14 @@ class Roster:
 
     def keeps(self, id: int, name: str) -> bool:
         """Return whether an open connection with that replica may stay."""
-        return not self.is_managed or id in self.reachable and self.reachable[id].name == name
+        is_member = not self.is_managed or id in self.reachable and self.reachable[id].name == name
+        return is_member and id not in self._parted
 
     def poll(self) -> None:
         """Follow the own log. This costs next to nothing if its members are unchanged."""
-        log, meta = self._log, self._data_dir.meta
-        # A snapshot may be a backup, whose members the entry after it replaces.
-        is_evidence = log.delivered() > meta.begins.instance or log.incarnation() > 0
+        if self._early_peers:
+            self._part_from_other_restores()
+        log, meta, is_evidence = self._log, self._data_dir.meta, self._is_evidence()
         polled = meta.generation, log.members_instance(), is_evidence, self._has_source()
         if polled == self._polled or self._has_given_way:
             return
@@ -408,7 +449,7 @@ class Roster:
             self._former = [*dict.fromkeys(left)][-_FORMER_MAX:]
         self.peers[:] = [id for id in self.reachable if id != self._own]
         self._data_dir.alone = not self.peers
-        if self._published != (state := (self.reachable, self.known, self.is_dismissed)):
+        if self._published != (state := (self.reachable, self.known, self.is_dismissed, self._parted)):
             self._published = state
             for on_change in self._subscribers:
                 on_change()

@@ -99,6 +99,7 @@ class Seating(Protocol):
 
     def poll(self) -> None: ...
     def hear(self, peer: int, theirs: Membership, is_applied: bool) -> None: ...
+    def meet(self, peer: int, epoch: int) -> None: ...
     def is_member_at(self, id: int, name: str, address: str) -> bool: ...
     def is_outnumbered(self, rival: "Hello", kind: Dispute) -> bool: ...
     def _is_durably_applied(self) -> bool: ...
@@ -482,6 +483,8 @@ class Greeter:
             self._check_beginning(hello)
             self._notes.meet(hello.replica, hello.disk_id, hello.past)
             self._notes.log.meet_level(hello.replica, hello.level_max)
+        if self._roster is not None:
+            self._roster.meet(hello.replica, hello.past.epoch)
         if dialled is None:
             self._counters[hello.replica, hello.disk_id, hello.channel] = hello.counter
 
@@ -489,6 +492,8 @@ class Greeter:
         # Raises Forgotten if this replica must give up its log for the peer's, and Refused if each keeps its own.
         roster, past, known = self._roster, hello.past, self._known()
         kind = notes.dispute(past)
+        if kind is None and notes.may_be_other_restore(self._own, hello.replica, hello.disk_id, past):
+            kind = Dispute.OTHER_BACKUP
         is_founding_alone = len(self._terms.names) == 1 and not notes.begun()
         if kind is None and is_founding_alone and hello.begun and not self._lists_same_members(hello):
             kind = Dispute.FOUNDED_EARLIER  # it could not join that peer, and would begin a second cell

@@ -11,7 +11,8 @@ which the later lineage began decides what a replica must see before it gives up
 | founding               | never                              | to a majority           |
 
 A generation also has an *origin*. That of a restore names its backup: of two backups in one generation, each gives way
-to a majority. That of a recovery is its time: a log with later writes is its *rival*, and never gives way to it.
+to a majority. So does each of two restores of one backup, which differ in their epochs. The origin of a recovery is its
+time: a log with later writes is its *rival*, and never gives way to it.
 
 docs/internals/roster.md has the reasons, and what differs between two foundings.
 """
@@ -22,6 +23,7 @@ from typing import NamedTuple
 from xxhash import xxh64_intdigest
 
 from ..codec.frames import _members_founding, members_decode, value_level
+from ..codec.stamps import EPOCHS
 from ..spec.formats import FIRST_FOUNDING, FIRST_GENERATION
 from ..spec.levels import LEVEL_GENERATIONS
 
@@ -29,12 +31,13 @@ RANDOM_BITS = 16  # of a generation, after its time. In that of a restore they a
 
 
 class Lineage(NamedTuple):
-    """A founding, generation or origin of 0 is not known yet, and fits any other."""
+    """A founding, generation, origin or epoch of 0 is not known yet, and fits any other."""
 
     generation: int
     founding: int
     level: int  # that the disk needs
     origin: int = 0  # of the generation: the log hash of its backup, or the wall time (ms) of its recovery
+    epoch: int = 0  # of a restored log, once a master has begun one there
 
     def is_like(self, other: "Lineage") -> bool:
         """Return whether two replicas may have parts of the same log."""
@@ -42,9 +45,9 @@ class Lineage(NamedTuple):
         return fits and not self.has_other_backup(other)
 
     def has_other_backup(self, other: "Lineage") -> bool:
-        """Return whether two backups were restored to the same generation."""
+        """Return whether the same generation was restored from two backups, or twice."""
         is_same_restore = self.generation == other.generation and is_restored(self.generation)
-        return is_same_restore and not _fit(self.origin, other.origin)
+        return is_same_restore and not (_fit(self.origin, other.origin) and are_of_one_restore(self.epoch, other.epoch))
 
 
 class Dispute(Enum):
@@ -61,6 +64,11 @@ class Dispute(Enum):
 
 def _fit(one: int, other: int) -> bool:
     return one == other or not one or not other
+
+
+def are_of_one_restore(epoch: int, other: int) -> bool:
+    """Return whether two epochs may be of one log. An election adds one, and a later restore EPOCHS for each second."""
+    return abs(epoch - other) < EPOCHS // 2 or not epoch or not other
 
 
 def is_restored(generation: int) -> bool:
@@ -133,8 +141,8 @@ REFUSED = {
     Dispute.FOUNDED_LATER: f"its {_TWICE}",
     Dispute.FOUNDED_EARLIER: f"this replica's {_TWICE}",
     Dispute.OTHER_BACKUP: (
-        "it was restored from another backup than this replica: the backup that a majority has will be used; if there "
-        "is none, restore one file on all machines"),
+        "it was restored from another backup than this replica, or in another attempt: the restore that a majority "
+        "has will be used; if there is none, restore one file on all machines"),
 }
 """Why a replica that keeps its log refuses the peer."""
 
@@ -160,6 +168,7 @@ LOST = {
     Dispute.NOT_RESTORED: (
         "lost state: this disk was restored from a backup, and a majority of the cell was not with it"),
     Dispute.FOUNDED_EARLIER: "lost state: --new has founded this cell a second time, and the first one has its data",
-    Dispute.OTHER_BACKUP: "lost state: a majority of the cell was restored from another backup than this disk",
+    Dispute.OTHER_BACKUP: (
+        "lost state: a majority of the cell was restored from another backup than this disk, or in another attempt"),
 }
 """Why a replica gives up its log; in any other dispute it never does."""

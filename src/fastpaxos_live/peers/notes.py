@@ -21,7 +21,7 @@ from .lineage import RANDOM_BITS as RANDOM_BITS
 from .lineage import is_restored as is_restored
 
 _U64_END = 1 << 64
-_OPTIONAL = "founding", "origin", "written_ms"  # fields of a Past that have no line if they are 0
+_OPTIONAL = "founding", "origin", "written_ms", "epoch"  # fields of a Past that have no line if they are 0
 
 Lives = tuple[tuple[int, int], ...]
 """Number of a process run, and the last instance on the disk when it began; the newest run comes last."""
@@ -47,10 +47,11 @@ class Past(NamedTuple):
     founding: int = 0  # of the cell to which the disk belongs, 0: it does not know yet
     origin: int = 0  # of the generation, 0: unknown
     written_ms: int = 0  # no write in its log has a later wall time
+    epoch: int = 0  # as in `Lineage`
 
     @property
     def lineage(self) -> Lineage:
-        return Lineage(self.generation, self.founding, self.level, self.origin)
+        return Lineage(self.generation, self.founding, self.level, self.origin, self.epoch)
 
 
 class Knows(Protocol):
@@ -121,18 +122,19 @@ class Notes:
     def __init__(
         self, disk_id: int, past: Past, log: Knows, adopt: Callable[[int], None], *, was_used: bool = False,
         founding: Callable[[], int] = lambda: 0, written_ms: Callable[[], int] = lambda: 0,
-        keep_origin: Callable[[int], None] = lambda origin: None,
+        keep_origin: Callable[[int], None] = lambda origin: None, epoch: Callable[[], int] = lambda: 0,
     ) -> None:
         """Begin the last process run of `past`, with the notes of earlier ones. `adopt` makes a generation durable.
 
         `was_used`: an earlier run wrote to the log, if only a promise. `founding` returns that of the cell, or 0, and
-        `written_ms` that field of `Past`. `keep_origin` records that of the generation.
+        `written_ms` and `epoch` those fields of `Past`. `keep_origin` records that of the generation.
         """
         self.disk_id = disk_id
         self._generation = past.generation
         self._origin = past.origin
         self._keep_origin = keep_origin
         self._written_ms = written_ms
+        self._epoch = epoch
         self._lives = past.lives
         self._process = past.process
         self._known = dict(past.notes)
@@ -154,12 +156,12 @@ class Notes:
     def past(self) -> Past:
         """Return what this replica says when it connects."""
         known = tuple(sorted(self.known().items()))
-        generation, founding, level, origin = self._lineage()
-        return Past(generation, self._lives, self._process, known, level, founding, origin, self._written_ms())
+        generation, founding, level, origin, epoch = self._lineage()
+        return Past(generation, self._lives, self._process, known, level, founding, origin, self._written_ms(), epoch)
 
     def _lineage(self) -> Lineage:
         founding = self._founding() or self._first_founding
-        return Lineage(self._generation, founding, self.log.levels().needed, self._origin)
+        return Lineage(self._generation, founding, self.log.levels().needed, self._origin, self._epoch())
 
     def begun(self) -> bool:
         """Return whether this replica has accepted anything.
@@ -178,6 +180,21 @@ class Notes:
         if self.may_adopt(past):
             own = own._replace(generation=0)
         return None if own.is_like(past.lineage) else dispute(own, past.lineage)
+
+    def may_be_other_restore(self, own: int, replica: int, disk_id: int, past: Past) -> bool:
+        """Return whether a disk that seems rolled back may be of another restore, which gives out the same disk ids.
+
+        Until both have an epoch, nothing tells the two apart. A log with an epoch may have writes, so its own notes are
+        no reason to give it up.
+        """
+        epoch = self._epoch()
+        if not is_restored(self._generation) or past.generation != self._generation or epoch and past.epoch:
+            return False
+        accuses = what_is_lost(self.known().get(replica), disk_id, past.lives, past.process)
+        return bool(self._lost_by(own, past) or accuses and not epoch)
+
+    def _lost_by(self, own: int, past: Past) -> str:
+        return what_is_lost(dict(past.notes).get(own), self.disk_id, self._lives, self._process, self.log.highest())
 
     def check_majority(self, replica: int, votes: bool, past: Past, replicas: int) -> None:
         """Note the generation of a voter. Raises Forgotten if a restore parts the two, and a majority has that one.
@@ -221,8 +238,7 @@ class Notes:
             raise Forgotten(LOST[Dispute.RECOVERED])
         if self._generation != past.generation:
             return
-        note, highest = dict(past.notes).get(own), self.log.highest()
-        if lost := what_is_lost(note, self.disk_id, self._lives, self._process, highest):
+        if lost := self._lost_by(own, past):
             raise Forgotten(f"lost state: the others know more of this disk: {lost}")
 
     def problem(self, replica: int, disk_id: int, past: Past) -> str:

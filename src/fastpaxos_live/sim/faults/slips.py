@@ -7,7 +7,8 @@ Each act begins with a healthy cell under load. The operator then does nothing b
   know better then.
 * The cell becomes healthy again, with one master and every acknowledged write.
 
-Only `_recover_cell`, `_restore_cell` and `_mix_backups` say that the cell is to go on from another log.
+Only `_recover_cell`, `_restore_cell`, `_restore_twice` and `_mix_backups` say that the cell is to go on from another
+log.
 """
 
 from collections.abc import Callable, Iterable, Sequence
@@ -36,6 +37,7 @@ from ..checks.invariants import Violation
 STEP_US = LEASE_US // 2  # between two writes at each master, and between two looks at the cell
 PATIENCE_US = 80 * LEASE_US
 ADVICE_S = 2.0  # after which the operator reads a replica's log
+ATTEMPTS_APART_US = 20_000_000  # between two restores: their epochs follow from the clock's seconds
 WRITER, READER = 0, 1  # clients
 
 
@@ -74,7 +76,7 @@ class Operator:
         choices = (
             self._resize, self._reuse_name, self._add_restored_learners, self._restore_minority, self._wipe_minority,
             self._drill, self._move_all, self._boot_retired, self._recover_cell, self._restore_cell,
-            self._mix_backups, self._abandon_recovery, self._restore_copy)
+            self._mix_backups, self._abandon_recovery, self._restore_copy, self._restore_twice)
         for number in range(acts):
             act = self._resize if len(self._voters()) == 1 else random.choice(choices)
             name = act.__name__.lstrip("_")
@@ -506,7 +508,29 @@ class Operator:
         self._restore_all(self._random.choice(self._backups), {})
         self._start(self._cell.values())
 
-    def _restore_all(self, backup: _Backup, odd: dict[Server, _Backup]) -> None:
+    def _restore_twice(self) -> None:
+        # The second attempt has the generation of the first, goes into emptied directories, and forgets some machines.
+        backup, forgotten = self._random.choice(self._backups), self._minority()
+        again = [server for server in self._cell.values() if server not in forgotten]
+        generation = self._restore_all(backup, {})
+        self._start(self._cell.values())
+        self._await(self._problem)
+        self._pause(0, 25)
+        for server in self._cell.values():
+            server.stop()
+        self._site.advance(ATTEMPTS_APART_US)
+        for server in again:
+            server.disk = Disk("data")
+            self._restore(server, server.file, backup, generation, is_sure=True)
+        self._touched = {*forgotten}
+        # Without notes of the first attempt, a forgotten machine would rightly take the others along with it.
+        has_notes = all(len(server.host.data_dir.notes() or ()) == len(self._cell) - 1 for server in forgotten)
+        if has_notes and self._random.random() < 0.5:
+            self._start(forgotten)
+        self._go_on_with(again)
+        self._start(forgotten)
+
+    def _restore_all(self, backup: _Backup, odd: dict[Server, _Backup]) -> int:
         file, generation = self._file(self._voters()), self._generation()
         for server in self._cell.values():
             server.stop()
@@ -514,6 +538,7 @@ class Operator:
         self._touched = {*odd}
         self._keys, self._lineage = [*backup.keys], (0, 0)
         del self._retired[1:]  # a majority of the old voters would be the cell that the restore was not meant for
+        return generation
 
     def _mix_backups(self) -> None:
         self._pause(1, 20)
