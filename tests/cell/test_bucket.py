@@ -65,6 +65,28 @@ def test_each_request_survives_a_fault(bucket, monkeypatch, fault):
     assert bucket.objects == {"shop/c/g/base/1": b"a base"}
 
 
+@pytest.mark.parametrize("code", ["ConditionalRequestConflict", "OperationAborted", "BlobAlreadyExists"])
+def test_a_conflict_is_repeated_unless_the_object_is_there(bucket, code):
+    store, conflict = open_store(URL), refusal(409, code)
+    for request, result in [
+        (lambda: store.create("c/g/log/1", b"first"), True),
+        (lambda: store.create("c/g/log/1", b"second"), False),
+        (lambda: store.upload("c/g/base/1", [b"a base"], 6), None),
+        (lambda: check_store(store), None),
+    ]:
+        left = [conflict] * 2
+        bucket.fault = lambda request, left=left: left.pop() if left and request.command == "PUT" else None
+        assert request() == result
+    assert bucket.objects == {"shop/c/g/log/1": b"first", "shop/c/g/base/1": b"a base"}
+
+
+def test_a_conflict_that_stays_is_a_failure_of_the_store(bucket, monkeypatch):
+    monkeypatch.setattr(buckets, "RETRY_S", 0)
+    bucket.fault = lambda request: refusal(409, "ConditionalRequestConflict") if request.command == "PUT" else None
+    with pytest.raises(StoreFailed, match="ConditionalRequestConflict"):
+        open_store(URL, is_patient=False).create("c/g/log/1", b"first")
+
+
 @pytest.mark.parametrize("status, code, is_full", [
     (507, "XMinioStorageFull", True), (403, "QuotaExceeded", True), (403, "AccessDenied", False),
 ])  # fmt: skip

@@ -21,6 +21,7 @@ from obstore.store import from_url
 
 from .. import feedback
 from .bucket_errors import (
+    is_conflict,
     is_expired,
     is_timeout,
     is_transient,
@@ -56,6 +57,10 @@ _ABSENT = FileNotFoundError, NotFoundError
 # After Ctrl-C, Python waits for the threads that read ahead. It runs the hooks of `atexit` only after that.
 _exiting = threading.Event()
 threading._register_atexit(_exiting.set)  # type: ignore[attr-defined]
+
+
+class _Contended(OSError):
+    """The store has refused to create an object that it does not have, since another request was under way."""
 
 
 class Bucket:
@@ -126,7 +131,7 @@ class Bucket:
                 may_be_slow = self._is_patient and not is_patient and is_silent and silence_s < UNANSWERED * SILENCE_S
                 is_spent = is_late and (failures >= RETRIES or is_patient and is_silent) and not may_be_slow
                 is_renewable = self._has_served and is_expired(error) and failures < RETRIES
-                if not (is_transient(error) or is_renewable) or is_spent:
+                if not (is_transient(error) or is_renewable or isinstance(error, _Contended)) or is_spent:
                     if timeouts:  # the link may have become slower
                         self._upload_s = _slowest_s(1)
                     raise
@@ -228,18 +233,23 @@ class Bucket:
     def create(self, name: str, data: bytes) -> bool:
         attempts = count()
 
-        def attempt(client: Any) -> None:
-            next(attempts)
-            began = time.monotonic()
-            obstore.put(client, name, data, mode="create")
+        def attempt(client: Any) -> bool:
+            is_repeated, began = next(attempts), time.monotonic()
+            try:
+                obstore.put(client, name, data, mode="create")
+            except (AlreadyExistsError, PreconditionError) as error:
+                if not is_repeated and not is_conflict(error):
+                    return False
+                # A conflict does not say that there is an object, and an attempt without an answer may have stored it.
+                with suppress(*_ABSENT):
+                    stored = bytes(obstore.get(client, name).bytes())
+                    return bool(is_repeated) and stored == data
+                raise _Contended(str(error)) from None
             self._measure(len(data), began)
-
-        with self._failing(name), suppress(AlreadyExistsError, PreconditionError):
-            self._request(name, attempt, len(data), "create")
             return True
-        with suppress(FileNotFoundError):  # an attempt without an answer may have stored it
-            return next(attempts) > 1 and self.read(name) == data
-        return False
+
+        with self._failing(name):
+            return self._request(name, attempt, len(data), "create")
 
     def upload(self, name: str, parts: Iterable[bytes], size: int) -> None:
         # obstore has no condition for an upload in parts.

@@ -13,6 +13,7 @@ _LIKE_A_SECRET = re.compile(
     r"|(?=[\w+/=.-]*[a-z])(?=[\w+/=.-]*[A-Z])[\w+/=.-]{40,}"
 )
 _KEYS = "check AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_SESSION_TOKEN, and restart after a change"
+_PASSING = r"<Code>(RequestTimeout|OperationAborted)</Code>"
 _EXPIRED = r"ExpiredToken|TokenRefreshRequired"
 _WRONG_KEYS = r"InvalidAccessKeyId|SignatureDoesNotMatch|InvalidToken"
 _OF_OTHERS = r"AuthenticationFailed|invalid_grant|invalid_client"  # Azure and Google Cloud
@@ -53,7 +54,12 @@ def is_transient(error: BaseException) -> bool:
     status, text = status_of(error), str(error)
     if not status:
         return "HTTP error" in text and "InvalidCertificate" not in text
-    return status in (408, 429) or status >= 500 and status != 501 or "<Code>RequestTimeout</Code>" in text
+    return status in (408, 429) or status >= 500 and status != 501 or re.search(_PASSING, text) is not None
+
+
+def is_conflict(error: BaseException) -> bool:
+    """Return whether the answer was 409. At S3 that means "try again", and at Azure also that an object exists."""
+    return status_of(error) == 409
 
 
 def is_expired(error: BaseException) -> bool:
