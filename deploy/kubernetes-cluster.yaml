@@ -1,19 +1,12 @@
 # A cluster of three cells, in place of kubernetes.yaml. Each has three replicas on three nodes:
 #   fastpaxos-live init --kubernetes fastpaxos --cells 3 --out cell
+#   kubectl create -f kubernetes-namespace.yaml
 #   kubectl apply -f kubernetes-cluster.yaml
 #   kubectl create -f cell/kubernetes/secret.yaml
 #   kubectl -n fastpaxos rollout status statefulset
 #   kubectl create -f kubernetes-cluster-add.yaml
 # Generated from the Helm chart, which has more options. In a checkout, edit that and run tools/manifests.py.
 # .invalid is never a registry: put the name of yours into each `image`.
-apiVersion: v1
-kind: Namespace
-metadata:
-  name: fastpaxos
-  labels:
-    pod-security.kubernetes.io/enforce: restricted
-    pod-security.kubernetes.io/warn: restricted
----
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata: {name: "cell-1", namespace: "fastpaxos"}

@@ -1,17 +1,10 @@
 # A cell of three replicas on three nodes:
 #   fastpaxos-live init --kubernetes fastpaxos --out cell
+#   kubectl create -f kubernetes-namespace.yaml
 #   kubectl apply -f kubernetes.yaml
 #   kubectl create -f cell/kubernetes/secret.yaml
 # Generated from the Helm chart, which has more options. In a checkout, edit that and run tools/manifests.py.
 # .invalid is never a registry: put the name of yours into each `image`.
-apiVersion: v1
-kind: Namespace
-metadata:
-  name: fastpaxos
-  labels:
-    pod-security.kubernetes.io/enforce: restricted
-    pod-security.kubernetes.io/warn: restricted
----
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata: {name: "fastpaxos", namespace: "fastpaxos"}

@@ -1,4 +1,4 @@
-"""Writes deploy/kubernetes*.yaml from the Helm chart."""
+"""Writes deploy/kubernetes*.yaml from the Helm chart, but for that of the namespace."""
 
 import re
 import shutil
@@ -11,25 +11,17 @@ GENERATED = (
     "# Generated from the Helm chart, which has more options. In a checkout, edit that and run tools/manifests.py.\n"
 )
 GENERATED += "# .invalid is never a registry: put the name of yours into each `image`.\n"
-NAMESPACE = """\
-apiVersion: v1
-kind: Namespace
-metadata:
-  name: fastpaxos
-  labels:
-    pod-security.kubernetes.io/enforce: restricted
-    pod-security.kubernetes.io/warn: restricted
----
-"""
 CELL = """\
 # A cell of three replicas on three nodes:
 #   fastpaxos-live init --kubernetes fastpaxos --out cell
+#   kubectl create -f kubernetes-namespace.yaml
 #   kubectl apply -f kubernetes.yaml
 #   kubectl create -f cell/kubernetes/secret.yaml
 """
 CLUSTER = """\
 # A cluster of three cells, in place of kubernetes.yaml. Each has three replicas on three nodes:
 #   fastpaxos-live init --kubernetes fastpaxos --cells 3 --out cell
+#   kubectl create -f kubernetes-namespace.yaml
 #   kubectl apply -f kubernetes-cluster.yaml
 #   kubectl create -f cell/kubernetes/secret.yaml
 #   kubectl -n fastpaxos rollout status statefulset
@@ -46,8 +38,8 @@ ADD_OPTIONS = [
 ]
 # For each file, the text before the chart's objects, and the options of `helm template`.
 FILES = {
-    "kubernetes.yaml": (CELL + GENERATED + NAMESPACE, []),
-    "kubernetes-cluster.yaml": (CLUSTER + GENERATED + NAMESPACE, ["--set=cells=3"]),
+    "kubernetes.yaml": (CELL + GENERATED, []),
+    "kubernetes-cluster.yaml": (CLUSTER + GENERATED, ["--set=cells=3"]),
     "kubernetes-cluster-add.yaml": (ADD + GENERATED, ADD_OPTIONS),
 }
 

@@ -128,7 +128,26 @@ def test_a_manifest_keeps_the_released_names_selectors_and_volumes(file: str) ->
         assert all(volume in new["volumes"] for volume in old["volumes"])
         (old,), (new,) = old["containers"], new["containers"]
         assert old["name"] == new["name"] and all(mount in new["volumeMounts"] for mount in old["volumeMounts"])
-    assert now == before
+    assert now == {name: spec for name, spec in before.items() if name[0] != "Namespace"}
+
+
+@pytest.mark.parametrize("file", GENERATOR["FILES"])
+def test_deleting_a_manifest_deletes_no_data(file: str) -> None:
+    for one in manifests(file):
+        assert one["kind"] not in ("Namespace", "PersistentVolumeClaim", "Secret")
+        assert "Delete" not in one["spec"].get("persistentVolumeClaimRetentionPolicy", {}).values()
+
+
+def test_no_tool_prunes_what_has_data(everything: Objects) -> None:
+    restoring = render(restore={"generation": 5, "from": "s3://backups/shop", "newClaims": True})
+    found = [*manifests("kubernetes-namespace.yaml"), *everything.values(), *restoring.values()]
+    holders = [one for one in found if one["kind"] in ("Namespace", "PersistentVolumeClaim", "Secret")]
+    assert {one["kind"] for one in holders} == {"Namespace", "PersistentVolumeClaim"}
+    for one in holders:
+        annotations = one["metadata"]["annotations"]
+        assert annotations["helm.sh/resource-policy"] == "keep"
+        assert annotations["argocd.argoproj.io/sync-options"] == "Prune=false,Delete=false"
+        assert annotations["kustomize.toolkit.fluxcd.io/prune"] == "disabled"
 
 
 def test_nothing_is_drawn(everything: Objects) -> None:

@@ -80,7 +80,7 @@ def test_the_commands_of_the_page(network: Network, tmp_path: Path) -> None:
     _, *write_files = shlex.split(steps("operate/containers.md", "The image")[0][0].line)
     subprocess.run([PROGRAM, *write_files], cwd=tmp_path, check=True)
     (block,) = steps("operate/containers.md", "Compose")
-    lines = [shlex.split(step.line) for step in block]
+    lines = [shlex.split(step.line) for step in block if step.line != "umask 077"]
     ((*_, file),) = {tuple(words[:4]) for words in lines}  # docker compose -f FILE
     project = Project(network, parsed(tmp_path / file))
     for words in lines:
