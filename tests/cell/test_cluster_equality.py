@@ -37,14 +37,28 @@ def test_no_slot_moves_between_serving_cells_that_differ(tmp_path, capsys):
         tool("move", two, 0)
 
 
-def test_slots_move_to_a_cell_with_a_laxer_fsync_policy_after_a_warning(tmp_path, capsys):
+def test_slots_move_to_a_cell_with_a_laxer_fsync_policy_only_by_force(tmp_path, capsys):
     with cells(tmp_path, 2) as (one, two):
         two.client(1).execute_command("FPL.CONFIG", "SET", "fsync", "never")
-        tool("add", one, two)
-        [warning] = (line for line in capsys.readouterr().out.replace("\n  ", " ").splitlines() if "fsync =" in line)
-        assert f"config set 127.0.0.1:{two.ports[1]} fsync=always --one-cell" in warning
+        tool("add", one, two, code=1)
+        assert f"config set 127.0.0.1:{two.ports[1]} fsync=always --one-cell" in capsys.readouterr().err
+        assert not slots_of(two)
+        tool("add", one, two, "--force")
+        assert "has fsync = never" in capsys.readouterr().out
         tool("move", one, max(slots_of(two)))
         assert "fsync" not in capsys.readouterr().out
+
+
+def test_a_new_cell_loses_its_own_users_and_functions_only_by_force(tmp_path, capsys):
+    with cells(tmp_path, 2) as (one, two):
+        one.client(1).function_load(LIBRARY % ("shop", 1))
+        two.client(1).function_load(LIBRARY % ("shop", 2))
+        two.client(1).execute_command("ACL", "SETUSER", "app", "on", ">pw")
+        tool("add", one, two, code=1)
+        assert "would lose the user app, the library shop" in capsys.readouterr().err
+        assert two.client(1).fcall("rate", 0) == 2 and "cluster_id" not in one.info(1)
+        tool("add", one, two, "--force")
+        assert two.client(1).fcall("rate", 0) == 1
 
 
 @pytest.mark.long

@@ -48,7 +48,9 @@ def cluster(
         f"How long to try without progress. A cell without a master usually gets {PATIENCE_S:.0f} s instead.", 0,
     )] = 600,
     as_json: Annotated[bool, typer.Option("--json", help="Print JSON.")] = False,
-    force: Annotated[bool, typer.Option("--force", help="Move slots that seem not to fit into memory.")] = False,
+    force: Annotated[bool, typer.Option(
+        "--force", help="Move slots to a cell that seems to lack the memory, that has a laxer fsync policy, or that "
+        "would lose its own users and functions.")] = False,
 ) -> None:
     """Join cells to a cluster, and move slots between them while they serve.
 

@@ -16,7 +16,7 @@ class Options(NamedTuple):
     is_dry: bool
     patience_s: float
     say: Callable[[str], None]
-    trusts_room: bool = False  # slots move even if they seem not to fit
+    is_forced: bool = False  # slots move even if they seem not to fit, or the target is laxer or loses its own users
 
 
 def move_slots(cells: Cluster, plan: Plan, options: Options) -> list[Transfer]:
@@ -25,7 +25,7 @@ def move_slots(cells: Cluster, plan: Plan, options: Options) -> list[Transfer]:
     for move in moves if options.is_dry else ():
         options.say(f"would move {forecast(cells, move)}")
     mover = Mover(cells, plan, options.patience_s, options.say)
-    mover.prepare(is_dry=options.is_dry, trusts_room=options.trusts_room)
+    mover.prepare(is_dry=options.is_dry, is_forced=options.is_forced)
     if options.is_dry or not moves:
         return moves
     mover.run()
@@ -36,6 +36,8 @@ def add_cells(cells: Cluster, given: list[Remote], options: Options, is_agreed: 
     if cells.map is not None:
         cells.settle()
     joining.check_new(cells, given, is_agreed)
+    if not options.is_forced:
+        joining.check_nothing_lost(cells, given)
     is_new, staying = cells.map is None, [*cells.cells]
     if is_new and not options.is_dry:
         joining.create(cells, given[0])

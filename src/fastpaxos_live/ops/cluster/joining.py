@@ -16,7 +16,7 @@ from ..errors import CommandFailed
 from ..health.settings import record_in
 from ..words import counted
 from .cells import Cluster, Remote
-from .shared import mirror
+from .shared import lost_by_mirror, mirror
 
 LEARNING_S = 10.0  # for a new cell to reach the others
 # Level 3 logs these settings, but its INFO does not list them.
@@ -51,6 +51,20 @@ def check_new(cluster: Cluster, given: Sequence[Remote], is_agreed: bool) -> Non
         raise CommandFailed(
             f"{given[0]} has data. In a cluster its clients must be cluster clients, and the keys of each request must "
             "be in one slot: add --yes if they are")
+
+
+def check_nothing_lost(cluster: Cluster, given: Sequence[Remote]) -> None:
+    """Raise CommandFailed if a new cell has users or libraries of its own, which `equip` would remove."""
+    model = next((cell for cell in cluster.cells.values() if claims(cell.view)), given[0])
+    for cell in (cell for cell in given if cell.view.map is None and cell is not model):
+        try:
+            lost = lost_by_mirror(cell, model)
+        except redis.RedisError as error:
+            raise CommandFailed(f"can't compare the users and functions of {cell} and {model}: {error}") from None
+        if lost:
+            raise CommandFailed(
+                f"{cell} would lose {lost}, since a new cell gets those of {model}",
+                "Give that cell the same ones, or add --force.")
 
 
 def create(cluster: Cluster, first: Remote) -> None:

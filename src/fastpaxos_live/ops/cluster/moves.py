@@ -81,7 +81,7 @@ class Mover:
         self._reason = ""  # why the last attempt failed
         self.done: list[Transfer] = []
 
-    def prepare(self, *, is_dry: bool, trusts_room: bool) -> None:
+    def prepare(self, *, is_dry: bool, is_forced: bool) -> None:
         """Check the whole plan before its first move, and equip the cells that get their first slots."""
         cells, transfers = self._cluster.cells, planned(self._cluster, self._plan)
         if not transfers:
@@ -90,25 +90,30 @@ class Mover:
         for id in sorted({id for one in transfers for id in (one.source, one.target)} - {model.id}):
             if claims(cells[id].view):
                 check_equal(model, cells[id])
-        for target in () if trusts_room else targets:
+        for target in () if is_forced else targets:
             self._check_room(target, target if claims(target.view) else model)
         for target in targets:
             if not claims(target.view):
                 equip(target, model, self._say, is_dry=is_dry)
-            self._warn_if_laxer(target, [cells[one.source] for one in transfers if one.target == target.id], is_dry)
+            sources = [cells[one.source] for one in transfers if one.target == target.id]
+            self._check_fsync(target, sources, is_dry, is_forced)
 
-    def _warn_if_laxer(self, target: Remote, sources: list[Remote], is_dry: bool) -> None:
+    def _check_fsync(self, target: Remote, sources: list[Remote], is_dry: bool, is_forced: bool) -> None:
         infos = {source: source.info() for source in dict.fromkeys(sources)}
         strictest = min(infos, key=lambda source: unsynced_ms(infos[source][FSYNC_POLICY]))
         if is_dry and not claims(target.view) and FSYNC_POLICY in record_in(infos[strictest], "settings_of_cell"):
             return  # `equip` would copy that policy
         wanted = infos[strictest][FSYNC_POLICY]
         policy = target.info()[FSYNC_POLICY]
-        if unsynced_ms(policy) > unsynced_ms(wanted):
-            self._say(
-                f"warning: {target} has fsync = {policy}, and {strictest} has {wanted}, so the keys that move could "
-                "lose more writes in a power loss. To tighten the policy, run `fastpaxos-live config set "
-                f"{min(target.addresses)} fsync={wanted} --one-cell`")
+        if unsynced_ms(policy) <= unsynced_ms(wanted):
+            return
+        risk = (
+            f"{target} has fsync = {policy}, and {strictest} has {wanted}, so the keys that move could lose more "
+            "writes in a power loss")
+        if not is_forced:
+            tighten = f"fastpaxos-live config set {min(target.addresses)} fsync={wanted} --one-cell"
+            raise CommandFailed(risk, f"Tighten the policy with `{tighten}`, or add --force.")
+        self._say(f"warning: {risk}")
 
     def _need(self, target: Remote) -> int:
         # Returns about how much memory its store takes at the end.

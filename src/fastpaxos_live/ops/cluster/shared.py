@@ -78,6 +78,13 @@ def check_equal(one: Remote, other: Remote) -> None:
         raise CommandFailed(f"can't compare the users and functions of {one} and {other}: {error}") from None
 
 
+def lost_by_mirror(cell: Remote, model: Remote) -> str:
+    """Return the users that `mirror` would delete, and the libraries whose code it would delete or replace."""
+    ours, theirs = shared_of(model), shared_of(cell)
+    libraries = [name for name in _differing(ours, theirs)[1] if name in theirs.libraries]
+    return _listed(sorted(theirs.users.keys() - ours.users.keys()), libraries)
+
+
 def mirror(cell: Remote, model: Remote, say: Callable[[str], None], *, is_dry: bool = False) -> None:
     """Give a cell without slots exactly the users and libraries of another one. Raises CommandFailed, RedisError."""
     ours, theirs = shared_of(model), shared_of(cell)
