@@ -279,9 +279,17 @@ def test_each_reader_names_a_missing_cell(worlds, tool, tmp_path):
     shutil.rmtree(url / f"{4712:016x}")
     assert not tool("verify", url, code=1)["complete"] and lacking in tool.err and "--one-cell" in tool.err
     assert tool("verify", url, "--one-cell")["complete"]
-    for words in ("export", url), ("deletions", url):
-        tool.text(*words)
-        assert lacking in tool.err
+    for option, *words in [
+        ("--one-cell", "export", url),
+        ("--one-cell", "deletions", url),
+        ("--allow-partial", "import", url, "--dry-run"),
+        ("--one-node", "compare", url, url),
+    ]:
+        tool.text(*words, code=1)
+        assert lacking in tool.err and option in tool.err and "order:" not in tool.out
+        tool.text(*words, option)
+    assert "order:" in tool.text("export", url / f"{4711:016x}") and lacking in tool.err  # that URL names a part
+    tool.text("deletions", url / f"{4711:016x}")
     said = tool("restore", url, "--data", tmp_path / "half")
     assert 0 < said["keys"] < len(KEYS) and lacking in tool.err and "--accept-loss" in tool.err
     assert "Cell c1 has given it slots" in tool.err
@@ -353,11 +361,26 @@ def test_a_cell_that_joined_after_the_restored_time_is_left_out(worlds, tool):
 
 
 @pytest.mark.long
+def test_a_repair_first_names_the_cell_that_has_newer_keys(worlds, tool):
+    with worlds() as world:
+        moment = now()
+        world.join()
+        world.archiver.stop()
+        [world.cells[n].kill() for n in (1, 2)]
+        cells = world.restored([1, 2], "--until", moment)[0]
+        world.start(*cells.values())
+        for words in ["--dry-run"], []:
+            first, *others = tool.text("cluster", "repair", *cells.values(), world.cells[3], *words).splitlines()
+            assert first.startswith("c3 (") and "newer than the restore of c1" in first
+            assert others and "newer" not in str(others)
+
+
+@pytest.mark.long
 def test_a_cell_that_has_left_is_not_missed(worlds, tool, monkeypatch):
     with worlds() as world:
         world.archiver.stop()
         monkeypatch.setattr(service, "SURVEY_S", 600)  # the cell is switched off before the next look
-        world.archiver = Running(world, world.cells[1], is_supervised=True)
+        world.archiver = Running(world, world.cells[1])
         wait_until(lambda: len(world.archiver.lags()) == 2, "both cells")
         world.write()
         tool.text("cluster", "remove", world.cells[2])
@@ -380,8 +403,8 @@ def test_a_cell_with_the_name_of_one_that_has_left_has_its_metrics(worlds, tool)
 
 @pytest.mark.long
 @pytest.mark.parametrize("is_whole", [True, False])
-def test_a_supervised_archiver_exits_with_0_only_if_it_has_all(tmp_path, is_whole):
-    with clusters.cluster(tmp_path, 2) as (one, two), Archiver(one, tmp_path / "archive", "--supervised") as archiver:
+def test_a_stopped_archiver_exits_with_0_only_if_it_has_all(tmp_path, is_whole):
+    with clusters.cluster(tmp_path, 2) as (one, two), Archiver(one, tmp_path / "archive") as archiver:
         archiver.wait_for(one), archiver.wait_for(two)
         if not is_whole:
             two.kill()

@@ -46,8 +46,9 @@ def test_a_stop_without_the_cell_says_that_writes_may_be_missing(tmp_path):
     with Cell(tmp_path / "cell", 1) as cell, Archiver(cell, tmp_path / "archive") as archiver:
         last = archiver.wait_for(cell)
         cell.pause(1)
-        archiver.stop()
-        said = archiver.log.read_text().splitlines()[-1]
+        archiver.process.terminate()
+        assert archiver.process.wait(30) == 1
+        said = archiver.log.read_text().splitlines()[-2]
         assert "the archive may lack writes" in said and f"{last}" in said
 
 

@@ -157,7 +157,7 @@ def test_wrong_requests_change_nothing_and_an_old_cell_needs_its_upgrade(tmp_pat
     with Cell(tmp_path / "three", lease=LONG_LEASE) as cell:
         assert "upgrade finish" in member("remove", at(cell, 1), "r2", "r3", code=1)
         assert "upgrade finish" in member("transfer", at(cell, 1), code=1)
-        assert run(["upgrade", "finish", cell.addresses()]) == 0
+        assert run(["upgrade", "finish", cell.addresses(), "--ignore-readers"]) == 0
         master = cell.master()
         three = [f"{HOST}:{port}" for port in free_ports(3)]
         for words, message in [

@@ -7,10 +7,13 @@ from random import Random
 import pytest
 from tests.kit import ROOT
 
+from fastpaxos_live.cli.application import run
 from fastpaxos_live.codec.crc64 import crc64
+from fastpaxos_live.config.password import password_at
 from fastpaxos_live.disk.snapshots import Entry
 from fastpaxos_live.ops.migrate.entries import Format, lines_of
 from fastpaxos_live.ops.migrate.read import files, rdb, records
+from fastpaxos_live.ops.migrate.read.source import url_of
 from fastpaxos_live.ops.migrate.read.tally import Tally
 from fastpaxos_live.testing import request
 from fastpaxos_live.text import InputError
@@ -28,7 +31,7 @@ FORMS = {
     "indented array": json.dumps(OBJECTS, indent=2),
     "indented objects": "\n".join(json.dumps(each, indent=2) for each in OBJECTS),
     "table with gaps": f'{{"key":"a","value":1.10,"expires_ms":{LATE}.0,"database":null}}\r\n\r\n'
-    '{"key":"\\u00e9","value":null,"value_base64":"eCwgInki","expires_ms":NaN,"database":"3"}',
+    '{"key":"\\u00e9","value":null,"value_base64":"eCwgInki","expires_ms":"","database":"3"}',
     "csv": f'key,value,expires_ms,database\na,1.10,{LATE},\né,"x, ""y""",,3\n',
     "spreadsheet": f'sep=;\r\nKeys;;\r\nDatabase;KEY;Value;Expires ms\r\n;a;1.10;{LATE}\r\n;;;\r\n3;é;"x, ""y"""\r\n',
     "pandas": f',key,value,expires_ms,database\n0,a,1.10,{LATE}.0,0\n1,é,"x, ""y""",,3.0\n',
@@ -102,6 +105,17 @@ ROW = '{"key": "a", "value": "1"}\n'
         ("key,value,expires_ms\n\na,1,3600000", "line 3: expires_ms 3600000 lies before 2001"),
         ("SET a 1\nPEXPIREAT a 1900000000", "request 2: 'PEXPIREAT': the deadline 1900000000 lies before 2001"),
         ("key,value,expires_ms\na,1,1.9E+12", "milliseconds since 1970, not '1.9E+12'"),
+        *((f"key,value,expires_ms\na,1,{word}", "line 2: expires_ms is") for word in ("n/a", "NaN", "NULL", "\\N")),
+        ('{"key": "a", "value": "1", "expires_ms": NaN}', "line 1: expires_ms is milliseconds since 1970"),
+        ('{"key": "a", "value": NaN}', "the value is NaN"),
+        ("key,value,expires_ms\na,1,-0.5", "line 2: expires_ms is"),
+        ("key,value,expires_ms\na,1,1900000000000000", "line 2: expires_ms 1900000000000000 looks like microseconds"),
+        ("key,value,expires_ms\na,1,1900000000000000000", "looks like nanoseconds"),
+        ("key,value,database\na,1,n/a", "line 2: database is a number"),
+        ("key,value,type\na,1,none", "line 2: type is string"),
+        ('key,value,type,more\na,"[""x""]",list,NA', "line 2: more is true or false"),
+        ('{"key": "a", "type": "hash", "value": {"f": "1"}, "field_expires_ms": {"f": "n/a"}}', "field_expires_ms is"),
+        ('{"key": "a", "type": "hash", "value": {"f": "1"}, "field_expires_ms": false}', "field_expires_ms is"),
         ('{"Key": "a", "value": "1"}', "unknown field 'Key'; did you mean 'key'?"),
         ('{"key": "a", "value": {"b": 1}}', "the value is an object"),
         ('{"key": "a", "value": true}', "the value is true"),
@@ -185,3 +199,16 @@ def test_an_appendonlydir_is_read_whole(tmp_path):
     (tmp_path / "a.aof.2.base.aof").unlink()
     with pytest.raises(InputError, match="a.aof.2.base.aof: No such file"):
         read(tmp_path)
+
+
+def test_a_far_expiry_time_takes_an_option(tmp_path, capsys):
+    (path := tmp_path / "keys").write_bytes(b"".join(lines_of([Entry(b"a", b"1", 1000 * LATE)], Format.JSON)))
+    assert run(["import", str(path), "--dry-run"]) == 1 and "--far-expiry" in capsys.readouterr().err
+    assert run(["import", str(path), "--dry-run", "--far-expiry"]) == run(["compare", str(path), str(path)]) == 0
+
+
+@pytest.mark.parametrize("data", [b"secret \n", b"\tsecret\r\n\r\n", "secret\n".encode("utf-16")])
+def test_a_password_file_means_the_same_for_redis_as_for_a_cell(tmp_path, data):
+    (path := tmp_path / "password").touch(0o600)
+    path.write_bytes(data)
+    assert url_of("redis://db1:6379", str(path)).password.encode() == password_at(path) == b"secret"

@@ -186,10 +186,10 @@ def test_a_cluster_with_evictions_and_expiring_fields_opens_whole_and_goes_on(st
             with Cell(stored / "new", 1, settings={"name": "c3", "id": 4713}) as new:
                 called("cluster", "add", first, new.addresses(), codes=(1,))
                 assert "upgrade finish" in capsys.readouterr().err and "cluster_id" not in new.info(1)
-            called("upgrade", "finish", first)
+            called("upgrade", "finish", first, "--ignore-readers")
             called("cluster", "move", second, "0-16383", codes=(1,))
             assert "upgrade finish" in capsys.readouterr().err
-            called("upgrade", "finish", second)
+            called("upgrade", "finish", second, "--ignore-readers")
         called("cluster", "move", second, "0-16383")
         assert exported(second) == keys
     assert list(stored.glob("*/c*/r1/lost.*")) == []

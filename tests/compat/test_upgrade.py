@@ -49,7 +49,7 @@ def test_a_stored_cell_keeps_its_level_until_the_upgrade_is_finished(
         cell.start(down)
         said(0, "status", "--wait", "1m")
         for _ in range(2):
-            assert said(0, "upgrade", "finish").endswith(
+            assert said(0, "upgrade", "finish", "--ignore-readers").endswith(
                 f"level {LEVEL_MAX} on all replicas; a rollback is no longer possible\n")
         result = json.loads(said(0, "upgrade", "status", "--json"))
         assert (result["level"], result["rollback_possible"], result["next"]["action"]) == (LEVEL_MAX, False, "none")

@@ -114,6 +114,18 @@ def test_the_archive_lacks_no_write_and_finish_waits_for_its_archiver(tmp_path, 
     assert old.returncode == 1 and "this program can't apply" in old.stderr
 
 
+def test_a_plain_finish_waits_only_for_an_archiver_that_runs(tmp_path, former):
+    url = tmp_path / "archive"
+    with old_cell(tmp_path / "cell", former) as (cell, switch):
+        with Archiver(cell, url, env=former):
+            await_write(cell, url)
+            switch()  # the replica forgets its readers
+            refused = run("upgrade", "finish", cell.addresses())
+            assert refused.returncode == 1 and "an archiver" in refused.stderr and "--ignore-readers" in refused.stderr
+            assert cell.info(1)["level_needed"] == LEVEL_MAX - 1
+        assert run("upgrade", "finish", cell.addresses()).returncode == 0
+
+
 def test_a_forgotten_archiver_is_slowed_down_and_told_why(tmp_path, nameless):
     url = tmp_path / "archive"
     with old_cell(tmp_path / "cell", nameless) as (cell, switch):
@@ -121,7 +133,7 @@ def test_a_forgotten_archiver_is_slowed_down_and_told_why(tmp_path, nameless):
             await_write(cell, url)
             switch()
             await_write(cell, url)
-            done = run("upgrade", "finish", cell.addresses())
+            done = run("upgrade", "finish", cell.addresses(), "--ignore-readers")
             assert done.returncode == 0 and "warning: an archiver" in done.stdout
 
             def is_told():

@@ -51,14 +51,15 @@ def archive(
         typer.Option(
             "--supervised",
             envvar=SUPERVISED,
-            help="Exit with 1 once the bucket has refused the keys for 3 minutes, or if a stop may leave writes out.",
+            help="Exit with 1 once the bucket has refused the keys for 3 minutes.",
         ),
     ] = False,
 ) -> None:
     """Copy each write of a cell or cluster to a directory or a bucket, within seconds, until it is stopped.
 
     `restore`, `undo`, `deletions` and `verify` read that URL. A bucket's keys come from variables, such as
-    AWS_ACCESS_KEY_ID. Several archivers may write to one URL. A stop first copies what the cell has committed.
+    AWS_ACCESS_KEY_ID. Several archivers may write to one URL. A stop first copies what the cell has committed, and
+    exits with 1 if the archive may lack any of that.
     """
     if url is None:
         raise InputError("Missing argument 'URL'.")

@@ -12,7 +12,7 @@ from ..disk.snapshots import snapshot_name
 from ..ops.backup.fetch import check_single, fetch, fetched, save_cluster, summary, take_for_copy
 from ..ops.cluster.layout import info_at, is_in_cluster
 from ..ops.errors import CommandFailed
-from ..ops.files import file_name, placed
+from ..ops.files import file_name, make_output_private, placed
 from ..ops.remote.query import ADDRESS_HELP, answering
 from ..text import STANDARD, InputError, escape, parse_size
 from .choices import number_or
@@ -59,6 +59,7 @@ def backup(
             raise CommandFailed("the backup of a cluster is a directory: name one, or copy one cell with --one-cell")
         return _print_cluster(file, save_cluster(replica, info, file, limit), as_json)
     if is_piped:
+        make_output_private()
         with fetched(replica, limit) as (path, handle), path.open("rb") as copy:
             check_single(path, one_cell)
             said = summary(file, path, handle)

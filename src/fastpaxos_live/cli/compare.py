@@ -24,7 +24,7 @@ from ..ops.migrate.selection import Selection
 from ..spec.limits import BULK_BYTES_MAX
 from ..text import STANDARD, InputError, Url, escape
 from .choices import seconds_option
-from .places import as_backup
+from .places import Part, as_backup
 from .selecting import Databases, Exclude, Match
 
 TITLES = {
@@ -71,7 +71,8 @@ def compare(
     """
     if first == second == STANDARD:
         raise typer.BadParameter("only one side can be standard input")
-    with as_backup(first) as one, as_backup(second) as other:
+    part = Part("--one-node", one_node)
+    with as_backup(first, None, part) as one, as_backup(second, None, part) as other:
         places = [place_of(text, password_file) for text in (one, other)]
         databases = {place.database for place in places if isinstance(place, Url)} - {None}
         selection = Selection.of(match, exclude, db)
@@ -84,7 +85,7 @@ def compare(
         tallies = [
             Tally(
                 BULK_BYTES_MAX, takes_collections=True, selection=each, _extras=Extras(None if no_functions else {}),
-                _databases=math.inf)
+                _databases=math.inf, takes_far_expiry=True)
             for each in (selection, selection.at_target())]
         sources = [keys_at(place, tally, database, one_node) for place, tally in zip(places, tallies, strict=True)]
         try:

@@ -7,7 +7,7 @@ from typing import Annotated, Any
 import typer
 
 from ..ops.archive.reading import StoredHistory, histories_at, is_archive, of_running, searched
-from ..ops.archive.wholeness import warn_of_lacks
+from ..ops.archive.wholeness import tell_lacks
 from ..ops.errors import CommandFailed
 from ..ops.remote.query import ADDRESS_HELP
 from ..ops.undo.deletions import LARGE_KEYS, Deletion, Search
@@ -17,6 +17,7 @@ from ..ops.words import counted, size_text, time_text
 from ..text import escape
 from .access import given_options
 from .moments import FORMS, METAVAR, just_before
+from .places import Part
 
 
 def deletions(
@@ -43,8 +44,10 @@ def deletions(
     searches = [Search(history, moment, keys) for history in (histories[:1] if is_of_one else histories)]
     for search in searches:
         search.run()
+    flaws: list[str] = []
     if not one_cell and archive is None:  # otherwise `of_running` has compared it with the running cluster
-        warn_of_lacks({one.archive: one.share for one in searches if isinstance(one.archive, StoredHistory)})
+        shares = {one.archive: one.share for one in searches if isinstance(one.archive, StoredHistory)}
+        tell_lacks(shares, flaws.append)
     found = sorted(((one, each.archive) for each in searches for one in each.found), key=lambda pair: pair[0].time_ms)
     earliest_ms = max(search.archive.earliest_ms for search in searches)
     if as_json:
@@ -58,6 +61,7 @@ def deletions(
         print(f"{counted(len(found), 'large deletion')}; `undo` goes back to {time_text(earliest_ms)}")
         if ends := [each.archive.latest_ms for each in searches if isinstance(each.archive, StoredHistory)]:
             print(f"the archive ends at {time_text(min(ends))}")
+    Part("--one-cell", one_cell).judge(address, flaws)
     if gaps := [f"{first} to {last} of cell {each.archive.name}" for each in searches for first, last in each.gaps]:
         lacking = "the archive lacks" if isinstance(histories[0], StoredHistory) else "no replica has given"
         raise CommandFailed(f"there may be more: {lacking} the instances {', '.join(gaps)}")

@@ -16,13 +16,13 @@ from ..ops.backup.cell_files import files_in, is_of_cluster
 from ..ops.backup.fetch import check_single, fetched, fetched_cells
 from ..ops.cluster.layout import info_at, is_in_cluster, only_one
 from ..ops.errors import CommandFailed
-from ..ops.files import ReadFile, file_name, read
+from ..ops.files import ReadFile, file_name, make_output_private, read
 from ..ops.migrate.entries import Format, lines_of
 from ..ops.migrate.export import keys_of
 from ..ops.remote.query import answering
 from ..server.rdb_file import Unportable, _rdb_of_all
 from ..text import STANDARD, InputError, escape
-from .places import Until, as_backup
+from .places import Part, Until, as_backup
 
 
 class _Output(StrEnum):
@@ -66,7 +66,8 @@ def export(
         raise typer.BadParameter("--older-server belongs to --format rdb and rdb-valkey")
     if format in _DUMPS and sys.stdout.isatty():
         raise CommandFailed("a dump is binary: send standard output to a file or a pipe")
-    with as_backup(source, until) as name:
+    make_output_private()
+    with as_backup(source, until, Part("--one-cell", one_cell)) as name:
         _export(name, format, one_cell, older_server)
 
 

@@ -18,7 +18,7 @@ from ..ops.remote.query import ADDRESS_HELP, answering
 from ..spec.limits import DATABASES_MAX
 from ..text import STANDARD, InputError, escape, is_url
 from .choices import seconds_option
-from .places import Until, as_backup, is_archive
+from .places import Part, Until, as_backup, is_archive
 from .selecting import Databases, Exclude, Match
 
 _SOURCE = typer.Argument(
@@ -41,6 +41,8 @@ _ABANDON = typer.Option("--abandon", help="End an unfinished copy, so that keys 
 _COMPATIBLE = typer.Option(
     "--require-compatible", help="Fail, and change nothing, if the running source has run commands that the cell "
     "lacks, hides its statistics, or has a higher version. Without this, these are warnings.")
+_FAR_EXPIRY = typer.Option(
+    "--far-expiry", help="In JSON and CSV, take expiry times for milliseconds although they look like a finer unit.")
 _ONLY_WHOLE = "--follow and --cutover don't go with --json, --strict, --one-node, --allow-partial or --abandon"
 
 
@@ -73,6 +75,7 @@ def import_(
     db: Databases = None,
     require_compatible: Annotated[bool, _COMPATIBLE] = False,
     until: Until = None,
+    far_expiry: Annotated[bool, _FAR_EXPIRY] = False,
 ) -> None:
     """Write keys from a file or a redis-server to a running cell; in a cluster, each to the cell of its slot.
 
@@ -88,7 +91,8 @@ def import_(
     if require_compatible and (abandon or not _is_server(source)):
         raise typer.BadParameter("--require-compatible needs a running server as the source")
     how = importer.Options(
-        selection, not no_functions, not no_users, replace, password_file, one_node, allow_partial, require_compatible)
+        selection, not no_functions, not no_users, replace, password_file, one_node, allow_partial, require_compatible,
+        far_expiry)
     if follow or cutover or abandon:
         if as_json or strict or one_node or allow_partial or abandon and (follow or cutover):
             raise typer.BadParameter(_ONLY_WHOLE)
@@ -107,7 +111,7 @@ def import_(
     if address is not None and (address == STANDARD or os.path.exists(address)) and not _has_port(address):
         raise InputError(f"{address} is no address: the source comes first, as in `import FILE HOST:PORT`")
     target = None if address is None else importer.target_of(address, dry_run)
-    with as_backup(source, until) as name:
+    with as_backup(source, until, Part("--allow-partial", allow_partial or one_node)) as name:
         report = importer.run(name, target, how) if target and not dry_run else importer.rehearse(name, target, how)
     if dry_run and _is_server(source) and (obstacle := command.obstacle_at(url_of(source, password_file))):
         print(escape(f"--follow would fail: {obstacle}"), file=sys.stderr)

@@ -2,15 +2,17 @@
 
 import re
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
-from typing import Annotated
+from typing import Annotated, NamedTuple
 
 import typer
 
 from ..disk.tools.replay import Moment
-from ..ops.archive.reading import is_archive
+from ..ops import feedback
+from ..ops.archive.reading import is_archive, names_one_cell
+from ..ops.errors import CommandFailed
 from ..ops.files import file_name, unwinding
 from ..text import STANDARD
 from .moments import FORMS, METAVAR, moment_of
@@ -18,6 +20,20 @@ from .moments import FORMS, METAVAR, moment_of
 Until = Annotated[
     str | None, typer.Option(metavar=METAVAR, help=f"For an archive, the last moment: {FORMS}. By default its end.")
 ]
+
+
+class Part(NamedTuple):
+    """The option with which a command accepts an archive that lacks a part of its cluster."""
+
+    option: str
+    is_accepted: bool
+
+    def judge(self, url: str, flaws: Sequence[str]) -> None:
+        """Raise CommandFailed for these flaws. Only warn if they are accepted, or if the URL names one cell."""
+        if flaws and not self.is_accepted and not names_one_cell(url):
+            raise CommandFailed(flaws[0], "\n".join([*flaws[1:], f"To read what the archive has, add {self.option}."]))
+        for flaw in flaws:
+            feedback.warn(f"warning: {flaw}")
 
 
 class _Url(type(Path())):  # type: ignore[misc]
@@ -50,15 +66,20 @@ def moment_in(source: str, until: str | None, is_of_archive: bool) -> Moment:
 
 
 @contextmanager
-def as_backup(source: str, until: str | None = None) -> Iterator[str]:
-    """Yield the argument of a command that reads backups, and for an archive the name of a temporary backup of it."""
+def as_backup(source: str, until: str | None, part: Part) -> Iterator[str]:
+    """Yield the argument of a command that reads backups, and for an archive the name of a temporary backup of it.
+
+    Raises CommandFailed if the archive lacks a part of its cluster, unless that is accepted.
+    """
     moment = moment_in(source, until, is_of_archive := source != STANDARD and is_archive(source))
     if not is_of_archive:
         yield source
         return
     from ..ops.archive.restoring import backups_at  # late: only an archive needs its imports
 
-    with unwinding(), backups_at(source, moment) as path:
+    flaws: list[str] = []
+    with unwinding(), backups_at(source, moment, flaws.append) as path:
+        part.judge(source, flaws)
         yield str(path)
 
 

@@ -16,7 +16,7 @@ from ..disk.tools.slots import share_of
 from ..ops.backup.directories import opened
 from ..ops.backup.replay import state_at
 from ..ops.errors import CommandFailed
-from ..ops.files import placed, read
+from ..ops.files import make_output_private, placed, read
 from ..ops.migrate.entries import Format, fields_of, found_of, json_line, lines_of
 from ..ops.words import time_text
 from ..spec.limits import DATABASES_MAX, INSTANCE_MAX, SCRIPTS_AT, SESSIONS_AT, USERS_AT
@@ -55,6 +55,8 @@ def replay(
     """
     if (get is not None) + dump + (diff is not None) + (save is not None) > 1:
         raise typer.BadParameter("choose one of --get, --dump, --diff and --save")
+    if dump:
+        make_output_private()
     moment = parse_moment(until) if until is not None else Moment()
     point = state_at(directory, moment)
     if point.stepped_ms:

@@ -172,7 +172,7 @@ def _backup(
     target.check_id(history.cell_id)
     if not discard_newer:
         target.check_older(history.instance_near(moment))
-    with backup_of(history, moment, lacks.append) as path, read(path) as source:
+    with backup_of(history, moment, lambda found: found.tell(lacks.append, lacks.append)) as path, read(path) as source:
         for lack in lacks:
             feedback.warn(f"warning: {lack}")
         yield source, history.url, generations_beside(history)

@@ -14,7 +14,7 @@ from ..ops.health import verdict as health
 from ..ops.health.summary import role_of
 from ..ops.health.survey import surveyed
 from ..ops.remote.query import ADDRESS_HELP, Asker, Survey
-from ..ops.upgrade import SHOWN, finish, old_readers, progress_of, release_of
+from ..ops.upgrade import SHOWN, Heeded, finish, old_readers, progress_of, release_of
 from ..text import escape
 from .choices import seconds_option
 from .output.status import ROLE_STYLES, Columns, text
@@ -32,21 +32,27 @@ def upgrade(
     as_json: Annotated[bool, typer.Option("--json", help="Print JSON.")] = False,
     wait: Annotated[float, seconds_option("How long `finish` waits for all replicas to have the level.", 1)] = 60,
     check_readers: Annotated[bool, typer.Option(
-        "--check-readers", help="Don't finish while an archiver or another recent reader may be too old.")] = False,
+        "--check-readers", help="Also heed old readers that are quiet, such as that of a nightly backup.")] = False,
+    ignore_readers: Annotated[bool, typer.Option(
+        "--ignore-readers", help="Finish although that cuts off a running archiver or another reader.")] = False,
 ) -> None:
     """Show the next step of a rolling upgrade, or finish it.
 
     `status` shows each replica's version and level, whether a rollback is possible, which readers of the cell's files
-    may be too old, and what to do next. `finish` raises the cell's level once all replicas run the new version. That
-    ends rollback for good, and it does not ask first. It may be repeated.
+    may be too old, and what to do next. `finish` raises the cell's level once all replicas and all running readers
+    have the new version. That ends rollback for good, and it does not ask first. It may be repeated.
     """
+    if check_readers and ignore_readers:
+        raise typer.BadParameter("choose one of --check-readers and --ignore-readers")
+    heeded = Heeded.NONE if ignore_readers else Heeded.RECENT if check_readers else Heeded.RUNNING
+
     def warn(warning: str) -> None:
         print(f"warning: {warning}", file=sys.stderr if as_json else sys.stdout, flush=True)
 
     with closing(Asker()) as asker:
         cell = Survey(asker, address)
         if step is Step.FINISH:
-            report = finish(asker, cell, wait, warn, checks_readers=check_readers)
+            report = finish(asker, cell, wait, warn, heeded=heeded)
         else:
             report = health.check(lambda: surveyed(cell))
         result = progress_of(report, old_readers(cell, report))

@@ -3,6 +3,7 @@
 import re
 import time
 from collections.abc import Callable, Sequence
+from enum import Enum, auto
 from typing import Any
 
 import redis
@@ -19,6 +20,14 @@ from .remote.query import Asker, Survey, trouble_text
 Row = dict[str, Any]
 
 SHOWN = ("name", "client", "role", "version", "level", "level_needed", "level_supported")  # of a row of `status`
+
+
+class Heeded(Enum):
+    """Which readers that may be too old keep an upgrade from being finished."""
+
+    NONE = auto()
+    RUNNING = auto()  # those that have read within QUIET_S
+    RECENT = auto()  # also the quiet ones, until a new one of their kind has read
 
 
 def progress_of(cell: Report, readers: Sequence[Reader] = ()) -> dict[str, Any]:
@@ -112,12 +121,13 @@ def obstacles(cell: Report, target: int) -> list[str]:
     ]  # fmt: skip
 
 
-def _await_readers(survey: Survey, target: int, wait_s: float) -> list[str]:
-    """Return why a reader may be too old. One that was just restarted gets the time to show that."""
+def _await_readers(survey: Survey, target: int, wait_s: float, heeded: Heeded) -> list[str]:
+    """Return why a reader may be too old. One that was just restarted or stopped gets the time to show that."""
     deadline, waiting = time.monotonic() + min(wait_s, 1.5 * QUIET_S), Waiting()
     while True:
         infos = survey.ask()[2]
-        reasons = [reader.text(target) for reader in too_old(infos, target) if not reader.is_replaced]
+        old = [reader for reader in too_old(infos, target) if not reader.is_replaced]
+        reasons = [reader.text(target) for reader in old if heeded is Heeded.RECENT or reader.age_s < QUIET_S]
         if not (reasons := reasons or blind_spots(infos)) or time.monotonic() >= deadline:
             return reasons
         waiting.pause("a reader of the cell's files may be too old")
@@ -125,7 +135,7 @@ def _await_readers(survey: Survey, target: int, wait_s: float) -> list[str]:
 
 def finish(
     asker: Asker, survey: Survey, wait_s: float, warn: Callable[[str], None] = lambda text: None,
-    *, checks_readers: bool = False,
+    *, heeded: Heeded = Heeded.RUNNING,
 ) -> Report:
     """Raise the level, and return a report in which all replicas have it. Raises CommandFailed.
 
@@ -143,9 +153,11 @@ def finish(
 
     if reasons := obstacles(cell, target):
         raise failed("; ".join(reasons))
-    if checks_readers and not has_begun:
-        if reasons := _await_readers(survey, target, wait_s):
-            advice = "If each of these is gone or new enough, leave out --check-readers."
+    if heeded is not Heeded.NONE and not has_begun:
+        if reasons := _await_readers(survey, target, wait_s, heeded):
+            advice = (
+                "If each of these is gone or new enough, leave out --check-readers." if heeded is Heeded.RECENT
+                else "To finish although that cuts them off, add --ignore-readers.")
             raise CommandFailed(str(failed("a reader may be too old")), "\n".join([*reasons, advice]))
         cell, deadline = surveyed(survey), time.monotonic() + wait_s
     for warning in _warnings(cell, old_readers(survey, cell)):

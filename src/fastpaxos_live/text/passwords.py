@@ -13,13 +13,13 @@ REQUIREPASS = "FASTPAXOS_REQUIREPASS"  # that a replica demands of the default u
 PASSWORD_BYTES_MAX = 1024
 
 
-def password_of(text: str, where: str) -> bytes:
+def password_of(text: str, where: str, bytes_max: int = PASSWORD_BYTES_MAX) -> bytes:
     """Return the password in a text, without the white space that editors and `echo` add. Raises InputError."""
     password = text.strip().encode("utf-8", "surrogateescape")
     if not password:
         raise InputError(f"{where} is empty: expected a password")
-    if len(password.splitlines()) > 1 or len(password) > PASSWORD_BYTES_MAX:
-        raise InputError(f"{where}: expected the password alone, in one line of at most {PASSWORD_BYTES_MAX} bytes")
+    if len(password.splitlines()) > 1 or len(password) > bytes_max:
+        raise InputError(f"{where}: expected the password alone, in one line of at most {bytes_max} bytes")
     return password
 
 

@@ -62,6 +62,7 @@ class Repairer:
             return has_acted
         # A hand-over from a wiped cell ends only when that has joined again, and can refuse it.
         views, plan = self._plan(wiped, may_be_busy=bool(wiped) or self._is_dry)
+        self._say_newer(views)
         if wiped and not self._is_dry:
             model = max(views, key=lambda view: (view.is_in_service, bool(claims(view))))
             for view in wiped:
@@ -191,6 +192,14 @@ class Repairer:
                     "other cells without them",
                     f"Add --accept-loss to agree. To keep them, make it a single cell with {COPY_ALONE}, and `import` "
                     "them from there.")
+
+    def _say_newer(self, views: Sequence[View]) -> None:
+        # An operator who has restored all cells of an earlier time may have forgotten one that joined since.
+        restored = [view.cell.name for view in views if view.is_suspended and view.map and not view.map.rival]
+        for view in (view for view in views if restored and view.is_in_service and claims(view)):
+            self._say(
+                f"{title(view.cell)} has gone on serving, and keeps {_counted(view.keys, 'key')} in "
+                f"{_listed(claims(view))}: these may be newer than the restore of {', '.join(restored)}")
 
     # --- the change
     def _carry_out(self, views: Sequence[View], plan: Repairs) -> None:

@@ -77,6 +77,11 @@ def generations_at(url: str) -> list[Generation]:
     return found
 
 
+def names_one_cell(url: str) -> bool:
+    """Return whether the URL of an archive ends with the folder of a cell or of one generation."""
+    return generations_at(url)[0].store.url != open_store(_absolute(url)).url
+
+
 class StoredHistory(History):
     """One generation of a cell in an archive. Its times are wall times, each by the clocks of its own moment."""
 

@@ -24,7 +24,7 @@ from ..files import lack_of_room
 from ..words import size_text, time_text
 from .generation import numbers_in
 from .reading import StoredHistory, by_beginning, chosen, histories_at
-from .wholeness import Part, in_use, lacks_among, lacks_beside, warn_of_lack
+from .wholeness import Lacks, Part, in_use, lacks_among, lacks_beside, warn_of_lack
 from .wholeness import map_in as _map_in
 
 AHEAD_MS = 365 * 86_400_000  # by which the generation of a recovery may be ahead of the clock
@@ -78,29 +78,33 @@ def backup_at(url: str, cell_id: int | None, moment: Moment) -> Iterator[tuple[P
 
 
 @contextmanager
-def backup_of(history: StoredHistory, moment: Moment, warn: Callable[[str], None] | None = None) -> Iterator[Path]:
+def backup_of(history: StoredHistory, moment: Moment, tell: Callable[[Lacks], None] | None = None) -> Iterator[Path]:
     """Yield a temporary file with the state at a moment that the history has. Raises CommandFailed.
 
-    `warn` first gets all that the archive lacks of the cell's cluster.
+    `tell` first gets all that the archive lacks of the cell's cluster.
     """
     with _folder() as folder:
         instance, map, given_ms = _save(history, moment, folder)
         if map is not None and map.gifts and moment.instance == INSTANCE_MAX:
             _check_gifts(history, map, given_ms, moment)
-        if map is not None and warn is not None:
-            lacks_beside(Part(history, map), moment).tell(warn)
+        if map is not None and tell is not None:
+            tell(lacks_beside(Part(history, map), moment))
         yield folder / snapshot_name(instance)
 
 
 @contextmanager
-def backups_at(url: str, moment: Moment) -> Iterator[Path]:
+def backups_at(url: str, moment: Moment, on_flaw: Callable[[str], None] = warn_of_lack) -> Iterator[Path]:
     """Yield what `backup` would have made at that moment: a temporary file, or a directory for a cluster.
 
-    Raises CommandFailed, InputError.
+    `on_flaw` first gets what the archive surely lacks of a cluster. Raises CommandFailed, InputError.
     """
+
+    def tell(lacks: Lacks) -> None:
+        lacks.tell(on_flaw, warn_of_lack)
+
     found = histories_at(url)
     if len(found) == 1:
-        with backup_of(_usable(next(iter(found.values())), moment), moment, warn_of_lack) as path:
+        with backup_of(_usable(next(iter(found.values())), moment), moment, tell) as path:
             yield path
         return
     if moment.instance < INSTANCE_MAX:
@@ -119,10 +123,12 @@ def backups_at(url: str, moment: Moment) -> Iterator[Path]:
         paths = [saved.pop(part.history.cell_id) for part in in_use(parts)]
         for path in saved.values():
             path.unlink()
-        lacks_among(parts, found, moment).tell(warn_of_lack)
+        lacks = lacks_among(parts, found, moment)
+        flaw = flaw_of({path: map_in(path) for path in paths})
+        lacks.tell(warn_of_lack if flaw else on_flaw, warn_of_lack)
         if not paths:
             raise _several_cells(found)
-        if flaw := flaw_of({path: map_in(path) for path in paths}):
+        if flaw:
             raise CommandFailed(f"the archive has no whole cluster at that moment: {flaw}", _several_cells(found).more)
         yield folder
 

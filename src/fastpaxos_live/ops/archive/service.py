@@ -140,7 +140,7 @@ def _rank(cell: Cell) -> tuple[int, int]:
 class Service:
     """Archives a cell, and unless `one_cell` all others of its cluster. Its methods raise CommandFailed, InputError.
 
-    If it `is_supervised`, it also fails when a restart may bring new credentials, and when a stop leaves writes out.
+    A stop fails if it may leave writes out. If it `is_supervised`, it also fails when a restart may bring new keys.
     """
 
     def __init__(
@@ -184,9 +184,9 @@ class Service:
                     self._survey()
                 self._check_credentials()
                 stop.wait(SURVEY_S)
-            if self._is_supervised and not self._one_cell:  # a cell may have joined or moved in the last second
+            if not self._one_cell:  # a cell may have joined or moved in the last second
                 self._survey()
-        if self._is_supervised and (lacking := self._lacking()):
+        if lacking := self._lacking():
             raise CommandFailed(f"{self._store.url} may lack the last writes of cell {', '.join(lacking)}")
 
     def _check_credentials(self) -> None:

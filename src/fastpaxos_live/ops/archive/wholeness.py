@@ -47,9 +47,11 @@ class Lacks(NamedTuple):
     flaws: list[str]
     doubts: list[str]  # what may be missing
 
-    def tell(self, warn: Callable[[str], None]) -> None:
-        for text in *self.flaws, *self.doubts:
-            warn(text)
+    def tell(self, on_flaw: Callable[[str], None], on_doubt: Callable[[str], None]) -> None:
+        for text in self.flaws:
+            on_flaw(text)
+        for text in self.doubts:
+            on_doubt(text)
 
 
 def warn_of_lack(text: str) -> None:
@@ -175,13 +177,13 @@ def lacks_beside(own: Part, moment: Moment) -> Lacks:
         return Lacks([], [f"the other cells of the cluster could not be checked, so run `verify`: {why}"])
 
 
-def warn_of_lacks(shares: Mapping[StoredHistory, Share | None]) -> None:
+def tell_lacks(shares: Mapping[StoredHistory, Share | None], on_flaw: Callable[[str], None]) -> None:
     """Say what the archive lacks beside these histories, whose shares at their ends a replay may have found."""
     known = {history.url: map_of(share) for history, share in shares.items() if share is not None}
     if any(known.get(history.url) or history.notes[-1].about.ranges for history in shares):
         with suppress(CommandFailed):  # the caller's own replay names the damage
             found = histories_at(next(iter(shares)).generation.store.url, warn=lambda line: None)
-            lacks_at_end(found, known).tell(warn_of_lack)
+            lacks_at_end(found, known).tell(on_flaw, warn_of_lack)
 
 
 def _with_others(own: Part, found: Found, moment: Moment) -> Lacks:

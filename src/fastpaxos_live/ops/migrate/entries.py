@@ -24,10 +24,10 @@ from .read.tally import check_deadline, shown
 
 _OF_FIELDS = "field_expires_ms"
 FIELDS = ("key", "value", "expires_ms", "database", "key_base64", "value_base64", "type", "more", _OF_FIELDS)
-GAPS = ("", "null", "none", "nan", "na", "n/a", "\\n")  # as tables and databases write a missing number
 
 # A number keeps its text: 1.10 is another value than 1.1.
-DECODER = json.JSONDecoder(parse_int=str, parse_float=str, parse_constant=lambda word: None if word == "NaN" else word)
+DECODER = json.JSONDecoder(
+    parse_int=str, parse_float=str, parse_constant=lambda word: math.nan if word == "NaN" else word)
 
 
 class Format(StrEnum):
@@ -106,35 +106,44 @@ def entry_of(fields: Any) -> Entry | Compound:
     deadline = _number("expires_ms", fields, -1, (1 << 63) - 1, "milliseconds since 1970")  # -1: PEXPIRETIME's none
     database = _number("database", fields, 0, DATABASES_MAX - 1, f"a number from 0 to {DATABASES_MAX - 1}")
     deadline = check_deadline(deadline, "expires_ms") if deadline > 0 else 0
-    type = str(fields.get("type")).strip().lower()
-    if type != HASH and fields.get(_OF_FIELDS):
+    type = _written("type", fields).lower()
+    if type != HASH and _has_deadlines(fields):
         raise ValueError(f"only a hash can have {_OF_FIELDS}")
     if type in TYPES:
         return Compound(_bytes("key", fields), type, _items(type, fields), deadline, database)
-    if type not in ("string", *GAPS):
+    if type not in ("string", ""):
         raise ValueError(f"type is string, {', '.join(TYPES[:-1])} or {TYPES[-1]}, not {quoted(type)}")
     if has_more(fields):
         raise ValueError("only a collection can have more")
     return Entry(_bytes("key", fields), _bytes("value", fields), deadline, database)
 
 
-def _number(name: str, fields: dict[str, Any], least: int, most: int, form: str) -> int:
+def _written(name: str, fields: dict[str, Any]) -> str:
+    # Returns "" for a field that is absent, null or blank. No word stands for that: `n/a` may hide a lost expiry time.
     written = fields.get(name)
-    text = written.strip() if isinstance(written, str) else "" if written is None else json.dumps(written)
-    if text.lower() in GAPS:
+    return written.strip() if isinstance(written, str) else "" if written is None else json.dumps(written)
+
+
+def _has_deadlines(fields: dict[str, Any]) -> bool:
+    written = fields.get(_OF_FIELDS)
+    return bool(written.strip()) if isinstance(written, str) else written not in (None, {})
+
+
+def _number(name: str, fields: dict[str, Any], least: int, most: int, form: str) -> int:
+    if not (text := _written(name, fields)):
         return 0
     # A spreadsheet that writes 1.9E+12 has dropped the other digits. Nine places still have the second.
     if re.fullmatch(r"-?[0-9]{1,20}(\.[0-9]{1,20})?(e\+?[0-9]{1,2})?|[0-9]\.[0-9]{9,20}E\+?[0-9]{1,2}", text):
         number = Decimal(text)
-        if least <= number <= most and (number == int(number) or name.endswith("expires_ms")):
+        if least <= number <= most and (number == int(number) or number > 0 and name.endswith("expires_ms")):
             return math.ceil(number)
-    raise ValueError(f"{name} is {form}, not {quoted(text)}")
+    raise ValueError(f"{name} is {form}, not {quoted(text)}; if there is none, leave it empty")
 
 
 def has_more(fields: dict[str, Any]) -> bool:
     """Return whether the next record has more of the same collection. Raises ValueError."""
-    text = str(fields.get("more")).strip().lower()
-    if text not in ("true", "1", "1.0", "false", "0", "0.0", *GAPS):
+    text = _written("more", fields).lower()
+    if text not in ("true", "1", "1.0", "false", "0", "0.0", ""):
         raise ValueError(f"more is true or false, not {quoted(text)}")
     return text in ("true", "1", "1.0")
 
@@ -173,7 +182,7 @@ def _items(type: str, fields: dict[str, Any]) -> Items:
         except (ValueError, RecursionError):
             raise ValueError(f"the value of a {type} is an array or an object in JSON, not {quoted(value)}") from None
     items = items_of(type, value, read)
-    return Items(_with_deadlines(items, fields[_OF_FIELDS], read) if fields.get(_OF_FIELDS) else items)
+    return Items(_with_deadlines(items, fields[_OF_FIELDS], read) if _has_deadlines(fields) else items)
 
 
 def _with_deadlines(items: Iterable[Item], written: Any, read: Bytes) -> Iterator[Item]:

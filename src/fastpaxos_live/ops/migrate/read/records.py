@@ -13,11 +13,13 @@ from ....text import InputError, did_you_mean, quoted
 from ..compound import Compound, Items
 from ..compound_json import with_state
 from ..entries import DECODER, FIELDS, entry_of, has_more
-from .tally import Tally, longest_of, shown
+from .tally import DEADLINE_MIN, Tally, longest_of, shown
 
 RECORD_CHARACTERS_MAX = 1 << 30  # the longest key and the longest value, with each byte escaped
 READ_CHARACTERS = 1 << 16
 TITLE_LINES_MAX = 20  # above the header of a table
+FINER_UNITS = {"microseconds": 10**3, "nanoseconds": 10**6}  # in a millisecond
+YEAR_2100_MS = 4_102_444_800_000
 DELIMITERS = ",;\t|"
 EXPECTED = 'expected JSON such as {"key": "a", "value": "1"}, or CSV whose first line names the columns key and value'
 
@@ -34,6 +36,8 @@ def entries(records: Iterable[Record], label: str, tally: Tally) -> Iterator[Ent
             entry = _joined(begun, entry_of(fields))
             if (size := longest_of(entry)) > tally.longest and tally.selection.has(entry.database, entry.key):
                 raise ValueError(f"key {shown(entry.key)}: {size} bytes, and `value_bytes_max` is {tally.longest}")
+            if not tally.takes_far_expiry:
+                _check_unit(entry.deadline)
             begun = entry if has_more(fields) and isinstance(entry, Compound) else None
             if begun is not None:
                 continue
@@ -44,6 +48,15 @@ def entries(records: Iterable[Record], label: str, tally: Tally) -> Iterator[Ent
         yield entry
     if begun is not None:
         raise InputError(f"{label}: the rest of key {shown(begun.key)} is missing: the file is cut short")
+
+
+def _check_unit(deadline: int) -> None:
+    # Larger and smaller numbers than these pass: applications write them for "never".
+    for unit, per_ms in FINER_UNITS.items():
+        if DEADLINE_MIN <= deadline // per_ms < YEAR_2100_MS:
+            raise ValueError(
+                f"expires_ms {deadline} looks like {unit}, but must be milliseconds since 1970; if it is, add "
+                "--far-expiry")
 
 
 def _joined(begun: Compound | None, entry: Entry | Compound) -> Entry | Compound:

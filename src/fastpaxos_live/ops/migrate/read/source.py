@@ -7,12 +7,13 @@ from functools import cached_property
 from ....client.password import Password
 from ....disk.snapshots import Entry
 from ....text import STANDARD, InputError, Url, is_url, parse_addresses, parse_url, read_text
+from ....text.passwords import password_of
 from ..batch import Batch, singly
 from ..compound import Compound
 from . import files, server
 from .tally import Tally
 
-PASSWORD_BYTES_MAX = 1 << 16  # of its file
+PASSWORD_BYTES_MAX = 1 << 16  # of its file; a hosted Redis takes tokens that are longer than a cell's passwords
 
 
 class PasswordFile(str):
@@ -52,10 +53,7 @@ def url_of(source: str, password_file: str | None) -> Url:
 
 
 def _password_at(file: str) -> str:
-    password = read_text(file, PASSWORD_BYTES_MAX).rstrip("\r\n")
-    if not password or "\n" in password:
-        raise InputError(f"{file}: expected the password alone, in one line")
-    return password
+    return password_of(read_text(file, PASSWORD_BYTES_MAX), file, PASSWORD_BYTES_MAX).decode()
 
 
 def is_address(source: str) -> bool:

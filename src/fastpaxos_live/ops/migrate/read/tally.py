@@ -50,6 +50,7 @@ class Tally:
     takes_collections: bool = False
     show: Callable[[str], None] = lambda text: None  # tells the operator how far the work is
     selection: Selection = field(default=ALL, kw_only=True)
+    takes_far_expiry: bool = field(default=False, kw_only=True)  # also times that look like a finer unit
     excluded: int = field(default=0, init=False)  # keys that the selection lacks; they are not in `left`
     is_lone_redis: bool = field(default=False, init=False)  # the source is a server that is in no cluster
     _extras: Extras = field(default_factory=Extras, kw_only=True)

@@ -43,6 +43,7 @@ class Options(NamedTuple):
     one_node: bool = False
     may_evict: bool = False  # then a dry run only warns of that
     must_fit: bool = False  # fail if the applications of a running source would miss something
+    takes_far_expiry: bool = False
 
 
 def target_of(address: str, dry_run: bool) -> Target | Spread:
@@ -132,7 +133,7 @@ def _tally_for(cells: list[Target], options: Options) -> Tally:
     return Tally(
         min((longest_value(cell.client) for cell in cells), default=VALUE_BYTES_MAX),
         takes_collections=all(cell.takes_collections for cell in cells), selection=options.selection,
-        _takes_timed=all(cell.takes_timed for cell in cells),
+        _takes_timed=all(cell.takes_timed for cell in cells), takes_far_expiry=options.takes_far_expiry,
         _extras=Extras({} if options.with_libraries else None, {} if options.with_users else None))
 
 
