@@ -140,7 +140,7 @@ def test_deleting_a_manifest_deletes_no_data(file: str) -> None:
 
 def test_no_tool_prunes_what_has_data(everything: Objects) -> None:
     restoring = render(restore={"generation": 5, "from": "s3://backups/shop", "newClaims": True})
-    found = [*manifests("kubernetes-namespace.yaml"), *everything.values(), *restoring.values()]
+    found = [*manifests("kubernetes-namespace.yaml"), *everything, *restoring]
     holders = [one for one in found if one["kind"] in ("Namespace", "PersistentVolumeClaim", "Secret")]
     assert {one["kind"] for one in holders} == {"Namespace", "PersistentVolumeClaim"}
     for one in holders:

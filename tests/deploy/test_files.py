@@ -38,7 +38,7 @@ def test_systemd_finds_nothing_in_the_unit(name: str, text: str, tmp_path: Path)
 
 def test_a_timer_verifies_what_the_archiver_writes(tmp_path: Path) -> None:
     archive, verify = ((DEPLOY / f"fastpaxos-{name}.service").read_text() for name in ("archive", "verify"))
-    assert Unit(verify).all("ExecStart")[1:] == ["verify", "${ARCHIVE_URL}"]
+    assert Unit(verify).all("ExecStart")[1:] == ["verify", "${ARCHIVE_URL}", "$VERIFY_OPTIONS"]
     assert {name for name, _ in {*Unit(archive).lines} - {*Unit(verify).lines}} == {
         "Environment", "ExecStart", "Restart", "RestartSec"}
     verify = verify.replace("/usr/local/bin/fastpaxos-live", sys.executable)

@@ -12,10 +12,11 @@ from ..disk.snapshots import snapshot_name
 from ..ops.backup.fetch import check_single, fetch, fetched, save_cluster, summary, take_for_copy
 from ..ops.cluster.layout import info_at, is_in_cluster
 from ..ops.errors import CommandFailed
-from ..ops.files import file_name, make_output_private, placed
+from ..ops.files import file_name, placed
 from ..ops.remote.query import ADDRESS_HELP, answering
 from ..text import STANDARD, InputError, escape, parse_size
 from .choices import number_or
+from .output.privacy import make_output_private
 
 
 def megabytes(text: str) -> float:

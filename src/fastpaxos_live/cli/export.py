@@ -16,12 +16,13 @@ from ..ops.backup.cell_files import files_in, is_of_cluster
 from ..ops.backup.fetch import check_single, fetched, fetched_cells
 from ..ops.cluster.layout import info_at, is_in_cluster, only_one
 from ..ops.errors import CommandFailed
-from ..ops.files import ReadFile, file_name, make_output_private, read
+from ..ops.files import ReadFile, file_name, read
 from ..ops.migrate.entries import Format, lines_of
 from ..ops.migrate.export import keys_of
 from ..ops.remote.query import answering
 from ..server.rdb_file import Unportable, _rdb_of_all
 from ..text import STANDARD, InputError, escape
+from .output.privacy import make_output_private
 from .places import Part, Until, as_backup
 
 

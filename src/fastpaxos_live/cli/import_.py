@@ -41,6 +41,7 @@ _ABANDON = typer.Option("--abandon", help="End an unfinished copy, so that keys 
 _COMPATIBLE = typer.Option(
     "--require-compatible", help="Fail, and change nothing, if the running source has run commands that the cell "
     "lacks, hides its statistics, or has a higher version. Without this, these are warnings.")
+_PASSWORD_FILE = typer.Option(metavar="FILE", help="The redis-server's password. Default: the URL's, or REDISCLI_AUTH.")
 _FAR_EXPIRY = typer.Option(
     "--far-expiry", help="In JSON and CSV, take expiry times for milliseconds although they look like a finer unit.")
 _ONLY_WHOLE = "--follow and --cutover don't go with --json, --strict, --one-node, --allow-partial or --abandon"
@@ -52,10 +53,7 @@ def import_(
     as_json: Annotated[bool, typer.Option("--json", help="Print JSON.")] = False,
     dry_run: Annotated[bool, _DRY_RUN] = False,
     strict: Annotated[bool, _STRICT] = False,
-    password_file: Annotated[
-        str | None,
-        typer.Option(metavar="FILE", help="The redis-server's password. Default: the URL's, or REDISCLI_AUTH."),
-    ] = None,
+    password_file: Annotated[str | None, _PASSWORD_FILE] = None,
     one_node: Annotated[
         bool, typer.Option("--one-node", help="Read only this node or cell of a cluster, not all of them.")
     ] = False,

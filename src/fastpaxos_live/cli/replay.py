@@ -16,12 +16,13 @@ from ..disk.tools.slots import share_of
 from ..ops.backup.directories import opened
 from ..ops.backup.replay import state_at
 from ..ops.errors import CommandFailed
-from ..ops.files import make_output_private, placed, read
+from ..ops.files import placed, read
 from ..ops.migrate.entries import Format, fields_of, found_of, json_line, lines_of
 from ..ops.words import time_text
 from ..spec.limits import DATABASES_MAX, INSTANCE_MAX, SCRIPTS_AT, SESSIONS_AT, USERS_AT
 from ..text import escape
 from .moments import moment_of
+from .output.privacy import make_output_private
 
 DOUBT = "the last write until then may be missing: the next start finds out whether it was chosen"
 ASSUMED = "if the cell has other replicas, the last write may not have been acknowledged: this log does not name them"

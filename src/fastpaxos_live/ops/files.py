@@ -8,7 +8,7 @@ import stat
 import sys
 import tempfile
 from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import ExitStack, contextmanager
 from errno import ENOSYS, EOPNOTSUPP, EPERM
 from pathlib import Path
 from typing import NoReturn
@@ -58,14 +58,6 @@ def unwinding() -> Iterator[None]:
     finally:
         for each, handler in before.items():
             signal.signal(each, handler)
-
-
-def make_output_private() -> None:
-    """If the shell has just made a file for standard output, let only its owner read it, as with our own files."""
-    with suppress(OSError, ValueError):  # a file of another owner, or on a file system without modes, stays as it is
-        status = os.fstat(descriptor := sys.stdout.fileno())
-        if stat.S_ISREG(status.st_mode) and not status.st_size and status.st_uid == os.geteuid():
-            os.fchmod(descriptor, status.st_mode & stat.S_IRWXU)
 
 
 def file_name(text: str) -> Path:
