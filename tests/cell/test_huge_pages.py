@@ -15,7 +15,7 @@ from tests.cell.test_small_containers import LIMITED, MIB, peak_of
 
 from fastpaxos_live.config.memory import memory_bytes
 from fastpaxos_live.server.memory import allows_huge_pages
-from fastpaxos_live.testing import LONG_LEASE, Cell, Connection, request, wait_until
+from fastpaxos_live.testing import LONG_LEASE, Cell, Connection, free_ports, request, wait_until
 
 AHEAD = 26 * MIB  # of the heap's end may be unused
 SMALL = bytes(1000)
@@ -132,6 +132,25 @@ def test_a_start_frees_the_gaps_that_its_log_has_left(tmp_path, run):
         resident, _, fillable = heap(cell.pid(1))
         assert resident < 0.6 * full and fillable < AHEAD
         assert in_cut_huge_pages(cell.pid(1)) < AHEAD
+
+
+def may_get_huge_pages(pid):
+    return "THP_enabled:\t1" in Path(f"/proc/{pid}/status").read_text()
+
+
+@needs_huge_pages
+def test_the_kernel_is_told_when_they_are_off_until_a_restart_finds_them_on(tmp_path):
+    with Cell(tmp_path, restarts=True, limits={"huge_pages": False}) as cell:
+        follower = cell.master() % 3 + 1
+        cell.client(follower).setbit("bitmap", 100_000_000, 1)
+        cell.wait_equal()
+        assert not may_get_huge_pages(cell.pid(follower)) and cell.info(follower)["huge_pages"] == "off"
+        cell.config.write_text(cell.config.read_text().replace("huge_pages = false", "huge_pages = true"))
+        cell.wait_counting()
+        cell.member("move", f"r{follower}=127.0.0.1:{(port := free_ports(1, (0, 1000, 2000))[0])}")  # it restarts
+        cell.ports[follower] = port
+        wait_until(lambda: cell.info(follower)["huge_pages"] == "on", "the restart")
+        assert may_get_huge_pages(cell.pid(follower))
 
 
 @needs_huge_pages

@@ -88,6 +88,17 @@ def test_a_replica_serves_as_well_where_the_kernel_refuses(tmp_path):
         assert cell.info(1)["io_uring"] == "refused"
 
 
+def test_without_io_uring_a_replica_survives_a_filter_that_kills_for_it(tmp_path):
+    killing = REFUSING.replace("0x50000 | errno.EPERM", "0x80000000")  # SECCOMP_RET_KILL_PROCESS
+    cell = Cell(tmp_path, 1, limits={"io_uring": False})
+    cell._launch = lambda command, **options: subprocess.Popen([sys.executable, "-c", killing, *command], **options)
+    with cell, ExitStack() as stack:
+        links = greeted(stack, lambda: Connection(cell.ports[1]), 9)
+        assert burst(cell, links, b"INCR", b"k#") == ([b":1"] * 9, 0)
+        assert (cell.info(1)["io_uring"], cell.info(1)["event_loop"]) == ("off", "asyncio")
+        assert cell.stop(1) == 0
+
+
 @pytest.mark.long
 def test_the_ring_never_sends_plain_text_to_a_client_with_tls(tmp_path):
     with Cell(tmp_path, 1, tls=True, env={1: {"FPL_RING_ALWAYS": "1"}}) as cell:

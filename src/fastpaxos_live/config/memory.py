@@ -5,12 +5,13 @@ import re
 from collections.abc import Iterator
 from pathlib import Path
 
-from ..spec.limits import SNAPSHOT_KEPT_BYTES_MAX
+from ..spec.limits import REQUEST_SLACK, SNAPSHOT_KEPT_BYTES_MAX
+from ..spec.operations import REPLY_BYTES_MAX
 
 GROUPS = Path("/sys/fs/cgroup")  # the control groups of the system, or of the container
 OWN_GROUPS = Path("/proc/self/cgroup")  # those of this process
 PROCESSES = Path("/proc")
-SHARE = 4  # 1/SHARE of the memory may be used for clients, and at most the rest for data
+SHARE = 4  # 1/SHARE of the memory may be used for clients at most, and at most the rest for data
 PROCESS_BYTES = 72 << 20  # of a replica without data: Python and its libraries, the log in memory, the log's buffers
 LARGE_VALUES_BYTES = 512 << 20  # with less memory the default for values is lower: a write needs many copies of one
 DATA_BYTES_MIN = 1 << 20  # the default limit for data is never less; 0 would mean that there is no limit
@@ -64,6 +65,16 @@ def data_limit(memory: int) -> int:
     left = memory - PROCESS_BYTES
     beside_snapshot = max(left // 2, left - SNAPSHOT_KEPT_BYTES_MAX)
     return max(DATA_BYTES_MIN, min(beside_snapshot, memory * (SHARE - 1) // SHARE))
+
+
+def clients_limit(left: int, value_bytes_max: int, request_bytes_max: int) -> int:
+    """Return how much the buffers of all clients may hold, if the process has that much memory `left` for them.
+
+    A reply is built before the limit is checked. And a buffer that has grown leaves its smaller block with the
+    allocator, so buffers take up to half as much again as they hold.
+    """
+    reply, request = max(REPLY_BYTES_MAX, 2 * value_bytes_max), max(request_bytes_max, value_bytes_max + REQUEST_SLACK)
+    return max(2 * request, (left - reply) * 2 // 3)
 
 
 def _machine_bytes() -> int:

@@ -91,8 +91,8 @@ class Limits(Struct, frozen=True):
         _like_redis("client-query-buffer-limit", parse=values.size(1 << 20))] = CLIENT_BYTES_MAX
     clients_bytes_max: Annotated[int, _within(
         0, 1 << 50, "How much memory the requests and replies of all clients may take together. Beyond that, the "
-        "replica closes the connections that hold most. With 0, the limit is a quarter of the memory of the machine or "
-        "container."),
+        "replica closes the connections that hold most. With 0, the limit follows from "
+        "[what the data has left](../operate/sizing.md#the-default-memory-limit), up to a quarter of the memory."),
         _like_redis("maxmemory-clients", parse=values.size_or_percent, computed=_clients_bytes)] = 0
     memory_bytes_max: Annotated[int, _within(
         0, 1 << 50, "How much memory the data may take. Beyond that, the master refuses writes that need more. With 0, "
@@ -178,7 +178,7 @@ class Limits(Struct, frozen=True):
         Use("io-uring", level=7, parse=values.flag, may_be_tried=True)] = True
     huge_pages: Annotated[bool, Meta(
         description="If true, a replica with at least 1 GiB of memory asks for "
-        "[huge pages](../measure/tune.md#the-kernel) for its data."),
+        "[huge pages](../measure/tune.md#the-kernel) for its data. Any other tells the kernel to give it none."),
         Use(level=7)] = True
 
     @property

@@ -121,12 +121,16 @@ class Capacity:
 
 
 class Footprint:
-    """Watches one process. `limit` returns the configured limit for data; 0: there is none."""
+    """Watches one process. `limit` returns the configured limit for data; 0: there is none.
+
+    `on_left` gets the size of the container, and how much of it is left for the buffers of clients.
+    """
 
     def __init__(
         self, loop: asyncio.AbstractEventLoop, replica: ReplicaDriver, health: Health, limit: Callable[[], int],
-        drop: Callable[[int, int], None] = drop_pages,
+        drop: Callable[[int, int], None] = drop_pages, on_left: Callable[[int, int], None] = lambda memory, left: None,
     ) -> None:
+        self._on_left = on_left
         self._loop, self._replica, self._health, self._limit, self._drop = loop, replica, health, limit, drop
         self._memory, self._sized_at = memory_bytes(), loop.time()
         self._capacity = Capacity(self._memory)
@@ -161,17 +165,18 @@ class Footprint:
         self._give_back(resident, resident - memory["used"])
         self._capacity.note(resident + self._held_by_others(resident), memory["store"])
         self._apply(memory["store"])
-        self._limit_huge_writes(resident + self._others - memory["used"])
+        usable = max(0, self._memory - self._lasting(resident + self._others - memory["used"]))
+        self._replica.limit_used(max(0, usable - self._memory // KERNEL_SHARE))
+        self._on_left(self._memory, usable - memory["used"] + memory["clients"])
         is_hasty, self._store = 2 * resident > self._memory and memory["store"] != self._store, memory["store"]
         self._timer = self._loop.call_later(STEP_S if self._steps else HASTY_POLL_S if is_hasty else POLL_S, self._poll)
 
-    def _limit_huge_writes(self, overhead: int) -> None:
+    def _lasting(self, overhead: int) -> int:
         now = self._loop.time()
         self._overheads.append((now, overhead))
         while self._overheads[0][0] < now - OVERHEAD_S:
             self._overheads.popleft()
-        lasting = min(size for _, size in self._overheads)
-        self._replica.limit_used(max(0, self._memory - self._memory // KERNEL_SHARE - lasting))
+        return min(size for _, size in self._overheads)
 
     def _held_by_others(self, resident: int) -> int:
         if self._loop.time() >= self._counted_at + POLL_S:  # the kernel takes long to add up a group

@@ -62,7 +62,7 @@ from .listening import _when_routed
 from .logging import DisconnectLog, RowLog, configure_logging, drain_stderr, queue_stderr
 from .loopback import Loopback
 from .members import Listening, _prepare_start, at_start, log_differences
-from .memory import choose_pages, give_back, request_bytes, settle
+from .memory import choose_pages, give_back, request_bytes, restore_pages, settle
 from .monitors import FullMemory, SlowDisk
 from .processors import ThreadUse
 from .restart import STOPS, Restart
@@ -121,7 +121,9 @@ def run(
         structlog.contextvars.bind_contextvars(replica=name)
         for text in misspelled_variables():
             log.warning(text)
-        uvloop.run(serve(
+        # libuv opens an io_uring for each loop, and from 1.50 on nothing turns that off.
+        run_loop = uvloop.run if config.limits.io_uring else asyncio.run
+        run_loop(serve(
             config, name, stop, new=new, core=core, restart=restart, known=known, is_sole_founder=is_sole_founder))
     except Stopped:
         log.info("stopped before it served")
@@ -151,6 +153,7 @@ def go_on(restart: Restart, stop: StopRequest, reason: Exception) -> int:
     tell("restarting", reason=str(reason), pause_s=restart.next_pause_s())
     Notifier().status(f"restarting: {reason}")
     drain_stderr()
+    restore_pages()
     try:
         restart.execute()
     except OSError as error:
@@ -340,12 +343,15 @@ class Process:
             RowLog(self.loop, replica),
             SlowDisk(self.loop, replica, config.lease.replica_ms),
             FullMemory(self.loop, replica, lambda: evicts(settings.values)),
-            Footprint(self.loop, replica, self.host.health, lambda: settings.number(MAXMEMORY), self._drop_pages),
+            Footprint(
+                self.loop, replica, self.host.health, lambda: settings.number(MAXMEMORY), self._drop_pages,
+                self.service.note_memory),
             self._disk,
         )
 
     def _system(self, config: CellConfig, secret: bytes | None) -> OsSystem:
         return OsSystem(
+            event_loop="uvloop" if isinstance(self.loop, uvloop.Loop) else "asyncio",
             secret=secret, certificates=self._certificates, profile=lambda: self.edge.profile(),
             watch_turns=lambda is_on: self.edge.watch_turns(is_on), stop=self._stop_request.ask,
             send_own=Loopback(self._on_own), send_to_cell=Lines(self._certificates, config.tls_optional),

@@ -24,7 +24,18 @@ HUGE_PAGES = Path("/sys/kernel/mm/transparent_hugepage")
 HUGE_PAGE_BYTES = 2 << 20  # larger ones, as on ARM with pages of 64 KiB, take too long to clear
 HUGE_MEMORY_MIN = 1 << 30  # with less, the unused end of such a heap would take too much
 
+# Of prctl(2). The flag overrides the kernel's mode and all advice, and outlasts an exec.
+PR_SET_THP_DISABLE, PR_GET_THP_DISABLE = 41, 42
+THP_DISABLED = 1  # the flag. A second bit, which is the third argument when it is set, excepts advised ranges
+
 _LIBC = ctypes.CDLL(None)
+
+
+def _prctl(option: int, first: int = 0, second: int = 0) -> int:
+    return int(_LIBC.prctl(option, *map(ctypes.c_ulong, (first, second, 0, 0))))
+
+
+_INHERITED_FLAG = max(0, _prctl(PR_GET_THP_DISABLE))
 
 
 def request_bytes(memory: int) -> int:
@@ -49,12 +60,30 @@ def drop_pages(block: int, size: int) -> None:
 
 
 def choose_pages(core: ModuleType, memory: int, *, wants_huge: bool) -> Callable[[int, int], None]:
-    """Let the compiled core ask for huge pages, if they suit. Return what takes the place of `drop_pages` then."""
-    if not (wants_huge and hasattr(core, "prefer_huge_pages") and allows_huge_pages(memory)):
+    """Let the compiled core ask for huge pages, if they suit. Return what takes the place of `drop_pages` then.
+
+    Otherwise forbid them for the whole process. In the mode `always` the kernel would give them unasked, and fill
+    the pages again that the heap has returned.
+    """
+    if not (wants_huge and hasattr(core, "prefer_huge_pages") and allows_huge_pages(memory) and may_get_huge_pages()):
+        _prctl(PR_SET_THP_DISABLE, THP_DISABLED)
         return drop_pages
     core.prefer_huge_pages()
     drop: Callable[[int, int], None] = core.give_back_pages
     return drop
+
+
+def restore_pages() -> None:
+    """Undo `choose_pages` before an exec, so that the next run can decide anew."""
+    _prctl(PR_SET_THP_DISABLE, _INHERITED_FLAG & THP_DISABLED, _INHERITED_FLAG & ~THP_DISABLED)
+
+
+def may_get_huge_pages(settings: Path = HUGE_PAGES) -> bool:
+    """Return whether the kernel would give this process huge pages if it asked."""
+    try:
+        return "[never]" not in (settings / "enabled").read_text() and _prctl(PR_GET_THP_DISABLE) != THP_DISABLED
+    except OSError:
+        return False
 
 
 class ShortCollections:

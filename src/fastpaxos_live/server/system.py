@@ -16,6 +16,7 @@ from ..host.cluster.calls import Send as SendToCell
 from ..service.system import Certificate, DiskUse, DumpSink, IoThreads, ProcessFacts, Tunnel, Usage
 from ..service.users.table import Send
 from .logging import lines_dropped
+from .memory import may_get_huge_pages
 from .processors import processors
 from .sockets import raise_file_limit
 from .tls.certificates import Certificates
@@ -35,6 +36,7 @@ def statm() -> int:
 class OsSystem:
     """Implements `service.system.System`. The process supplies the functions that need its edge."""
 
+    event_loop: str = ""
     secret: bytes | None
     certificates: Certificates | None
     profile: Callable[[], dict[str, Any]]
@@ -58,6 +60,8 @@ class OsSystem:
             os=f"{platform.system()} {platform.release()} {platform.machine()}",
             address_bits=64 if sys.maxsize > 1 << 32 else 32,
             machine_bytes=os.sysconf("SC_PHYS_PAGES") * resource.getpagesize(),
+            event_loop=self.event_loop,
+            has_huge_pages=may_get_huge_pages(),
         )
 
     def random_hex(self, digits: int) -> str:

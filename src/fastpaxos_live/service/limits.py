@@ -26,8 +26,11 @@ ENCODING_FIELDS = {
 
 def subscribe_core(
     settings: Settings, replica: ReplicaDriver, wall_ns: Callable[[], int], clients_bytes: Callable[[], int]
-) -> None:
-    """Make the core follow its settings. `clients_bytes` returns the limit for which `maxmemory-clients 0` stands."""
+) -> Callable[[], None]:
+    """Make the core follow its settings. `clients_bytes` returns the limit for which `maxmemory-clients 0` stands.
+
+    Return a function to call when that has changed.
+    """
 
     def limit_clients() -> None:
         value = settings["maxmemory-clients"]
@@ -44,6 +47,7 @@ def subscribe_core(
     settings.subscribe(limit_encodings, *ENCODING_FIELDS)
     settings.subscribe(lambda: replica.limit_idle(settings.number("timeout") * 1_000_000), "timeout")
     replica.answer_locally(wall_ns, False)  # service/syncs.py says when it may answer WAITAOF, too
+    return limit_clients
 
 
 def subscribe_hub(settings: Settings, hub: Hub) -> None:

@@ -13,6 +13,7 @@ from .._api import ReplicaDriver
 from ..config.cell import CellConfig
 from ..config.logged import POLICY
 from ..config.members import with_seats
+from ..config.memory import clients_limit
 from ..config.settings import BY_NAME
 from ..host.cluster.agent import Agent
 from ..host.handover import Failover
@@ -209,7 +210,10 @@ class Service:
 
     def _subscribe_to_settings(self) -> None:
         settings = self.settings
-        limits.subscribe_core(settings, self._host.context.replica, self._system.wall_ns, self._default_clients_bytes)
+        self._clients_bytes = self._config.computed(
+            BY_NAME["maxmemory-clients"], self.cell.me.name, self._system.memory_bytes())
+        self._limit_clients = limits.subscribe_core(
+            settings, self._host.context.replica, self._system.wall_ns, lambda: self._clients_bytes)
         limits.subscribe_hub(settings, self.hub)
         settings.subscribe(lambda: self.tools.configure(settings.values), *TOOL_SETTINGS)
         settings.restrict("maxclients", self._check_clients_max)
@@ -217,8 +221,15 @@ class Service:
     def _other_voters(self) -> list[int]:
         return [voter.id for voter in self.cell.config.voters if voter.id != self.cell.me.id]
 
-    def _default_clients_bytes(self) -> int:
-        return self._config.computed(BY_NAME["maxmemory-clients"], self.cell.me.name, self._system.memory_bytes())
+    def note_memory(self, memory: int, left: int) -> None:
+        """Take the size of the container, and how much of it all but the clients' buffers has left."""
+        config, given = self._config, self._config.limits
+        wanted = config.computed(BY_NAME["maxmemory-clients"], self.cell.me.name, memory)
+        if not given.clients_bytes_max:
+            wanted = min(wanted, clients_limit(left, given.value_bytes_max, given.request_bytes_max))
+        if wanted != self._clients_bytes:
+            self._clients_bytes = wanted
+            self._limit_clients()
 
     def _check_clients_max(self, value: str) -> None:
         allowed = self._system.allow_clients(int(value))

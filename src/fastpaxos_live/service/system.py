@@ -13,6 +13,8 @@ class ProcessFacts(NamedTuple):
     os: str
     address_bits: int
     machine_bytes: int  # the memory of the whole machine
+    event_loop: str = ""  # its library
+    has_huge_pages: bool = False  # the kernel may give it transparent ones
 
 
 class Usage(NamedTuple):

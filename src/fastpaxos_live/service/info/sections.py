@@ -789,6 +789,16 @@ cpu_section = Section(
         "kernel does not allow that, and otherwise `off`.",
     ),
     Field(
+        "event_loop",
+        lambda v: v.system.process.event_loop or None,
+        "`uvloop`, which has an io_uring of its own if the kernel allows that, or `asyncio` if the file forbids one.",
+    ),
+    Field(
+        "huge_pages",
+        lambda v: "on" if v.system.process.has_huge_pages else "off",
+        "`off` if the kernel gives this process no [transparent huge pages](../measure/tune.md#the-kernel).",
+    ),
+    Field(
         "io_uring_operations",
         lambda v: v.io_threads.ring_jobs,
         "Reads and sends that were made in that way.",
