@@ -4,7 +4,7 @@ In one turn, a driver (the edge or the simulator) calls `clock`, any number of f
 never calls the driver. Everything is single-threaded.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from typing import Any, NamedTuple, NotRequired, Protocol, TypedDict
 
 # Why a connection was ended; `drain_complaints` returns indexes of this tuple.
@@ -625,6 +625,15 @@ class LogInterface(Protocol):
 
     def relax_syncs(self, is_relaxed: bool) -> None:
         """Tell the replica whether the driver syncs only the groups that ask for it; at first it syncs each."""
+
+    def note_crash(self, partners: Iterable[int], wait_us: int) -> None:
+        """Tell a replica that has just started that its machine has crashed; see spec/crash.py."""
+
+    def has_crashed(self) -> bool:
+        """Return whether it has not caught up with a master since `note_crash`."""
+
+    def is_caught_up(self) -> bool:
+        """Return whether it is the master, or hears one and keeps up with its commit index."""
 
     def cut_log(self) -> None:
         """Write a group at which the log may begin, although it is not the first of a file. A turn must follow."""

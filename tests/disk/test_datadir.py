@@ -11,7 +11,7 @@ import pytest
 from msgspec.structs import replace
 from xxhash import xxh64_hexdigest
 
-from fastpaxos_live.disk.datadir import Identity, Meta, check_boot, has_crashed, open_data_dir
+from fastpaxos_live.disk.datadir import Identity, Meta, check_boot, has_lost_unsynced, open_data_dir
 from fastpaxos_live.disk.files import LostState
 from fastpaxos_live.disk.segments import SEGMENT_HEADER_BYTES
 from fastpaxos_live.disk.startup import REFUSALS
@@ -265,7 +265,7 @@ META = Meta(
     ],
 )
 def test_a_machine_crash_under_a_relaxed_policy(change, boot_id, allowed):
-    assert has_crashed(replace(META, **change), boot_id) == (not allowed)
+    assert has_lost_unsynced(replace(META, **change), boot_id) == (not allowed)
 
 
 def test_a_crash_matters_only_where_others_rely_on_the_disk(path):

@@ -61,6 +61,16 @@ MUTANTS = (
         "zeroes",
     ),
     Mutant(
+        "any majority elects after a crash", "spec/crash",
+        "c.partners, c.until = m.partners, m.now + m.wait", "c.partners, c.until = m.partners & {me}, m.now + m.wait",
+        "lying_disk",
+    ),
+    Mutant(
+        "a second start forgets the crash", "disk/datadir",
+        "(meta.crashed or has_crashed(meta, boot_id))", "has_crashed(meta, boot_id)",
+        "lying_disk",
+    ),
+    Mutant(
         "compact the log beyond its snapshot", "disk/compaction",
         "replica.needs_from(handle.instance), handle", "replica.needs_from(handle.instance + 1), handle",
         "snapshots",

@@ -17,7 +17,7 @@ from fastpaxos_live.mutants.spec_mutant import SpecMutant
 MUTANTS = (
     SpecMutant(
         "one promise is a majority", "coordinator",
-        "return quorum(c.votes | {m.sender}, of=own.membership.members)", "return m.number == c.number",
+        "return quorum(c.votes | {m.sender}, of=own.membership.members) and", "return m.number == c.number and",
     ),
     SpecMutant(
         "promise sent before it is durable", "acceptor",
@@ -39,7 +39,7 @@ MUTANTS = (
         "\n"
         "    def promise_again",
         "persist(Logged(m.number, m.sender))\n"
-        "        send(m.sender, Promise(m.number, a.chosen, high()))\n"
+        "        send(m.sender, Promise(m.number, a.chosen, high(), NOBODY))\n"
         "\n"
         "    def promise_again",
     ),

@@ -39,7 +39,7 @@ WIDE: dict[str, tuple[int, ...]] = {
     "Span": tuple(range(len(UNIT.spans))),
     "Replicas": (0, 6, 14),
 }
-FEW = {"sent": (3,), "accepted": (6, 9), "promised": (6, 13), "lease": (3, 6)}  # for these fields
+FEW = {"partners": (0, 12), "sent": (3,), "accepted": (6, 9), "promised": (6, 13), "lease": (3, 6)}  # for these fields
 FEW_OF = {"Lend": {"sent": (6,), "lease": (0, 3)}}  # a sub-lease is asked for after Enable; an announcement has none
 
 Event = dict[str, int]  # a message, with all fields
@@ -79,6 +79,9 @@ class Host:
 
     def low_on_space(self) -> bool:
         return self.hangs == STALLED
+
+    def replaced(self) -> int:
+        return 8 if self.hangs == STALLED else 0
 
     def needs_members(self) -> bool:
         return True

@@ -178,6 +178,10 @@ cdef bint host_may_join(Machines *s, uint32_t source) noexcept nogil:
     return not bounds.changes
 
 
+cdef uint32_t host_replaced(Machines *s) noexcept nogil:
+    return 8 if (<Node *>s.host).hangs == 1 else 0  # in a Stepper: replica 3. No disk of the other worlds lies
+
+
 cdef bint host_low_on_space(Machines *s) noexcept nogil:
     return (<Node *>s.host).hangs == 1  # a full log only delays boosts, and here they begin at any time
 
@@ -553,6 +557,7 @@ cdef void world_crash(World *w, Node *n) noexcept nogil:
     cdef Message m = node_event(n, M_RECORD)
     cdef uint32_t i
     memset(&s.acceptor, 0, sizeof(Acceptor))
+    memset(&s.crash, 0, sizeof(Crash))
     memset(&s.election, 0, sizeof(Election))
     memset(&s.coordinator, 0, sizeof(Coordinator))
     memset(&s.reign, 0, sizeof(Reign))

@@ -19,7 +19,7 @@ from xxhash import xxh64_hexdigest
 
 from ..codec.frames import value_level
 from ..spec.formats import FIRST_GENERATION, HEADER_BYTES
-from ..spec.levels import LEVEL_LOG_END, LEVEL_MAX, LEVEL_ORIGINS
+from ..spec.levels import LEVEL_CRASHES, LEVEL_LOG_END, LEVEL_MAX, LEVEL_ORIGINS
 from ..spec.limits import GROUP_ALIGN, MEMBER_TEXT_BYTES_MAX, REPLICAS_MAX, SEGMENT_BYTES
 from .compaction import U64, Beginning
 from .files import ARRIVING, EXHAUSTED, TRANSIENT, UNFINISHED, Directory, File, LostState, _OneLine
@@ -108,6 +108,9 @@ class Meta(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     begins: Beginning = Beginning()  # of the log
     end: U64 = 0  # the log was durable up to this position at the last clean stop; from LEVEL_LOG_END on
     origin: U64 = 0  # of the generation (peers/lineage.py), or 0; the file has it from LEVEL_ORIGINS on
+    # From LEVEL_CRASHES on (host/crash.py).
+    crashed: bool = False  # the machine has crashed, and the replica has not caught up with a master since
+    absent: tuple[Annotated[int, msgspec.Meta(ge=1, le=REPLICAS_MAX)], ...] = ()  # peers that have been gone for a while
 
     @property
     def level(self) -> int:
@@ -340,13 +343,23 @@ class DataDir:
         """
         with freeing_space(self.directory):
             self._save(
-                format=format_of(self.meta.level), fsync=fsync, boot_id=boot_id, clean=False, lives=self.runs(highest),
-                boots=self.meta.boots + 1, lease_us=max(lease_us, self.meta.lease_us),
+                format=format_of(self.meta.level), fsync=fsync, lives=self.runs(highest), boots=self.meta.boots + 1,
+                lease_us=max(lease_us, self.meta.lease_us), **self._running_on(boot_id),
             )
 
     def mark_unclean(self, boot_id: str) -> None:
         """Record that the log is about to be written to before `begin`, so that a torn group is no loss."""
-        self._save(clean=False, boot_id=boot_id)
+        self._save(**self._running_on(boot_id))
+
+    def _running_on(self, boot_id: str) -> dict[str, Any]:
+        # The new boot id hides a crash, so the same write must mark it.
+        meta = self.meta
+        crashed = not self.alone and meta.level >= LEVEL_CRASHES and (meta.crashed or has_crashed(meta, boot_id))
+        return {"clean": False, "boot_id": boot_id, "crashed": crashed}
+
+    def record_crash(self, crashed: bool, absent: tuple[int, ...]) -> None:
+        """Record these two fields of `Meta`."""
+        self._save(crashed=crashed, absent=absent)
 
     def record_lease(self, lease_us: int) -> None:
         """Record that lease grants last at most `lease_us`. Never call this during `begin` or `end`."""
@@ -567,13 +580,17 @@ def _owners(directory: Directory, names: Sequence[str]) -> set[tuple[int, int]]:
     return owners
 
 def has_crashed(meta: Meta, boot_id: str) -> bool:
+    """Return whether the last process ended without a clean stop, on another boot of the machine."""
+    return meta.boots > 0 and not meta.clean and meta.boot_id != boot_id
+
+def has_lost_unsynced(meta: Meta, boot_id: str) -> bool:
     """Return whether the machine crashed while writes were not synced one by one."""
-    return meta.boots > 0 and meta.fsync != "always" and not meta.clean and meta.boot_id != boot_id
+    return meta.fsync != "always" and has_crashed(meta, boot_id)
 
 def check_boot(data_dir: DataDir, boot_id: str) -> None:
     """Raise LostState if promises that others rely on may be lost in a crash of the machine."""
     meta = data_dir.meta
-    if not data_dir.alone and has_crashed(meta, boot_id):
+    if not data_dir.alone and has_lost_unsynced(meta, boot_id):
         raise LostState(
             f"lost state: {data_dir.directory.path}: the machine went down while fsync was {meta.fsync}, "
             "so this replica may have forgotten its promises"
@@ -653,6 +670,8 @@ def _text(meta: Meta) -> bytes:
         del fields["end"]
     if meta.level < LEVEL_ORIGINS:
         del fields["origin"]
+    if meta.level < LEVEL_CRASHES:
+        del fields["crashed"], fields["absent"]
     return _sealed(fields)
 
 def write_meta(directory: Directory, meta: Meta) -> None:

@@ -100,6 +100,8 @@ class Facts(Struct, frozen=True, omit_defaults=True):
     blocked: Ids = ()  # peers that get its heartbeats, but not all else that it sends
     lost_files: Text = ""  # why files that are lost can't be made again
     is_moved: bool = False  # its data directory was renamed, or is covered by another
+    partners: Ids = ()  # its machine has crashed, and elections wait for these replicas (crash.py)
+    partners_s: Count = 0  # for at most this much longer
 
     @property
     def is_fit(self) -> bool:
@@ -109,7 +111,7 @@ class Facts(Struct, frozen=True, omit_defaults=True):
         """
         has_bad_disk = self.is_disk_full or self.is_disk_stalled or self.is_disk_overdue
         lacks_files = self.damage or self.lost_files or self.is_moved
-        return not (self.is_stopping or self.is_starved or has_bad_disk or lacks_files)
+        return not (self.is_stopping or self.is_starved or has_bad_disk or lacks_files or self.partners)
 
     def steady(self) -> "Facts":
         """Return the part whose change the peers should know of at once."""

@@ -17,6 +17,7 @@ from ..spec.formats import FACTS, VOTER
 from ..spec.levels import LEVEL_FACTS
 from ..spec.limits import OUTAGE_BYTES_MAX
 from .context import Context
+from .crash import CrashRecord
 from .dismissal import Dismissal
 from .facts import REFUSED_MAX, TEXT_MAX, Facts, Refused, Reign, Site, decode_facts, encode_facts
 from .peer_clock import PeerClock
@@ -64,7 +65,7 @@ class Contact:
 class Health:
     """The watch of one process over a cell of the store."""
 
-    def __init__(self, context: Context, notes: Notes) -> None:
+    def __init__(self, context: Context, notes: Notes, crash: CrashRecord) -> None:
         self.site = Site()  # the driver sets it
         self.is_stopping = False  # the driver sets it
         self.awaited: Callable[[], list[int]] = list  # as `peers.handshake.Greeter.awaited`
@@ -82,6 +83,7 @@ class Health:
         self._context = context
         self._replica = context.replica
         self._notes = notes
+        self._crash = crash
         self._id = context.data_dir.meta.replica_id
         limits, runtime = context.limits, context.runtime
         self._period_us, self._age_us = int(limits.facts_s * 1e6), int(limits.facts_age_s * 1e6)
@@ -205,6 +207,7 @@ class Health:
 
     def _facts(self, status: Status, now: int) -> Facts:
         fresh, reign = self._fresh(status, now), None
+        partners, partners_s = self._crash.wait()
         if status["serving"]:
             reign = Reign(_voters_in(self._replica.members()), tuple(status["heard"]), tuple(status["lagging"]))
         return Facts(
@@ -219,7 +222,8 @@ class Health:
             clock_ms=self._timekeeper.clock_ms(now), clock_number=self._timekeeper.number,
             is_starved=self._starvation.is_starved, lossy=self.lossy, damage=self.damage, healed=self.healed,
             store_bytes_max=self.store_bytes_max, has_sentinels=self.has_sentinels, rests=self._sickness.rests(),
-            login=self.login, blocked=self.blocked, lost_files=self.lost_files, is_moved=self.is_moved)
+            login=self.login, blocked=self.blocked, lost_files=self.lost_files, is_moved=self.is_moved,
+            partners=partners, partners_s=partners_s)
 
     def _refused(self) -> tuple[Refused, ...]:
         # Any host may knock at the port. Only one with the secret, or at a member's address, says anything of the cell.

@@ -26,6 +26,7 @@ from ..peers.seats import Membership, Seat
 from ..spec.formats import AUDIENCE, CLIENT_CONTROL, FACTS, SNAPSHOT_TURN
 from ..spec.levels import LEVEL_MAX
 from .context import Context
+from .crash import CrashRecord
 from .exits import Fatal, LevelUnsupported, MustRebuild, Outnumbered
 from .faults import MemoryFaults
 from .following import Following, _replaced, check_member
@@ -152,7 +153,8 @@ class Host:
         self.transfers = Transfers(context)
         self.files = SnapshotFiles(context, self.transfers.pinned)
         self.faults = MemoryFaults(context)
-        self.health = Health(context, self.notes)
+        self._crash = CrashRecord(context)
+        self.health = Health(context, self.notes, self._crash)
         context._lacks_space = self.health._lacks_space
         self._turns = Turns(context)
         return started
@@ -216,6 +218,8 @@ class Host:
             self._start_healing(application)
         self.transfers.start()
         context.replica.start(runtime.boot_us(), runtime.wall_ms())
+        self._crash.begin()
+        self._recording.append(context.spawn(self._crash.run))
 
     def _start_healing(self, snapshots: Snapshots) -> None:
         context, health, limits = self.context, self.health, self.limits

@@ -21,6 +21,8 @@ from .facts import Facts, Refused, Reign
 PROBLEM, WARNING, NOTE = "problem", "warning", "note"
 """A problem takes away a voter or a link. A warning is something else that should be put right. A note is harmless."""
 
+CRASH_WAIT = "crash_wait"  # the kind of cause that /readyz repeats
+
 LEASE_SYNCS = 6  # a lease should last this many syncs, since each election needs several
 CLOCK_APART_MS = 1000  # from here on a new master distrusts a wall clock
 DRIFT_PPM_MAX = 10_000  # a sound clock is off by a hundredth of this, and the shortest lease margin is five times it
@@ -224,6 +226,19 @@ class _Judge:
                 "too few have kept their data: see `fastpaxos-live recover --help` or restore a backup"
                 if self._has_lost_majority() else
                 "bring back the others; if their data is lost for good see `fastpaxos-live recover --help`")
+        else:
+            yield from self._crash_wait(able)
+
+    def _crash_wait(self, able: Collection[int]) -> Iterator[Cause]:
+        # A majority is there, so what holds up the election is the rule of spec/crash.py.
+        crashed = [self.facts[id] for id in able if id in self.facts and self.facts[id].partners]
+        rebuilding = [id for id, facts in self.facts.items() if facts.is_rebuilding]
+        named = [id for id in self.meant if any(id in facts.partners for facts in crashed)]
+        if awaited := [id for id in named if id not in (*able, *rebuilding)]:
+            yield self._cause(
+                CRASH_WAIT, PROBLEM, awaited,
+                f"after a crash the election waits for {{}} for up to {max(each.partners_s for each in crashed)} s",
+                "bring it back if you can: it may have the last writes alone. After that time the others go on")
 
     def outage(self, causes: list[Cause]) -> str:
         problems = [cause.text for cause in causes if cause.severity == PROBLEM]
@@ -323,7 +338,7 @@ class _Judge:
             return self._cause(
                 "unheard", PROBLEM, [id], f"{master} gets no heartbeat replies from {{}}",
                 "if that lasts check its process and the network between the two")
-        if id in reign.lagging:
+        if id in reign.lagging or id in self.facts and self.facts[id].partners:
             return self._cause(
                 "lagging", PROBLEM, [id], "{} lags", "wait while it catches up; if it does not check its disk and link")
         if not self._is_fit(id) and not (id in self.facts and self.facts[id].damage):  # `_wear` names that

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from .._api import ReplicaDriver, Status
 from ..config.cell import CellConfig
 from ..host.facts import Facts
-from ..host.tolerance import Assessment, plain
+from ..host.tolerance import CRASH_WAIT, Assessment, plain
 from ..spec.levels import LEVEL_FACTS
 
 WAITS = "a new cell waits for"
@@ -52,7 +52,12 @@ class Readiness:
             awaits_password=is_follower and not is_compared and self._expects_facts(status),
             is_blocked=is_follower and self.is_blocked(status["master"]),
             lost_files=self.lost_files(),
+            crash_wait="" if status["master"] else self._crash_wait(),
         )
+
+    def _crash_wait(self) -> str:
+        causes = self.assess().causes if self.assess is not None else ()
+        return next((cause.text for cause in causes if cause.kind == CRASH_WAIT), "")
 
     def _learn_login(self, master: int) -> bool:
         # Returns whether `master_login` is that of this master.
@@ -80,6 +85,7 @@ def why_not_ready(
     awaits_password: bool = False,
     is_blocked: bool = False,
     lost_files: str = "",
+    crash_wait: str = "",
 ) -> str:
     """Return why the cell can't count on this replica in a majority right now, in one line; "" if it can.
 
@@ -99,6 +105,7 @@ def why_not_ready(
         (is_learner and not status["caught_up"], f"joining{behind}"),
         (is_learner, "a learner: it has caught up and awaits `member promote`"),
         (not status["incarnation"], f"rebuilding from its peers{behind}"),
+        (crash_wait, crash_wait),
         (not status["master"], "no master"),
         (status["serving"] and not has_majority, "the master hears no majority"),
         (not status["caught_up"], f"catching up{behind}"),

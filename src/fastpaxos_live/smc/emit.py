@@ -6,6 +6,7 @@ from collections.abc import Iterator
 
 from .ir import Definition, Machine, Row, Type, Unit
 
+BINARY = {ast.Add: "+ ", ast.BitOr: "| ", ast.BitAnd: "& ", ast.Sub: "& ~"}  # only sets have a difference
 COMPARE = {ast.Eq: "==", ast.NotEq: "!=", ast.Lt: "<", ast.LtE: "<=", ast.Gt: ">", ast.GtE: ">="}
 
 
@@ -112,7 +113,7 @@ class Emitter(ABC):
             case ast.UnaryOp(ast.Not(), value):
                 return f"not {self.inner(value)}"
             case ast.BinOp(left, op, right):
-                return f"{self.inner(left)} {'+' if isinstance(op, ast.Add) else '|'} {self.inner(right)}"
+                return f"{self.inner(left)} {BINARY[type(op)]}{self.inner(right)}"
             case ast.IfExp(test, yes, no):
                 return f"{self.inner(yes)} if {self.inner(test)} else {self.inner(no)}"
             case ast.Call(ast.Name("max" | "min" as name), args):

@@ -324,7 +324,7 @@ class Typer:
                 return BOOL
             case ast.BinOp(left, ast.Add(), right):
                 return self.same(node, [left, right], scope, numeric=True)
-            case ast.BinOp(left, ast.BitOr(), right):
+            case ast.BinOp(left, ast.BitOr() | ast.BitAnd() | ast.Sub(), right):
                 self.want(left, REPLICAS, scope)
                 self.want(right, REPLICAS, scope)
                 return REPLICAS

@@ -3,7 +3,9 @@
 from pathlib import Path
 
 # In the order in which the machines take an event.
-MACHINES = ("acceptor", "election", "coordinator", "boost", "membership", "reign", "handover", "lessor", "holder")
+MACHINES = (
+    "acceptor", "crash", "election", "coordinator", "boost", "membership", "reign", "handover", "lessor", "holder",
+)
 TABLES = [
     Path(__file__).parent / f"{name}.py"
     for name in (

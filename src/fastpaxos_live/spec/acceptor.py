@@ -28,6 +28,8 @@ class Acceptor:
     def receiving(a): return own.election.arriving if own.election.carrier >= a.promised else 0
     def bars(a, m): return max(a.grant(m), a.silent_until, a.excused(), a.receiving())
     def busy(a, m): return max(a.bars(m), a.rival(m), own.coordinator.receiving_until, a.other(m))
+    def willing(a, m): return a.yields(m) and m.now >= a.busy(m)
+    def partners(a, m): return own.crash.partners if m.now < own.crash.until else NOBODY
 
     def note_commit(a, m):
         a.chosen = max(a.chosen, min(m.commit, a.last) if m.number == a.reign else 0)
@@ -42,7 +44,7 @@ class Acceptor:
         a.note_commit(m)
 
     def prevote(a: "silent | voting", m: Prevote):  # no, if another candidate is closer to being elected
-        reply(PrevoteReply(m.number, a.yields(m) and m.now >= a.busy(m), a.chosen, a.promised, left(a.busy(m))))
+        reply(PrevoteReply(m.number, a.willing(m), a.partners(m), a.chosen, a.promised, left(a.busy(m))))
 
     def promise(a, m: Propose):  # `answer` reports it when it is durable
         when(a.yields(m))
@@ -58,7 +60,7 @@ class Acceptor:
 
     def answer(a: "silent | voting", m: Logged):  # after an ENTRY for each instance above the commit index
         when(m.number == a.promised)
-        send(m.to, Promise(m.number, a.chosen, max(high(), a.chosen)))
+        send(m.to, Promise(m.number, a.chosen, max(high(), a.chosen), a.partners(m)))
 
     def accept(a: "silent | voting", m: Accept):  # one log record is both promise and acceptance
         when(m.number >= a.promised, m.instance == a.next(m.number))

@@ -5,6 +5,7 @@ from .words import *
 class Coordinator:
     number: Number                         # of the current attempt
     votes: Replicas                        # replicas that promised it
+    partners: Replicas                     # those that their promises name (crash.py)
     target: Instance                       # highest commit index among them
     source: Replica                        # a replica that has `target`
     after: Map[Replica, Instance]          # the commit index that came with its promise
@@ -23,7 +24,11 @@ class Coordinator:
     def entries_held(c, peer: Replica, base: Instance): return max(c.got[peer] if c.after[peer] == base else 0, base)
     def known_to(c, m): return max(c.entries_held(m.sender, m.commit), own.acceptor.chosen)
     def entries_complete(c, m): return m.number == c.number and c.known_to(m) >= m.high
-    def elects(c, m): return quorum(c.votes | {m.sender}, of=own.membership.members)
+    def unheard(c, m): return ((c.partners | m.partners) & own.membership.members) - (c.votes | {m.sender})
+    # The unheard may have chosen an entry along with just one replica that has promised, whose disk has lost it.
+    def may_hide(c, m): return quorum(c.unheard(m) | {me}, of=own.membership.members)
+    def waits(c, m): return c.may_hide(m) and c.unheard(m) - replaced() != NOBODY
+    def elects(c, m): return quorum(c.votes | {m.sender}, of=own.membership.members) and not c.waits(m)
     def has(c, peer: Replica): return c.votes | {peer} == c.votes
 
     def prolong(c, m, peer: Replica):  # only an entry that is new here extends the deadline
@@ -37,11 +42,11 @@ class Coordinator:
 
     def count(c, m):
         c.source = m.sender if m.commit > c.target else c.source
-        c.votes, c.target = c.votes | {m.sender}, max(c.target, m.commit)
+        c.votes, c.partners, c.target = c.votes | {m.sender}, c.partners | m.partners, max(c.target, m.commit)
 
     def stand(c: "idle", m: Stand):  # this replica's promise comes first, and must be durable like any other
         c.backoff = min(16_000_000, c.backoff + c.backoff + LEASE_GRANT + PATIENCE) if c.repeats(m) else 0
-        c.number, c.votes, c.target, c.offered = m.number, NOBODY, 0, 0
+        c.number, c.votes, c.partners, c.target, c.offered = m.number, NOBODY, NOBODY, 0, 0
         c.after, c.got, c.offers, c.deadline = {}, {}, {}, c.end(m)
         c.resend = c.deadline
         become("preparing")

@@ -6,6 +6,7 @@ class Election:
     number: Number                         # the number that it asks about
     seen: Number                           # highest number seen
     votes: Replicas                        # replicas that would promise it
+    partners: Replicas                     # those that their answers name
     target: Instance                       # highest commit index among them
     source: Replica                        # a replica that has `target`
     deadline: Time                         # end of the wait for answers
@@ -31,7 +32,10 @@ class Election:
     def unsuspected(e, m): return e.suspected != own.acceptor.until or m.now < e.excused()
     def stopped(e): return e.receiving() + PATIENCE + stagger(owner(e.carrier)) if e.receiving() > 0 else 0
     def due(e): return max(e.pause, e.grace_until, own.acceptor.silent_until, e.silent() + e.patience(), e.stopped())
-    def enough(e, m): return quorum(e.votes | {m.sender}, of=own.membership.members)
+    def unheard(e, m): return ((e.partners | m.partners) & own.membership.members) - (e.votes | {m.sender})
+    def may_hide(e, m): return quorum(e.unheard(m) | {me}, of=own.membership.members)  # as in coordinator.py
+    def waits(e, m): return e.may_hide(m) and e.unheard(m) - replaced() != NOBODY
+    def enough(e, m): return quorum(e.votes | {m.sender}, of=own.membership.members) and not e.waits(m)
     def best(e, m): return max(e.target, m.commit)
     def later(e, m): return m.now + min(m.wait, LEASE_GRANT)
     def lag(e): return 0 if low_on_space() else SLOTS_FOR_EPOCH  # a full log has no space for more
@@ -39,7 +43,7 @@ class Election:
 
     def count(e, m):
         e.source = m.sender if m.commit > e.target else e.source
-        e.votes, e.target = e.votes | {m.sender}, e.best(m)
+        e.votes, e.partners, e.target = e.votes | {m.sender}, e.partners | m.partners, e.best(m)
         e.seen = max(e.seen, m.promised)
 
     def back_off(e, m):
@@ -56,7 +60,7 @@ class Election:
     def suspect(e: "idle", m: Tick):  # the lease and the election timeout have expired
         when(own.acceptor.state != "nonvoting", not e.busy(), not stalled(), m.now >= e.due())
         e.number = above(max(e.seen, own.acceptor.promised, e.number))
-        e.votes, e.target, e.free, e.suspected = NOBODY, 0, 0, e.granted()
+        e.votes, e.partners, e.target, e.free, e.suspected = NOBODY, NOBODY, 0, 0, e.granted()
         e.deadline = m.now + HEARTBEAT_PERIOD + e.backoff
         become("asking")
         send(ALL, Prevote(e.number))

@@ -33,14 +33,15 @@ PREVOTE = 6
 """number"""
 PREVOTE_REPLY = 7
 """number, flags 1 = would promise, commit, extra = promised, sent = after a no, the time (us) until it may be a yes, 0:
-unknown"""
+unknown. From level 8 on payload = as in PROMISE"""
 PROPOSE = 8
 """number, flags 1 = wait, and do not answer: a long ENTRY is arriving. Only a program of level 7 gets that"""
 ENTRY = 9
 """number and commit of the PROMISE it belongs to, instance, extra = number it was accepted at; payload = value"""
 PROMISE = 10
 """number, commit, instance = highest accepted, extra = wall clock ms, sent = as extra in ACK. Entries
-commit+1..instance go before it"""
+commit+1..instance go before it. From level 8 on, after a crash of the sender's machine, payload = a u16 with a bit for
+each id that may have entries which it has lost"""
 REJECT = 11
 """number (refused), extra = promised"""
 RELEASE = 27
@@ -167,6 +168,8 @@ WITH_VALUE = {ACCEPT, LEARN, ENTRY}
 """Types whose payload is a value for an instance."""
 WITH_NUMBER = {PREVOTE_REPLY, REJECT, ENTRY}
 """Types with a second number, in `extra`."""
+WITH_PARTNERS = {PREVOTE_REPLY, PROMISE}
+"""Types whose payload, if they have one, is a set of replicas."""
 WITH_LEASE = {ACCEPT, HEARTBEAT, LEND, GONE}
 """Types with a lease, in `extra`."""
 
@@ -283,6 +286,7 @@ MARK_BYTES = 32
 FOUNDING_BYTES = 8
 HASH_RECORD_BYTES = 16
 HORIZON_BYTES = 8
+PARTNERS_BYTES = 2
 HASH_KNOWN = 1 << 32
 SNAPSHOT_BYTES = 80
 CHUNK_BYTES = 24

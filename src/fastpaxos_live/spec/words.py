@@ -9,11 +9,12 @@ from ..smc.language import *
 # Between replicas. commit: the sender's commit index; lease: its LEASE_GRANT.
 Prevote = message(number=Number)  # would you promise this number?
 # wait: after a no, how long this replica will not promise such a number; 0: unknown.
-PrevoteReply = message(number=Number, yes=Bool, commit=Instance, promised=Number, wait=Time)
+# partners: after a crash of the sender's machine, the replicas that may have entries which it has lost (crash.py).
+PrevoteReply = message(number=Number, yes=Bool, partners=Replicas, commit=Instance, promised=Number, wait=Time)
 Propose = message(number=Number)
 # A promise is one Entry for each instance above the replica's commit index, then a Promise with the highest instance.
 Entry = message(number=Number, commit=Instance, instance=Instance, accepted=Number, value=Span)
-Promise = message(number=Number, commit=Instance, high=Instance)
+Promise = message(number=Number, commit=Instance, high=Instance, partners=Replicas)
 Reject = message(number=Number, promised=Number)
 Accept = message(number=Number, instance=Instance, commit=Instance, sent=Time, value=Span, lease=Time)
 Ack = message(number=Number, instance=Instance, sent=Time)  # everything up to the instance; 0: an Accept is arriving
@@ -40,6 +41,7 @@ Rejoin = message(number=Number, commit=Instance, instance=Instance)
 # Within a replica.
 Record = record(number=Number, instance=Instance, commit=Instance)  # found in the log at a start
 Start = event()  # the log has been replayed
+Crashed = event(partners=Replicas, wait=Time)  # the machine has crashed: votes name these replicas for that long
 Tick = event(nudge=Bool)  # repeated until no machine takes it; nudge: send a heartbeat now
 Logged = event(number=Number, to=Replica)  # the promise of this number is durable
 Commit = event(commit=Instance)  # everything up to here is chosen
@@ -89,6 +91,7 @@ is_members_entry = pure(instance=Instance, result=Bool)  # is the entry accepted
 # If the offer for this instance is a requested members entry with other voters than now: these. Else nobody.
 voters_offered = pure(instance=Instance, result=Replicas)
 may_join = pure(source=Replica, result=Bool)  # is the voting incarnation of that replica gone?
+replaced = pure(result=Replicas)  # voters that are connected with another disk than the one that votes
 low_on_space = pure(result=Bool)  # is a log so full that its free space is reserved for elections?
 owner = pure(number=Number, result=Replica)  # replica that uses this number
 left = pure(end=Time, result=Time)  # time from now until then; 0 if it has passed

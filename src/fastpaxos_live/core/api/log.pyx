@@ -111,6 +111,15 @@ cdef class LogInterface:
     def relax_syncs(self, bint is_relaxed):
         log_relax_syncs(self.log, is_relaxed)
 
+    def note_crash(self, partners, uint64_t wait_us):
+        log_note_crash(self.log, sum([1 << id for id in {*partners}]), wait_us)
+
+    def has_crashed(self) -> bool:
+        return bool(log_has_crashed(self.log))
+
+    def is_caught_up(self) -> bool:
+        return bool(log_is_caught_up(self.log))
+
     def cut_log(self):
         log_cut(self.log)
 

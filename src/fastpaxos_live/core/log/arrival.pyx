@@ -97,7 +97,7 @@ cdef bint arrival_is_valid(Log *log, uint32_t peer, const Head *h, const char *d
     if type == LEND and h.length - HEADER_BYTES != (HORIZON_BYTES if h.extra else 0):
         return False
     if not WITH_VALUE[type]:
-        return True
+        return not WITH_PARTNERS[type] or h.length == HEADER_BYTES or h.length == HEADER_BYTES + PARTNERS_BYTES
     return (
         h.instance > 0 and arrival_is_sound(log, h, data + HEADER_BYTES)
         and value_level(data + HEADER_BYTES) <= log.levels.supported)
@@ -197,6 +197,8 @@ cdef inline EventSource arrival_source(const Head *h, const char *data) noexcept
 cdef inline int arrival_step(Log *log, uint32_t peer, const Head *h, const char *data) noexcept nogil:
     cdef Message m = arrival_message(log, peer, h)
     cdef EventSource source = arrival_source(h, data)
+    if WITH_PARTNERS[h.type] and source.size:
+        memcpy(&m.partners, source.value, PARTNERS_BYTES)
     return paxos_step(log, &m, &source)
 
 

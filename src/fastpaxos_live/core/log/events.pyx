@@ -296,6 +296,8 @@ cdef void paxos_send_message(Log *log, uint32_t to, const Message *m) noexcept n
     elif m.type == M_LEND and m.lease:
         h.extra, horizon = m.lease, sub_leases_horizon(log)
         payload, size = <char *>&horizon, HORIZON_BYTES
+    elif m.partners:
+        payload, size = <char *>&m.partners, PARTNERS_BYTES
     for peer in range(1, log.replicas + 1):
         if paxos_goes_to(log, peer, to):
             log_send(log, peer, 0, &h, payload, size)

@@ -173,6 +173,16 @@ cdef bint members_is_present(Log *log, uint32_t id) noexcept nogil:
     return log.peers[id].disk_id and (id == log.me or log.peers[id].links[0].up)
 
 
+cdef uint32_t members_replaced(Log *log) noexcept nogil:
+    # Return the replicas that are connected with another disk than the named one, as bits.
+    cdef uint32_t id, found = 0
+    cdef uint64_t named
+    for id in range(1, log.replicas + 1):
+        named = log.members.records[id].disk_id
+        found |= <uint32_t>(named != 0 and named != log.peers[id].disk_id and members_is_present(log, id)) << id
+    return found
+
+
 cdef bint members_is_unnamed_voter(Log *log, uint32_t id) noexcept nogil:
     cdef MemberInfo *member = &log.members.records[id]
     cdef bint is_unnamed = not member.disk_id and member.standing == VOTER

@@ -150,6 +150,16 @@ cdef void log_start(Log *log) noexcept nogil:
     log.disk.writing_since = log.now
 
 
+cdef void log_note_crash(Log *log, uint32_t partners, uint64_t wait_us) noexcept nogil:
+    cdef Message m = paxos_event(log, M_CRASHED)
+    m.partners, m.wait = partners, wait_us
+    paxos_step(log, &m, NULL)
+
+
+cdef inline bint log_has_crashed(const Log *log) noexcept nogil:
+    return log.machines.crash.state == CRASH_CRASHED
+
+
 cdef inline uint64_t log_reign_of(const Log *log, uint32_t peer) noexcept nogil:
     # Return the highest number at which a peer has reigned, as its present connection shows; 0: at none.
     return log.peers[peer].reign

@@ -24,7 +24,7 @@ from ...disk.datadir import (
     DataDirError,
     Identity,
     check_owner,
-    has_crashed,
+    has_lost_unsynced,
     lock,
     open_data_dir,
     read_meta,
@@ -199,7 +199,7 @@ def state_of(path: Path) -> str:
         directory.close()
     if not meta.incarnation:
         return "lost"
-    return "crashed" if has_crashed(meta, kernel_boot_id()) else "sound"
+    return "crashed" if has_lost_unsynced(meta, kernel_boot_id()) else "sound"
 
 
 def create_cell(directory: Path, replicas: int, port: int, fsync: FsyncPolicy, standalone: bool = False) -> None:

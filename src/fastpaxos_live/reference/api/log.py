@@ -1,5 +1,7 @@
 """The part of the driver's interface that belongs to the log; `_api.LogInterface` documents it."""
 
+from collections.abc import Iterable
+
 from ... import _api
 from ...codec.frames import members_are_sound, members_decode, members_encode
 from ...spec.drops import DROPS
@@ -43,6 +45,15 @@ class LogInterface:
 
     def relax_syncs(self, is_relaxed: bool) -> None:
         self.log.relax_syncs(is_relaxed)
+
+    def note_crash(self, partners: Iterable[int], wait_us: int) -> None:
+        self.log.note_crash(sum(1 << id for id in {*partners}), wait_us)
+
+    def has_crashed(self) -> bool:
+        return self.log.has_crashed()
+
+    def is_caught_up(self) -> bool:
+        return self.log.is_caught_up()
 
     def cut_log(self) -> None:
         self.log.cut()

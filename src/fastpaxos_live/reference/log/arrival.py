@@ -31,8 +31,8 @@ from .space import Space
 MESSAGE_OF = {frame: message for message, frame in FRAME_OF.items()}
 # The fields of an event that `message` sets, in order. Some have another name in the header of a frame.
 FIELDS = (
-    "type", "sender", "now", "number", "yes", "commit", "promised", "wait", "instance", "accepted", "value", "high",
-    "sent", "lease",
+    "type", "sender", "now", "number", "yes", "partners", "commit", "promised", "wait", "instance", "accepted", "value",
+    "high", "sent", "lease",
 )  # fmt: skip
 assert M.Message.__slots__[: len(FIELDS)] == FIELDS
 
@@ -41,7 +41,7 @@ def message(type: int, sender: int, now: int, frame: Frame) -> M.Message:
     """Return the event for a frame."""
     extra, instance = frame.extra, frame.instance
     return M.Message(  # by position, which is faster; FIELDS has the order
-        type, sender, now, frame.number, frame.flags, frame.commit, extra, frame.sent, instance, extra, 0, instance,
+        type, sender, now, frame.number, frame.flags, 0, frame.commit, extra, frame.sent, instance, extra, 0, instance,
         frame.sent, extra)
 
 
@@ -124,6 +124,8 @@ class Arrival:
             return False
         if type == F.LEND and len(frame.payload) != (F.HORIZON_BYTES if frame.extra else 0):
             return False
+        if type in F.WITH_PARTNERS and len(frame.payload) not in (0, F.PARTNERS_BYTES):
+            return False
         if type not in F.WITH_VALUE:
             return True
         value = frame.payload
@@ -183,6 +185,8 @@ class Arrival:
         m = message(MESSAGE_OF[frame.type], frame.sender, self.clock.now, frame)
         if frame.type == F.RELEASE:
             m.to = frame.extra
+        elif frame.type in F.WITH_PARTNERS:
+            m.partners = int.from_bytes(frame.payload, "little")
         return self.events.step(m, EventSource(data, frame.payload, frame.extra))
 
     def _on_message(self, frame: Frame, data: bytes) -> None:

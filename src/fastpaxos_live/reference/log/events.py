@@ -6,7 +6,7 @@ from typing import NamedTuple
 
 from ...codec.frames import frame_encode, members_decode, value_header, value_level
 from ...spec.drops import DROP_ASKED
-from ...spec.formats import ACCEPT, ENTRY, FRAMES, MEMBERS, OF_MACHINES, OPERATIONS, VALUE_BYTES
+from ...spec.formats import ACCEPT, ENTRY, FRAMES, MEMBERS, OF_MACHINES, OPERATIONS, PARTNERS_BYTES, VALUE_BYTES
 from ...spec.levels import LEVEL_SUB_LEASES
 from ...spec.limits import BATCH_BYTES, LATE_MAX, SLOT_BYTES_LARGE, TIME_MS_MAX
 from . import machines as M
@@ -300,6 +300,8 @@ class Events:
             extra = m.lease
         elif type == M.M_LEND:
             extra, payload = m.lease, self.sub_leases.payload(m)
+        if m.partners:
+            payload = m.partners.to_bytes(PARTNERS_BYTES, "little")
         return frame_encode(
             disk.seed, FRAME_OF[type], me, self.members.incarnation, m.number, instance, commit, sent, extra, flags,
             payload)

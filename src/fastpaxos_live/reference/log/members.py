@@ -111,6 +111,11 @@ class Members:
         # Whether the replica is connected, and its disk known.
         return self.peers[id].disk_id != 0 and (id == self.me or self.peers[id].links[0].up)
 
+    def replaced(self) -> int:
+        """Return the replicas that are connected with another disk than the named one, as bits."""
+        others = (id for id in self.ids if self.records[id].disk_id not in (0, self.peers[id].disk_id))
+        return sum(1 << id for id in others if self._is_present(id))
+
     def _is_unnamed_voter(self, id: int) -> bool:
         member = self.records[id]
         is_unnamed = not member.disk_id and member.standing == VOTER

@@ -160,6 +160,13 @@ class PaxosLog:
         self.events.reconfigure()
         self.disk.writing_since = self.time.now
 
+    def note_crash(self, partners: int, wait_us: int) -> None:
+        """See `_api.LogInterface.note_crash`; the partners are bits."""
+        self.events.raise_event(M.M_CRASHED, partners=partners, wait=wait_us)
+
+    def has_crashed(self) -> bool:
+        return self.machines.crash.state == M.CRASH_CRASHED
+
     def tick(self, nudge: bool = False) -> None:
         """Do the work that waits for a turn or a timer; `nudge` asks for a heartbeat."""
         if not nudge:  # a nudge may come in the middle of a turn
@@ -683,7 +690,7 @@ class PaxosLog:
         """Return the bytes of memory for entries and their index."""
         return self.entries.size + self.pending.size + PLACE_BYTES * len(self.entries.index)
 
-    def _is_caught_up(self) -> bool:
+    def is_caught_up(self) -> bool:
         """Return whether this replica is the master, or keeps up with one."""
         is_excused = self.time.now < M.election_awaited(self.machines)
         return self.serving() or self.lag.is_caught_up() or is_excused and not self.lag.behind()
@@ -708,7 +715,7 @@ class PaxosLog:
             voting=a.state == M.ACCEPTOR_VOTING,
             incarnation=self.members.incarnation,
             quorum=self.members.quorum,
-            caught_up=self._is_caught_up(),
+            caught_up=self.is_caught_up(),
             behind=self.lag.behind(),
             sub_lease_us_left=max(0, self.machines.holder.until - now),
             holders=[id for id in ids if self.machines.lessor.holders >> id & 1],

@@ -20,7 +20,7 @@ class Stranding:
     def turn(self) -> None:
         admission = self.admission
         now, wait_us = admission.clock.now, admission.config["wait_master_us"]
-        if admission.log._is_caught_up():
+        if admission.log.is_caught_up():
             admission._is_stranded, self.close_at = False, 0
         elif not self.close_at:
             self.close_at = now + wait_us

@@ -51,6 +51,7 @@ def small_limits(plan: Plan, fetch_bytes: int) -> HostLimits:
         fit_s=2 * lease_s, fit_poll_s=lease_s / 20, change_s=6 * lease_s,
         rest_s=8 * lease_s, wait_master_s=plan.wait_master_us / 1e6, dismissal_s=2 * lease_s,
         step_down_s=2 * max(plan.patience_us / 1e6, lease_s) - lease_s,
+        crash_wait_s=5 * lease_s, absent_s=2 * lease_s,
         drain_s=4 * lease_s, drain_grace_s=lease_s / 2, drain_quiet_s=lease_s / 10, drain_poll_s=lease_s / 20)
     return replace(limits, **plan.limits)
 

@@ -7,6 +7,7 @@ from .context import Fault
 from .disk import DAMAGE as DAMAGING
 from .disk import KINDS as DISK
 from .handover import KINDS as HAND_OVER
+from .lying_disk import KINDS as LYING_DISK
 from .masked import KINDS as MASKED
 from .members import KINDS as MEMBERS
 from .memory import KINDS as MEMORY
@@ -26,7 +27,7 @@ KINDS: dict[str, Fault] = {
         PROCESS + NETWORK + OPERATOR + TARGETED + DISK + PEER + MEMORY + RUNBOOK + UPGRADE + BOOTSTRAP + MEMBERS
         + MASKED)
 }
-KINDS |= {fault.__name__: fault for fault in (*HAND_OVER, *SETTINGS, *ZEROES)}
+KINDS |= {fault.__name__: fault for fault in (*HAND_OVER, *SETTINGS, *ZEROES, *LYING_DISK)}
 DAMAGE = tuple(fault.__name__ for fault in DAMAGING)
 
 # Names that faults had in a release.

@@ -5,7 +5,7 @@ from collections.abc import Callable, Iterable
 from functools import partial
 from typing import TYPE_CHECKING
 
-from ...disk.datadir import has_crashed, read_meta
+from ...disk.datadir import has_lost_unsynced, read_meta
 from ...disk.files import LostState
 from ...host.settings import ALWAYS, BATCH_BYTES, BATCH_REQUESTS, FSYNC_POLICY, TRIAL_UNTIL, WINDOW, tried_in
 from ...spec.levels import LEVEL_CELL_SETTINGS, LEVEL_TRIALS
@@ -125,7 +125,7 @@ def _is_exposed(node: "Node") -> bool:
     # Whether its disk admits that a power loss may cost it something. Any other one must come back whole.
     try:
         with node.disk._untroubled():
-            return has_crashed(read_meta(node.disk), "")
+            return has_lost_unsynced(read_meta(node.disk), "")
     except LostState:
         return False
 

@@ -35,7 +35,7 @@ NOT_IN_SWARM = frozenset((
     "zero_end", "upgrade", "downgrade", "finish", "first_start", "wipe_majority", "change_members", "disturb_change",
     "oversleep", "removed_returns", "cut_followers", "hang_follower", "stall_holder", "hidden_rollback", "late_nack",
     "walls_set", "throttle", "retune", "power_retuned", "blackout", "kill_client", "trial", "zero_tail",
-    "zero_after_power", "stale_value", "fall_behind",
+    "zero_after_power", "stale_value", "fall_behind", "lose_cache",
 ))  # fmt: skip
 NOT_IN_BASIC = frozenset(("disk_hang", "wall_wrong"))
 DRAWN = tuple(kind for kind in FAULTS if kind not in NOT_IN_SWARM)
@@ -401,6 +401,16 @@ def zeroes_plan(random: Draws) -> Plan:
         clients=3, readers=0, think_us=random["think_us"].choice((30_000, 30_000, 2_000_000)), block_bytes=block,
         align=4096 if block == 4096 else 64,
         faults={"zero_tail": 1_000_000, "zero_after_power": 500_000, "power": 800_000, other: 1_000_000},
+    )  # fmt: skip
+
+
+@by_name
+def lying_disk_plan(random: Draws) -> Plan:
+    """Draw a plan in which machines lose power, and one disk its last writes. Elections wait for as long as needed."""
+    faults = {"lose_cache": 200_000, "outage": 1_500_000, random["other"].choice(("crash", "power")): 3_000_000}
+    return replace(
+        torn_tail_plan(random), replicas=random["replicas"].choice((3, 3, 4, 5)), zeros=False, value_bytes=300,
+        clients=3, readers=1, think_us=10_000, limits={"crash_wait_s": 120.0}, faults=faults,
     )  # fmt: skip
 
 
@@ -1194,5 +1204,5 @@ PLANS.update((draw.__name__.removesuffix("_plan"), draw) for draw in (
     long_steps_plan, troubled_long_steps_plan, script_reads_plan, eviction_plan, cluster_plan, moves_plan,
     stepping_plan, troubled_moves_plan, uncopied_clocks_plan, repairs_plan, settings_plan, blackout_plan,
     remedies_plan, service_plan, trials_plan, syncs_plan, tight_cache_plan, zeroes_plan, late_wait_plan,
-    long_entries_plan,
+    long_entries_plan, lying_disk_plan,
 ))  # fmt: skip

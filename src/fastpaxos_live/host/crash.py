@@ -1,0 +1,83 @@
+"""Keeps in `meta.json` what an election needs after a crash of this machine (spec/crash.py).
+
+That is the mark of a crash, until the replica has caught up, and the peers that were absent before it: these have
+acknowledged nothing that this disk may have dropped, so nobody waits for them.
+"""
+
+from contextlib import suppress
+from math import ceil
+
+from ..spec.levels import LEVEL_CRASHES
+from ..spec.limits import REPLICAS_MAX
+from .context import Context
+
+WAIT_STEP_S = 10  # to which the time left is rounded up for display, so that texts seldom change
+
+
+class CrashRecord:
+    """The record of one process run."""
+
+    def __init__(self, context: Context) -> None:
+        self._context = context
+        self._partners: tuple[int, ...] = ()
+        self._until = 0.0  # when elections stop waiting for them
+        self._caught_up_at: int | None = None  # the last instance applied when the replica was seen to have caught up
+        self._gone_since: dict[int, float] = {}  # peers without which a master has served, and since when
+
+    def begin(self) -> None:
+        """Tell the replica, which has just started, if its machine has crashed."""
+        context, meta = self._context, self._context.data_dir.meta
+        if not meta.crashed:
+            return
+        # The end of the log may have added members, so no id is left out for being unknown.
+        self._partners = tuple(id for id in range(1, REPLICAS_MAX + 1) if id not in (meta.replica_id, *meta.absent))
+        wait_s = context.limits.crash_wait_s
+        self._until = context.now() + wait_s
+        context.replica.note_crash(self._partners, round(wait_s * 1e6))
+        context.log.info("the machine has crashed: an election hears one more until this replica has caught up")
+
+    def wait(self) -> tuple[tuple[int, ...], int]:
+        """Return the peers that this replica's votes name, and for about how many more seconds."""
+        left_s = self._until - self._context.now()
+        if left_s <= 0 or not self._context.replica.has_crashed():
+            return (), 0
+        return self._partners, WAIT_STEP_S * ceil(left_s / WAIT_STEP_S)
+
+    async def run(self) -> None:
+        """Keep the record up to date until the host stops."""
+        context, data_dir, limits = self._context, self._context.data_dir, self._context.limits
+        is_last = False
+        while not is_last:
+            # A peer that returns must leave the record before it acknowledges much.
+            is_urgent = data_dir.meta.crashed or data_dir.meta.absent
+            is_last = await context.stopping.wait(limits.poll_s if is_urgent else limits.notes_s)
+            self._report_expiry()
+            meta = data_dir.meta
+            record = meta.crashed and not self._has_caught_up(), self._absent()
+            if meta.level < LEVEL_CRASHES or record == (meta.crashed, meta.absent):
+                continue
+            with suppress(OSError, RuntimeError):  # the next round tries again
+                await context.run(data_dir.record_crash, *record)
+
+    def _report_expiry(self) -> None:
+        context = self._context
+        if self._until and context.now() >= self._until:
+            self._until = 0.0
+            if context.replica.has_crashed() and not context.replica.is_caught_up():
+                context.log.warning("elections wait no longer for replicas that have not returned since the crash")
+
+    def _has_caught_up(self) -> bool:
+        # The entries must be on disk, too, or the next process could lack both them and the mark.
+        replica = self._context.replica
+        if self._caught_up_at is None and not replica.has_crashed():
+            self._caught_up_at = replica.delivered()
+        return self._caught_up_at is not None and replica.keeps(self._caught_up_at)
+
+    def _absent(self) -> tuple[int, ...]:
+        context, replica, now = self._context, self._context.replica, self._context.now()
+        states = replica.peer_states()
+        gone = [id for id in sorted(context.peers) if not states[id].connected]
+        is_served = replica.is_caught_up() and not replica.has_crashed()
+        self._gone_since = {id: self._gone_since.get(id, now) for id in gone if is_served}
+        long_gone = [id for id, since in self._gone_since.items() if now >= since + context.limits.absent_s]
+        return tuple(id for id in gone if id in (*long_gone, *context.data_dir.meta.absent))
