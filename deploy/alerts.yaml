@@ -28,7 +28,7 @@ groups:
       - alert: FastpaxosSickMachine
         expr: >-
           max by (job, kind, replicas)
-          (fastpaxos_causes{kind=~"starved|lossy_link|disk_(damaged|lost|moved|healed)|memory_short|cell_time"}) > 0
+          (fastpaxos_causes{kind=~"starved|(lossy|slow)_link|disk_(damaged|lost|moved|healed)|memory_short|cell_time"}) > 0
         for: 2m
         labels: {severity: warning}
         annotations:

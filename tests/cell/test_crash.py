@@ -70,3 +70,13 @@ def test_nobody_waits_for_a_replica_that_was_down_before(tmp_path):
         assert cell.client(cell.master()).set("k", "v")
         cell.start(3)
         wait_until(lambda: meta(cell, 1).absent == meta(cell, 2).absent == (), "the end of the record")
+
+
+def test_a_log_without_its_sync_mark_counts_as_crashed(tmp_path):
+    with Cell(tmp_path) as cell:
+        cell.wait_counting()
+        cell.client(1).set("k", "v")
+        cell.kill(1, 2, 3)
+        (cell.data(2) / "lock").unlink()
+        cell.start(2, 3)
+        wait_until(lambda: "waits for r1" in readiness(cell, 3), "the reason")

@@ -67,7 +67,7 @@ MUTANTS = (
     ),
     Mutant(
         "a second start forgets the crash", "disk/datadir",
-        "(meta.crashed or has_crashed(meta, boot_id))", "has_crashed(meta, boot_id)",
+        "meta.crashed or has_crashed(meta, boot_id)", "has_crashed(meta, boot_id)",
         "lying_disk",
     ),
     Mutant(

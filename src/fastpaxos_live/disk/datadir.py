@@ -110,7 +110,7 @@ class Meta(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     origin: U64 = 0  # of the generation (peers/lineage.py), or 0; the file has it from LEVEL_ORIGINS on
     # From LEVEL_CRASHES on (host/crash.py).
     crashed: bool = False  # the machine has crashed, and the replica has not caught up with a master since
-    absent: tuple[Annotated[int, msgspec.Meta(ge=1, le=REPLICAS_MAX)], ...] = ()  # peers that have been gone for a while
+    absent: tuple[Annotated[int, msgspec.Meta(ge=1, le=REPLICAS_MAX)], ...] = ()  # peers without which a master served
 
     @property
     def level(self) -> int:
@@ -335,26 +335,28 @@ class DataDir:
         """Make the evidence of memory faults durable."""
         _write_file(self.directory, FAULTS, _sealed({"faults": faults}))
 
-    def begin(self, fsync: str, boot_id: str, lease_us: int, highest: int) -> None:
+    def begin(self, fsync: str, boot_id: str, lease_us: int, highest: int, *, has_mark: bool = True) -> None:
         """Record that a process runs with this policy on this kernel. Call this before the replica serves.
 
         `lease_us` is the shortest lease that this process grants. Grants of earlier processes may last longer.
-        `highest` is the last instance in the log.
+        `highest` is the last instance in the log, and `has_mark` says whether the last process has left a sync mark.
         """
         with freeing_space(self.directory):
             self._save(
                 format=format_of(self.meta.level), fsync=fsync, lives=self.runs(highest), boots=self.meta.boots + 1,
-                lease_us=max(lease_us, self.meta.lease_us), **self._running_on(boot_id),
+                lease_us=max(lease_us, self.meta.lease_us), **self._running_on(boot_id, has_mark),
             )
 
     def mark_unclean(self, boot_id: str) -> None:
         """Record that the log is about to be written to before `begin`, so that a torn group is no loss."""
         self._save(**self._running_on(boot_id))
 
-    def _running_on(self, boot_id: str) -> dict[str, Any]:
-        # The new boot id hides a crash, so the same write must mark it.
+    def _running_on(self, boot_id: str, has_mark: bool = True) -> dict[str, Any]:
+        # The new boot id hides a crash, so the same write must record it. Without the mark, too, nothing vouches for
+        # the end of the log.
         meta = self.meta
-        crashed = not self.alone and meta.level >= LEVEL_CRASHES and (meta.crashed or has_crashed(meta, boot_id))
+        is_unsure = meta.crashed or has_crashed(meta, boot_id) or not (meta.clean or has_mark)
+        crashed = is_unsure and not self.alone and meta.level >= LEVEL_CRASHES
         return {"clean": False, "boot_id": boot_id, "crashed": crashed}
 
     def record_crash(self, crashed: bool, absent: tuple[int, ...]) -> None:

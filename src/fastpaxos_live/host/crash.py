@@ -34,7 +34,7 @@ class CrashRecord:
         wait_s = context.limits.crash_wait_s
         self._until = context.now() + wait_s
         context.replica.note_crash(self._partners, round(wait_s * 1e6))
-        context.log.info("the machine has crashed: an election hears one more until this replica has caught up")
+        context.log.info("after a crash, elections wait for one more replica until this one has caught up")
 
     def wait(self) -> tuple[tuple[int, ...], int]:
         """Return the peers that this replica's votes name, and for about how many more seconds."""

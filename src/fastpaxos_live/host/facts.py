@@ -102,6 +102,9 @@ class Facts(Struct, frozen=True, omit_defaults=True):
     is_moved: bool = False  # its data directory was renamed, or is covered by another
     partners: Ids = ()  # its machine has crashed, and elections wait for these replicas (crash.py)
     partners_s: Count = 0  # for at most this much longer
+    held_rate: Count = 0  # bytes a second to each follower, if long entries often hold this master up (link_speed.py)
+    faster: Ids = ()  # the peers that this follower reaches much faster than that
+    wants_echo: bool = False  # these facts end a probe
 
     @property
     def is_fit(self) -> bool:
@@ -115,7 +118,9 @@ class Facts(Struct, frozen=True, omit_defaults=True):
 
     def steady(self) -> "Facts":
         """Return the part whose change the peers should know of at once."""
-        return replace(self, sync_us=0, wall_ms=0, clock_ms=0, store_bytes_max=min(self.store_bytes_max, 1))
+        return replace(
+            self, sync_us=0, wall_ms=0, clock_ms=0, store_bytes_max=min(self.store_bytes_max, 1),
+            held_rate=min(self.held_rate, 1))
 
 
 encode_facts = msgspec.msgpack.Encoder().encode

@@ -9,6 +9,8 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from functools import lru_cache
 
+from msgspec.structs import replace
+
 from .._api import Status
 from ..codec.frames import members_decode
 from ..disk.transfer import Part
@@ -20,6 +22,7 @@ from .context import Context
 from .crash import CrashRecord
 from .dismissal import Dismissal
 from .facts import REFUSED_MAX, TEXT_MAX, Facts, Refused, Reign, Site, decode_facts, encode_facts
+from .link_speed import LinkSpeed
 from .peer_clock import PeerClock
 from .sickness import Sickness
 from .starvation import Starvation
@@ -79,7 +82,7 @@ class Health:
         self.login = 0
         self.on_master_login: Callable[[int], None] = lambda login: None  # gets that field of the master, or 0
         self._starvation, self._timekeeper = Starvation(context.limits), Timekeeper(context)
-        self._sickness = Sickness(context)
+        self._sickness, self._link_speed = Sickness(context), LinkSpeed(context)
         self._context = context
         self._replica = context.replica
         self._notes = notes
@@ -168,7 +171,10 @@ class Health:
             status, now = self._replica.status(), context.runtime.boot_us()
             self._observe(status, now)
             self._timekeeper.look(status, now)
+            self._link_speed.measure(status, self._lease_us)
             facts, fresh = self._facts(status, now), self._fresh(status, now)
+            if probed := self._link_speed.probe(facts, fresh):
+                self._send(replace(facts, wants_echo=True), probed, context.runtime.boot_us())
             self._sickness.look(facts, fresh)
             self.explain_refusals()
             self.on_master_login(fresh[facts.master].login if facts.master in fresh else 0)
@@ -223,7 +229,8 @@ class Health:
             is_starved=self._starvation.is_starved, lossy=self.lossy, damage=self.damage, healed=self.healed,
             store_bytes_max=self.store_bytes_max, has_sentinels=self.has_sentinels, rests=self._sickness.rests(),
             login=self.login, blocked=self.blocked, lost_files=self.lost_files, is_moved=self.is_moved,
-            partners=partners, partners_s=partners_s)
+            partners=partners, partners_s=partners_s, held_rate=self._link_speed.held_rate,
+            faster=self._link_speed.faster())
 
     def _refused(self) -> tuple[Refused, ...]:
         # Any host may knock at the port. Only one with the secret, or at a member's address, says anything of the cell.
@@ -266,9 +273,10 @@ class Health:
             contact.seen_ms, round_trip_us = runtime.wall_ms(), now - made_after - held_us
             contact.clock.note(facts.process, (stamp, facts.wall_ms), (now, contact.seen_ms), round_trip_us)
             self._timekeeper.on_facts(facts, now, round_trip_us)
+            self._link_speed.note_echo(peer, made_after, now - held_us)
         self.has_sentinels |= facts.has_sentinels
         # A new link needs an echo each way before it counts. The limit ends an exchange that is too slow for that.
-        if not was_fresh if is_fresh else now >= contact.replied_at + self._period_us:
+        if facts.wants_echo or (not was_fresh if is_fresh else now >= contact.replied_at + self._period_us):
             contact.replied_at = now
             self._send(self._facts(self._replica.status(), now), [peer], now)
 

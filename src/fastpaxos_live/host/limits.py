@@ -96,6 +96,8 @@ class HostLimits:
     sick_s: float = 2.0  # until it hands over: a snapshot may free its disk sooner
     sick_s_max: float = 60.0  # up to which that time doubles with each attempt
     starved_s: float = 2.0  # over which its timers are judged (starvation.py)
+    held_s: float = 10.0  # over which the delays by long entries are judged (link_speed.py)
+    probe_s: float = 30.0  # between two measurements of the followers' links meanwhile
 
     clock_s: float = 1.5  # for which a majority's clocks must be off, longer than `facts_s` (timekeeper.py)
 

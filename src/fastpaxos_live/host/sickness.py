@@ -12,6 +12,7 @@ from ..spec.handover_codes import HAND_RELEASED
 from .context import Context
 from .facts import Facts, Rest
 from .handover import HandOverFailed, hand_over, is_brief
+from .link_speed import SLOW_LINK, fast_successors
 
 DISK_FULL, STARVED, LOSSY = "its disk is full", "it hardly gets a processor", "its links lose packets"
 DISK_LOST = "its log is lost"
@@ -45,13 +46,14 @@ class Sickness:
         limits, now, reason = self._context.limits, self._context.now(), _reason(own, peers)
         rests = [rest for facts in peers.values() for rest in facts.rests if rest.reason == reason]
         is_resting = any(not rest.is_over for rest in rests)
-        if not reason or is_resting or not (successor := _successor(own, peers)):
+        if not reason or is_resting or not (successor := _successor(own, peers, is_fast=reason == SLOW_LINK)):
             self._due_at = None
         elif self._due_at is None:
             if now > self._tried_at + 2 * limits.sick_s_max:
                 self._wait_s = limits.sick_s
             self._due_at = now + self._wait_s
-        elif now >= self._due_at and (reason in _NO_WRITES or is_brief(self._context)):
+        elif now >= self._due_at and (reason in (*_NO_WRITES, SLOW_LINK) or is_brief(self._context)):
+            # The commits of a master with a slow link say nothing about those of its successor.
             self._due_at, self._tried_at, self._wait_s = None, now, min(2 * self._wait_s, limits.sick_s_max)
             earlier = dict(self._attempts)
             if reason not in _NO_WRITES:  # the successor must know of the rest when it begins
@@ -100,14 +102,15 @@ def _next_rest_s(earlier: Sequence[Rest], first_s: float) -> float:
 def _reason(own: Facts, peers: Mapping[int, Facts]) -> str:
     if own.reign is not None and own.is_disk_full:
         return DISK_LOST if own.lost_files else DISK_FULL
-    return slowness(own, peers)
+    return slowness(own, peers) or (SLOW_LINK if fast_successors(own, peers) else "")
 
 
-def _successor(own: Facts, peers: Mapping[int, Facts]) -> int:
-    # Returns a voter that would have a fit majority without this master, or 0.
+def _successor(own: Facts, peers: Mapping[int, Facts], *, is_fast: bool = False) -> int:
+    # Returns a voter that would have a fit majority without this master, or 0. `is_fast`: and faster links.
     if own.reign is None or own.is_stopping:
         return 0
     voters = own.reign.voters
     fit = {id for id in own.fit if id in voters and id not in own.reign.lagging and not peers[id].is_rebuilding}
     reached = {id: fit & {id, *peers[id].hears} - lossy_peers(peers[id], peers) for id in fit}
-    return min((id for id in fit if len(reached[id]) > len(voters) // 2), default=0)
+    able = fit & {*fast_successors(own, peers)} if is_fast else fit
+    return min((id for id in able if len(reached[id]) > len(voters) // 2), default=0)

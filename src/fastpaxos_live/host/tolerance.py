@@ -17,6 +17,7 @@ from msgspec.structs import replace
 
 from ..peers.seats import Seat
 from .facts import Facts, Refused, Reign
+from .link_speed import SLOW_LINK, fast_successors
 
 PROBLEM, WARNING, NOTE = "problem", "warning", "note"
 """A problem takes away a voter or a link. A warning is something else that should be put right. A note is harmless."""
@@ -90,7 +91,8 @@ def coarse(evidence: Evidence) -> Evidence:
     own, ahead_ms = evidence.own, evidence.time_ahead_ms
     sync_us = own.sync_us if _has_slow_disk(own) else 0
     return evidence._replace(
-        own=replace(own, wall_ms=own.wall_ms - own.wall_ms % 1000, clock_ms=0, sync_us=sync_us),
+        own=replace(own, wall_ms=own.wall_ms - own.wall_ms % 1000, clock_ms=0, sync_us=sync_us,
+                    held_rate=min(own.held_rate, 1)),
         time_ahead_ms=ahead_ms and round(ahead_ms, -2))
 
 
@@ -359,6 +361,12 @@ class _Judge:
                 yield self._cause(
                     "lossy_link", PROBLEM, sorted(link, key=self._name), "packets between {} are lost",
                     "check the network between them and its MTU")
+        for id, facts in sorted(self.facts.items()):
+            has_given_way = any(rest.reason == SLOW_LINK for rest in facts.rests)
+            if has_given_way or fast_successors(facts, self.facts):
+                yield self._cause(
+                    "slow_link", WARNING, [id], "the link of {} is much slower than the others'",
+                    "check its speed and its load: as the master it makes reads wait behind large writes")
 
     # --- what else should be put right
     def strangers(self) -> Iterator[Cause]:

@@ -16,7 +16,7 @@ CHECKS = {
     "answers": ("each replica answers here, and is ready", "replica"),
     "voters": ("each voter acknowledges, and keeps up",
                "never_heard misspelled refused missing silent unheard unreported lagging rebuilding stopping starved"),
-    "links": ("the voters reach each other", "no_link lossy_link"),
+    "links": ("the voters reach each other", "no_link lossy_link slow_link"),
     "members": ("the voters are an odd number, and nobody else wants in", "even_size stranger learner"),
     "hosts": ("no voters share a host or a disk", "shared_host local"),
     "disks": ("the disks are durable, have space, and sync within a sixth of a lease",

@@ -52,7 +52,11 @@ def _versions(ctx: FaultContext) -> list[tuple[int, int, int]]:
 
 
 def _cut_power(
-    ctx: FaultContext, liar: "Node", lagging: list["Node"], files: dict[str, bytes], versions: list[tuple[int, int, int]]
+    ctx: FaultContext,
+    liar: "Node",
+    lagging: list["Node"],
+    files: dict[str, bytes],
+    versions: list[tuple[int, int, int]],
 ) -> None:
     world = ctx.world
     if not (world.faulty and _is_whole(ctx) and _versions(ctx) == versions and may_be_damaged(ctx, liar)):
