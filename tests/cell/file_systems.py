@@ -49,7 +49,7 @@ class Trial:
         self.cell, self.random = cell, random
         self.acknowledged = 0  # the highest count
         self.is_over = Event()
-        self._read = dict.fromkeys(cell.ids, 0)  # characters of each log
+        self._read = {id: len(cell.log(id).read_text()) for id in cell.ids}  # characters of each log
 
     def write(self) -> None:
         while not self.is_over.wait(0.01):
@@ -105,6 +105,7 @@ def main(kind: str, home: Path, replicas: int, kills: int, seed: int) -> int:
     except subprocess.CalledProcessError:
         return CANNOT_MOUNT
     with Cell(volume / "cell", replicas, limits=LIMITS) as cell, ThreadPoolExecutor(1) as thread:
+        cell.wait_counting()  # a founder that is late rebuilds
         trial = Trial(cell, Random(seed))
         writer = thread.submit(trial.write)
         try:
