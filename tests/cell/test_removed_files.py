@@ -233,6 +233,18 @@ def test_a_look_that_fails_is_a_finding_and_harms_no_file(tmp_path):
         outlasts_a_kill(cell, ["key", "last"])
 
 
+@pytest.mark.long(but=1)
+@pytest.mark.parametrize("replicas", [1, 3])
+def test_a_stop_just_after_a_removal_heals_first(tmp_path, replicas):
+    with Cell(tmp_path, replicas) as cell:
+        cell.client(1).set("key", 1)
+        cell.wait_equal()
+        remove_files(cell, *cell.ids)
+        with ThreadPoolExecutor(replicas) as threads:
+            assert [*threads.map(cell.stop, cell.ids)] == [0] * replicas
+        outlasts_a_kill(cell, ["key"])
+
+
 @pytest.mark.long
 def test_a_directory_that_was_renamed_counts_for_no_failure_until_it_is_back(tmp_path):
     with Cell(tmp_path) as cell:

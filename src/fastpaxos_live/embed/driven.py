@@ -58,13 +58,13 @@ class Driven:
         self.after_turn()
 
     def status(self) -> dict[str, Any]:
-        """Return the part of a replica's status that changes of members and `LastWrite` need."""
+        """Return the part of a replica's status that changes of members, the scrubber and `LastWrite` need."""
         master = self.member.master()
         progress = self.submissions.progress
         return {
             "master": master, "serving": master == self._own, "role": "master" if master == self._own else "replica",
             "instance_committed": self.member.chosen(), "lease_us_left": 0,
-            "operations": progress.instance, "time_ms": progress.written_ms, "clock_offset_ms": 0,
+            "operations": progress.instance, "reads": 0, "time_ms": progress.written_ms, "clock_offset_ms": 0,
         }  # fmt: skip
 
     def glance(self) -> SimpleNamespace:

@@ -7,6 +7,7 @@ from collections import deque
 from collections.abc import Callable, Iterable, Mapping
 from concurrent.futures import Future
 from contextlib import AsyncExitStack, closing, suppress
+from errno import EACCES
 from functools import partial
 from math import inf
 from pathlib import Path
@@ -51,6 +52,7 @@ from ..server.members import at_start
 from ..server.runtime import AsyncioRuntime
 from ..server.sockets import local_endpoints
 from ..spec.limits import GROUP_ALIGN, REPLICAS_MAX
+from ..text.hosts import is_loopback
 from .advice import _for_library
 from .driven import Driven
 from .forks import Connections, KeptDirectory, unshared
@@ -64,6 +66,7 @@ SEGMENT_BYTES = 16 << 20  # of each file of the log
 WINDOW = 32  # values in flight
 TAKEN_AT_ONCE = 100  # submissions; then the loop does its other work
 LIMITS = HostLimits(stop_s=inf, abandon_s=inf)  # the process goes on, so no file operation may outlive its member
+_UNPROTECTED = "is open to other machines and there is no authentication: pass a `secret`, or insecure=True"
 
 
 def _ignore(*_: object) -> None:
@@ -126,15 +129,17 @@ class Log:
         self, members: Mapping[str, str], name: str, data: str | Path, on_value: Callable[[int, bytes], None], *,
         on_snapshot: Callable[[int, BinaryIO], None] | None = None, cell: int, secret: bytes | None = None,
         new: bool = False, fsync: str = "always", core: str | None = None, finish_upgrade: bool = False,
-        join: bool = False, bootstrap: str = "all",
+        join: bool = False, bootstrap: str = "all", insecure: bool = False, sync_mark: bool = False,
     ) -> None:
         """Configure the member. Raises ValueError for invalid settings.
 
         `members` maps the name of each member to its address ("host:port"), and is the same on all of them. `name` is
         this member's name, and `data` its directory, which `new` formats. `cell` is a number that no other cell has.
-        `secret` is 32 bytes that all members share; without it, any host that reaches the address may speak as a
-        member. With `finish_upgrade`, this member raises the log to the highest level of this release as soon as it is
-        the master and all members support that; no earlier release can then be a member.
+        `secret` is 32 bytes that all members share. Addresses beyond loopback need it, or else `insecure`: then any
+        host that reaches them may speak as a member. `fsync` and `sync_mark` are the settings of a cell.
+
+        With `finish_upgrade`, this member raises the log to the highest level of this release as soon as it is the
+        master and all members support that; no earlier release can then be a member.
 
         A new log begins once all its members run with `new`. With `bootstrap="majority"` a majority is enough, even
         if a member that is down has data. Once `change_members` was used, the log decides who the members are. A
@@ -148,6 +153,9 @@ class Log:
         self._finishes_upgrade = finish_upgrade
         self._core = core or "cython"
         _check(members, cell, secret, self._core)
+        self._may_be_public = insecure or secret is not None
+        self._check_private(members)
+        self._syncs_marks = sync_mark
         if not str(data) or "\0" in str(data):
             raise ValueError(f"{str(data)!r} is no name of a directory")
         self._secret = secret
@@ -182,6 +190,11 @@ class Log:
         self._running = False
         self._over = False  # values submitted from now on fail
         self._lock = RLock()  # a signal handler may call `stop` within `submit`
+
+    def _check_private(self, members: Mapping[str, str]) -> None:
+        for name, address in members.items():
+            if not self._may_be_public and not is_loopback(parse_address(address).host):
+                raise ValueError(f"{name!r}: {address} {_UNPROTECTED}")
 
     def submit(self, value: bytes) -> "Future[int]":
         """Submit a value, which enters the log once if this member runs that long; the result is then its instance.
@@ -223,6 +236,7 @@ class Log:
         be repeated. Raises ValueError for an invalid name or address.
         """
         request = Request(_texts(add), _texts(move), _names(promote), _names(remove), force)
+        self._check_private({**(add or {}), **(move or {})})
         result: Future[dict[str, Seat]] = Future()
         result.set_running_or_notify_cancel()
         with self._lock:
@@ -406,6 +420,10 @@ class Log:
                 with unshared(links.listener.descriptors):
                     await self._ended.wait()
             if self._error is None and host.verdict is None:
+                await runtime.complete(partial(host.heal_before_stop, lambda: False))
+                if isinstance(host.verdict, MustRebuild):  # the program may have the only copy of its last values
+                    self._error = host.verdict
+            if self._error is None and host.verdict is None:
                 await runtime.complete(partial(hand_over_before_stop, host.context))
         finally:  # also after Ctrl-C or the program's error
             with self._lock:
@@ -433,6 +451,8 @@ class Log:
         # Keeps this member from being mistaken for a replica of a database.
         terms = terms._replace(settings={**terms.settings, "operations": "own"})
         address = self._own_address()
+        if not self._may_be_public and not all(is_loopback(place[0]) for _, place in local_endpoints(address)):
+            raise OSError(EACCES, f"can't listen on {address}: it {_UNPROTECTED}")  # the log has moved this member
         links = Links(
             loop, host.greeter(terms), me.id, [address] * me.id, host.first_call, driven.member.meet_peer, self._adopt,
             host.on_state_lost, roster=host.roster, drop=lambda *link: self._edge.drop_peer(*link))
@@ -464,6 +484,7 @@ class Log:
         self._saver = Saver(host.context, host.files, self._reports)
         warn_of_copy_on_write(str(me.data))
         host.start(self._saver, config.lease.replica_ms * 1000)
+        self._edge.sync_marks(self._syncs_marks)
         if self._new and config.founds_alone:
             host.run_as_sole_founder(lambda: True)
         return links

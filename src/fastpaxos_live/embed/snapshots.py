@@ -6,6 +6,7 @@ the log write it to its directory. So the program can abandon a snapshot by forg
 
 from collections.abc import Callable, Iterator
 from concurrent.futures import Future
+from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
 from io import BufferedReader, BytesIO, RawIOBase
@@ -14,9 +15,12 @@ from threading import RLock
 from typing import BinaryIO
 
 from ..disk.files import Directory
+from ..disk.names import snapshot_name
 from ..disk.progress import Moment
 from ..disk.progress import read_moment as read_moment
-from ..disk.snapshots import KEPT, SnapshotWriter, data_in, snapshots
+from ..disk.removal import set_single_aside
+from ..disk.scrub import Damaged
+from ..disk.snapshots import KEPT, SnapshotWriter, data_in, newest_sound, snapshots
 from ..host.context import Context
 from ..host.exits import reason_of
 from ..host.runtime import Event
@@ -124,6 +128,7 @@ class Saver:
         self._files = files
         self._reports = reports
         self._woken = Event()
+        self._turn: tuple[Event, Event] | None = None  # of a cure that waits for the files: it begins, and has ended
 
     def start(self) -> None:
         self._task = self._context.spawn(self._run)
@@ -142,10 +147,39 @@ class Saver:
     async def stop(self) -> None:
         await self._files.stop(self._task)
 
+    async def replace(self, damage: Damaged) -> bool:
+        """Give up the files that depend on a damaged place, if a start can do without them; return whether it can."""
+        begins, ended = self._turn = Event(), Event()
+        self.wake()
+        try:
+            await begins.wait()
+            return await self._drop(damage)
+        finally:
+            ended.set()
+
+    async def _drop(self, damage: Damaged) -> bool:
+        directory, meta = self._context.data_dir.directory, self._context.data_dir.meta
+        if 0 < damage.snapshot < meta.begins.instance or 0 <= damage.position < meta.begins.position:
+            return True  # a compaction has removed it meanwhile
+        if damage.snapshot > meta.begins.instance:  # the log leads there, too
+            with suppress(FileNotFoundError):
+                await self._files.run(set_single_aside, directory, snapshot_name(damage.snapshot))
+            return True
+        newest = max(await self._files.run(snapshots, directory), default=0)
+        is_sound = newest > damage.snapshot and newest == await self._files.run(newest_sound, directory, meta.cell_id)
+        return is_sound and await self._files.drop_damaged(damage)
+
+    async def _let_cure(self) -> None:
+        if self._turn is not None:
+            (begins, ended), self._turn = self._turn, None
+            begins.set()
+            await ended.wait()
+
     async def _run(self) -> None:
         while True:
             await self._woken.wait()
             self._woken.clear()
+            await self._let_cure()
             if self._files.is_disk_full:
                 await self._files.free_space(lambda: self._files.is_disk_full)
             while (report := self._reports.first()) is not None:
@@ -161,6 +195,7 @@ class Saver:
                     await self._files.compact()
                     if self._files.is_disk_full:
                         self.wake()
+                await self._let_cure()
 
     async def _save(self, report: Report) -> Exception | None:
         # Returns why there is no snapshot.

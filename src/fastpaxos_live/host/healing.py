@@ -4,10 +4,12 @@ The cure is a snapshot. Then the log's beginning moves past the damage, as in an
 but what `meta.json` records as replaced.
 """
 
-from collections.abc import Awaitable, Callable
+from abc import ABC, abstractmethod
+from collections.abc import Callable, Coroutine
 from contextlib import suppress
 from errno import ENOENT
 from math import inf
+from typing import Any, Protocol
 
 from ..disk.compaction import log_end
 from ..disk.files import TRANSIENT
@@ -23,16 +25,23 @@ from .runtime import ANY_THREAD, Event, sleep
 from .snapshots import Snapshots
 
 
+class Cure(Protocol):
+    """The part of a replica that writes its snapshots."""
+
+    async def replace(self, damage: Damaged) -> bool:
+        """Give up the files that depend on a damaged place, for a snapshot. Return whether that has worked."""
+
+
 class Healer:
     """Cures one damage at a time. Until then the replica's disk counts for no tolerated failure."""
 
-    def __init__(self, context: Context, health: Health, snapshots: Snapshots) -> None:
-        self._context, self._health, self._snapshots = context, health, snapshots
+    def __init__(self, context: Context, health: Health, cure: Cure) -> None:
+        self._context, self._health, self._cure = context, health, cure
         self._replica, self._data_dir, self._limits = context.replica, context.data_dir, context.limits
         self.damage: Damaged | None = None  # the last one in the log, of those that are not healed
         self._has_lost = self._has_failed = False  # a file, and a cure, since the replica was last sound
         self._woken, self._healed = Event(), Event()
-        self.look: Callable[[], Awaitable[None]] | None = None  # `FileWatch` sets it
+        self.look: Callable[[], Coroutine[Any, Any, None]] | None = None  # `FileWatch` sets it
 
     async def is_current(self, damage: Damaged, thread: str) -> bool:
         """Return whether a start needs that place: a file that a compaction removes looks damaged. Raises OSError."""
@@ -48,10 +57,13 @@ class Healer:
         """Begin the cure, unless that of another damage covers this one, or will let it be found again."""
         self._has_lost |= isinstance(damage, Lost)
         if self.damage is None or damage.position > self.damage.position:
-            self._context.log.error("a file is damaged: a snapshot will replace it", place=str(damage))
+            self._announce(damage)
             self.damage, self._health.damage = damage, str(damage)
             self._healed.clear()
             self.wake()
+
+    def _announce(self, damage: Damaged) -> None:
+        self._context.log.error("a file is damaged: a snapshot will replace it", place=str(damage))
 
     def report_read(self, position: int, size: int) -> bool:
         """Take a part of the log that can't be read as it was written; return False if the replica had better end.
@@ -72,6 +84,19 @@ class Healer:
         while self.damage is not None:
             await self._healed.wait()
 
+    async def finish(self, is_cut_short: Callable[[], bool]) -> None:
+        """Before a stop: look once more, and give a cure some time. A start would have to rebuild the replica."""
+        context, limits = self._context, self._limits
+        if self.look is not None:
+            await context.spawn(self.look).ended.wait(limits.last_look_s)
+        until = context.now() + limits.last_cure_s
+        if self.damage is not None:
+            context.log.warning("the stop waits for the cure of a damaged file", seconds=limits.last_cure_s)
+        while self.damage and not (self._health.lost_files or self._has_failed or is_cut_short()):
+            if context.now() >= until:
+                return
+            await self._healed.wait(limits.poll_s)
+
     async def run(self) -> None:
         """Cure each damage, until the task is cancelled."""
         limits, retry_s = self._limits, inf
@@ -82,9 +107,9 @@ class Healer:
             self._woken.clear()
             if (damage := self.damage) is None:
                 continue
-            if not await self._leave(damage):
+            if (has_worked := await self._heal(damage)) is None:
                 retry_s = limits.scrub_pause_s
-            elif not await self._snapshots.replace(damage):
+            elif not has_worked:
                 self._has_failed |= damage is self.damage  # else it was given up for a later one
                 retry_s = min(2 * retry_s, limits.retry_s) if retry_s < inf else limits.scrub_pause_s
             elif (last := self.damage or damage) is damage or last.position < self._data_dir.meta.begins.position:
@@ -96,6 +121,10 @@ class Healer:
                     "the damage is healed; `replay` may not reach the states between the damage and this instance",
                     instance=self._data_dir.meta.begins.instance,
                 )
+
+    async def _heal(self, damage: Damaged) -> bool | None:
+        # Returns whether the cure has worked; None if it can't begin yet.
+        return await self._cure.replace(damage) if await self._leave(damage) else None
 
     async def _leave(self, damage: Damaged) -> bool:
         # Returns whether the log can begin behind the damage, once there is a snapshot.
@@ -111,15 +140,15 @@ class Healer:
         return log_end(replica) > damage.position
 
 
-class FileWatch:
+class FileWatch(ABC):
     """Checks each second that the files of a replica are still there. The scrubber may need hours for a pass."""
 
-    def __init__(self, context: Context, health: Health, healer: Healer, snapshots: Snapshots) -> None:
-        self._context, self._health, self._healer, self._snapshots = context, health, healer, snapshots
+    thread = ANY_THREAD
+
+    def __init__(self, context: Context, health: Health, healer: Healer) -> None:
+        self._context, self._health, self._healer = context, health, healer
         self._replica = context.replica
         self._presence = Presence(context.data_dir, context.storage, self._replica.durable_position())
-        self._is_unlinked = False  # the log's open file is lost, and no other can be made
-        self._skipped = -1  # a position in the last file that the log has left since it was lost
         self._woken, self._checked = Event(), Event()  # the second one is set after the next check
         healer.look = self._check_now
 
@@ -128,14 +157,15 @@ class FileWatch:
         while True:
             checked, self._checked = self._checked, Event()
             self._woken.clear()
-            with suppress(MemoryError, RuntimeError):  # resources are short
-                try:
-                    await self._check()
-                except OSError as error:
-                    if error.errno not in TRANSIENT | {ENOENT}:  # a file may just be being removed
-                        await self._note(f"its files can't be checked: {reason_of(error)}"[:TEXT_MAX], is_unlinked=True)
+            with suppress(OSError, MemoryError, RuntimeError):  # a file is just being removed, or resources are short
+                failure, is_open_lost = await self._try_check()
+                await self._react(failure, is_open_lost=is_open_lost)
             checked.set()
             await self._woken.wait(self._context.limits.files_check_s)
+
+    @abstractmethod
+    async def _react(self, failure: str, *, is_open_lost: bool) -> None:
+        """Take why files can't be made or checked, if so, and whether the log's writes may go to a lost file."""
 
     async def _check_now(self) -> None:
         self._woken.set()
@@ -145,42 +175,40 @@ class FileWatch:
         # One job, since the way to a thread and back costs more than both looks.
         return self._context.data_dir.directory.is_moved(), self._presence.look(position)
 
-    async def _check(self) -> None:
+    async def _try_check(self) -> tuple[str, bool]:
+        try:
+            return await self._check()
+        except OSError as error:
+            if error.errno in TRANSIENT | {ENOENT}:
+                raise
+            return f"its files can't be checked: {reason_of(error)}"[:TEXT_MAX], True
+
+    async def _check(self) -> tuple[str, bool]:
         context, healer, healed = self._context, self._healer, self._health.healed
-        is_moved, (damage, copy, lacks_small) = await context.run(self._look, self._replica.durable_position())
+        is_moved, look = await context.run(self._look, self._replica.durable_position(), thread=self.thread)
         self._note_moved(is_moved)
-        if damage is not None and await healer.is_current(damage, ANY_THREAD) and healed == self._health.healed:
-            healer.report(damage)
-        if copy is not None and healer.damage is None:
-            await self._check_copy(copy)
+        if look.lost is not None and await healer.is_current(look.lost, self.thread) and healed == self._health.healed:
+            healer.report(look.lost)
+        if look.copy is not None and healer.damage is None:
+            await self._check_copy(look.copy)
         is_open_lost = healer.damage is not None and healer.damage.position >= self._replica.durable_position()
-        failure = await self._remake(lacks_small) if lacks_small or is_open_lost else ""
-        if is_open_lost and not failure and not await self._may_skip():
-            failure = "its disk has no room for a new file"
-        await self._note(failure, is_unlinked=is_open_lost and bool(failure))
-        if is_open_lost and not failure and healer.damage is not None:
-            self._skip(healer.damage.position)
+        return await self._remake(look.lacks_small) if look.lacks_small or is_open_lost else "", is_open_lost
 
     async def _check_copy(self, copy: Copy) -> None:
         steps = self._presence.check_copy(copy)
         try:
-            while await self._context.run(next, steps, 0):
+            while await self._context.run(next, steps, 0, thread=self.thread):
                 pass
         except Damaged as damage:
-            if await self._healer.is_current(damage, ANY_THREAD):
+            if await self._healer.is_current(damage, self.thread):
                 self._healer.report(max(self._presence.loss_of(copy.number), damage, key=lambda each: each.position))
-
-    async def _may_skip(self) -> bool:
-        # A log that waits for its next file takes no promise, either. So the cell could get no master for a backup.
-        end = self._replica.durable_position()
-        return await self._context.run(self._presence.has_file_after, end) or await self._snapshots.fits_log_file()
 
     async def _remake(self, lacks_small: bool) -> str:
         # Returns why no file can be made, or nothing.
         try:
-            await self._context.run(self._presence.remake)
+            await self._context.run(self._presence.remake, thread=self.thread)
         except FileNotFoundError:
-            if await self._context.run(self._context.data_dir.directory.is_at_path):
+            if await self._context.run(self._context.data_dir.directory.is_at_path, thread=self.thread):
                 raise  # only a new file was removed, so the next check tries again
             return "its data directory is gone"
         except BlockingIOError:
@@ -193,6 +221,36 @@ class FileWatch:
             self._context.log.warning("a small file was lost, and is healed")
             self._health.healed += 1
         return ""
+
+    def _note_moved(self, is_moved: bool) -> None:
+        if is_moved and not self._health.is_moved:
+            self._context.log.error(
+                "the data directory is no longer at its path: a restart would not find it",
+                directory=self._context.data_dir.directory.path,
+            )
+        self._health.is_moved = is_moved
+
+
+class StoreWatch(FileWatch):
+    """Lets the log of a store leave a lost file, or refuse entries while it can't."""
+
+    def __init__(self, context: Context, health: Health, healer: Healer, snapshots: Snapshots) -> None:
+        super().__init__(context, health, healer)
+        self._snapshots = snapshots
+        self._is_unlinked = False  # the log's open file is lost, and no other can be made
+        self._skipped = -1  # a position in the last file that the log has left since it was lost
+
+    async def _react(self, failure: str, *, is_open_lost: bool) -> None:
+        if is_open_lost and not failure and not await self._may_skip():
+            failure = "its disk has no room for a new file"
+        await self._note(failure, is_unlinked=is_open_lost and bool(failure))
+        if is_open_lost and not failure and self._healer.damage is not None:
+            self._skip(self._healer.damage.position)
+
+    async def _may_skip(self) -> bool:
+        # A log that waits for its next file takes no promise, either. So the cell could get no master for a backup.
+        end = self._replica.durable_position()
+        return await self._context.run(self._presence.has_file_after, end) or await self._snapshots.fits_log_file()
 
     async def _note(self, failure: str, *, is_unlinked: bool) -> None:
         context = self._context
@@ -212,14 +270,6 @@ class FileWatch:
             self._health.explain_refusals()
             self._replica.note_unlinked(is_unlinked)
             context.touch()
-
-    def _note_moved(self, is_moved: bool) -> None:
-        if is_moved and not self._health.is_moved:
-            self._context.log.error(
-                "the data directory is no longer at its path: a restart would not find it",
-                directory=self._context.data_dir.directory.path,
-            )
-        self._health.is_moved = is_moved
 
     def _skip(self, position: int) -> None:
         if position > self._skipped:

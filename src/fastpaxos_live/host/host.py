@@ -11,6 +11,8 @@ After a verdict whose exit code is AGAIN, the driver may stop the host and go on
 """
 
 from collections.abc import Callable, Sequence
+from contextlib import suppress
+from functools import partial
 from typing import Any, Protocol, cast
 
 from .._api import Config, ReplicaDriver
@@ -25,6 +27,7 @@ from ..peers.lineage import new_founding
 from ..peers.seats import Membership, Seat
 from ..spec.formats import AUDIENCE, CLIENT_CONTROL, FACTS, SNAPSHOT_TURN
 from ..spec.levels import LEVEL_MAX
+from .bare_healing import BareHealer, BareWatch
 from .context import Context
 from .crash import CrashRecord
 from .exits import Fatal, LevelUnsupported, MustRebuild, Outnumbered
@@ -32,7 +35,7 @@ from .faults import MemoryFaults
 from .following import Following, _replaced, check_member
 from .founding import watch_founding
 from .headroom import Headroom
-from .healing import FileWatch, Healer
+from .healing import Cure, FileWatch, Healer, StoreWatch
 from .health import Health
 from .limits import HostLimits
 from .log_mark import keep_mark
@@ -40,6 +43,7 @@ from .rebuild import keep_notes, load_notes, log_if_rebuilding, watch_rebuild
 from .roster import Roster, _configured_before, _former_addresses, _is_at, _newest, _was_added_again, recall
 from .runtime import ANY_THREAD, Runtime, Task, join
 from .saving import Saving
+from .scrub import THREAD as SCRUB_THREAD
 from .scrub import Scrubber
 from .settings import ALWAYS, LogTuning, LogWriter
 from .snapshot_files import SnapshotFiles
@@ -48,7 +52,7 @@ from .throttle import CatchUpThrottle
 from .transfers import Transfers
 
 
-class Application(Protocol):
+class Application(Cure, Protocol):
     """The part that takes snapshots of the state above the log: of the store, or of a program."""
 
     def start(self) -> None: ...
@@ -216,22 +220,29 @@ class Host:
         application.start()
         if isinstance(application, Snapshots):  # a bare log has no status, and nobody to ask for it
             self.health.start(lease_us)
-            self._start_healing(application)
+        self._start_healing(application)
         self.transfers.start()
         context.replica.start(runtime.boot_us(), runtime.wall_ms())
         self._crash.begin()
         self._recording.append(context.spawn(self._crash.run))
 
-    def _start_healing(self, snapshots: Snapshots) -> None:
+    def _start_healing(self, application: Application) -> None:
         context, health, limits = self.context, self.health, self.limits
         if not (limits.scrub_bytes_per_s or limits.files_check_s):
             return
-        healer = self._healer = Healer(context, health, snapshots)
+        watch: Callable[[], FileWatch]
+        if isinstance(application, Snapshots):
+            healer = Healer(context, health, application)
+            watch = partial(StoreWatch, context, health, healer, application)
+        else:
+            healer = BareHealer(context, health, application, self.on_state_lost)
+            watch = partial(BareWatch, context, health, healer)
+        self._healer = healer
         self._healing.append(context.spawn(healer.run))
         if limits.scrub_bytes_per_s:
-            self._healing.append(context.spawn(Scrubber(context, health, snapshots, healer).run))
+            self._healing.append(context.spawn(Scrubber(context, health, healer).run))
         if limits.files_check_s:
-            self._healing.append(context.spawn(FileWatch(context, health, healer, snapshots).run))
+            self._healing.append(context.spawn(watch().run))
 
     def _begin_mark(self) -> LogMark:
         data_dir, replica = self.data_dir, self.context.replica
@@ -271,6 +282,11 @@ class Host:
         """Take a part of the log that can't be read as it was written. Return False if the replica must end."""
         return self._healer is not None and self._healer.report_read(position, size)
 
+    async def heal_before_stop(self, is_cut_short: Callable[[], bool]) -> None:
+        """Look at the files once more, and wait a while for the cure of any damage. The replica must still serve."""
+        if self._healer is not None:
+            await self._healer.finish(lambda: self.verdict is not None or is_cut_short())
+
     def on_state_lost(self, what: str) -> None:
         """End, since a peer knows that this disk has lost something. The next start rebuilds the replica."""
         try:
@@ -307,6 +323,10 @@ class Host:
         self.following.wake()
         for task in self._healing:
             task.cancel()
+        if isinstance(self._healer, BareHealer):  # the process goes on, so their file operations must end
+            for thread in BareWatch.thread, SCRUB_THREAD:
+                with suppress(RuntimeError):  # it never ran
+                    await context.run(int, thread=thread)
         if self.tuning is not None and self.tuning.task is not None:
             self._recording.append(self.tuning.task)
         if not await join(self.runtime, [task.ended for task in self._recording], self.limits.stop_s):

@@ -128,6 +128,8 @@ class HostLimits:
 
     # --- the watch over the files (healing.py)
     files_check_s: float = 1.0  # between two checks that they are still there; 0: there are none
+    last_look_s: float = 1.0  # for which a stop waits for one more check
+    last_cure_s: float = 15.0  # and then for a cure; supervisors kill after 30 s
 
     # --- large values. From the configuration
     move_value_bytes: int = 0  # that a move may keep besides `move_bytes`: one value, if their limit was raised

@@ -13,7 +13,6 @@ from .context import Context
 from .healing import Healer
 from .health import Health
 from .runtime import sleep
-from .snapshots import Snapshots
 
 THREAD = "scrub"  # of its own, since a bad sector may hold a read for a minute
 # The least sleep after a step, in multiples of its processor time. A log of small writes needs much of that.
@@ -24,11 +23,7 @@ IDLE_SLEEP = 9
 class Scrubber:
     """Reads the files of one replica again and again, as fast as its budgets for bytes and processor time allow."""
 
-    def __init__(self, context: Context, health: Health, snapshots: Snapshots, healer: Healer | None = None) -> None:
-        """Without a `healer` that runs, the scrubber starts one."""
-        if healer is None:
-            healer = Healer(context, health, snapshots)
-            context.spawn(healer.run)
+    def __init__(self, context: Context, health: Health, healer: Healer) -> None:
         self._context, self._health, self._healer = context, health, healer
         self._replica, self._data_dir, self._limits = context.replica, context.data_dir, context.limits
 

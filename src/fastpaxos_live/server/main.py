@@ -550,6 +550,7 @@ class Process:
     async def _stop(self) -> None:
         log.info("stopping")
         self.notifier.stopping()
+        await self.runtime.complete(partial(self.host.heal_before_stop, lambda: self._stop_request.poll() > 1))
         await self._end_service()
         if self.host.verdict is not None:
             return
