@@ -148,9 +148,9 @@ class Storage:
         self.first = position // self.segment_bytes  # first: a read that finds no file any more sees why
         for files in (self._made, self._reading):  # a file keeps its blocks while it is open
             _close(files, self.first)
-        for number in list(self._written_to):
-            if number < self.first:
-                self._written_to.pop(number, None)
+        for written in list(self._written_to):
+            if written < self.first:
+                self._written_to.pop(written, None)
         for name in sorted(self.directory.names()):
             number = file_number(name)
             if number is not None and number < self.first:
