@@ -33,15 +33,18 @@ def tool(capsys):
 class Running:
     """An archiver in a thread."""
 
-    def __init__(self, world, cell, one_cell=False, **how):
-        self.service = service.Service(cell.addresses(), open_store(world.url), archiving.Options(), one_cell, **how)
+    def __init__(self, world, cell, one_cell=False):
+        self.service = service.Service(cell.addresses(), open_store(world.url), archiving.Options(), one_cell)
         self._stop = Event()
         self.result = world.threads.submit(self.service.run, self._stop)
         world.stack.callback(self.stop)
 
     def stop(self):
+        """Return whether it has all writes. It can't know that of a cell that was killed."""
         self._stop.set()
-        self.result.result()
+        if "may lack the last writes" in str(self.result.exception()):
+            return False
+        return self.result.result() is None
 
     def lags(self):
         [metric] = (one for one in self.service.collect() if one.name.endswith("lag_seconds"))
@@ -385,7 +388,7 @@ def test_a_cell_that_has_left_is_not_missed(worlds, tool, monkeypatch):
         world.write()
         tool.text("cluster", "remove", world.cells[2])
         world.cells.pop(2).kill()
-        world.archiver.stop()  # raises if it may lack writes
+        assert world.archiver.stop()
         assert not tool("verify", world.url)["warnings"]
 
 
