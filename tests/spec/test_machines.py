@@ -80,7 +80,7 @@ class Host:
     def low_on_space(self) -> bool:
         return self.hangs == STALLED
 
-    def replaced(self) -> int:
+    def voteless(self) -> int:
         return 8 if self.hangs == STALLED else 0
 
     def needs_members(self) -> bool:

@@ -178,7 +178,7 @@ cdef bint host_may_join(Machines *s, uint32_t source) noexcept nogil:
     return not bounds.changes
 
 
-cdef uint32_t host_replaced(Machines *s) noexcept nogil:
+cdef uint32_t host_voteless(Machines *s) noexcept nogil:
     return 8 if (<Node *>s.host).hangs == 1 else 0  # in a Stepper: replica 3. No disk of the other worlds lies
 
 

@@ -27,7 +27,7 @@ class Coordinator:
     def unheard(c, m): return ((c.partners | m.partners) & own.membership.members) - (c.votes | {m.sender})
     # The unheard may have chosen an entry along with just one replica that has promised, whose disk has lost it.
     def may_hide(c, m): return quorum(c.unheard(m) | {me}, of=own.membership.members)
-    def waits(c, m): return c.may_hide(m) and c.unheard(m) - replaced() != NOBODY
+    def waits(c, m): return c.may_hide(m) and c.unheard(m) - voteless() != NOBODY
     def elects(c, m): return quorum(c.votes | {m.sender}, of=own.membership.members) and not c.waits(m)
     def has(c, peer: Replica): return c.votes | {peer} == c.votes
 

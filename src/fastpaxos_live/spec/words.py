@@ -91,7 +91,7 @@ is_members_entry = pure(instance=Instance, result=Bool)  # is the entry accepted
 # If the offer for this instance is a requested members entry with other voters than now: these. Else nobody.
 voters_offered = pure(instance=Instance, result=Replicas)
 may_join = pure(source=Replica, result=Bool)  # is the voting incarnation of that replica gone?
-replaced = pure(result=Replicas)  # voters that are connected with another disk than the one that votes
+voteless = pure(result=Replicas)  # replicas that are connected, but not with a disk that votes
 low_on_space = pure(result=Bool)  # is a log so full that its free space is reserved for elections?
 owner = pure(number=Number, result=Replica)  # replica that uses this number
 left = pure(end=Time, result=Time)  # time from now until then; 0 if it has passed

@@ -88,6 +88,19 @@ def test_nobody_waits_for_a_replica_that_returns_with_another_disk(core):
     assert cell.ask(lagging, b"GET paid") == b"$1\r\n1\r\n"
 
 
+def test_nobody_waits_for_a_late_founder_that_has_no_vote_yet(core):
+    cell = Cell(core)
+    cell.disks = {me: (100 + me, 1) for me in cell.ids}
+    cell.boot(1)
+    cell.boot(2)
+    assert cell.ask(cell.master(), b"SET k v") == b"+OK\r\n"
+    for me in (1, 2):
+        cell.stop(me)
+        reboot(cell, me)
+    cell.boot(3)
+    cell.until(cell.serving, 3 * LEASE_US)
+
+
 def test_three_of_four_overlap_in_two_and_need_not_wait(core):
     cell, honest, liar, lagging = after_power_loss(core, 4)
     for me in (liar, *lagging, honest[0]):

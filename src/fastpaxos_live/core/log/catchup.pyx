@@ -63,6 +63,7 @@ cdef void catchup_note_asked(Log *log, uint32_t peer, const Head *h) noexcept no
     # Ask a peer whose FETCH shows that it is ahead. This replica may hear a master that missed a change, too. That one
     # never gets further, and `catchup_poll` is never due.
     debug_expect(h.type == FETCH, b"only a FETCH begins after its sender's commit index")
+    log.peers[peer].voteless_until = 0 if h.incarnation else log.now + log.machines.give_up
     if h.instance > log.machines.acceptor.chosen + 1 and catchup_may_miss_change(log):
         catchup_ask(log, peer, True)
 

@@ -173,13 +173,15 @@ cdef bint members_is_present(Log *log, uint32_t id) noexcept nogil:
     return log.peers[id].disk_id and (id == log.me or log.peers[id].links[0].up)
 
 
-cdef uint32_t members_replaced(Log *log) noexcept nogil:
-    # Return the replicas that are connected with another disk than the named one, as bits.
+cdef uint32_t members_voteless(Log *log) noexcept nogil:
+    # Return the replicas that are connected, but not with a disk that votes, as bits.
     cdef uint32_t id, found = 0
     cdef uint64_t named
+    cdef Peer *peer
     for id in range(1, log.replicas + 1):
-        named = log.members.records[id].disk_id
-        found |= <uint32_t>(named != 0 and named != log.peers[id].disk_id and members_is_present(log, id)) << id
+        peer, named = &log.peers[id], log.members.records[id].disk_id
+        if members_is_present(log, id):
+            found |= <uint32_t>(named != peer.disk_id if named else log.now < peer.voteless_until) << id
     return found
 
 

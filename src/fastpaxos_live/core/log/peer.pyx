@@ -52,6 +52,7 @@ cdef struct Peer:
     uint64_t answered_at         # when it last answered a heartbeat
     uint64_t heard_at            # when its last frame came
     bint bulk_blocked            # channel 1 refused a bulk frame in this turn
+    uint64_t voteless_until      # it has asked for entries as a non-voting replica, which counts until then
     # Its log.
     uint64_t stored              # its disk has all entries up to here, as it reported
     uint64_t committed           # all entries up to here are chosen, and on its disk

@@ -61,8 +61,8 @@ cdef inline bint host_may_join(Machines *s, uint32_t source) noexcept nogil:
     return members_may_join(<Log *>s.host, source)
 
 
-cdef inline uint32_t host_replaced(Machines *s) noexcept nogil:
-    return members_replaced(<Log *>s.host)
+cdef inline uint32_t host_voteless(Machines *s) noexcept nogil:
+    return members_voteless(<Log *>s.host)
 
 
 cdef inline bint host_low_on_space(Machines *s) noexcept nogil:

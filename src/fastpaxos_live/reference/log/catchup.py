@@ -98,6 +98,7 @@ class CatchUp:
 
         This replica may hear a master that missed a change, too. That one never gets further, and `poll` is never due.
         """
+        self.peers[id].voteless_until = 0 if frame.incarnation else self.clock.now + self.entries.machines.give_up
         if frame.instance > self.acceptor.chosen + 1 and self._may_miss_change():
             self.fetch(id, is_ahead=True)
 

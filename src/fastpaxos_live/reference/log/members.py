@@ -111,10 +111,13 @@ class Members:
         # Whether the replica is connected, and its disk known.
         return self.peers[id].disk_id != 0 and (id == self.me or self.peers[id].links[0].up)
 
-    def replaced(self) -> int:
-        """Return the replicas that are connected with another disk than the named one, as bits."""
-        others = (id for id in self.ids if self.records[id].disk_id not in (0, self.peers[id].disk_id))
-        return sum(1 << id for id in others if self._is_present(id))
+    def voteless(self) -> int:
+        """Return the replicas that are connected, but not with a disk that votes, as bits."""
+        found = 0
+        for id in filter(self._is_present, self.ids):
+            peer, named = self.peers[id], self.records[id].disk_id
+            found |= (named != peer.disk_id if named else self.clock.now < peer.voteless_until) << id
+        return found
 
     def _is_unnamed_voter(self, id: int) -> bool:
         member = self.records[id]

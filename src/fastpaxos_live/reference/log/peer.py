@@ -116,6 +116,7 @@ class Peer:
     responded_as_voter: bool = False  # its last response was that of a voter
     responded_at: int = 0  # when it last replied or asked to rejoin
     voted_at: int = 0  # when it last replied as a voter
+    voteless_until: int = 0  # it has asked for entries as a non-voting replica, which counts until then
     voter_heard_at: int = 0  # when its voting incarnation replied last, in this mastership
     round_trip_us: int = 0  # the shortest lately, on this connection; 0: unknown
     answered_at: int = 0  # when it last answered a heartbeat

@@ -74,8 +74,8 @@ class Questions:
     def may_join(self, source: int) -> bool:
         return self.members.may_join(source)
 
-    def replaced(self) -> int:
-        return self.members.replaced()
+    def voteless(self) -> int:
+        return self.members.voteless()
 
     def low_on_space(self) -> bool:
         return self.space.is_low()
