@@ -253,7 +253,8 @@ cdef class Replica(LogInterface):
 
     def push(self, uint32_t conn, bytes data not None) -> int:
         cdef Client *c = self.client(conn)
-        if len(data) > PUSH_BYTES_LONG and self.state.clients_bytes > self.state.settings.clients_bytes_max:
+        cdef bint is_long = len(data) and len(data) + c.accounted > PUSH_BYTES_LONG
+        if is_long and self.state.clients_bytes > self.state.settings.clients_bytes_max:
             replica_cut(&self.state, c)
         return replica_push(&self.state, c, data, len(data))
 

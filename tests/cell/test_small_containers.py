@@ -73,4 +73,13 @@ def test_slow_readers_get_only_what_a_full_store_has_left(tmp_path):
                     reader.sendall(2 * request(b"GET", key))
                 wait_until(lambda least=hits + count: client.info()["keyspace_hits"] >= least, "the reads")
         assert peak_of(cell.pid(1)) < size
+        with ExitStack() as stack:  # one message grows all their buffers at once
+            for _ in range(900):
+                reader = stack.enter_context(socket.create_connection((HOST, cell.ports[1])))
+                reader.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
+                reader.sendall(request(b"SUBSCRIBE", b"news"))
+            wait_until(lambda: client.pubsub_numsub("news")[0][1] == 900, "the subscribers")
+            for _ in range(300):
+                client.publish("news", bytes(20_000))
+        assert peak_of(cell.pid(1)) < size
         assert len(client.get("huge")) == 15 * MIB

@@ -34,7 +34,9 @@ NOBODY_ID = 0x7FFFFFFF  # in place of a connection
 NOTICES_MAX = 2048  # in one drain: a few milliseconds of Python
 NOTICES_BYTES_MAX = 64 << 20  # that wait for the driver; with more, all are lost
 NOTICE_BYTES = 24  # counted for each, besides its key and data
-PUSH_BYTES_LONG = 128 << 10  # a longer push ends its connection while all exceed their limit: evictions come too late
+# While all clients exceed their limit, a push ends a connection that would then hold more. Evictions would come too
+# late, since one message may go to thousands.
+PUSH_BYTES_LONG = 128 << 10
 MESSAGES_BYTES = 256 << 10  # after which a frame of messages ends
 HELD_BYTES_MAX = 32 << 20  # of messages that wait for a table of users; with more, all are lost
 REMIND_US = 250_000  # between two frames that repeat the last count of messages

@@ -172,7 +172,8 @@ class Replica(LogInterface, ReplicaTools, ReplicaCluster):
 
     def push(self, conn: int, data: bytes) -> int:
         client = self.clients.local[conn]
-        if len(data) > PUSH_BYTES_LONG and self.clients.bytes > self.limits.clients_bytes_max:
+        is_long = data and len(data) + client.accounted > PUSH_BYTES_LONG
+        if is_long and self.clients.bytes > self.limits.clients_bytes_max:
             self.limits.cut(client)
         return self.replies.push(client, data)
 
