@@ -242,6 +242,8 @@ class Cell:
     ) -> None:
         self.password = password
         self._environ = _inherited() | ({"FASTPAXOS_REQUIREPASS": password} if password else {})
+        if password and not secret:
+            self._environ["FASTPAXOS_INSECURE"] = "true"
         if "bootstrap" not in (settings or {}):  # a test may start only a majority; `start` gives `--new` only once
             self._environ["FASTPAXOS_BOOTSTRAP"] = "majority"
         self.directory = Path(directory).absolute()  # a configuration takes paths as relative to its own directory

@@ -174,3 +174,10 @@ def test_a_machine_with_data_of_the_cell_makes_no_secret(tmp_path: Path) -> None
 def test_a_secret_within_the_name_of_its_file_is_not_shown(tmp_path: Path) -> None:
     with pytest.raises(ConfigError, match=r"/secret=\*\*\* is missing"):
         cell_secret(cell_of(tmp_path / f"secret={TEXT}"), new=False)
+
+
+def test_a_password_needs_a_secret_unless_the_cell_is_insecure() -> None:
+    cell = replace(cell_of(None), password=b"sesame")
+    with pytest.raises(ConfigError, match="at the peer port, without the password"):
+        cell_secret(cell, new=True)
+    assert cell_secret(replace(cell, insecure=True), new=True) is None

@@ -41,6 +41,10 @@ def cell_secret(cell: CellConfig, *, new: bool) -> Secret | None:
 def _of_file(cell: CellConfig, new: bool) -> Secret | None:
     path = cell.secret
     if path is None:
+        if (cell.password or cell.password_file) and not cell.insecure:
+            raise ConfigError(
+                "[cell] secret is not set, so any user of this machine could read and write all data at the peer port, "
+                "without the password: add a secret, or allow that with [cell] insecure = true")
         log.warning("[cell] secret is not set: any host that reaches the peer port may act as a replica")
         return None
     if new and may_make_secret(cell) and make_secret(path):

@@ -373,7 +373,7 @@ class CellTable(Struct, frozen=True):
         Use(level=2, is_set_by_up=True)] = False
     insecure: Annotated[bool, Meta(
         description="If true, a replica may listen beyond loopback although the cell lacks a password or a "
-        "secret."),
+        "secret, and may have a password without a secret."),
         _SET_BY_UP] = False
     bootstrap: Annotated[Literal["majority", "all"], Meta(
         description='Which replicas it takes to create a new cell. With `"all"`, `--new` may stay on the command '
