@@ -345,7 +345,7 @@ def test_each_documented_cause_belongs_to_a_check_of_the_doctor() -> None:
          for kind in re.findall("`(.*?)`", row.split("|")[2])}
         for table in (ROOT / "docs/operate/health.md").read_text().split("| severity | kind |")[1:])
     seen_from_outside = {"no_master", "replica", "secret", "import", "certificate", "memory"}
-    seen_from_outside |= {"saturated", "unequal_files", "rights", "refusals"}
+    seen_from_outside |= {"saturated", "unequal_files", "sole_founder", "rights", "refusals"}
     assert of_cell == CHECK_OF.keys() - seen_from_outside
     assert of_cluster == {kind for _, kinds in OF_CLUSTER.values() for kind in kinds.split()}
 
