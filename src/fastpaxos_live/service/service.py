@@ -211,9 +211,11 @@ class Service:
     def _subscribe_to_settings(self) -> None:
         settings = self.settings
         self._clients_bytes = self._config.computed(
-            BY_NAME["maxmemory-clients"], self.cell.me.name, self._system.memory_bytes())
+            BY_NAME["maxmemory-clients"], self.cell.me.name, self._system.memory_bytes()
+        )
         self._limit_clients = limits.subscribe_core(
-            settings, self._host.context.replica, self._system.wall_ns, lambda: self._clients_bytes)
+            settings, self._host.context.replica, self._system.wall_ns, lambda: self._clients_bytes
+        )
         limits.subscribe_hub(settings, self.hub)
         settings.subscribe(lambda: self.tools.configure(settings.values), *TOOL_SETTINGS)
         settings.restrict("maxclients", self._check_clients_max)

@@ -1018,8 +1018,8 @@ cell_section = Section(
     Field(
         "founds_second_cell",
         lambda v: 1 if v.is_sole_founder and len(v.cell.voters) > 1 else None,
-        "1 if the replica runs with `--new`, and its file lists [none of the other voters]"
-        "(../operate/members.md#when-a-cell-of-one-grows). Otherwise the field is absent.",
+        "1 if the replica runs with `--new`, and its file lists "
+        "[none of the other voters](../operate/members.md#when-a-cell-of-one-grows). Otherwise the field is absent.",
     ),
     Field(
         "users_without_backup",
