@@ -667,14 +667,18 @@ def _sealed(fields: dict[str, Any]) -> bytes:
     return json.dumps({**fields, "checksum": _checksum(fields)}, indent=2).encode() + b"\n"
 
 def _text(meta: Meta) -> bytes:
-    fields = msgspec.to_builtins(meta)
+    return _sealed(meta_fields(meta))
+
+def meta_fields(meta: Meta) -> dict[str, Any]:
+    """Return the fields that its level has, for the file and for the tools that read a running replica."""
+    fields: dict[str, Any] = msgspec.to_builtins(meta)
     if meta.level < LEVEL_LOG_END:  # a program of that level takes an unknown field for damage
         del fields["end"]
     if meta.level < LEVEL_ORIGINS:
         del fields["origin"]
     if meta.level < LEVEL_CRASHES:
         del fields["crashed"], fields["absent"]
-    return _sealed(fields)
+    return fields
 
 def write_meta(directory: Directory, meta: Meta) -> None:
     """Replace meta.json atomically and durably."""

@@ -11,7 +11,7 @@ from contextlib import closing, suppress
 
 import msgspec
 
-from ...disk.datadir import Meta
+from ...disk.datadir import Meta, meta_fields
 from ...disk.files import Directory
 from ...disk.names import snapshot_instance, undo_name
 from ...disk.segments import file_number
@@ -65,7 +65,8 @@ async def _manifest(context: Context) -> AsyncGenerator[bytes, None]:
     # A snapshot from a peer is ahead of the log, and of the users that have allowed this request.
     files = files._replace(bases=[base for base in files.bases if base.instance <= applied])
     now_ms = log_time_ms(replica, context.runtime.boot_us())
-    yield msgspec.json.encode(Manifest(meta, files, end, chosen, now_ms, replica.cell_clock().offset_ms))
+    manifest = Manifest(meta, files, end, chosen, now_ms, replica.cell_clock().offset_ms)
+    yield msgspec.json.encode(msgspec.structs.asdict(manifest) | {"meta": meta_fields(meta)})
 
 
 def _steady_inventory(directory: Directory, meta: Meta) -> Inventory:
