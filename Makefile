@@ -131,7 +131,7 @@ masterships: build
 # Compare the replies of a cell with those of a redis-server; each run generates new requests.
 REQUESTS ?= 30000
 compat manners: build
-	$(BIN)/python -m tests.compat.redis_server.comparison --requests $(REQUESTS) $(ARGS)
+	$(BIN)/python -m tests.redis_server.comparison --requests $(REQUESTS) $(ARGS)
 
 # Fuzz all code that reads external data, for two minutes a target; failing inputs are kept in build/fuzz.
 fuzz: build $(VENV)/fuzzer

@@ -62,7 +62,8 @@ def _tests(kind: Kind, *directories: str, by_file: bool = False, marks: str = ""
 
 PARTS = {
     "rest": _tests(Kind.WAITS, marks="rest"),
-    "releases": _tests(Kind.WAITS, "compat", by_file=True),
+    "releases": _tests(Kind.WAITS, "releases", "packaging", by_file=True),
+    "redis": _tests(Kind.WAITS, "redis_server", "redis_clients", "queues", by_file=True),
     "cell": _tests(Kind.WAITS, "access", "tls", "pushes", "cell", "disk", "host", "server", "cli", "client", "lint"),
     "deploy": _tests(Kind.WAITS, "bench", "deploy", by_file=True),
     "compat": Part(["make", "compat"], needs="redis-server"),

@@ -3,10 +3,10 @@
 from collections.abc import Callable
 from dataclasses import replace
 
-from tests.compat.redis_server.served import STEPS_MAX, cell_of
-from tests.compat.redis_server.witness import Reader
 from tests.kit.bare import Services
 from tests.kit.cells import Cell
+from tests.redis_server.served import STEPS_MAX, cell_of
+from tests.redis_server.witness import Reader
 
 from fastpaxos_live.config.logins import configured_login
 from fastpaxos_live.spec.levels import LEVEL_MAX

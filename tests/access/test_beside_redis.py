@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 from tests.access.guarded import Guarded, words
-from tests.compat.redis_server.witness import MODEL, Reader, Redis, Version, installed, redis_server, shown
 from tests.kit import ROOT
+from tests.redis_server.witness import MODEL, Reader, Redis, Version, installed, redis_server, shown
 
 from fastpaxos_live.spec.commands import COMMANDS
 from fastpaxos_live.spec.rights import CATEGORIES

@@ -7,7 +7,7 @@ from contextlib import closing
 import pytest
 from tests.access.guarded import OK, Connection, Guarded, words
 from tests.access.test_every_command import EVERY, is_refusal, sample
-from tests.compat.redis_server.witness import Redis, newest, redis_server
+from tests.redis_server.witness import Redis, newest, redis_server
 
 from fastpaxos_live.codec.users import request_of
 from fastpaxos_live.server.admin.rights import refusal

@@ -31,10 +31,10 @@ from bench.load.driver import Driver, Server
 from bench.load.redis_benchmark import Shape
 from bench.load.workload import encode, rendered
 from bench.systems.contestants import redis_server
-from tests.compat.queues.test_queues import installed
-from tests.compat.redis_server.resp_requests import wild
 from tests.kit import ROOT
 from tests.kit.programs import require_tool
+from tests.queues.test_queues import installed
+from tests.redis_server.resp_requests import wild
 
 from fastpaxos_live._core import Probe
 from fastpaxos_live.client.login import Login

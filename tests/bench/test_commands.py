@@ -22,10 +22,10 @@ from bench.systems import etcd
 from bench.systems.contestants import Workload
 from rich.console import Console
 from tests.bench.killed import command_to_kill
-from tests.compat.queues.test_queues import installed
-from tests.compat.recorded import lost_keys
 from tests.kit import ROOT
 from tests.kit.programs import require_tool
+from tests.queues.test_queues import installed
+from tests.releases.recorded import lost_keys
 
 from fastpaxos_live.testing import Cell, wait_until
 

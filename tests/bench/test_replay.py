@@ -12,9 +12,9 @@ import pytest
 from bench.load import workload_file
 from bench.load.driver import Driver, Server
 from bench.systems.contestants import redis_server
-from tests.compat.queues.test_queues import installed
 from tests.kit import ROOT
 from tests.kit.programs import require_tool
+from tests.queues.test_queues import installed
 
 from fastpaxos_live.testing import HOST, connect
 from fastpaxos_live.text import Address

@@ -11,9 +11,9 @@ from threading import Event
 
 import pytest
 from tests.cell.test_undo import DATA, SMALL, compact
-from tests.compat.interface import called
 from tests.kit import clusters
 from tests.kit.archives import Archiver, Tools
+from tests.releases.interface import called
 
 from fastpaxos_live.disk.tools.replay import Moment
 from fastpaxos_live.ops.archive import archiver as archiving

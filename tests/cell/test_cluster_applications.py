@@ -19,9 +19,9 @@ from typing import NamedTuple
 
 import pytest
 import redis
-from tests.compat.queues.test_queues import installed
 from tests.kit import clusters
 from tests.kit.programs import command, require_tool
+from tests.queues.test_queues import installed
 
 from fastpaxos_live.ops.cluster.cells import Remote
 from fastpaxos_live.spec.cluster import PHASE_LOADING, PHASE_READY

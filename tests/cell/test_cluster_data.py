@@ -15,11 +15,11 @@ import redis
 from redis.crc import key_slot
 from tests.cell.test_following import AT_ONCE, after_the_load
 from tests.cell.test_moving_in import LIBRARY, asker
-from tests.compat.redis_server.witness import redis_server
 from tests.kit import following
 from tests.kit.clusters import cells, client, cluster, key_in, slots_of, tool, waiting_cells
 from tests.kit.following import CAUGHT_UP, Follower, fill, writing
 from tests.kit.servers import server_of
+from tests.redis_server.witness import redis_server
 
 from fastpaxos_live.cli.application import run
 from fastpaxos_live.client import Client

@@ -7,8 +7,8 @@ from datetime import UTC, datetime, timedelta
 import pytest
 from cryptography import x509
 from cryptography.hazmat.primitives import serialization
-from tests.compat.interface import called
 from tests.kit import clusters
+from tests.releases.interface import called
 
 from fastpaxos_live.testing import Cell, wait_until
 

@@ -16,9 +16,9 @@ from urllib.request import urlopen
 import pytest
 from tests.cell.test_join import free_port
 from tests.cell.test_slips import changed
-from tests.compat.redis_server.witness import redis_server
 from tests.kit.programs import command, run
 from tests.lint.tables import command_line
+from tests.redis_server.witness import redis_server
 
 from fastpaxos_live.testing import HOST, LONG_LEASE, WAIT_S, Cell, listens, wait_until
 

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 from tests.cell.test_tools import Capture, asked
-from tests.compat.redis_server.witness import redis_server
+from tests.redis_server.witness import redis_server
 
 from fastpaxos_live.testing import LONG_LEASE, Cell, connect
 

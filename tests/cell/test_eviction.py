@@ -2,7 +2,7 @@
 
 import numpy as np
 import pytest
-from tests.compat.redis_server.witness import redis_server
+from tests.redis_server.witness import redis_server
 
 from fastpaxos_live.testing import Cell, connect, wait_until
 

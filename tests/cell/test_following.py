@@ -16,10 +16,10 @@ import pytest
 import redis
 from tests.cell.test_moving_back import port, running  # noqa: F401
 from tests.cell.test_moving_in import LIBRARY, asker
-from tests.compat.redis_server.witness import redis_server
 from tests.kit.following import CAUGHT_UP, Follower, fill, writing
 from tests.kit.payloads import filling
 from tests.kit.servers import server_of
+from tests.redis_server.witness import redis_server
 
 from fastpaxos_live.cli.application import run
 from fastpaxos_live.ops.migrate.follow import cutover

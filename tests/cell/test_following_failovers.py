@@ -9,11 +9,11 @@ import pytest
 import redis
 from tests.cell.test_following import AT_ONCE, after_the_load, moving  # noqa: F401
 from tests.cell.test_moving_back import port, running  # noqa: F401
-from tests.compat.queues.test_backlogs import DAYS, program
-from tests.compat.redis_server.witness import redis_server
 from tests.kit.following import CAUGHT_UP
 from tests.kit.sampling import ALL_CASES
 from tests.kit.servers import server_of
+from tests.queues.test_backlogs import DAYS, program
+from tests.redis_server.witness import redis_server
 
 from fastpaxos_live.ops.migrate.follow import cutover, fence
 from fastpaxos_live.ops.migrate.follow.cutover import HELLO_S

@@ -11,7 +11,7 @@ from contextlib import ExitStack, suppress
 import pytest
 import redis
 from tests.cell.test_tools import asked
-from tests.compat.redis_server.witness import redis_server
+from tests.redis_server.witness import redis_server
 
 from fastpaxos_live.cli.application import COMMANDS, application, run
 from fastpaxos_live.ops.errors import CommandFailed

@@ -8,7 +8,7 @@ from contextlib import ExitStack
 import pytest
 from tests.cell.test_tools import asked
 from tests.cli.test_import_files import read
-from tests.compat.redis_server.witness import redis_server
+from tests.redis_server.witness import redis_server
 from tests.server.test_config import GOOD, load
 
 from fastpaxos_live.cli.application import application

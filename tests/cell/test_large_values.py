@@ -11,12 +11,12 @@ import pytest
 import redis
 from tests.cell.test_rebuild import wait_whole
 from tests.cell.test_undo import compact
-from tests.compat.recorded import RELEASED_LEVELS
-from tests.compat.redis_server.witness import redis_server
 from tests.kit import clusters
 from tests.kit.archives import Archiver, Tools
 from tests.kit.following import CAUGHT_UP, Follower
 from tests.kit.releases import release_env
+from tests.redis_server.witness import redis_server
+from tests.releases.recorded import RELEASED_LEVELS
 from xxhash import xxh3_64_hexdigest as digest
 
 from fastpaxos_live.cli.application import run

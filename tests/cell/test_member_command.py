@@ -8,10 +8,10 @@ from pathlib import Path
 
 import pytest
 import redis
-from tests.compat.recorded import FOLDER, unpack
 from tests.kit import CORES
 from tests.kit.programs import command
 from tests.kit.terminal import Terminal
+from tests.releases.recorded import FOLDER, unpack
 
 from fastpaxos_live.cli.application import run
 from fastpaxos_live.cli.member import Action, next_steps, request_of

@@ -13,11 +13,11 @@ import redis
 from tests.cell import test_import
 from tests.cell.test_moving_in import LIBRARY, asker
 from tests.cell.test_tools import asked
-from tests.compat.redis_server.witness import redis_server
 from tests.kit import CORES
 from tests.kit.payloads import content, filling
 from tests.kit.programs import children_of
 from tests.kit.servers import RELEASES, cli_of, server_of
+from tests.redis_server.witness import redis_server
 
 from fastpaxos_live.cli.application import run
 from fastpaxos_live.ops.files import ReadFile

@@ -7,8 +7,8 @@ from contextlib import closing
 import pytest
 from tests.cell import test_import
 from tests.cell.test_tools import asked
-from tests.compat.redis_server.witness import redis_server
 from tests.kit.payloads import content, filling
+from tests.redis_server.witness import redis_server
 
 from fastpaxos_live.cli.application import run
 from fastpaxos_live.ops.migrate import compound

@@ -7,8 +7,8 @@ from tests.cell.test_moving_back import LATE, fetch, port, running  # noqa: F401
 from tests.cell.test_moving_in import asker, source
 from tests.cell.test_tools import asked
 from tests.cli.test_import_collections import read
-from tests.compat.redis_server.witness import redis_server
 from tests.kit.servers import server_of
+from tests.redis_server.witness import redis_server
 
 from fastpaxos_live.cli.application import run
 from fastpaxos_live.ops.migrate import compound

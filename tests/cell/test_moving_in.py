@@ -5,9 +5,9 @@ from contextlib import contextmanager
 
 import pytest
 import redis
-from tests.compat.redis_server.witness import redis_server
 from tests.kit.payloads import content, filling
 from tests.kit.servers import RELEASES, server_of
+from tests.redis_server.witness import redis_server
 
 from fastpaxos_live.cli.application import run
 from fastpaxos_live.ops.migrate.gaps import Gaps

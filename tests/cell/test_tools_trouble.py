@@ -17,7 +17,7 @@ import redis
 from bench.systems.disks import SNAPSHOTS, Call, Fault
 from tests.cell.test_disk_full import full_cell, no_new_logs, write_until_refused
 from tests.cell.test_tools import Capture, asked
-from tests.compat.redis_server.witness import redis_server
+from tests.redis_server.witness import redis_server
 
 from fastpaxos_live.cli.application import run
 from fastpaxos_live.disk.snapshots import Entry

@@ -14,10 +14,10 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from tests.compat.interface import called
 from tests.kit import CORES
 from tests.kit.programs import assert_one_line, command, run
 from tests.kit.terminal import Terminal
+from tests.releases.interface import called
 
 from fastpaxos_live.ops.local.cell import ADMIN_OFFSET, PEER_OFFSET
 from fastpaxos_live.ops.local.supervisor import REFRESH_S

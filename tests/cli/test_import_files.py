@@ -158,7 +158,7 @@ def test_an_error_names_its_cause_and_comes_before_any_key(tmp_path, data, words
 
 @pytest.mark.parametrize("dump", DUMPS, ids=lambda path: path.stem)
 def test_dumps_of_other_releases(dump):
-    """Each server has written its dump, and reported its keys: see tests/compat/redis_server/test_import.py."""
+    """Each server has written its dump, and reported its keys: see tests/redis_server/test_import.py."""
     wanted = json.loads(dump.with_suffix(".json").read_text())
     keys, left = read(dump)
     assert ({f"{key.database} {key.key.hex()}": [crc64(key.value), key.deadline] for key in keys}, left) == (

@@ -1,4 +1,4 @@
-"""HAProxy with deploy/haproxy.cfg, on a machine without DNS. tests/compat/queues has its failovers."""
+"""HAProxy with deploy/haproxy.cfg, on a machine without DNS. tests/queues has its failovers."""
 
 import pytest
 from tests.deploy.files import DEPLOY

@@ -51,7 +51,7 @@ def build(
                 machine.run(["mkdir", "-p", target])
                 earlier.copy(".", machine, target, cwd=source)
             case ["RUN", *_]:
-                # The optimised wheel is built in tests/compat/packaging.
+                # The optimised wheel is built in tests/packaging.
                 machine.run(rest, cwd=directory, env=FOR_PIP | {"FPL_QUICK": "1"}, timeout=BUILD_S)
             case _:
                 assert word in ("FROM", "ENV", "USER", "EXPOSE", "ENTRYPOINT", "CMD")

@@ -9,9 +9,9 @@ from pathlib import Path
 
 import pytest
 import redis
-from tests.compat.redis_server.witness import redis_server
 from tests.deploy.files import steps
 from tests.kit.servers import RELEASES, cli_of, server_of
+from tests.redis_server.witness import redis_server
 
 from fastpaxos_live.testing import LONG_LEASE, WAIT_S, Cell, connect, free_ports, listens, wait_until
 

@@ -2,8 +2,8 @@
 
 from typing import Any
 
-from tests.compat.redis_server.witness import Reader
 from tests.kit.hand import CLIENT, Cell
+from tests.redis_server.witness import Reader
 
 from fastpaxos_live._api import Change
 from fastpaxos_live.host.changes import parse_query

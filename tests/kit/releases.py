@@ -6,8 +6,8 @@ from pathlib import Path
 from sysconfig import get_config_var
 
 from bench.systems import commits
-from tests.compat.recorded import RELEASES
 from tests.kit.sharing import locked
+from tests.releases.recorded import RELEASES
 
 CACHE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "fastpaxos-live"
 

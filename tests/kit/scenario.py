@@ -35,9 +35,9 @@ In a request `{1..3}` becomes several arguments, `{x*1000}` a long one.
 import re
 from collections.abc import Callable, Iterator
 
-from tests.compat.redis_server.served import cell_of
 from tests.kit.bare import Clock, bare_service
 from tests.kit.hand import BEAT_US, CELL_ID, LEASE_US, Cell, Sent
+from tests.redis_server.served import cell_of
 
 from fastpaxos_live.codec.frames import Frame, Member, frame_encode, members_decode, members_encode
 from fastpaxos_live.service.service import Service

@@ -3,7 +3,7 @@
 from pathlib import Path
 
 import pytest
-from tests.compat.redis_server.witness import installed
+from tests.redis_server.witness import installed
 
 RELEASES = {"Redis 7": ("Redis", 7), "Redis 8": ("Redis", 8), "Valkey 9": ("Valkey", 9)}
 

@@ -5,8 +5,7 @@ import sys
 
 from tests.kit import ROOT
 
-BEFORE_THE_CHECK = "d4e03a87"  # the files of this commit keep their own layout
-MOVED_SINCE = {f"src/fastpaxos_live/_compat/{name}.py" for name in ("aliases", "former")}  # and so do these
+BEFORE_THE_CHECK = "d4e03a87"  # the files of this commit keep their own layout, also if they have moved
 
 
 def git(*words: str) -> list[str]:
@@ -15,12 +14,11 @@ def git(*words: str) -> list[str]:
 
 def main() -> int:
     try:
-        older = git("ls-tree", "-r", "--name-only", BEFORE_THE_CHECK)
+        added = git("diff", "--name-only", "--find-renames", "-l0", "--diff-filter=A", BEFORE_THE_CHECK, "--", "*.py")
     except (OSError, subprocess.CalledProcessError):
         print("the format is not checked: that needs the git history")
         return 0
-    present = git("ls-files", "--cached", "--others", "--exclude-standard", "*.py")
-    new = sorted(name for name in {*present} - {*older} - MOVED_SINCE if (ROOT / name).exists())
+    new = added + git("ls-files", "--others", "--exclude-standard", "*.py")
     return subprocess.call([sys.executable, "-m", "ruff", "format", *(sys.argv[1:] or ["--check"]), *new], cwd=ROOT)
 
 

@@ -11,7 +11,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 import pytest
-from tests.compat.redis_server.witness import newest
+from tests.redis_server.witness import newest
 from tests.server.ends import AFTER, BEHAVIOURS, ENDS, READERS, Case, Writer
 from tests.server.test_io_threads import WAYS
 

@@ -10,8 +10,8 @@ import pytest
 import structlog
 from structlog.testing import capture_logs
 from tests.access.guarded import OK
-from tests.compat.recorded import RELEASED_LEVELS
 from tests.kit import ROOT
+from tests.releases.recorded import RELEASED_LEVELS
 from tests.server.test_cell_settings import opened, values
 from tests.server.test_config import GOOD
 
@@ -80,7 +80,7 @@ def test_a_row_and_its_reader_are_all_that_a_setting_needs(tmp_path):
 
 def test_a_row_has_the_level_of_the_first_release_that_knows_its_key():
     known = {
-        level: {*(ROOT / "tests/compat/releases" / release / "interface.txt").read_text().splitlines()}
+        level: {*(ROOT / "tests/releases/data" / release / "interface.txt").read_text().splitlines()}
         for level, release in RELEASES.items()
     }
     for setting in SETTINGS:

@@ -6,9 +6,9 @@ from dataclasses import replace
 from typing import Any
 
 import pytest
-from tests.compat.redis_server.served import Served
-from tests.compat.redis_server.witness import Reader
 from tests.kit.cells import DEFAULTS
+from tests.redis_server.served import Served
+from tests.redis_server.witness import Reader
 
 from fastpaxos_live.service.tools.monitor import LINE_BYTES_MAX, quoted
 from fastpaxos_live.service.tools.spikes import Spikes

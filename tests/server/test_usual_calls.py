@@ -3,8 +3,8 @@
 import re
 from urllib.request import urlopen
 
-from tests.compat.redis_server.witness import split
 from tests.kit.pipelines import encoded
+from tests.redis_server.witness import split
 
 from fastpaxos_live.testing import HOST, Cell, Connection, wait_until
 

@@ -4,8 +4,8 @@ from itertools import islice, pairwise
 from random import Random
 
 import pytest
-from tests.compat.redis_server.types.beside import NAMES, generator
 from tests.kit.hand import CELL_ID, Cell, config
+from tests.redis_server.types.beside import NAMES, generator
 
 from fastpaxos_live.disk.recovery import replay
 from fastpaxos_live.reference.commands.dispatch import operation_of

@@ -5,8 +5,8 @@ from random import Random
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
-from tests.compat.redis_server.resp_requests import INTEGERS, KEYS, OPTIONS, VALUES, multiop, part_of, wild
 from tests.core.store.probes import pair
+from tests.redis_server.resp_requests import INTEGERS, KEYS, OPTIONS, VALUES, multiop, part_of, wild
 
 from fastpaxos_live.codec import frames, ops
 from fastpaxos_live.reference.commands import dispatch

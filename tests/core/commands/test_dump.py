@@ -4,8 +4,8 @@ from random import Random
 from typing import Any
 
 import pytest
-from tests.compat.redis_server.witness import Reader
 from tests.core.store.probes import PROBES, pair
+from tests.redis_server.witness import Reader
 from xxhash import xxh64_intdigest
 
 from fastpaxos_live.codec.crc64 import crc64

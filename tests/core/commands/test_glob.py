@@ -3,7 +3,7 @@
 from collections.abc import Callable
 
 import pytest
-from tests.compat.redis_server.witness import Reader
+from tests.redis_server.witness import Reader
 
 from fastpaxos_live import _core
 from fastpaxos_live.codec.glob import Glob, PatternTooLong

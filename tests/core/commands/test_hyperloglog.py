@@ -3,8 +3,8 @@
 from random import Random
 
 import pytest
-from tests.compat.redis_server.types.hyperloglog import CORRUPT, HEAD
 from tests.kit.solo import Solo
+from tests.redis_server.types.hyperloglog import CORRUPT, HEAD
 
 from fastpaxos_live.spec.levels import LEVEL_MAX
 from fastpaxos_live.testing import request

@@ -1,9 +1,9 @@
 """KEYS on tables of any size: it takes steps, and other clients have their turns between them."""
 
 import pytest
-from tests.compat.redis_server.witness import Reader
 from tests.core.replica.test_transactions import FORWARD, pipeline, talk
 from tests.kit.hand import CLIENT, Cell
+from tests.redis_server.witness import Reader
 
 from fastpaxos_live.spec.limits import KEYS_BYTES_MAX, KEYS_SLOTS_MAX, WORK_MAX
 from fastpaxos_live.testing import request

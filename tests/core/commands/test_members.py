@@ -5,8 +5,8 @@ from random import Random
 from typing import Any
 
 import pytest
-from tests.compat.redis_server.witness import Reader
 from tests.core.store.probes import KINDS, MIB, PROBES, T
+from tests.redis_server.witness import Reader
 
 from fastpaxos_live.reference.store.collection import position_of
 from fastpaxos_live.spec import errors

@@ -1,8 +1,8 @@
 """Entries that XNACK has released have no consumer, and no group has read more than there was. Both need level 5."""
 
 import pytest
-from tests.compat.redis_server.witness import Reader
 from tests.core.commands.test_streams import Both, fields
+from tests.redis_server.witness import Reader
 
 from fastpaxos_live.codec.rdb_items import STREAM, Consumer, Group, Message, Pending, State
 from fastpaxos_live.ops.migrate.compound import Items

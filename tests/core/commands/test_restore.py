@@ -3,10 +3,10 @@
 from random import Random
 
 import pytest
-from tests.compat.redis_server.witness import Reader
 from tests.core.store.probes import PROBES, SEED, T, pair
 from tests.fuzz.targets.payloads import Payloads, Words, both
 from tests.kit.payloads import content, filling, recorded
+from tests.redis_server.witness import Reader
 
 from fastpaxos_live.codec.ops import op_level
 from fastpaxos_live.codec.rdb import RDB_VALKEY, pack, packed_length, seal
@@ -45,7 +45,7 @@ def compressed_zeros(size):
 
 @pytest.mark.parametrize("release", recorded())
 def test_the_encodings_of_each_release(release):
-    """The servers have executed EVERY_TYPE of tests/compat/redis_server/test_import.py."""
+    """The servers have executed EVERY_TYPE of tests/redis_server/test_import.py."""
     ask, many = asker(pair(SEED, LIMIT)), [(b"m%d" % number, number) for number in range(6)]
     for key, value in recorded()[release].items():
         assert ask(b"RESTORE", key, b"0", seal(value, RDB_VALKEY if "valkey" in release else 9)).text == b"+OK"

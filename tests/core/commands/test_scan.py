@@ -5,9 +5,9 @@ from random import Random
 from typing import Any
 
 import pytest
-from tests.compat.redis_server.witness import Reader
 from tests.core.store.probes import KINDS, MIB, PROBES, SEED, T, tidy
 from tests.core.store.test_collisions import colliding_keys
+from tests.redis_server.witness import Reader
 
 from fastpaxos_live.codec.chunks import state_encode
 from fastpaxos_live.spec.formats import SECTION_STATE

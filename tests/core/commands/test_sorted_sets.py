@@ -6,9 +6,9 @@ from itertools import islice
 from random import Random
 
 import pytest
-from tests.compat.redis_server.types import geo, sorted_sets
 from tests.core.store.probes import KINDS, MIB, PROBES, SEED, T
 from tests.kit.sampling import MORE
+from tests.redis_server.types import geo, sorted_sets
 
 from fastpaxos_live.codec.ops import op_decode, op_encode
 from fastpaxos_live.reference.commands.geo_sphere import arcsine, cosine, sine

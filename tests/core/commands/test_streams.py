@@ -5,9 +5,9 @@ from itertools import islice
 from random import Random
 
 import pytest
-from tests.compat.redis_server.types.streams import requests
-from tests.compat.redis_server.witness import Line, Reader
 from tests.core.store.probes import MIB, T, pair
+from tests.redis_server.types.streams import requests
+from tests.redis_server.witness import Line, Reader
 
 from fastpaxos_live.codec.ops import op_decode, op_encode
 from fastpaxos_live.codec.words import pack_words, unpack_words

@@ -3,8 +3,8 @@
 from random import Random
 
 import pytest
-from tests.compat.redis_server.types.beside import NAMES, generator
 from tests.core.store.probes import SEED, T, pair
+from tests.redis_server.types.beside import NAMES, generator
 
 from fastpaxos_live.codec.frames import value_encode
 from fastpaxos_live.codec.ops import op_decode, op_encode, op_multiop

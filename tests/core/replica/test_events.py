@@ -4,9 +4,9 @@ from random import Random
 from typing import Any
 
 import pytest
-from tests.compat.redis_server.resp_requests import Sensible, wild
 from tests.kit.feed import Watched
 from tests.kit.hand import WALL_MS
+from tests.redis_server.resp_requests import Sensible, wild
 
 from fastpaxos_live._api import Change
 from fastpaxos_live.codec.chunks import entries_of, records_of

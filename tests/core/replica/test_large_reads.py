@@ -4,8 +4,8 @@ import re
 import socket
 
 import pytest
-from tests.compat.redis_server.witness import redis_server
 from tests.kit.solo import WALL_MS, Solo
+from tests.redis_server.witness import redis_server
 
 from fastpaxos_live.spec.errors import ADVICE_PAGES, ERR_LONG_READ, ERR_REPLY, ERR_SKIPPED, ERR_VISITED
 from fastpaxos_live.spec.levels import LEVEL_MAX

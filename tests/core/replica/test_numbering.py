@@ -11,7 +11,7 @@ from fastpaxos_live.spec.numbering import NUMBERS
 from fastpaxos_live.spec.operations import MULTIOP_PLAIN, OP_INCRBY
 from fastpaxos_live.testing import request
 
-RELEASED = (ROOT / "tests/compat/releases/11d03f4/commands.txt").read_text().split()
+RELEASED = (ROOT / "tests/releases/data/11d03f4/commands.txt").read_text().split()
 """The commands of that release, in the order of their numbers there."""
 
 

@@ -4,9 +4,9 @@ import re
 
 import pytest
 from structlog.testing import capture_logs
-from tests.compat.redis_server.served import Served
 from tests.kit.bare import Clock
 from tests.kit.cells import DEFAULTS
+from tests.redis_server.served import Served
 
 from fastpaxos_live.codec.reply import unknown
 from fastpaxos_live.service.lookup import HINTED_MAX, HintLog, hint_of
@@ -182,7 +182,7 @@ FAILURES = {  # requests, and what all replicas together count of their errors: 
 
 @pytest.mark.parametrize("asked", FAILURES)
 def test_each_error_is_counted_once(served: Served, asked: str, where: str) -> None:
-    """tests/compat/redis_server/test_stats.py compares the counts with those of a redis-server."""
+    """tests/redis_server/test_stats.py compares the counts with those of a redis-server."""
     client = Client(served, served.serving if where == "master" else follower(served))
     for line in ("SET k v", *asked.split("; ")):
         client.ask(line)

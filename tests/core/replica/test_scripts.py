@@ -7,12 +7,12 @@ from hashlib import sha1
 
 import pytest
 from tests.access.guarded import Connection, Guarded
-from tests.compat.redis_server.witness import Reader
 from tests.core.commands.test_multiop import told
 from tests.core.replica.test_later_commands import old_cell
 from tests.core.replica.test_transactions import talk
 from tests.kit.cells import Cell
 from tests.pushes.talking import Talking
+from tests.redis_server.witness import Reader
 
 from fastpaxos_live.codec.rdb import seal
 from fastpaxos_live.codec.reply import bulk

@@ -1,9 +1,9 @@
 """Idle times of streams follow the master's clock, also if nothing is written."""
 
 import pytest
-from tests.compat.redis_server.witness import Reader
 from tests.core.commands.test_streams import fields, plain
 from tests.core.replica.test_reads import elected
+from tests.redis_server.witness import Reader
 
 from fastpaxos_live.spec.levels import LEVEL_MAX
 from fastpaxos_live.spec.limits import SHOWN_AHEAD_MS

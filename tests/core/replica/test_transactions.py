@@ -1,6 +1,6 @@
 """MULTI, EXEC, DISCARD, WATCH and UNWATCH in a cell, on both cores: where single replicas matter.
 
-tests/compat/redis_server/test_transactions.py compares the replies with those of a redis-server.
+tests/redis_server/test_transactions.py compares the replies with those of a redis-server.
 """
 
 from fnmatch import fnmatchcase

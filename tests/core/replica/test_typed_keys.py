@@ -4,8 +4,8 @@ from random import Random
 
 import pytest
 from tests.access.guarded import Guarded
-from tests.compat.redis_server.witness import Reader
 from tests.core.replica.test_scripts import ANY, agree, say, sha, word
+from tests.redis_server.witness import Reader
 
 CORES = pytest.mark.parametrize("core", ["cython", pytest.param("python", marks=pytest.mark.long)])
 MANY = " ".join(map(str, range(260)))

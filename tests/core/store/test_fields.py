@@ -5,10 +5,10 @@ from itertools import islice
 from random import Random
 
 import pytest
-from tests.compat.redis_server.types import fields as generated
 from tests.core.store.probes import KINDS, T, tidy
 from tests.core.store.test_snapshot import load, rest, snapshot
 from tests.core.store.test_typed import CORES, ask, new
+from tests.redis_server.types import fields as generated
 
 from fastpaxos_live.codec.rdb import seal
 from fastpaxos_live.sim.cell.link import decode

@@ -2,10 +2,10 @@
 
 from random import Random
 
-from tests.compat.redis_server.witness import Reader
 from tests.core.store.probes import SEED, T, pair
 from tests.fuzz.target import Target
 from tests.kit.payloads import recorded
+from tests.redis_server.witness import Reader
 
 from fastpaxos_live.codec.frames import value_encode
 from fastpaxos_live.codec.ops import op_decode, op_encode

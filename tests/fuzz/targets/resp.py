@@ -2,8 +2,8 @@
 
 from random import Random
 
-from tests.compat.redis_server.resp_requests import KEYS, NAMES, OPTIONS, VALUES
 from tests.fuzz.target import Target
+from tests.redis_server.resp_requests import KEYS, NAMES, OPTIONS, VALUES
 
 from fastpaxos_live import _core
 from fastpaxos_live.reference.api import probe as reference_probe
