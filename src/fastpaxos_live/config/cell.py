@@ -16,7 +16,7 @@ from typing import Any
 from msgspec.structs import replace
 
 from .._api import Config
-from ..peers.handshake import LEVEL_1_TERMS, Terms, handshake_key, table_hash_seed
+from ..peers.handshake import Terms, handshake_key, table_hash_seed
 from ..peers.seats import Seat
 from ..peers.secret import Secret
 from ..spec.eviction import POLICIES
@@ -504,7 +504,6 @@ def cell_terms(cell: CellConfig, secret: bytes | None) -> Terms:
         "slots": str(SLOTS),
         "drift_permille": str(DRIFT_PERMILLE),
         "member_text": str(MEMBER_TEXT_BYTES_MAX),  # the limit for an entry that lists the members
-        **LEVEL_1_TERMS,
     }
     names = tuple(replica.name for replica in cell.replicas)
     other_key = None if secret is None else Secret.of(secret).other_key

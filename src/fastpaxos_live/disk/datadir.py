@@ -649,8 +649,14 @@ def _is_unused(directory: Directory, identity: Identity) -> bool:
     except LostState:
         return False
     check_owner(directory, identity)
+    return not has_entries(directory)
+
+def has_entries(directory: Directory) -> bool:
+    """Return whether anything was ever written to the log, if only a promise. Raises OSError."""
+    if file_name(0) not in directory.names() or snapshots(directory):
+        return any(is_data(name) and name != META for name in directory.names())
     with closing(directory.open(file_name(0))) as file:
-        return not any(file.pread(HEADER_BYTES, SEGMENT_HEADER_BYTES))
+        return any(file.pread(HEADER_BYTES, SEGMENT_HEADER_BYTES))
 
 def _remove_leftovers(directory: Directory) -> None:
     # Removes the rest of unfinished writes and removals. The marker of `DataDir.install` outlasts the replay.

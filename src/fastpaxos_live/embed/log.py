@@ -49,6 +49,7 @@ from ..server.edge.plain import Edge
 from ..server.files import ReadOnlyDirectory, warn_of_copy_on_write
 from ..server.links import Links
 from ..server.members import at_start
+from ..server.roll_call import call_roll, level_to_raise
 from ..server.runtime import AsyncioRuntime
 from ..server.sockets import local_endpoints
 from ..spec.limits import GROUP_ALIGN, REPLICAS_MAX
@@ -312,7 +313,7 @@ class Log:
         """Be a member until `stop`. Raises RuntimeError if it is called a second time.
 
         Raises the error that ended the member, with a text of one line: Removed, MustRebuild, Outnumbered, OSError,
-        EdgeFailed, or one of `fastpaxos_live.disk.startup.REFUSALS`. Also raises the exceptions of `on_value` and
+        LevelUnsupported, EdgeFailed, or one of `fastpaxos_live.disk.startup.REFUSALS`. Also raises the exceptions of `on_value` and
         `on_snapshot`.
         """
         with self._lock:
@@ -359,7 +360,13 @@ class Log:
             if self._joins and recall(directory, config.id, me.name) is None and not (known := await self._join()):
                 return
             while True:
-                me = self._me = at_start(config, me.name, known).replica(me.name)
+                cell = at_start(config, me.name, known)
+                me = self._me = cell.replica(me.name)
+                if level := level_to_raise(cell, me.name):
+                    address = self._own_address()
+                    await call_roll(cell, me.name, level, self._secret, address, lambda _: not self._stopping)
+                    if self._stopping:
+                        return
                 host = Host(
                     runtime, LIMITS, directory, Identity(config.id, config.name, me.id, me.name), new=new,
                     replicas=len(config.replicas), fsync=str(config.fsync), segment_bytes=SEGMENT_BYTES, reuse=False,
@@ -451,10 +458,8 @@ class Log:
         # Keeps this member from being mistaken for a replica of a database.
         terms = terms._replace(settings={**terms.settings, "operations": "own"})
         address = self._own_address()
-        if not self._may_be_public and not all(is_loopback(place[0]) for _, place in local_endpoints(address)):
-            raise OSError(EACCES, f"can't listen on {address}: it {_UNPROTECTED}")  # the log has moved this member
         links = Links(
-            loop, host.greeter(terms), me.id, [address] * me.id, host.first_call, driven.member.meet_peer, self._adopt,
+            loop, host.greeter(terms), me.id, {me.id: address}, host.first_call, driven.member.meet_peer, self._adopt,
             host.on_state_lost, roster=host.roster, drop=lambda *link: self._edge.drop_peer(*link))
         on_error.push_async_callback(links.close)
 
@@ -495,10 +500,12 @@ class Log:
     def _own_address(self) -> tuple[str, int]:
         # The log's, unless it is another machine's: a member that was moved while it was down knows only the old one.
         given = self._config.replica(self._me.name).peer
-        try:
-            return self._me.peer if self._me.peer != given and local_endpoints(self._me.peer) else given
-        except OSError:
-            return given
+        address = given
+        with suppress(OSError):
+            address = self._me.peer if self._me.peer != given and local_endpoints(self._me.peer) else given
+        if not self._may_be_public and not all(is_loopback(place[0]) for _, place in local_endpoints(address)):
+            raise OSError(EACCES, f"can't listen on {address}: it {_UNPROTECTED}")  # the log has moved this member
+        return address
 
     def _adopt(self, sock: socket, peer: int, channel: int) -> None:
         self._connections.add(sock, peer, channel)

@@ -39,7 +39,7 @@ class _NoSpaceToBegin(Fatal):
 
 
 class LevelUnsupported(Fatal):
-    """The cell has a level that this program does not support."""
+    """The cell has a level at which this program does not serve."""
 
     exit_code = STAY_DOWN
 

@@ -21,7 +21,7 @@ also calls a lower id that does not call it: such an *inquiry* only exchanges th
 
 Replicas of different lineages (`lineage.py`) refuse each other, and adopt no members.
 
-Two programs connect if each supports the level that the other one's disk needs. One that states no level has level 1.
+Two programs connect if each supports the level that the other one's disk needs, and neither serves below LEVEL_MIN.
 """
 
 from collections.abc import Callable, Mapping
@@ -43,7 +43,7 @@ from ..spec.formats import (
     REMOVED,
     VERSION,
 )
-from ..spec.levels import LEVEL_MEMBERS, RELEASES
+from ..spec.levels import LEVEL_MAX, LEVEL_MIN, RELEASES
 from .lineage import LOST, OUTNUMBERED, REFUSED, RIVALS, Dispute, has_written_since, is_recovered
 from .notes import Forgotten, Notes, Past, past_lines, past_of
 from .refusals import Refusals
@@ -62,14 +62,14 @@ LEVEL_1_TERMS = {
     "frame_version": "1", "log_version": "1", "snapshot_version": "2", "operations": "52", "frames": "26",
     "features": "3", "rules": "1",
 }
-"""How release 0.1.0 states its level, and wants it stated. These values never change."""
+"""Release 0.7.0 refuses a HELLO without these lines. This one sends them, and ignores them."""
 
 FSYNC_CURE = "the files must agree; `fastpaxos-live config set ADDRESS fsync POLICY` changes a running cell"
 FSYNC_LOGGED = "fsync_logged"  # in a HELLO: the log has the cell's policy, so the configured ones may differ
+ROLL_CALL = "roll_call"  # in a HELLO: its sender only asks who runs which release (roll_call.py)
 
 _MAC_BYTES = 32
 _LEVEL_END = 1 << 16
-_RULES = "rules"  # the setting with which a replica keeps out programs that know nothing of levels
 _APPLIED = "members_applied"
 _SHORT_BYTES = HEADER_BYTES + 32  # a CHALLENGE or a PROOF
 _TLS_ALERT, _TLS_HANDSHAKE = b"\x15\x03", b"\x16\x03"  # how such records begin
@@ -297,9 +297,8 @@ def hello_frame(hello: Hello, key: bytes, use: bytes, nonces: bytes) -> bytes:
     said = {"name": hello.name, **hello.settings, **past_lines(hello.past), **membership_lines(hello.members)}
     if hello.is_applied:
         said[_APPLIED] = "1"
-    if hello.level_max > 1:
-        said[_level_key(hello.past)] = str(hello.level)
-        said |= {"level_needed": str(hello.past.level), "level_max": str(hello.level_max)}
+    said[_level_key(hello.past)] = str(hello.level)
+    said |= {"level_needed": str(hello.past.level), "level_max": str(hello.level_max)}
     lines = [f"{name}={value}" for name, value in said.items()]
     text = "\n".join(lines).encode()
     assert len(text) <= TEXT_BYTES_MAX
@@ -314,7 +313,7 @@ def hello_frame(hello: Hello, key: bytes, use: bytes, nonces: bytes) -> bytes:
 
 
 def _level_key(past: Past) -> str:
-    # Release 0.2.0 knows no foundings. It would take a cell that `--new` has founded again for its own, and stop.
+    # The line with the level in force has two names, by whether the founding is known.
     return "founded_level" if past.founding > FIRST_FOUNDING else "level"
 
 
@@ -353,6 +352,17 @@ def _is_rival(notes: Notes, hello: Hello, kind: Dispute) -> bool:
     if kind is Dispute.RECOVERED:
         return has_written_since(own.written_ms, theirs.lineage, hello.begun)
     return kind is Dispute.ABANDONED and has_written_since(theirs.written_ms, own.lineage, notes.begun())
+
+
+def too_old_to_join(hello: Hello) -> str:
+    """Return why a peer keeps its cell below LEVEL_MIN, with both cures; "" if it does not."""
+    is_held_back = hello.begun and hello.past.level < LEVEL_MIN and hello.level_max < LEVEL_MAX
+    if hello.level_max >= LEVEL_MIN and not is_held_back:
+        return ""
+    return (
+        f"{hello.name} runs release {RELEASES[hello.level_max]} at level {hello.past.level}, and this one serves only "
+        f"from level {LEVEL_MIN} on: either finish the upgrade with {RELEASES[LEVEL_MIN]} first, or stop all replicas "
+        "and start them with this release")
 
 
 class Greeter:
@@ -395,12 +405,7 @@ class Greeter:
 
     def inquires(self) -> bool:
         """Return whether the members may have changed without this replica, so that it should call lower ids."""
-        if self._notes is None:
-            return False
-        if self._doubted:
-            return True
-        # A removed replica may never get the entry that raises the level, and must still hear from a majority.
-        return self._levels().needed >= LEVEL_MEMBERS or not self._notes.begun() or self._known() is not None
+        return self._notes is not None
 
     def doubts(self, peer: int) -> bool:
         """Return whether a caller's claim is to be checked at once, by a call of that replica."""
@@ -419,16 +424,13 @@ class Greeter:
 
     def _own_hello(self) -> Hello:
         terms = self._terms
-        lines = terms.said() | self._tokens.lines | ({FSYNC_LOGGED: "1"} if self.is_fsync_logged() else {})
+        lines = LEVEL_1_TERMS | terms.said() | self._tokens.lines | ({FSYNC_LOGGED: "1"} if self.is_fsync_logged() else {})
         hello = Hello(terms.cell_id, self._own, self._name, self._incarnation, lines, members=self._known())
         if self._roster is not None and hello.members is not None:
             hello = hello._replace(is_applied=self._roster._is_durably_applied())
         if self._notes is None:
             return hello
         notes, levels = self._notes, self._levels()
-        if levels.needed > 1:
-            rules = f"those of level {levels.needed} (release {RELEASES[levels.needed]} or later, with no rollback)"
-            hello = hello._replace(settings={**hello.settings, _RULES: rules})
         # A disk that was started as new loses its vote when it meets a peer with data.
         votes = notes.votes() or self._incarnation > 0 and notes.log.incarnation() > 0
         return hello._replace(
@@ -457,6 +459,8 @@ class Greeter:
     def _accept(self, hello: Hello, dialled: int | None, address: str) -> None:
         if hello.cell_id != self._terms.cell_id:
             raise Refused(f"cell mismatch: got {hello.cell_id}, want {self._terms.cell_id}")
+        if ROLL_CALL in hello.settings:
+            raise Inquiry(f"{hello.name} only calls the roll")
         if self._notes is not None:
             self._check_lineage(self._notes, hello, dialled, address)
         if self._roster is not None and hello.members is not None:
@@ -568,6 +572,8 @@ class Greeter:
             raise Refused(
                 f"{hello.name} runs a release that supports only level {hello.level_max}, and the cell was raised to "
                 f"level {own.needed}, which can't be rolled back: run {RELEASES[own.needed]} or later there")
+        if own.needed < LEVEL_MIN < own.supported and (problem := too_old_to_join(hello)):
+            raise Refused(problem)
         if hello.past.level <= own.supported:
             return
         text = (
@@ -605,8 +611,6 @@ class Greeter:
     def _check_settings(self, hello: Hello, *, with_members: bool = True) -> None:
         # Further settings that the peer states belong to a later version.
         for key, want in self._terms.said().items():
-            if key == _RULES and hello.level_max > 1:
-                continue
             if key == "members" and (not with_members or self._lists_same_members(hello)):
                 continue
             if key == "fsync" and (FSYNC_LOGGED in hello.settings or self.is_fsync_logged()):

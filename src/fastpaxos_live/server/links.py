@@ -18,7 +18,7 @@ import os
 import re
 import socket
 from collections import Counter, defaultdict
-from collections.abc import Callable, Coroutine
+from collections.abc import Callable, Coroutine, Mapping
 from contextlib import suppress
 from itertools import chain
 from random import random
@@ -80,15 +80,16 @@ class Links:
 
     def __init__(
         self, loop: asyncio.AbstractEventLoop, greeter: Greeter, own: int,
-        addresses: list[tuple[str, int]], counter: int,
+        addresses: Mapping[int, tuple[str, int]], counter: int,
         meet: Callable[[int, int, bool], None], adopt: Callable[..., None],
-        forgotten: Callable[[str], None], *, listen: Binding | None = None, roster: Roster | None = None,
+        forgotten: Callable[[str], None], *, listen: Binding | tuple[str, int] | None = None,
+        roster: Roster | None = None,
         drop: Callable[[int, int], None] = lambda peer, channel: None, certificates: Certificates | None = None,
         busy_ms: int = 0,
     ) -> None:
         """Bind `listen`, or else the peer address. Raises OSError.
 
-        `addresses` has the index id - 1. Dialled connections are numbered from `counter` + 1. `meet` is called before
+        `addresses` are by id. Dialled connections are numbered from `counter` + 1. `meet` is called before
         `adopt` of channel 0, with the arguments of the replica's `meet_peer`. `forgotten` is called if a peer knows
         that this replica's disk has lost something, and says what. With a roster, its addresses replace the given ones,
         and `drop` closes a connection that the edge owns. `adopt` gets the socket, the peer, the channel, and with TLS
@@ -101,7 +102,7 @@ class Links:
         self._own = own
         self._roster = roster
         self._drop = drop
-        self._addresses = {id: address for id, address in enumerate(addresses, 1) if id != own}
+        self._addresses = {id: address for id, address in addresses.items() if id != own}
         self._spares: dict[int, list[tuple[str, int]]] = {}  # by peer: where to dial if its address does not answer
         self._resolvers: dict[tuple[str, int], Resolver] = {}
         self._callers: dict[int, list[asyncio.Task[None]]] = {}  # by peer
@@ -120,7 +121,7 @@ class Links:
         self._since: dict[tuple[int, int], float] = {}  # when the last connection of a channel began
         self._on_death: Callable[[int, int], None] = lambda peer, wait_us: None
         self._on_endpoints: Callable[[int, list[Endpoint]], None] | None = None
-        self.listener = Listener(loop, listen or addresses[own - 1], self._on_socket, ACCEPTS_MAX)
+        self.listener = Listener(loop, listen or addresses[own], self._on_socket, ACCEPTS_MAX)
 
     def _use_tokens(
         self, on_death: Callable[[int, int], None], on_endpoints: Callable[[int, list[Endpoint]], None]

@@ -34,7 +34,7 @@ from ..disk.segments import relief_bytes
 from ..disk.snapshots import load_snapshot
 from ..disk.startup import REFUSALS, Started
 from ..host.drain import Drain
-from ..host.exits import AGAIN, STAY_DOWN, Fatal, LogDiverged, Moved, Removed, _NoSpaceToBegin
+from ..host.exits import AGAIN, STAY_DOWN, Fatal, LevelUnsupported, LogDiverged, Moved, Removed, _NoSpaceToBegin
 from ..host.host import Host
 from ..host.limits import HostLimits
 from ..peers.handshake import handshake_key
@@ -66,6 +66,7 @@ from .memory import choose_pages, give_back, request_bytes, restore_pages, settl
 from .monitors import FullMemory, SlowDisk
 from .processors import ThreadUse
 from .restart import STOPS, Restart
+from .roll_call import call_roll, level_to_raise
 from .runtime import AsyncioRuntime
 from .scripts import interpreter_options
 from .shortage import shortage_of, try_files
@@ -127,12 +128,13 @@ def run(
             config, name, stop, new=new, core=core, restart=restart, known=known, is_sole_founder=is_sole_founder))
     except Stopped:
         log.info("stopped before it served")
-    except (ServeError, *REFUSALS) as error:
+    except (ServeError, LevelUnsupported, *REFUSALS) as error:
         if isinstance(error, NoSpaceToStart) and restart is not None:
             return go_on(restart, stop, error)
         advice = _LOST_ADVICE if isinstance(error, LostState) else ""
         print(f"fastpaxos-live: {escape(str(error))}{advice}", file=sys.stderr)
-        return AGAIN if isinstance(error, NoSpaceToStart) else STAY_DOWN if isinstance(error, LevelTooHigh) else 1
+        is_final = isinstance(error, LevelTooHigh | LevelUnsupported)
+        return AGAIN if isinstance(error, NoSpaceToStart) else STAY_DOWN if is_final else 1
     except (OSError, MemoryError, RuntimeError) as error:
         if not (shortage := shortage_of(error)):
             raise
@@ -182,6 +184,8 @@ async def serve(
         listening = _when_routed(partial(Listening, cell, me, config.replica(name), stop.check), stop.check)
     except OSError as error:
         raise ServeError(error.strerror or str(error)) from None
+    if level := level_to_raise(cell, name):
+        await _call_roll(cell, name, level, secret, listening, stop, certificates)
     stop.check()
     runtime = AsyncioRuntime(str(me.data))
     host_limits = HostLimits(
@@ -222,6 +226,28 @@ async def serve(
     drain_stderr()
     # At once: a normal exit would wait for a thread that hangs on a broken disk, as in the sync of a snapshot.
     os._exit(code)
+
+
+async def _call_roll(
+    cell: CellConfig, name: str, level: int, secret: bytes | None, listening: Listening, stop: StopRequest,
+    certificates: Certificates | None,
+) -> None:
+    # Raises LevelUnsupported and ServeError.
+    notifier = Notifier()
+    notifier.ready()  # or `systemctl start` would block a script that starts one machine after the other
+
+    def on_wait(reason: str) -> bool:
+        notifier.status(reason)
+        notifier.alive()
+        return not stop.poll()
+
+    reason = "waiting for a majority to run this release"
+    with answering_probes(listening.bindings["admin"]._replace(role=""), reason, certificates):
+        try:
+            peer = listening.bindings["peer"]._replace(role="")
+            await call_roll(cell, name, level, secret, peer, on_wait, certificates)
+        except OSError as error:
+            raise ServeError(error.strerror or str(error)) from None
 
 
 def _keep_fresh(certificates: Certificates) -> None:
@@ -312,7 +338,7 @@ class Process:
         try:
             self.listener = self._listen(listening.bindings["client"])
             self.links = Links(
-                self.loop, greeter, me.id, [], host.first_call, replica.meet_peer, self._on_peer, host.on_state_lost,
+                self.loop, greeter, me.id, {}, host.first_call, replica.meet_peer, self._on_peer, host.on_state_lost,
                 listen=listening.bindings["peer"], roster=host.roster, drop=lambda *link: self.edge.drop_peer(*link),
                 certificates=certificates, busy_ms=config.limits.busy_ms)
         except OSError as error:

@@ -1,7 +1,7 @@
 """Levels: all that replicas must agree on, under one number of the replicated state (PML 7).
 
-A level fixes operations, frames, the effects of log entries, and the formats of files. A program supports the levels
-from 1 to its LEVEL_MAX. It accepts all of these on arrival, and sends, stores and applies by the level of its cell.
+A level fixes operations, frames, the effects of log entries, and the formats of files. A program serves at the levels
+from LEVEL_MIN to LEVEL_MAX. It reads and applies all levels, and a master raises an older cell before it serves.
 docs/internals/protocol.md has the rules.
 
 Nothing changes within a level that a release has had. A rule of a later level is a constant here, which the code
@@ -9,6 +9,7 @@ compares with the level in force; an operation names its level in its row.
 """
 
 LEVEL_MAX = 8
+LEVEL_MIN = 7  # that of the release before
 
 RELEASES = {level: f"0.{level}.0" for level in range(1, 9)}
 """The first release that supports each level."""

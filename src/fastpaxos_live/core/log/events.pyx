@@ -178,11 +178,13 @@ cdef void paxos_apply_chosen(Log *log) noexcept nogil:
             if size > SLOT_BYTES_LARGE:
                 entries_evict(log)
         log_lap(log, DOING_APPLY, 0, 0)
-        if log_opening(log):   # only a new master waits for this event
+        if log_opening(log) or log_serving(log) != log.served:   # only a new master waits for this event
             m = paxos_event(log, M_APPLIED)
             m.instance = log.entries.applied
             paxos_step(log, &m, NULL)
             paxos_raise(log, M_GO)
+            if log.machines.reign.state == REIGN_SERVING:
+                levels_begin_mastership(log)
             paxos_report_role(log)
 
 
@@ -192,8 +194,6 @@ cdef inline void paxos_report_role(Log *log) noexcept nogil:
         expect(
             not log.served or 0 < log.machines.reign.epoch <= log.entries.applied,
             b"a master must apply its epoch before it serves")
-        if log.served:
-            levels_begin_mastership(log)
         log.host.on_role(log.host.self)
 
 
@@ -212,7 +212,7 @@ cdef void paxos_reconfigure(Log *log) noexcept nogil:
     m.members = log.members.voters
     paxos_step(log, &m, NULL)
     paxos_raise(log, M_INCLUDED if log.members.incarnation else M_EXCLUDED)
-    if log.settings.sub_leases and log_level(log) >= LEVEL_SUB_LEASES and log.is_started:
+    if log.settings.sub_leases and log_level(log) >= log.levels.lowest and log.is_started:
         paxos_raise(log, M_ENABLE)
 
 

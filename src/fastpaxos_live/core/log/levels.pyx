@@ -4,11 +4,13 @@
 #  1. `current` <= `needed` <= `supported`, and none of them falls while a process runs.
 #  2. No write group leaves while `needed` is above the level that the directory has recorded.
 #  3. No frame is taken from a program that does not support `needed`.
+#  4. No master serves while `current` is below `lowest`.
 
 cdef struct Levels:
     uint32_t current    # in force after the last entry applied
     uint32_t needed     # the highest that the log has had; a master raises the cell to it
     uint32_t supported  # the highest of this program
+    uint32_t lowest     # at which it serves
     uint32_t stored     # recorded in the directory; 0: the driver records none
     bint is_new_cell    # only epochs and no-ops were applied
 
@@ -19,6 +21,7 @@ cdef void levels_init(Log *log) noexcept nogil:
     log.levels.stored = log.settings.level_stored
     log.levels.needed = log.levels.stored if log.levels.stored else 1
     log.levels.supported = log.peers[log.me].level_max = log.settings.level_max
+    log.levels.lowest = <uint32_t>u64_min(LEVEL_MIN, log.levels.supported)
     log.levels.is_new_cell = True
 
 
@@ -41,14 +44,13 @@ cdef void levels_apply(Log *log, const char *value) noexcept nogil:
 
 
 cdef void levels_begin_mastership(Log *log) noexcept nogil:
-    # Raise the level of a new cell, which has nothing to roll back, unless an older program was met.
+    # Raise an old cell to the lowest level that serves. A new one has nothing to roll back, so it gets the highest one,
+    # unless an older program was met.
     cdef uint32_t id
-    if not (log.levels.is_new_cell and log.levels.stored):
-        return
+    cdef bint is_newest = log.levels.is_new_cell
     for id in range(1, log.replicas + 1):
-        if 0 < log.peers[id].level_max < log.levels.supported:
-            return
-    levels_need(log, log.levels.supported)
+        is_newest &= not 0 < log.peers[id].level_max < log.levels.supported
+    levels_need(log, log.levels.supported if is_newest else log.levels.lowest)
 
 
 cdef inline bint levels_is_too_old(Log *log, uint32_t id) noexcept nogil:

@@ -233,7 +233,7 @@ cdef uint32_t log_unconfigured_members(Log *log) noexcept nogil:
 
 
 cdef inline bint log_serving(Log *log) noexcept nogil:
-    return log.machines.reign.state == REIGN_SERVING
+    return log.machines.reign.state == REIGN_SERVING and log.levels.current >= log.levels.lowest
 
 
 cdef inline bint log_settled(Log *log) noexcept nogil:
@@ -242,7 +242,9 @@ cdef inline bint log_settled(Log *log) noexcept nogil:
 
 
 cdef inline bint log_opening(Log *log) noexcept nogil:
-    return log.machines.coordinator.state == COORDINATOR_RECOVERING or log.machines.reign.state == REIGN_OPENING
+    # Whether this replica was elected, and is taking over or raising an old cell.
+    cdef Machines *s = &log.machines
+    return s.coordinator.state == COORDINATOR_RECOVERING or (s.reign.state != REIGN_IDLE and not log_serving(log))
 
 
 cdef inline bint log_candidate(Log *log) noexcept nogil:

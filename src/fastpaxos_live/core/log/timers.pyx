@@ -15,7 +15,7 @@ cdef inline bint timers_wait_for_condition(Log *log) noexcept nogil:
     cdef Machines *s = &log.machines
     if s.handover.state != HANDOVER_IDLE:
         return True
-    return s.reign.state == REIGN_OPENING or s.boost.state == BOOST_DRAINING or (
+    return (s.reign.state != REIGN_IDLE and not log_serving(log)) or s.boost.state == BOOST_DRAINING or (
         s.membership.state == MEMBERSHIP_DRAINING or (log_may_propose(log) and members_need_entry(log)))
 
 

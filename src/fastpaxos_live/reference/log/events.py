@@ -7,7 +7,6 @@ from typing import NamedTuple
 from ...codec.frames import frame_encode, members_decode, value_header, value_level
 from ...spec.drops import DROP_ASKED
 from ...spec.formats import ACCEPT, ENTRY, FRAMES, MEMBERS, OF_MACHINES, OPERATIONS, PARTNERS_BYTES, VALUE_BYTES
-from ...spec.levels import LEVEL_SUB_LEASES
 from ...spec.limits import BATCH_BYTES, LATE_MAX, SLOT_BYTES_LARGE, TIME_MS_MAX
 from . import machines as M
 from .catchup import CatchUp
@@ -93,16 +92,22 @@ class Events:
     nack_instance: int = 0
     transitions: deque[Step] | None = None  # None: they are not recorded
 
+    def is_serving(self) -> bool:
+        """Return whether this replica is the master, and takes requests."""
+        levels = self.members.levels
+        return self.machines.reign.state == M.REIGN_SERVING and levels.current >= levels.lowest
+
     def is_opening(self) -> bool:
-        """Return whether this replica was elected and is taking over."""
+        """Return whether this replica was elected, and is taking over or raising an old cell."""
         m = self.machines
-        return m.coordinator.state == M.COORDINATOR_RECOVERING or m.reign.state == M.REIGN_OPENING
+        is_leading = m.reign.state != M.REIGN_IDLE
+        return m.coordinator.state == M.COORDINATOR_RECOVERING or is_leading and not self.is_serving()
 
     def may_propose(self) -> bool:
         """Return whether this replica is master, and neither boosts nor proposes a members entry."""
         m = self.machines
         return (
-            m.reign.state == M.REIGN_SERVING and m.boost.state == M.BOOST_IDLE
+            self.is_serving() and m.boost.state == M.BOOST_IDLE
             and m.membership.state in (M.MEMBERSHIP_STABLE, M.MEMBERSHIP_ENLISTING))
 
     # --- events
@@ -199,9 +204,11 @@ class Events:
                 self.divergence.compare_early()
                 if len(entry.value) > SLOT_BYTES_LARGE:
                     entries.evict()
-            if self.is_opening():  # only a new master waits for this
+            if self.is_opening() or self.is_serving() != self.served:  # only a new master waits for this
                 self.raise_event(M.M_APPLIED, instance=entries.applied)
                 self.raise_event(M.M_GO)
+                if self.machines.reign.state == M.REIGN_SERVING:
+                    self.members.levels.begin_mastership()
                 self._report_role()
 
     def _record_change(self) -> None:
@@ -211,10 +218,8 @@ class Events:
             self.disk.append_promise(acceptor.promised)
 
     def _report_role(self) -> None:
-        if (self.machines.reign.state == M.REIGN_SERVING) != self.served:
+        if self.is_serving() != self.served:
             self.served = not self.served
-            if self.served:
-                self.members.levels.begin_mastership()
             self.host.on_role()
 
     def reconfigure(self) -> None:
@@ -227,7 +232,7 @@ class Events:
                 self.raise_event(M.M_ADMITTED, source=id)
         self.raise_event(M.M_RECONFIGURED, members=members.voters)
         self.raise_event(M.M_INCLUDED if members.incarnation else M.M_EXCLUDED)
-        if self.settings.sub_leases and members.levels.current >= LEVEL_SUB_LEASES and self.is_started:
+        if self.settings.sub_leases and members.levels.current >= members.levels.lowest and self.is_started:
             self.raise_event(M.M_ENABLE)
 
     # --- messages that wait for the disk

@@ -99,7 +99,7 @@ class HandOverPause:
     # --- at the master
     def begin(self, to: int) -> int:
         """See `_api.LogInterface.hand_over`."""
-        if self.machines.reign.state != M.REIGN_SERVING:
+        if not self.events.is_serving():
             return H.HAND_NOT_MASTER
         if self.members.levels.current < LEVEL_HANDOVER:
             return H.HAND_LEVEL

@@ -4,10 +4,11 @@ Invariants:
  1. `current` <= `needed` <= `supported`, and none of them falls while a process runs.
  2. No write group leaves while `needed` is above the level that the directory has recorded.
  3. No frame is taken from a program that does not support `needed`.
+ 4. No master serves while `current` is below `lowest`.
 """
 
 from ...codec.frames import value_level
-from ...spec.levels import LEVEL_MAX
+from ...spec.levels import LEVEL_MAX, LEVEL_MIN
 from .disk import LogDisk
 from .peer import Peer
 from .settings import Clock, LogSettings
@@ -21,6 +22,7 @@ class Levels:
             raise ValueError("level_max must be a level of this program, and level_stored at most that")
         self.clock, self.disk, self.peers = clock, disk, peers
         self.supported = peers[settings.replica].level_max = settings.level_max
+        self.lowest = min(LEVEL_MIN, self.supported)  # at which it serves
         self.current = 1  # in force after the last entry applied
         self.needed = max(1, settings.level_stored)  # the highest that the log has had; a master raises the cell to it
         self.stored = settings.level_stored  # recorded in the directory; 0: the driver records none
@@ -46,9 +48,12 @@ class Levels:
         self.need(self.current)
 
     def begin_mastership(self) -> None:
-        """Raise the level of a new cell, which has nothing to roll back, unless an older program was met."""
-        if self.is_new_cell and self.stored and not any(0 < peer.level_max < self.supported for peer in self.peers):
-            self.need(self.supported)
+        """Raise an old cell to the lowest level that serves.
+
+        A new one has nothing to roll back, so it gets the highest one, unless an older program was met.
+        """
+        is_newest = self.is_new_cell and not any(0 < peer.level_max < self.supported for peer in self.peers)
+        self.need(self.supported if is_newest else self.lowest)
 
     def is_too_old(self, id: int) -> bool:
         """Return whether the program of that peer is known not to support this log."""

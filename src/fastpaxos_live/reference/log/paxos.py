@@ -196,10 +196,10 @@ class PaxosLog:
     # --- mastership
     def serving(self) -> bool:
         """Return whether this replica is the master."""
-        return self.reign.state == M.REIGN_SERVING
+        return self.events.is_serving()
 
     def opening(self) -> bool:
-        """Return whether this replica was elected and is taking over."""
+        """Return whether this replica was elected and does not serve yet."""
         return self.events.is_opening()
 
     def candidate(self) -> bool:

@@ -36,7 +36,7 @@ class Timers:
         m = self.machines
         if m.handover.state != M.HANDOVER_IDLE:
             return True
-        return m.reign.state == M.REIGN_OPENING or m.boost.state == M.BOOST_DRAINING or (
+        return m.reign.state != M.REIGN_IDLE and not self.events.is_serving() or m.boost.state == M.BOOST_DRAINING or (
             m.membership.state == M.MEMBERSHIP_DRAINING or self.events.may_propose() and self.members.needs_entry())
 
     def wakeup(self) -> int:

@@ -2,7 +2,7 @@
 
 from ...disk.names import LOCK
 from ...spec.formats import RELEASE
-from ...spec.levels import LEVEL_MAX
+from ...spec.levels import LEVEL_MAX, LEVEL_MIN
 from ..checks.history import applied_values
 from ..checks.invariants import Violation
 from ..checks.levels import COMMAND_LEVELS, RELEASE_LEVEL, check_files, is_data, level_of_frames, stated_level
@@ -72,6 +72,8 @@ class Program:
         if level != self.level:
             self.level, self.level_since = level, world.now
         applied = world.check.views[node.id].applied
+        if node.serving and level < LEVEL_MIN:
+            raise Violation(f"replica {node.id} serves at level {level}")
         if self.needed > world.levels.allowed and self._is_master_in_turn(has_applied) and self._founds_cell(applied):
             world.levels.allowed = self.supported
             world.levels.is_born_latest = world.plan.program_level == LEVEL_MAX
@@ -80,7 +82,7 @@ class Program:
 
     def _is_master_in_turn(self, has_applied: bool) -> bool:
         # A mastership begins when its epoch is applied. If that turn stalls, the mastership may also end in it.
-        return self._node.serving or has_applied and self._node.replica.status()["elections"] > 0
+        return self._node.replica.rows()["reign.serve"] > 0
 
     def _founds_cell(self, applied: int) -> bool:
         world = self._world

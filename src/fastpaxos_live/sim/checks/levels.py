@@ -36,13 +36,14 @@ from ...spec.formats import (
     STREAM_UNMARKED,
     VALUE_BYTES,
 )
+from ...spec.levels import LEVEL_MIN
 from ...spec.rights import LOGIN_PAIR
 from .invariants import Violation
 from .trace import frames_of
 
 # What each level brought is listed here again, so that a wrong row of the product's tables shows.
-FORMAT_LEVELS = {4: 1, 5: 2, 6: 3, 7: 4, 8: 5, 9: 6, 10: 7}
-SNAPSHOT_LEVELS = {2: 1, 3: 2, 4: 3, 5: 4, 6: 5, 7: 6, 8: 7}
+FORMAT_LEVELS = {4: 1, 5: 2, 6: 3, 7: 4, 8: 5, 9: 6, 10: 7, 11: 8}
+SNAPSHOT_LEVELS = {2: 1, 3: 2, 4: 3, 5: 4, 6: 5, 7: 6, 8: 7, 9: 8}
 FIELD_LEVELS = {"end": 2}  # of meta.json
 OPCODE_LEVELS = {36: 2, 53: 2, 54: 2, 55: 2, 56: 2, 58: 2, 57: 3, 60: 2, 61: 2}
 OPCODE_LEVELS |= dict.fromkeys(range(80, 211), 2)  # on collections
@@ -192,9 +193,9 @@ def check_files(
 class LevelCheck:
     """The levels of one generation of a cell. Every method raises Violation."""
 
-    def __init__(self, allowed: int = 1, stale: Collection[int] = ()) -> None:
+    def __init__(self, allowed: int = LEVEL_MIN, stale: Collection[int] = ()) -> None:
         """Begin with a cell that may have the level `allowed`. `stale` replicas still have an abandoned log."""
-        self.allowed = allowed  # by an operator, or because the cell was new
+        self.allowed = allowed  # by an operator, or because the cell was new or old
         self.is_born_latest = False  # it was new, and all its programs had the highest level
         self._stale = stale
         self._seen: dict[int, tuple[int, int]] = {}  # level -> the first and the last instance at which it was in force

@@ -9,7 +9,7 @@ from dataclasses import replace
 from random import Random
 
 from ...spec.eviction import POLICIES
-from ...spec.levels import LEVEL_CLOCK_OFFSET, LEVEL_MAX
+from ...spec.levels import LEVEL_CLOCK_OFFSET, LEVEL_MAX, LEVEL_MIN
 from ...spec.limits import SNAPSHOT_CHUNK_BYTES
 from ..cell.plan import (
     BATCHES,
@@ -166,7 +166,7 @@ def _with_watchers(random: Draws, plan: Plan) -> Plan:
 def _with_upgrade(random: Draws, plan: Plan, unit_us: int) -> Plan:
     units = {"upgrade": (1, 3), "downgrade": (3, 8), "finish": (1, 1, 4)}
     faults = {kind: unit_us * random[kind].choice(some) for kind, some in units.items()}
-    return replace(plan, program_level=random["program_level"].randrange(1, LEVEL_MAX), faults=plan.faults | faults)
+    return replace(plan, program_level=LEVEL_MIN, faults=plan.faults | faults)
 
 
 def _with_new(plan: Plan) -> Plan:
@@ -1013,7 +1013,7 @@ def outdated_plan(random: Draws) -> Plan:
     """Draw a plan in which an older program is connected to followers when they learn of a higher level."""
     return replace(
         runbook_plan(random), replicas=random["replicas"].choice((3, 3, 5)),
-        program_level=random["program_level"].randrange(1, LEVEL_MAX),
+        program_level=LEVEL_MIN,
         faults={"hidden_rollback": 200_000, "crash": 1_500_000, "reset": 800_000},
     )  # fmt: skip
 

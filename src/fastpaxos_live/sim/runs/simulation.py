@@ -16,7 +16,7 @@ from typing import cast
 from ..._api import Config, Replica
 from ...disk.startup import Started
 from ...reference.replica.clock import CLOCK_BOUND_MS
-from ...spec.levels import LEVEL_MAX
+from ...spec.levels import LEVEL_MAX, LEVEL_MIN
 from ...spec.limits import REPLICAS_MAX
 from ..cell.disk import kept_lease_us
 from ..cell.machine import Machine, founder_seat
@@ -591,7 +591,7 @@ class SecondPhase(Simulation):
         self.check = check = RestartedCheck(self.check, first.check, restart.kept, restart.stale)
         self.written += [check.groups, *first.written]
         self._stale = check.stale
-        self.levels = LevelCheck(restart.level, check.stale)
+        self.levels = LevelCheck(max(restart.level, LEVEL_MIN), check.stale)
         super()._build(lambda name: not name.startswith(PERMANENT) and first.faults.takes(name))
         for watcher, before in zip(self.watchers, first.watchers, strict=True):
             watcher.cursor, watcher.doubts_damaged = before.cursor, True
