@@ -19,7 +19,7 @@ TOGETHER = --no-print-directory --jobs=2
 # With bytecode, a worker of pytest need not rewrite the assertions of a file that another one has collected.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: build checkers quick run test test-long soak pauses memory masterships compat manners fuzz asan tsan lint docs site wheels bench annotate trace clean
+.PHONY: build checkers quick run test test-long soak pauses memory masterships compat fuzz asan tsan lint docs site wheels bench annotate trace clean
 
 build:
 	@$(MAKE) $(TOGETHER) $(VENV)/built
@@ -130,7 +130,7 @@ masterships: build
 
 # Compare the replies of a cell with those of a redis-server; each run generates new requests.
 REQUESTS ?= 30000
-compat manners: build
+compat: build
 	$(BIN)/python -m tests.redis_server.comparison --requests $(REQUESTS) $(ARGS)
 
 # Fuzz all code that reads external data, for two minutes a target; failing inputs are kept in build/fuzz.

@@ -2,19 +2,16 @@
 
 * The README is the first page, and docs/contents.md is the navigation.
 * A link may leave docs/. A page there joins the site; any other file or directory is shown on a page under files/.
-* A page that has moved leaves a redirect, since bookmarks and the messages of earlier releases name it.
 * Anchors, lists and tables follow GitHub's rules, which are not those of Python-Markdown.
 * The theme would load Mermaid from another host, so the site gets a copy from npm. Without one, diagrams stay text.
 """
 
 import hashlib
-import json
 import logging
 import posixpath
 import re
 import subprocess
 import tarfile
-import tomllib
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -29,13 +26,6 @@ ROOT = Path(__file__).resolve().parent.parent
 DOCS = ROOT / "docs"
 README = ROOT / "README.md"
 CONTENTS = DOCS / "contents.md"
-MOVED: dict[str, str] = tomllib.loads((ROOT / "tools/manual.toml").read_text())["moved"]
-REDIRECT = """<!doctype html>
-<meta charset="utf-8">
-<title>Moved</title>
-<script>location.replace({urls}[location.hash] ?? "{page}" + location.hash)</script>
-<a href="{url}">This page has moved.</a>
-"""
 LINK = re.compile(r"(?<=\]\()(?!\w+:)[^)#\s]+(?=[)#])")  # the path in a relative link
 LANGUAGES = {".py": "python", ".yaml": "yaml", ".json": "json", ".service": "ini", ".toml": "toml"}
 COMMONMARK = MarkdownIt("commonmark").enable("table")
@@ -118,16 +108,6 @@ def navigation() -> list[object]:
     return [{"Overview": "index.md"}, uri_of(CONTENTS), *pages]
 
 
-def redirect(old_page: str) -> str:
-    """Return the HTML that leads from a page that has moved, and from each of its sections, to the new place."""
-    urls = {
-        old.removeprefix(old_page): "../" * old_page.count("/") + new.replace(".md", ".html")
-        for old, new in MOVED.items()
-        if old.partition("#")[0] == old_page
-    }
-    return REDIRECT.format(urls=json.dumps(urls), page=urls[""].partition("#")[0], url=urls[""])
-
-
 def has_mermaid() -> bool:
     return MERMAID_PACKAGE.exists() and hashlib.sha256(MERMAID_PACKAGE.read_bytes()).hexdigest() == MERMAID_SHA256
 
@@ -169,9 +149,6 @@ def on_files(files: Files, config: MkDocsConfig) -> None:
     if has_mermaid():
         for script in mermaid_files(config):
             files.append(script)
-    for old in MOVED:
-        if "#" not in old:
-            files.append(File.generated(config, old.replace(".md", ".html"), content=redirect(old)))
     waiting, done = [README, *DOCS.rglob("*.md")], set()
     while waiting:
         if (path := waiting.pop()) in done:

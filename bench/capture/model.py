@@ -22,11 +22,7 @@ from ..load.workload_file import NTH, VALUE_BYTES_MAX
 from . import lives
 from .asking import Ask
 from .calls import SERVER, UNFIT, Call, Seen, seen_in
-from .parts import DELETING, LENGTH_MAX
-from .parts import MEMBERS_MAX as MEMBERS_MAX
-from .parts import Family as Family
-from .parts import Kind as Kind
-from .parts import Slot as Slot
+from .parts import DELETING, LENGTH_MAX, Family, Kind, Slot
 from .patterns import Patterns, fitted
 from .traffic import TOO_LONG, TOO_MANY, WORD_BYTES_MAX, Traffic, Word
 

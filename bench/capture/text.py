@@ -14,7 +14,8 @@ from ..load.generator import FIELD_DATA
 from ..load.workload import Words, encode
 from ..load.workload_file import VALUE_BYTES_MAX
 from .calls import NOT_ON_DATA
-from .model import BACKLOG, BLOCK_MS, ELEMENTS, FILL_BYTES_MAX, KEPT, LIFETIME_S, Kind, Model
+from .model import BACKLOG, BLOCK_MS, ELEMENTS, FILL_BYTES_MAX, KEPT, LIFETIME_S, Model
+from .parts import Kind
 from .traffic import OTHER, Traffic
 
 CLIENTS_MAX = 200  # more are mostly connections that did not last

@@ -59,8 +59,7 @@ def tables(
     except report_run.ReportError as error:
         fail(str(error), 1)
     if not into:
-        present = (name for name in made if name not in markdown.FORMER)
-        print(*(f"<!-- bench: {name} -->\n{made[name]}\n<!-- end -->" for name in present), sep="\n\n")
+        print(*(f"<!-- bench: {name} -->\n{made[name]}\n<!-- end -->" for name in made), sep="\n\n")
 
 
 def docs(

@@ -23,7 +23,8 @@ from fastpaxos_live.testing import Cell
 from fastpaxos_live.text import InputError
 
 from ..load.build import BuildError
-from ..load.redis_benchmark import LoadError, _SetupError
+from ..load.errors import LoadError
+from ..load.redis_benchmark import _SetupError
 from ..places import CHECKOUT
 from ..report import machine
 from ..report.results import kept, save

@@ -13,7 +13,8 @@ from rich.console import Console
 from fastpaxos_live.cli.choices import seconds_option
 
 from ..load import workload_file
-from ..load.redis_benchmark import KEYS, LoadError
+from ..load.errors import LoadError
+from ..load.redis_benchmark import KEYS
 from ..report import report, timeline
 from ..report.results import OUT
 from ..runs import beside as beside_run

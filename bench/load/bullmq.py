@@ -9,7 +9,8 @@ from pathlib import Path
 
 from fastpaxos_live.testing import HOST
 
-from .redis_benchmark import LIMIT_S, LoadError
+from .errors import LoadError
+from .redis_benchmark import LIMIT_S
 
 PROGRAM = Path(__file__).with_name("bullmq.cjs")
 

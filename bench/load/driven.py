@@ -163,8 +163,8 @@ class Cores:
                 replica.feed_client(conn, burst.requests)
             self._requests = []
         replica.turn(*self._clock())
-        if duration := replica.span_wanted():
-            replica.span_kept(duration)
+        if duration := replica.lease_duration_wanted():
+            replica.lease_duration_stored(duration)
         if hasattr(replica, "levels") and (level := replica.level_wanted()):
             replica.level_stored(level)
         if group := replica.drain_disk():

@@ -25,9 +25,10 @@ from fastpaxos_live.testing import request
 from fastpaxos_live.text import Address, escape
 
 from . import generator, real, ycsb
+from .errors import LoadError
 from .generator import BUFFERS_MAX, CONNECT_S, Kind, Measured
 from .reconnection import Reconnection
-from .redis_benchmark import LoadError, _SetupError
+from .redis_benchmark import _SetupError
 from .workload import DIGITS, FIELDS, KEY, KEY_BYTES, RANGED, Request, Words, Workload, encode, first_key, rendered
 
 FILL_S = 60.0  # for the replies to one pipeline

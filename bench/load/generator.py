@@ -22,7 +22,8 @@ from fastpaxos_live.spec.cluster import SLOTS_OF_CLUSTER
 from fastpaxos_live.testing import HOST, request
 
 from . import build
-from .redis_benchmark import KEYS, LoadError, Shape
+from .errors import LoadError
+from .redis_benchmark import KEYS, Shape
 
 KEY = b"key:%012d"  # as redis-benchmark names them
 CONNECT_S = 10.0

@@ -8,7 +8,6 @@ from typing import TypeVar
 from rich.console import Console
 from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, TimeRemainingColumn
 
-from .errors import MOVED as MOVED
 from .errors import LoadError, is_of_failover
 from .generator import Figures, joined
 

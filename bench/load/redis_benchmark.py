@@ -7,8 +7,7 @@ from dataclasses import dataclass
 
 from fastpaxos_live.testing import HOST
 
-from .errors import LoadError as LoadError
-from .errors import through_failovers
+from .errors import LoadError, through_failovers
 
 VALUE_BYTES = 100
 KEYS = 100_000

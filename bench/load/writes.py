@@ -10,10 +10,10 @@ from functools import partial
 from fastpaxos_live.testing import HOST, Connection, request
 
 from . import redis_benchmark
-from .errors import through_failovers
+from .errors import LoadError, through_failovers
 from .generator import _own_keys
 from .measuring import steady
-from .redis_benchmark import LIMIT_S, TIMEOUT_FACTOR, LoadError, Shape
+from .redis_benchmark import LIMIT_S, TIMEOUT_FACTOR, Shape
 
 FILL_REQUESTS, FILL_BYTES = 500, 8 << 20  # under way at a time, at most
 KEY_DIGITS = 12

@@ -85,12 +85,6 @@ def rounded_text(value: float) -> str:
     return f"{value:,.0f}" if value >= 100 else f"{value:.1f}" if value >= 10 else f"{value:.2f}"
 
 
-def ratio_text(value: Any) -> str:
-    """Return a ratio as text."""
-    found = number(value)
-    return GAP if found is None else f"{found:,.0f}x" if found >= 100 else f"{found:.3g}x"
-
-
 def bytes_text(value: Any) -> str:
     """Return a size in bytes as text, with its unit."""
     found = number(value)

@@ -5,18 +5,15 @@ A page marks the place of a table with `<!-- bench: NAME -->` and `<!-- end -->`
 
 import re
 from collections import Counter
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import takewhile
 from pathlib import Path
 from textwrap import fill
 
 from . import front, headlines, overviews
 from .figures import Axis, Bars, Dots, to_png
-from .kinds import TITLES as TITLES
 from .kinds import Result, _failover_lines, advice_table, peer_title, peer_versus, rounded_text
 from .machine import _busy_remark, build, emulation
-from .printed import Show as Show
-from .printed import printed
 from .report import ReportError, need, read
 from .tables import PROSE_COLUMNS, Table, parts_of
 from .timeline import ABOUT, FILE, draw
@@ -31,11 +28,6 @@ _MAIN_LOADS = (
     "SET 16 x 1, 64 KiB", "HSET 50 x 1", "ZADD 50 x 16", "script of a GET 50 x 1", "script of 2 writes 50 x 16",
     "connect, GET, close 50 x 1", "BullMQ jobs 50 x 1",
 )  # fmt: skip
-# Places that a page of a release may have, and the tables with their figures.
-FORMER = {
-    "headline": "throughput", "in-words": "throughput", "alike": "others", "paper-in-words": "table1",
-    "lone": "latency", "tails": "latency", "distance": "latency", "beside-writers": "latency",
-}  # fmt: skip
 PICTURES = "docs/measure"  # beside the page of results
 KEPT = "results.json.xz"  # there, the results of the run that the pages show
 PLACE = re.compile(r"(<!-- bench: ([\w-]+) -->\r?\n).*?(<!-- end -->)", re.S)
@@ -54,18 +46,17 @@ _NAMED_MAX = 3  # rows or columns in a message
 def make(
     paths: Sequence[Path],
     out: Path,
-    shows: Mapping[str, Show] | None = None,
     check: Callable[[dict[str, str]], None] | None = None,
 ) -> dict[str, str]:
     """Draw the pictures into `out`, and return the tables by name, each from the newest run that has it.
 
-    A kind in `shows` gets the tables that this function prints. A table says so if the machine was busy.
+    A table says so if the machine was busy.
     `check` sees the tables before anything is written, and may raise. Raises ReportError.
     """
     need("matplotlib")
     runs = _complete(paths)
     try:
-        tables = _all_tables(runs, shows)
+        tables = _all_tables(runs)
         if not tables:
             raise ReportError(f"no current result of peers, sweep, latency or failover in {', '.join(map(str, paths))}")
         if check:
@@ -92,13 +83,12 @@ def _complete(paths: Sequence[Path]) -> list[Result]:
     return [run for run in sorted(read(paths), key=lambda run: str(run.get("date"))) if "incomplete" not in run]
 
 
-def _all_tables(runs: Sequence[Result], shows: Mapping[str, Show] | None = None) -> dict[str, str]:
+def _all_tables(runs: Sequence[Result]) -> dict[str, str]:
     cloud = next(filter(_is_cloud, reversed(runs)), None)
     # The other tables describe the real hardware, but waits in commits are always measured on emulated one.
     runs = [run for run in runs if not emulation(run) or run["kind"] == "commits"]
-    tables = _tables(runs, shows) | _ratios(runs, cloud) | _front(runs) | (_cloud(cloud) if cloud else {})
-    tables = {name: front.steady(text) for name, text in tables.items()}
-    return tables | {name: tables[today] for name, today in FORMER.items() if today in tables}
+    tables = _tables(runs) | _ratios(runs, cloud) | _front(runs) | (_cloud(cloud) if cloud else {})
+    return {name: front.steady(text) for name, text in tables.items()}
 
 
 def put(page: Path, tables: dict[str, str]) -> list[str]:
@@ -176,11 +166,11 @@ def _marked(runs: Iterable[Result], tables: dict[str, str]) -> dict[str, str]:
     return {name: f"{table}\n\n*While this was measured, {busy}.*" if busy else table for name, table in tables.items()}
 
 
-def _tables(runs: Sequence[Result], shows: Mapping[str, Show] | None = None) -> dict[str, str]:
+def _tables(runs: Sequence[Result]) -> dict[str, str]:
     tables = {}
     for run in runs:
         own: dict[str, list[str]] = {}
-        for part in printed(shows[run["kind"]], run) if run["kind"] in (shows or {}) else parts_of(run):
+        for part in parts_of(run):
             if isinstance(part, Table) and part.rows and not (part.folded or part.prose):
                 own.setdefault(part.name or run["kind"], []).append(_titled(part))
         own = {name: [*texts, *_PICTURES.get(name, ())] for name, texts in own.items()}

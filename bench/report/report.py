@@ -2,8 +2,7 @@
 
 import math
 import os
-from collections.abc import Iterator, Mapping, Sequence
-from contextlib import suppress
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from html import escape
 from importlib.util import find_spec
@@ -26,8 +25,6 @@ from .kinds import (
     run_name,
 )
 from .machine import _beside, _busy_remark, _rivals, build, emulation, place
-from .printed import Show, printed
-from .tables import NUMBER_COLUMNS as NUMBER_COLUMNS
 from .tables import parts_of
 
 TITLE = "fastpaxos_live: benchmarks"
@@ -97,13 +94,13 @@ class ReportError(Exception):
     """The report can't be made; the text says why, in one line."""
 
 
-def make(paths: Sequence[Path], out: Path, shows: Mapping[str, Show] | None = None) -> list[Path]:
+def make(paths: Sequence[Path], out: Path) -> list[Path]:
     """Write the page and the PNGs for all results in these files and directories; return the paths written.
 
-    A kind that is not in KINDS may have a function in `shows` that prints its tables. Raises ReportError.
+    Raises ReportError.
     """
     need(*NEEDED)
-    runs = _by_kind([_with_link(run, out) | {"printed": _printed(run, shows or {})} for run in read(paths)])
+    runs = _by_kind([_with_link(run, out) for run in read(paths)])
     try:
         (out / FIGURES).mkdir(parents=True, exist_ok=True)
         page = out / PAGE
@@ -257,14 +254,6 @@ def _with_link(run: Result, out: Path) -> Result:
     return run | {"flame_link": os.path.relpath(flame, out) if os.path.isfile(flame) else ""}
 
 
-def _printed(run: Result, shows: Mapping[str, Show]) -> list[Table]:
-    if run["kind"] in shows.keys() - KINDS.keys():
-        # The result of another release may lack a figure, and a wheel the module. Then the page has the plain rows.
-        with suppress(LookupError, TypeError, ValueError, AttributeError, ImportError):
-            return [*printed(shows[run["kind"]], run)]
-    return []
-
-
 def _page(runs: dict[str, list[Result]]) -> Iterator[str]:
     from plotly.offline import get_plotlyjs
 
@@ -330,7 +319,7 @@ def _run(kind: Kind, runs: Sequence[Result], usual: str, suffix: str = "") -> It
         yield f'<p><a href="{quote(os.fsencode(link))}">Flame graph, with zoom and search</a></p>\n'
     yield from _plots(kind.figures(runs), suffix)
     settings = Table("Settings of this run", ["setting", "value"], list(_settings(run).items()), folded=True)
-    for part in (*kind.tables_of_runs(runs), *(run.get("printed") or parts_of(run) or kind.tables(run)), settings):
+    for part in (*kind.tables_of_runs(runs), *(parts_of(run) or kind.tables(run)), settings):
         if isinstance(part, str):
             yield f'<p class="quiet">{escape(part)}</p>\n'
         elif suffix or part.title != "Advice":  # that of the newest run heads the page

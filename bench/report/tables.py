@@ -72,12 +72,16 @@ class Printer:
         print_parts([*self.tables(result), *(machine.lines(result) if self.names_machine else ())], console)
 
 
+def from_rich(table: rich.table.Table, title: str) -> Table:
+    """Return the texts of a table for the terminal."""
+    rows = zip(*([*map(str, column.cells)] for column in table.columns), strict=True)
+    return Table(title, [str(column.header) for column in table.columns], [*rows])
+
+
 def parts_of(result: Result) -> list[Table | str]:
     """Return the tables and notes of any result; none if it lacks a figure, as that of another release may."""
     try:
         module = import_module(f"..runs.{MODULES.get(result['kind'], result['kind'])}", __package__)
-        if not hasattr(module, "tables"):
-            return [*import_module(".printed", __package__).printed(module.show, result)]
         return [*module.tables(result)]
     except (LookupError, TypeError, ValueError, AttributeError, ArithmeticError, ImportError):
         return []

@@ -16,9 +16,10 @@ from rich.console import Console
 from fastpaxos_live.testing import Cell
 
 from ..load import generator
+from ..load.errors import LoadError
 from ..load.generator import Load
 from ..load.measuring import Steps, medians, steady
-from ..load.redis_benchmark import LoadError, Shape
+from ..load.redis_benchmark import Shape
 from ..report import results
 from ..report.latencies import latency_text
 from ..report.tables import Parts, Printer, Table, print_notes

@@ -15,9 +15,10 @@ from fastpaxos_live.text import Address
 
 from ..load import redis_benchmark
 from ..load.driver import Driver, Server, check
+from ..load.errors import LoadError
 from ..load.measuring import Steps, medians, steady
 from ..load.process_counts import processor_ns
-from ..load.redis_benchmark import LoadError, Shape
+from ..load.redis_benchmark import Shape
 from ..load.workload import Workload
 from ..report import kinds, results
 from ..report.intervals import _deviation_text

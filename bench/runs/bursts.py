@@ -12,8 +12,9 @@ from typing import Any, NamedTuple
 
 from fastpaxos_live.testing import HOST, WAIT_S, connect, request
 
+from ..load.errors import LoadError
 from ..load.process_counts import processor_ns
-from ..load.redis_benchmark import LoadError, Shape
+from ..load.redis_benchmark import Shape
 from .commands import END, receive
 
 KEYS_PER_MEMBER = 5  # each large collection has a fifth as many members, and there are as many small hashes

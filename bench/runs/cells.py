@@ -13,9 +13,10 @@ import fastpaxos_live
 from fastpaxos_live.testing import Cell, Connection, request, wait_until
 
 from ..load import generator, process_counts, traffic, writes
+from ..load.errors import LoadError
 from ..load.generator import Load
 from ..load.measuring import Steps
-from ..load.redis_benchmark import VALUE_BYTES, LoadError, Shape
+from ..load.redis_benchmark import VALUE_BYTES, Shape
 from ..report import results
 from ..report.results import Row
 from ..report.tables import Parts, Printer, Table

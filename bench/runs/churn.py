@@ -69,7 +69,8 @@ def _simulated(hours: float) -> results.Row:
     def draw(random: Random) -> Plan:
         return replace(
             duel_plan(random), replicas=3, lease_us=lease.replica_ms * 1000, lease_master_us=lease.master_ms * 1000,
-            patience_us=lease.patience_ms * 1000, beat_us=lease.beat_ms * 1000, election_us=lease.election_ms * 1000,
+            patience_us=lease.election_timeout_ms * 1000, beat_us=lease.heartbeat_ms * 1000,
+            election_us=lease.election_jitter_ms * 1000,
             boost_us=lease.boost_ms * 1000, disk_us=(500, 4000), think_us=500_000, faults={},
         )  # fmt: skip
 

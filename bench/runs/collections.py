@@ -11,8 +11,9 @@ from rich.console import Console
 from fastpaxos_live.testing import Cell, connect, request, wait_until
 
 from ..load import redis_benchmark, writes
+from ..load.errors import LoadError
 from ..load.measuring import Steps
-from ..load.redis_benchmark import VALUE_BYTES, LoadError, Shape
+from ..load.redis_benchmark import VALUE_BYTES, Shape
 from ..report import results
 from ..report.results import Row
 from ..report.tables import Parts, Printer, Table
@@ -32,7 +33,6 @@ LOADS = {
 }  # fmt: skip
 FILLED_BY = {"HGET": "HSET", "LPOP": "LPUSH", "ZRANGE": "ZADD"}  # the other loads begin without the key
 COUNTED_BY = {"H": "HLEN", "L": "LLEN", "S": "SCARD", "Z": "ZCARD", "X": "XLEN"}
-SPEED_MIN, MEMORY_MAX = 1.0, 1.1  # ratios to Redis; kept for programs that import them
 FIELDS = 10
 UNDER_WAY = 500  # requests, while memory is filled
 

@@ -18,9 +18,9 @@ from rich.console import Console
 from fastpaxos_live.testing import HOST, WAIT_S, connect, request
 
 from ..load import uses
+from ..load.errors import LoadError
 from ..load.measuring import Steps
 from ..load.process_counts import processor_ns
-from ..load.redis_benchmark import LoadError
 from ..load.uses import Use
 from ..report import results
 from ..report.figures import Axis, Dots, Lines, Series, to_png

@@ -11,8 +11,8 @@ from fastpaxos_live.disk.names import snapshot_instance
 from fastpaxos_live.testing import LONG_LEASE, Cell
 
 from ..load import generator, process_counts, writes
+from ..load.errors import LoadError
 from ..load.generator import Load
-from ..load.redis_benchmark import LoadError
 from ..systems import clusters
 from ..systems.contestants import REPLICAS, SHIPPED
 from .cost_core import ROLES, Counts, search_path

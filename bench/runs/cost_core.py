@@ -11,8 +11,8 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from pathlib import Path
 
+from ..load.errors import LoadError
 from ..load.generator import Load, _own_keys
-from ..load.redis_benchmark import LoadError
 
 DRIVER = Path(__file__).parents[1] / "load/driven.py"
 REQUESTS = DRIVER.with_name("callgrind.c")

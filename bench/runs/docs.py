@@ -5,8 +5,6 @@ from collections.abc import Callable, Sequence
 from rich.console import Console
 
 from ..report.headlines import CLOUD_DELAY_MS, CLOUD_SYNC_MS
-from ..report.printed import Show
-from ..report.tables import Printer, parts_of
 
 _PEERS = "peers --alone --beside valkey --beside etcd --seconds 1.5"
 _SETS = "SET:1x1:5,SET:50x1,SET:50x16"
@@ -34,14 +32,6 @@ _KINDS = {"--cells": "cells", "--commits": "commits", "--saturated": "saturation
 def kind_of(line: Sequence[str]) -> str:
     """Return the kind of the result that a command saves, which names its file."""
     return next((_KINDS[word] for word in line if word in _KINDS), line[0])
-
-
-# `tables` and `report` find the tables of each kind by themselves. Programs may import these.
-SHOWS: dict[str, Show] = dict.fromkeys(
-    "catchup cells collections commits hotpath large move past reads recovery saturation scale snapshot stages table1 "
-    "tls".split(), Printer(parts_of),
-)  # fmt: skip
-REPORTED = SHOWS | {"commands": Printer(parts_of)}
 
 
 def chosen(only: Sequence[str]) -> list[list[str]]:

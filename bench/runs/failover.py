@@ -12,12 +12,14 @@ import numpy as np
 from rich.console import Console
 
 from fastpaxos_live.config.cell import Lease
+from fastpaxos_live.config.rows import OLD_KEYS
 from fastpaxos_live.testing import Cell, Closed, Connection, wait_until
 
 from ..load import generator
+from ..load.errors import LoadError
 from ..load.generator import Load
 from ..load.measuring import Steps
-from ..load.redis_benchmark import LoadError, Shape
+from ..load.redis_benchmark import Shape
 from ..report import kinds, results
 from ..report.tables import Parts, Printer, Table
 from ..systems.faults import TEXTS, Fault, Faulty, faulty_cell
@@ -163,7 +165,7 @@ def run(fault: Fault, times: int, replicas: int, loaded: bool, console: Console,
         "load": "full" if loaded else "idle",
         "replicas": replicas,
         "fsync": "always",
-        "lease": msgspec.structs.asdict(Lease()),
+        "lease": {OLD_KEYS.get(key, key): ms for key, ms in msgspec.structs.asdict(Lease()).items()},  # as saved
         "writers": replicas,
         "interval_ms": INTERVAL_S * 1000,
         "times": times,

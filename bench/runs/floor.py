@@ -22,7 +22,7 @@ from fastpaxos_live.testing import HOST
 
 from .. import places
 from ..load import build
-from ..load.redis_benchmark import LoadError
+from ..load.errors import LoadError
 from ..report import machine
 
 NEIGHBOURS = 2  # the followers of a cell of three

@@ -11,8 +11,7 @@ from fastpaxos_live.config.cell import ConfigError, Limits, convert
 from ..load import generator
 from ..load.driver import OVERLAP_CLOSED
 from ..load.redis_benchmark import VALUE_BYTES, Shape
-from ..load.sizes import parse_size as parse_size
-from ..load.sizes import short_size
+from ..load.sizes import parse_size, short_size
 from ..load.workload import Workload, filled, plain
 from ..report import choice
 from ..systems.contestants import CORES, keys_for

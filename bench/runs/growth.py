@@ -15,9 +15,9 @@ from rich.console import Console
 from fastpaxos_live.testing import connect, wait_until
 
 from ..load import sized
+from ..load.errors import LoadError
 from ..load.measuring import Steps
 from ..load.process_counts import processor_ns
-from ..load.redis_benchmark import LoadError
 from ..report import results
 from ..report.tables import Parts, Printer, Table
 from .commands import Refused, Server, receive, servers

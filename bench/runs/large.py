@@ -20,8 +20,8 @@ from fastpaxos_live.spec.levels import LEVEL_MAX
 from fastpaxos_live.spec.limits import VALUE_BYTES_MAX
 from fastpaxos_live.testing import request
 
+from ..load.errors import LoadError
 from ..load.measuring import Steps
-from ..load.redis_benchmark import LoadError
 from ..report import results
 from ..report.results import Row
 from ..report.tables import Parts, Printer, Table

@@ -18,8 +18,9 @@ from fastpaxos_live.spec.cluster import SLOTS_OF_CLUSTER
 from fastpaxos_live.testing import Cell, Connection, request, wait_until
 
 from ..load import generator, writes
+from ..load.errors import LoadError
 from ..load.measuring import Steps
-from ..load.redis_benchmark import KEYS, VALUE_BYTES, LoadError
+from ..load.redis_benchmark import KEYS, VALUE_BYTES
 from ..report import kinds, results
 from ..report.results import Row
 from ..report.tables import Parts, Printer, Table

@@ -16,9 +16,10 @@ from rich.console import Console
 from fastpaxos_live.testing import HOST, PROGRAM, Cell, Connection, connect, free_ports, wait_until
 
 from ..load import redis_benchmark, writes
+from ..load.errors import LoadError
 from ..load.measuring import Steps
 from ..load.process_counts import processor_ns
-from ..load.redis_benchmark import LoadError, Shape
+from ..load.redis_benchmark import Shape
 from ..report import results
 from ..report.tables import Parts, Printer, Table
 from ..systems import distance, programs

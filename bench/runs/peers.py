@@ -14,9 +14,9 @@ from rich.console import Console
 from fastpaxos_live.testing import connect, request
 
 from ..load import bullmq, generator, redis_benchmark, writes
-from ..load.errors import through_failovers
+from ..load.errors import LoadError, through_failovers
 from ..load.measuring import Steps, medians, steady
-from ..load.redis_benchmark import LoadError, Shape, _SetupError
+from ..load.redis_benchmark import Shape, _SetupError
 from ..report import kinds, machine, results
 from ..report.intervals import _deviation_text
 from ..report.tables import Parts, Printer, Table, _rounds_text, print_notes

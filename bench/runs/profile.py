@@ -26,14 +26,12 @@ from fastpaxos_live.ops.profile.measure import is_master, measure, summary, work
 from fastpaxos_live.ops.profile.sampling import Sampled, Sampler
 
 from ..load import driver, generator
-from ..load.errors import is_of_failover
+from ..load.errors import LoadError, is_of_failover
 from ..load.measuring import Steps
-from ..load.redis_benchmark import LoadError
 from ..load.workload import Workload
 from ..report import machine, results
-from ..report.printed import from_rich
 from ..report.results import Row
-from ..report.tables import Parts, Table, print_parts
+from ..report.tables import Parts, Table, from_rich, print_parts
 from ..systems import distance, patient
 from ..systems.guest import RunningCell, Visit
 from ..systems.swept import SweptCell

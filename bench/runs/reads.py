@@ -9,9 +9,10 @@ from rich.console import Console
 from fastpaxos_live.testing import Cell, wait_until
 
 from ..load import generator, redis_benchmark
+from ..load.errors import LoadError
 from ..load.generator import Load
 from ..load.measuring import Steps, medians
-from ..load.redis_benchmark import LoadError, Shape
+from ..load.redis_benchmark import Shape
 from ..report import results
 from ..report.tables import Parts, Printer
 from ..systems import distance

@@ -19,7 +19,7 @@ from fastpaxos_live.ops.archive.objects import Kind, encode
 from fastpaxos_live.ops.archive.reading import generations_at
 from fastpaxos_live.testing import HOST, PROGRAM, Cell, Connection, request, wait_until
 
-from ..load.redis_benchmark import LoadError
+from ..load.errors import LoadError
 
 DELAY_S = 0.03  # of each request
 PAGE_NAMES = 1000  # of a listing, as at S3

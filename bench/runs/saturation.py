@@ -10,16 +10,15 @@ from typing import Any
 
 from rich.console import Console
 
+from ..load.errors import LoadError
 from ..load.measuring import Steps
-from ..load.redis_benchmark import LoadError, Shape
+from ..load.redis_benchmark import Shape
 from ..report import results
 from ..report.tables import Parts, Printer, Table
 from ..systems import distance, programs
 from ..systems.contestants import SHIPPED, master_port, redis_server
 from . import many_cores
 from .bursts import BURSTS, KEYS_PER_MEMBER, VALUE, Case, draw_bursts, fill, pid_of, times_us
-from .bursts import FILL_DEPTH as FILL_DEPTH
-from .bursts import FILL_ITEMS as FILL_ITEMS
 
 KEYS = 5_000_000
 _SINGLY = Shape(500, 1)

@@ -13,9 +13,10 @@ from fastpaxos_live.server.sockets import raise_file_limit
 from fastpaxos_live.testing import Cell
 
 from ..load import generator, writes
+from ..load.errors import LoadError
 from ..load.generator import Load
 from ..load.measuring import Steps, medians, steady
-from ..load.redis_benchmark import LoadError, Shape
+from ..load.redis_benchmark import Shape
 from ..report import results
 from ..report.results import Row
 from ..report.tables import Parts, Printer, Table, _rounds_text

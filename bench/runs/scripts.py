@@ -8,8 +8,9 @@ from rich.console import Console
 from fastpaxos_live.testing import connect
 
 from ..load import redis_benchmark
+from ..load.errors import LoadError
 from ..load.measuring import Steps
-from ..load.redis_benchmark import LoadError, Shape
+from ..load.redis_benchmark import Shape
 from ..report import results
 from ..report.tables import Parts, Printer
 from .beside import RATIO, SHARED, cell_and_redis, contest, counted_turns

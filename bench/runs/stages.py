@@ -11,8 +11,9 @@ from fastpaxos_live.ops.profile.labels import stage_label
 from fastpaxos_live.ops.profile.measure import loaded_cell, measure
 from fastpaxos_live.server.edge.stages import DOES
 
+from ..load.errors import LoadError
 from ..load.measuring import Steps
-from ..load.redis_benchmark import LoadError, Shape
+from ..load.redis_benchmark import Shape
 from ..report import results
 from ..report.tables import Parts, Printer, Table, _pieces
 

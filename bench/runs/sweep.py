@@ -21,7 +21,7 @@ from ..report import advice, choice, intervals, results, sweep_text
 from ..systems import distance, patient
 from ..systems.contestants import CORES, REPLICAS
 from ..systems.guest import RunningCell, Visit
-from . import rates, turns, windows
+from . import rates, turns
 from .grid import BASE, DEFAULT, Grid, Load, Setting
 from .turns import Point, Table
 from .windows import TunedCell, Windows, setting_of, values_of
@@ -40,15 +40,7 @@ BINDING = 2  # a limit of more than so many times the usual batch cuts none
 WINDOWS_OF_POINT = 6  # for which the time of a quick sweep must suffice, if its windows are extended
 LEASE = patient.LEASE
 
-# Programs may import these from here.
-KEPT_SHARE = rates.KEPT_SHARE
-ROUNDS_MIN = turns.ROUNDS_MIN
-COUNTED = turns.COUNTED
-WARM_UP_S = windows.WARM_UP_S
-WIDE_COLUMNS = sweep_text.WIDE_COLUMNS
-new_cell = windows.new_cell
-show = sweep_text.show
-tables = sweep_text.tables
+show, tables = sweep_text.show, sweep_text.tables  # `parts_of` looks for the tables here
 
 
 @dataclass(frozen=True)
@@ -97,7 +89,7 @@ class _Sweep:
         self.tables += tables
         seconds = max(self.seconds, *(table.least_s for table in tables))
         policies = {point.setting.fsync: turns.window_s(point.setting, seconds) for point in tables[0].points}
-        offers_s = sum(one + 4 * WARM_UP_S for one in policies.values())
+        offers_s = sum(one + 4 * windows.WARM_UP_S for one in policies.values())
         offers_s *= has_offers * len(RATE_SHARES) * min(self.rounds, RATE_ROUNDS)
         long_s = has_aim * sum(2 * rates.long_s(one) for one in policies.values())
         step.expect(self.rounds * points)

@@ -35,7 +35,6 @@ FILL_SHARE = 0.4  # of `limit_s`, after which a database stays as it is: on a bu
 # As in the paper, nearly every write creates a key. Large values reuse keys, which bounds the memory of a cell.
 KEYS_MAX = 10_000_000
 KEYS_BYTES = 64 << 20
-BOTH_WAYS = (("to_paper", 1), ("of_paper", 4))  # kept for programs that import it
 SNAPSHOTS = 9  # begun in each round, for two pairs of windows with and without each
 SHORT = 16  # parts of a window: the load goes on in such parts until a cancelled snapshot is gone
 SNAPSHOT_TARGET = 0.95  # least throughput with snapshots, relative to that without

@@ -16,9 +16,10 @@ from fastpaxos_live.testing import Cell, wait_until
 from fastpaxos_live.text import parse_address
 
 from ..load import build, pauses, real
+from ..load.errors import LoadError
 from ..load.generator import Measured
 from ..load.program import Program, counted
-from ..load.redis_benchmark import LoadError, _SetupError
+from ..load.redis_benchmark import _SetupError
 from ..load.workload import Workload
 from ..systems import distance, patient
 from ..systems.contestants import CORES, REPLICAS

@@ -7,7 +7,7 @@ from pathlib import Path
 
 from fastpaxos_live.testing import LONG_LEASE, PROGRAM, Cell, _inherited
 
-from ..load.redis_benchmark import LoadError
+from ..load.errors import LoadError
 from .contestants import SHIPPED
 
 

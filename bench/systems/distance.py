@@ -15,7 +15,8 @@ from typing import Any
 
 from fastpaxos_live.testing import HOST, Cell, free_ports, listens, wait_until
 
-from ..load.redis_benchmark import LoadError, Shape
+from ..load.errors import LoadError
+from ..load.redis_benchmark import Shape
 from ..report.results import Facts
 from .relay import LinkedCell
 

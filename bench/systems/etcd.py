@@ -20,8 +20,9 @@ import numpy as np
 
 from fastpaxos_live.testing import HOST, free_ports, wait_until
 
+from ..load.errors import LoadError
 from ..load.measuring import steady
-from ..load.redis_benchmark import LIMIT_S, TIMEOUT_FACTOR, LoadError
+from ..load.redis_benchmark import LIMIT_S, TIMEOUT_FACTOR
 from . import distance, hardware, programs, sync_filter
 from .contestants import REPLICAS, Peer, Workload, process, timed
 from .programs import Program

@@ -21,7 +21,8 @@ from fastpaxos_live.ops.settings import rows_of
 from fastpaxos_live.spec.levels import LEVEL_TRIALS
 from fastpaxos_live.text import escape, parse_address
 
-from ..load.redis_benchmark import LoadError, _SetupError
+from ..load.errors import LoadError
+from ..load.redis_benchmark import _SetupError
 from .policies import MARKED, fsync_of, policy_of
 from .swept import SweptCell
 

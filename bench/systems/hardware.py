@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 
 from ..load import build
-from ..load.redis_benchmark import LoadError
+from ..load.errors import LoadError
 
 LIBRARY, VARIABLE = "own_disk", "FPL_SYNC_US"
 # A real sync of a pipe fails, so this also shows whether the library is loaded.

@@ -1,6 +1,6 @@
 """The policies that a sweep compares: those of `fsync`, and `always+mark`, which is "always" with `sync_mark`."""
 
-from fastpaxos_live.config.cell import FsyncPolicy, parse_fsync
+from fastpaxos_live.config.fsync import FsyncPolicy, parse_fsync
 
 MARKED = "always+mark"
 

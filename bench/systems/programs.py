@@ -6,7 +6,7 @@ import shutil
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from ..load.redis_benchmark import LoadError
+from ..load.errors import LoadError
 from ..report.machine import first_line
 
 

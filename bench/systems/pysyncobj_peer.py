@@ -12,8 +12,9 @@ from typing import Any
 from fastpaxos_live.testing import HOST, free_ports, wait_until
 
 from .. import places
+from ..load.errors import LoadError
 from ..load.measuring import steady
-from ..load.redis_benchmark import LIMIT_S, TIMEOUT_FACTOR, LoadError
+from ..load.redis_benchmark import LIMIT_S, TIMEOUT_FACTOR
 from .contestants import REPLICAS, Peer, Workload
 
 VALUE_BYTES_MAX = 4096  # it has no fewer keys for larger values

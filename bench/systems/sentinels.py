@@ -13,7 +13,7 @@ from .partition import Network
 
 NAME = "mymaster"
 MISSING = "Valkey is not installed (conda-forge: valkey-server; or --valkey PATH)"
-DOWN_AFTER_MS = Lease().patience_ms  # as long as a cell bears a master's silence; Valkey's default is 30 s
+DOWN_AFTER_MS = Lease().election_timeout_ms  # as long as a cell bears a master's silence; Valkey's default is 30 s
 FAILOVER_TIMEOUT_MS = 3000  # twice this passes before a Sentinel tries again; the default is 3 minutes
 SETTINGS = (
     f"2 replicas, 3 Sentinels, appendfsync always, down-after-milliseconds {DOWN_AFTER_MS}, "

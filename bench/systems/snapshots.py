@@ -15,7 +15,7 @@ from redis import ResponseError
 from fastpaxos_live.disk.files import OBSOLETE, UNFINISHED
 from fastpaxos_live.testing import Cell, wait_until
 
-from ..load.redis_benchmark import LoadError
+from ..load.errors import LoadError
 
 LIMIT_S = 1800.0  # for one snapshot
 POLL_S = 0.2  # for its end: looking more often takes time from the clients, in the windows with snapshots only

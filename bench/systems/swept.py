@@ -17,9 +17,9 @@ from fastpaxos_live.text import Address, escape
 
 from ..load import generator
 from ..load.driver import Driver, Server
-from ..load.errors import is_of_failover
+from ..load.errors import LoadError, is_of_failover
 from ..load.generator import Measured
-from ..load.redis_benchmark import LoadError, _SetupError
+from ..load.redis_benchmark import _SetupError
 from ..load.workload import Workload
 from . import patient
 

@@ -11,9 +11,10 @@ from pathlib import Path
 from fastpaxos_live.testing import HOST, free_ports, wait_until
 
 from ..load import generator
+from ..load.errors import LoadError
 from ..load.generator import Load
 from ..load.measuring import steady
-from ..load.redis_benchmark import LoadError, Shape
+from ..load.redis_benchmark import Shape
 from .contestants import REPLICAS, Peer, Workload, process, timed
 
 JAR = Path("/usr/share/java/zookeeper.jar")

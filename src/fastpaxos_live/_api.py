@@ -773,15 +773,6 @@ class LogInterface(Protocol):
     def drain_rows(self) -> list[Transition]:
         """Return the rows taken since the last call, at most the last 4096, without those of a replay."""
 
-    # --- the names that earlier releases have for `incarnation`, `log_divergence` and `lease_duration_*`
-    def life(self) -> int: ...
-    def other_history(self) -> Divergence: ...
-    def span_wanted(self) -> int: ...
-    def span_kept(self, span_us: int) -> None: ...
-
-
-Face = LogInterface  # the name of earlier releases
-
 
 class LogMember(LogInterface, Protocol):
     """A log for applications other than the store (PML figure 2).

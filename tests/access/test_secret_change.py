@@ -11,8 +11,9 @@ from tests.kit.counting import counting
 from tests.server.test_handshake import NONCES, talk
 
 from fastpaxos_live.client import Client
-from fastpaxos_live.config.cell import ConfigError, FsyncPolicy, cell_terms, parse_config, replica_config
+from fastpaxos_live.config.cell import ConfigError, cell_terms, parse_config, replica_config
 from fastpaxos_live.config.environment import load_settings
+from fastpaxos_live.config.fsync import FsyncPolicy
 from fastpaxos_live.config.secret import cell_secret, read_secret
 from fastpaxos_live.ops.local.cell import config_text
 from fastpaxos_live.ops.setup.secret import Step, after_step

@@ -7,7 +7,8 @@ from pathlib import Path
 from zipfile import ZipFile
 
 import pytest
-from bench.load.redis_benchmark import LoadError, Shape
+from bench.load.errors import LoadError
+from bench.load.redis_benchmark import Shape
 from bench.runs import against
 from bench.runs.against import asked, interval, row, slower
 from bench.systems import builds, commits

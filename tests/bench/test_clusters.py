@@ -6,7 +6,7 @@ from dataclasses import replace
 import pytest
 from bench.__main__ import app
 from bench.load import generator, traffic
-from bench.load.redis_benchmark import LoadError
+from bench.load.errors import LoadError
 from bench.runs import cost, cost_core
 from redis.crc import key_slot
 from tests.bench.test_commands import result_of

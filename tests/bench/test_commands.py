@@ -13,7 +13,8 @@ import pytest
 import typer
 from bench.cli.running import run
 from bench.cli.systems import Beside
-from bench.load.redis_benchmark import LoadError, Shape
+from bench.load.errors import LoadError
+from bench.load.redis_benchmark import Shape
 from bench.report import markdown, results
 from bench.report.tables import Table, parts_of
 from bench.runs import churn, duels, failover, hotpath, latency, load, many_cores, peers, scale, workloads

@@ -3,9 +3,10 @@
 import numpy as np
 import pytest
 from bench.load import build, writes
+from bench.load.errors import LoadError
 from bench.load.generator import Load, Measured, joined
 from bench.load.measuring import steady
-from bench.load.redis_benchmark import LoadError, Shape
+from bench.load.redis_benchmark import Shape
 from bench.report import paper
 from bench.runs import floor, scale, snapshot
 from bench.systems.snapshots import ENDED, Snapshot, Snapshots

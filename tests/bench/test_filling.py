@@ -4,7 +4,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from bench.load import redis_benchmark, writes
-from bench.load.redis_benchmark import LoadError
+from bench.load.errors import LoadError
 from bench.runs import collections
 from tests.kit.programs import require_tool
 

@@ -11,8 +11,9 @@ from pathlib import Path
 import numpy as np
 import pytest
 from bench.load import build, generator
+from bench.load.errors import LoadError
 from bench.load.generator import Load, Measured, measure
-from bench.load.redis_benchmark import LoadError, Shape
+from bench.load.redis_benchmark import Shape
 
 ONE = Shape(1, 1)
 STALL_S = 0.2

@@ -276,7 +276,6 @@ def test_the_manual_and_the_report_get_the_table_that_a_command_prints(tmp_path)
     results.save(results.result("commits", facts, settings, [row]), tmp_path)
     results.save(results.result("tls", facts, {}, [{"of another release": 77}]), tmp_path)
     assert "| SET | 1.50 |" in markdown.make([tmp_path], tmp_path)["commits"]
-    assert markdown.make([tmp_path], tmp_path, docs.SHOWS) == markdown.make([tmp_path], tmp_path)
     assert not run("report", tmp_path, "--out", tmp_path)
     page = (tmp_path / "report.html").read_text()
     assert "mean wait, in commits" in page and "of another release" in page

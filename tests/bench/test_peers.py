@@ -9,7 +9,8 @@ from pathlib import Path
 import numpy as np
 import pytest
 from bench.load import generator
-from bench.load.redis_benchmark import LoadError, Shape
+from bench.load.errors import LoadError
+from bench.load.redis_benchmark import Shape
 from bench.report import headlines, markdown, results
 from bench.report.report import ReportError
 from bench.runs import peers, workloads

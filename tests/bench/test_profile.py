@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 from bench.__main__ import app
-from bench.load.redis_benchmark import LoadError
+from bench.load.errors import LoadError
 from bench.runs import profile as profile_run
 from bench.runs.grid import row_name
 

@@ -11,7 +11,7 @@ from contextlib import ExitStack
 
 import pytest
 from bench.__main__ import app
-from bench.load.redis_benchmark import LoadError
+from bench.load.errors import LoadError
 from bench.load.workload import plain
 from bench.report import results
 from bench.report.kinds import advice_sentences

@@ -12,8 +12,9 @@ import pytest
 from bench.__main__ import app
 from bench.load import driver, generator, workload_file
 from bench.load.driver import Driver, Server
+from bench.load.errors import LoadError
 from bench.load.presets import PRESETS
-from bench.load.redis_benchmark import LoadError, Shape
+from bench.load.redis_benchmark import Shape
 from bench.load.workload import Request, Workload, encode
 from bench.load.workload_file import parse_command
 from bench.systems import clusters

@@ -82,7 +82,7 @@ class Heard:
     @property
     def most_s(self) -> float:
         """Half of the election timeout: the longest gap allowed, and the longest part of a gap that can be excused."""
-        return max(self.lease.patience_ms, self.lease.replica_ms) / 2000
+        return max(self.lease.election_timeout_ms, self.lease.replica_ms) / 2000
 
     def masters(self) -> list[int]:
         """Return the senders of heartbeats in order, without repetitions."""
@@ -91,7 +91,7 @@ class Heard:
 
     def judge(self, phase: Phase) -> None:
         """Compute the gaps of a phase, and for how long the machine was stalled."""
-        least_s = self.lease.beat_ms / 1000
+        least_s = self.lease.heartbeat_ms / 1000
         stalls = [
             (max(phase.began, since), min(phase.ended, till))
             for since, till in self.stalls

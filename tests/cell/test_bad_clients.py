@@ -280,7 +280,7 @@ def test_garbage_on_the_peer_port(cell: Cell) -> None:
 
 
 ABSURD = [
-    frame_encode(CELL_ID, HEARTBEAT, 1, 1, number=1 << 60, instance=1 << 40, mark=1 << 40),
+    frame_encode(CELL_ID, HEARTBEAT, 1, 1, number=1 << 60, instance=1 << 40, commit=1 << 40),
     frame_encode(CELL_ID, PROPOSE, 1, 1, number=(1 << 64) - 1),
 ]
 

@@ -15,7 +15,7 @@ from fastpaxos_live.spec.limits import REQUEST_KEYS_MAX
 from fastpaxos_live.spec.operations import COST_MAX
 from fastpaxos_live.testing import Cell, Connection, request
 
-ELECTION_TIMEOUT_S = Lease().patience_ms / 1000  # of silence, after which another replica runs for election
+ELECTION_TIMEOUT_S = Lease().election_timeout_ms / 1000  # of silence, after which another replica runs for election
 
 
 def longest_turn(case: Case) -> float:

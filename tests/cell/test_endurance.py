@@ -6,8 +6,9 @@ from pathlib import Path
 import pytest
 from bench.systems.contestants import SHIPPED
 
+from fastpaxos_live.disk.names import snapshot_instance
 from fastpaxos_live.disk.segments import file_number
-from fastpaxos_live.disk.snapshots import KEPT, snapshot_instance
+from fastpaxos_live.disk.snapshots import KEPT
 from fastpaxos_live.testing import Cell, Connection, request, wait_until
 
 BLOCK = 2000  # writes that are sent at once

@@ -51,8 +51,8 @@ def test_a_sole_founder_grows_only_once_its_file_lists_others(
         capsys.readouterr()
         code = run(["doctor", "--json", f"{HOST}:{cell.ports[1]}"])
         found = [each for each in json.loads(capsys.readouterr().out)["checks"] if each["name"] == "founding"]
-        assert not found or code and found[0]["result"] == "failed"
-        return found
+        assert not found[0]["findings"] or code and found[0]["result"] == "failed"
+        return [each for each in found if each["findings"]]
 
     with Cell(tmp_path, replicas=1, env={1: AS_A_SERVICE}) as cell:
         cell.join(2)

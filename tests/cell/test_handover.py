@@ -14,7 +14,7 @@ from fastpaxos_live.client import Client
 from fastpaxos_live.embed import Log
 from fastpaxos_live.testing import HOST, Cell, Connection, connect, free_ports, request, wait_until
 
-LEASE = {"replica_ms": 2000, "patience_ms": 6000}  # no election but those that the test causes
+LEASE = {"replica_ms": 2000, "election_timeout_ms": 6000}  # no election but those that the test causes
 DEPTH = 500
 
 

@@ -76,7 +76,7 @@ def test_heartbeats_are_found_in_any_pieces() -> None:
         assert [sender for _, sender in noted] == [2, 2]
 
 
-BEAT_S, MOST_S = Lease().beat_ms / 1000, Lease().patience_ms / 2000
+BEAT_S, MOST_S = Lease().heartbeat_ms / 1000, Lease().election_timeout_ms / 2000
 BEATS = [1.0, 1.1, 1.2, 1.3, 1.6, 1.7, 1.8, 1.9, 2.0]  # 0.3 s without one
 
 

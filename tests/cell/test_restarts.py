@@ -203,7 +203,8 @@ def test_the_watcher_of_process_1_of_a_container_reports_its_death(tmp_path: Pat
 def test_a_program_that_runs_a_replica_is_not_run_twice(tmp_path: Path) -> None:
     cell = Cell(tmp_path, replicas=1)
     program = (
-        "from pathlib import Path; from fastpaxos_live.server import config, main\n"
+        "from pathlib import Path; from fastpaxos_live.server import main\n"
+        "from fastpaxos_live.config import cell as config\n"
         "main.run(config.load_config(Path('cell.toml')), 'r1', new=True, core='cython')")
     with serving(cell, [sys.executable, "-c", program]) as process:
         corrupt(cell, process.pid)

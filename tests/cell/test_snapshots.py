@@ -11,8 +11,9 @@ from bench.systems.disks import FOREVER_MS, SNAPSHOTS, Call, Disks, Fault
 
 from fastpaxos_live.cli.application import run
 from fastpaxos_live.disk.files import OBSOLETE, UNFINISHED
+from fastpaxos_live.disk.names import snapshot_instance
 from fastpaxos_live.disk.segments import file_name, file_number
-from fastpaxos_live.disk.snapshots import KEPT, snapshot_instance, snapshot_name
+from fastpaxos_live.disk.snapshots import KEPT, snapshot_name
 from fastpaxos_live.host.exits import AGAIN
 from fastpaxos_live.host.limits import HostLimits
 from fastpaxos_live.spec.limits import SLOTS

@@ -19,7 +19,7 @@ from fastpaxos_live.spec.limits import SLOTS
 from fastpaxos_live.testing import HOST, LONG_LEASE, Cell, Closed, Connection, listens, request, wait_until
 
 STOPPING = b"-TRYAGAIN this replica is stopping, nothing was done"
-LEASE = {"replica_ms": 1000, "patience_ms": 3000}  # no election but those that the test causes
+LEASE = {"replica_ms": 1000, "election_timeout_ms": 3000}  # no election but those that the test causes
 BATCH = 8
 
 

@@ -19,7 +19,7 @@ from tests.kit.programs import assert_one_line, command, run
 from tests.kit.terminal import Terminal
 from tests.releases.interface import called
 
-from fastpaxos_live.ops.local.cell import ADMIN_OFFSET, PEER_OFFSET
+from fastpaxos_live.config.layout import ADMIN_OFFSET, PEER_OFFSET
 from fastpaxos_live.ops.local.supervisor import REFRESH_S
 from fastpaxos_live.testing import HOST, WAIT_S, Cell, Connection, connect, free_ports, listens, wait_until
 

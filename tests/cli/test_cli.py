@@ -9,7 +9,8 @@ import pytest
 
 from fastpaxos_live import __version__
 from fastpaxos_live.cli.application import COMMANDS, run
-from fastpaxos_live.config.cell import FsyncPolicy, load_config
+from fastpaxos_live.config.cell import load_config
+from fastpaxos_live.config.fsync import FsyncPolicy
 from fastpaxos_live.ops.local.cell import CONFIG, DRAFT, config_text, create_cell, lock_directory, open_cell
 from fastpaxos_live.testing import HOST, free_ports
 

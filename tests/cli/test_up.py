@@ -13,11 +13,13 @@ import pytest
 from xxhash import xxh64_hexdigest
 
 import fastpaxos_live.cli  # noqa: F401 -- it has the lines of operations printed
-from fastpaxos_live.config.cell import CellConfig, FsyncPolicy, load_config
+from fastpaxos_live.config.cell import CellConfig, load_config
+from fastpaxos_live.config.fsync import FsyncPolicy
+from fastpaxos_live.config.layout import ADMIN_OFFSET, PEER_OFFSET
 from fastpaxos_live.config.secret import read_secret
 from fastpaxos_live.host.exits import STAY_DOWN
 from fastpaxos_live.ops.errors import CommandFailed
-from fastpaxos_live.ops.local.cell import ADMIN_OFFSET, CONFIG, DRAFT, PEER_OFFSET, lock_directory, open_cell
+from fastpaxos_live.ops.local.cell import CONFIG, DRAFT, lock_directory, open_cell
 from fastpaxos_live.ops.local.child import STABLE_S, Child, message_of, signal_name
 from fastpaxos_live.testing import free_ports, wait_until
 
@@ -181,7 +183,7 @@ def test_a_replica_ends_if_up_was_killed_just_after_its_start(tmp_path: Path) ->
     program = f"""if True:
         import os
         from pathlib import Path
-        from fastpaxos_live.cli.up import Child
+        from fastpaxos_live.ops.local.child import Child
         Child(Path({str(tmp_path / CONFIG)!r}), "r1", Path({str(tmp_path)!r}), None).start()
         os.kill(os.getpid(), 9)
     """

@@ -11,8 +11,9 @@ import redis
 from redis.exceptions import MovedError
 
 from fastpaxos_live._keys import text_of
-from fastpaxos_live.client import AsyncClient, Client, joined
+from fastpaxos_live.client import AsyncClient, Client
 from fastpaxos_live.client import cell as module
+from fastpaxos_live.client.pipelines import _request
 from fastpaxos_live.client.replicas import Use
 
 
@@ -297,8 +298,8 @@ def test_a_pipeline_asks_for_no_keys() -> None:
 
 
 def test_a_pipeline_splits_commands_as_well() -> None:
-    commands = [(("INCR n",), {}), (("GET", "a b"), {})]
-    assert joined(commands) == ["FPL.MULTIOP", "THEN", 2, "INCR", "n", "THEN", 2, "GET", "a b"]
+    words = [word.decode() if isinstance(word, bytes) else word for word in _request([("INCR n",), ("GET", "a b")])]
+    assert words == ["FPL.MULTIOP", "THEN", 2, "INCR", "n", "THEN", 2, "GET", "a b"]
 
 
 def test_a_process_uses_and_ends_only_its_own_sessions(monkeypatch: pytest.MonkeyPatch) -> None:

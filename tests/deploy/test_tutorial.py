@@ -15,7 +15,7 @@ from tests.deploy.files import blocks, steps
 from tests.kit import ROOT
 from tests.kit.programs import require_tool
 
-from fastpaxos_live.ops.local.cell import ADMIN_OFFSET, PEER_OFFSET
+from fastpaxos_live.config.layout import ADMIN_OFFSET, PEER_OFFSET
 from fastpaxos_live.testing import LONG_LEASE, WAIT_S, Cell, connect, free_ports, listens, wait_until
 
 PAGE = "start/tutorial.md"

@@ -26,7 +26,7 @@ from fastpaxos_live.disk.storage import Storage
 from fastpaxos_live.ops.backup.recover import later_generation
 from fastpaxos_live.ops.errors import CommandFailed
 from fastpaxos_live.ops.local.cell import open_cell
-from fastpaxos_live.peers.notes import is_restored
+from fastpaxos_live.peers.lineage import is_restored
 from fastpaxos_live.server import files
 from fastpaxos_live.server.files import OsDirectory, warn_of_copy_on_write
 from fastpaxos_live.sim.cell.disk import Disk

@@ -33,7 +33,7 @@ def members_after(old, new, *, named=True, sealed=True):
         data_dir = open_data_dir(disk, ME, new=False, replicas=new, fsync="always", disk_id=5)
         settings = config(1, new, segment_bytes=SEGMENT, disk_id=11, texts=texts(new), cell_id=CELL_ID)
         replica = start_up(data_dir, "boot", lambda _, settings=settings: _core.Replica(settings)).replica
-        assert not data_dir.lost and replica.life()
+        assert not data_dir.lost and replica.incarnation()
         found.add((replica.highest(), sum(not member.out for member in members_decode(replica.members()))))
     ((_, members),) = found
     return members

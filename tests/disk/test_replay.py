@@ -103,7 +103,7 @@ def test_a_cell_that_begins_with_an_earlier_state(lived: tuple[str, Disk, dict[i
         start = start_up(data_dir, "boot", lambda _, mine=settings: core.Replica(mine), load=load_snapshot)
         assert not data_dir.lost and start.snapshot == instance
         replica = start.replica
-        assert replica.life() and replica.highest() == instance + 1
+        assert replica.incarnation() and replica.highest() == instance + 1
         assert state_of(replica) == states[instance][0]
         assert replica.glance()[3] >= 1 << 30
 

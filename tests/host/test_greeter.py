@@ -6,7 +6,8 @@ from tests.kit.hand import CELL_ID, config
 from fastpaxos_live import _core
 from fastpaxos_live.codec.frames import Member, members_encode
 from fastpaxos_live.peers.handshake import LEVEL_1_TERMS, Greeter, Hello, Refused, Terms, hello_frame
-from fastpaxos_live.peers.notes import RANDOM_BITS, Forgotten, Notes, Past
+from fastpaxos_live.peers.lineage import RANDOM_BITS
+from fastpaxos_live.peers.notes import Forgotten, Notes, Past
 from fastpaxos_live.sim.cell.handshake import feed_whole
 from fastpaxos_live.spec.formats import FIRST_FOUNDING
 

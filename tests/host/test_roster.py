@@ -9,7 +9,8 @@ from fastpaxos_live.codec.frames import Member, members_encode
 from fastpaxos_live.disk.datadir import Identity, open_data_dir
 from fastpaxos_live.host.roster import Roster, _newest, recall
 from fastpaxos_live.peers.handshake import LEVEL_1_TERMS, Greeter, Refused, Terms
-from fastpaxos_live.peers.notes import RANDOM_BITS, Forgotten, Notes, Past
+from fastpaxos_live.peers.lineage import RANDOM_BITS
+from fastpaxos_live.peers.notes import Forgotten, Notes, Past
 from fastpaxos_live.peers.refusals import REFUSALS_MAX, Refusals
 from fastpaxos_live.peers.seats import Membership, Seat, membership_lines, membership_of
 from fastpaxos_live.server.files import OsDirectory

@@ -182,10 +182,9 @@ def setting(row: Setting) -> str:
         values = f"The default is {default}, and the range is {least} to {most}."
         if meta.le >= INT_MAX and row.table == "redis":  # these bounds are only those of a type
             values = f"The default is {default}."
-    former = f"It is also accepted as `{field.name}`." if field.name != key and row.table != "redis" else ""
     tool = "`config set`" if row.use.is_for_operators else "CONFIG"
     in_config = f"{tool} calls it `{row.name}`." if row.name not in ("", key) else ""
-    return f"#### `{key}`\n\n" + paragraph(f"{meta.description} {values} {former} {in_config}")
+    return f"#### `{key}`\n\n" + paragraph(f"{meta.description} {values} {in_config}")
 
 
 def settings() -> str:
@@ -209,7 +208,7 @@ def info() -> str:
         found: dict[str, tuple[list[str], list[str]]] = {}
         for field in section.fields:
             names, metrics = found.setdefault(field.description, ([], []))
-            names.append(f"`{field.name}`" + (f" (also `{field.alias}`)" if field.alias else ""))
+            names.append(f"`{field.name}`")
             exported = [field.metric, *(f"{each.name}{{{','.join(each.labels)}}}" for each in field.series)]
             metrics += [f"`{name}`" for name in exported if name]
         items = ""

@@ -2,7 +2,6 @@
 
 import re
 import textwrap
-import tomllib
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -62,13 +61,6 @@ def test_links_have_targets(path: Path) -> None:
         assert not anchor or anchor in anchors(TEXTS[target]), f"{file}#{anchor}"
 
 
-def test_redirects_have_targets() -> None:
-    for old, new in tomllib.loads((ROOT / "tools/manual.toml").read_text())["moved"].items():
-        file, _, anchor = new.partition("#")
-        assert not (ROOT / "docs" / old.partition("#")[0]).exists(), old
-        assert anchor in {"", *anchors(page(f"docs/{file}"))}, new
-
-
 def test_named_files_exist() -> None:
     names = found(r"`((?!build/)\w+/(?:\w+/)*(?:\w+\.(?:py|pyx|pxi))?)`", MANUAL)
     bases = (ROOT, PACKAGE, PACKAGE / "core")
@@ -105,7 +97,7 @@ def test_the_reference_has_each_benchmark_and_no_python_object() -> None:
 
 def test_make_targets_are_documented() -> None:
     assert set(found(r"(?:`|\$ )make ([\w-]+)", MANUAL)) <= set(TARGETS)
-    assert set(TARGETS) - {"manners"} <= set(found(r"`make ([\w-]+)", page("CONTRIBUTING.md")))  # now `compat`
+    assert set(TARGETS) <= set(found(r"`make ([\w-]+)", page("CONTRIBUTING.md")))
 
 
 def test_named_settings_exist() -> None:

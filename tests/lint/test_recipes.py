@@ -89,7 +89,7 @@ assert [cell.rows(other, "election.greeted") for other in cell.others(master)] =
         ),
         """
 from fastpaxos_live._reference import Replica
-from fastpaxos_live.server.config import parse_config, replica_config
+from fastpaxos_live.config.cell import parse_config, replica_config
 from pathlib import Path
 text = '[cell]\\nname = "c"\\nid = 1\\n[limits]\\ntoy_ms = 7\\n[[replica]]\\nname = "r1"\\n'
 text += 'client = "127.0.0.1:1"\\npeer = "127.0.0.1:2"\\nadmin = "127.0.0.1:3"\\ndata = "d"\\n'

@@ -106,32 +106,6 @@ IN_CODE = tuple(
     for one in part.MUTANTS)
 AROUND = tuple(one for one in IN_CODE if one.name not in SCENARIO_OF)
 
-# Names that bugs had in a release: `sim --mutant` takes them, too.
-FORMER_NAMES = {
-    "promise not durable before it is told": "promise sent before it is durable",
-    "own promise told before it is durable": "own promise sent before it is durable",
-    "send held reads when the mastership ends": "replies without a lease leave at the end",
-    "take another's batch for the own one": "take another replica's batch for its own",
-    "tell of a failed batch before what is in flight": "report a failed batch before the requests in flight",
-    "answer a read behind a write at once": "a read overtakes those that batches owe",
-    "count what was accepted below an entry as chosen on replay":
-        "count entries accepted below an entry as chosen on replay",
-    "forward while own replies are outstanding": "a request is passed on while batches owe replies",
-    "expire keys by the own clock": "expire keys by each replica's clock",
-    "proposes below a reported chosen mark": "proposes below a reported commit index",
-    "a newer mark commits an older number's entry": "a newer commit index commits an older number's entry",
-    "a grant ignores the span": "a grant ignores the lease duration",
-    "a longer span is granted before it is durable": "a longer lease is granted before its duration is durable",
-    "forget at a start what earlier lives granted": "forget the leases granted before a restart",
-    "compare histories of different lengths": "compare log hashes at different instances",
-    "go on with another state than a majority": "go on after a state divergence",
-    "call unknown what found the channel full": "report an unknown outcome for a request that was never sent",
-    "begin the log after an entry that is needed": "compact a log entry that is needed",
-    "begin the log where a later snapshot needs it": "compact the log beyond its snapshot",
-    "fall back to a state before the log begins": "fall back to a state before the first index",
-    "begin the log after a record whose successor is not durable": "compact a record whose replacement is not durable",
-}  # fmt: skip
-
 ALL = (
     *(
         Mutant(
@@ -149,4 +123,3 @@ ALL = (
 PLANTED = tuple(mutant for mutant in ALL if mutant.name not in SCENARIO_OF)  # the simulator must find these
 
 BY_NAME = {mutant.name: mutant for mutant in ALL}
-BY_NAME |= {former: BY_NAME[name] for former, name in FORMER_NAMES.items()}

@@ -21,7 +21,7 @@ from bench.systems import builds
 from tests.kit import ROOT
 from tests.releases import test_rolling_upgrade as rolling
 
-from fastpaxos_live.ops.local.cell import ADMIN_OFFSET, PEER_OFFSET
+from fastpaxos_live.config.layout import ADMIN_OFFSET, PEER_OFFSET
 from fastpaxos_live.testing import connect, free_ports
 
 pytestmark = pytest.mark.long

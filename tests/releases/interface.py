@@ -139,8 +139,8 @@ def _choices(annotation):
 def settings():
     """Yield the keys of a cell's file with their defaults, and the variables."""
     for table, kind in (
-        ("cell", config._Cell), ("replica", config._Replica), ("limits", config.Limits), ("lease", config.Lease),
-        ("redis", config.RedisTable),
+        ("cell", config.CellTable), ("replica", config.ReplicaTable), ("limits", config.Limits),
+        ("lease", config.Lease), ("redis", config.RedisTable),
     ):  # fmt: skip
         yield from (f"setting {table}.{key}" for key in kind.__struct_encode_fields__)
         for key, value in zip(kind.__struct_encode_fields__[::-1], kind.__struct_defaults__[::-1], strict=False):

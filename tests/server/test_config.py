@@ -9,16 +9,15 @@ from fastpaxos_live.config.cell import (
     Address,
     CellConfig,
     ConfigError,
-    FsyncPolicy,
     Lease,
     Limits,
     cell_terms,
     load_config,
     parse_address,
-    parse_fsync,
     parse_limits,
     replica_config,
 )
+from fastpaxos_live.config.fsync import FsyncPolicy, parse_fsync
 
 GOOD = """
 [cell]
@@ -304,8 +303,8 @@ def test_files_as_windows_saves_them(tmp_path: Path, encoding: str) -> None:
 def test_sizes_and_durations_with_units(tmp_path: Path) -> None:
     text = ONE.replace("[cell]", '[cell]\nfsync = "interval:1s"')
     cell = load(tmp_path, text + '[limits]\nmemory_bytes_max = "64MB"\npast_s = "3d"\n[lease]\npatience_ms = "1s"')
-    assert (cell.limits.memory_bytes_max, cell.limits.past_s) == (64 << 20, 259_200)
-    assert (cell.lease.patience_ms, str(cell.fsync)) == (1000, "interval:1000")
+    assert (cell.limits.memory_bytes_max, cell.limits.retention_s) == (64 << 20, 259_200)
+    assert (cell.lease.election_timeout_ms, str(cell.fsync)) == (1000, "interval:1000")
 
 
 def test_renamed_settings_have_both_names(tmp_path: Path) -> None:
@@ -314,8 +313,8 @@ def test_renamed_settings_have_both_names(tmp_path: Path) -> None:
     new = "retention_s", "retention_log_bytes", "heartbeat_ms", "election_timeout_ms", "election_jitter_ms"
     for keys in (old, new):
         cell = load(tmp_path, text.format(*keys))
-        assert cell.limits == Limits(past_s=1, past_log_bytes=2, undo_s=0)
-        assert cell.lease == Lease(beat_ms=3, patience_ms=4, election_ms=5)
+        assert cell.limits == Limits(retention_s=1, retention_log_bytes=2, undo_s=0)
+        assert cell.lease == Lease(heartbeat_ms=3, election_timeout_ms=4, election_jitter_ms=5)
 
 
 def test_a_replica_with_one_pair_of_brackets(tmp_path: Path) -> None:

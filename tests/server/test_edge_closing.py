@@ -15,7 +15,7 @@ from bench.systems.disks import HANGS, Disks
 from tests.server.test_edge_gone import sockets
 from tests.server.test_io_threads import WAYS
 
-from fastpaxos_live.server.edge.interface import LINGER_S
+from fastpaxos_live.host.lingering import LINGER_S
 from fastpaxos_live.testing import HOST, LONG_LEASE, WAIT_S, Cell, request, wait_until
 
 OPEN = 1000  # requests, whose errors fit into the buffers of each kind of socket

@@ -78,7 +78,7 @@ def test_variables_replace_the_files_values_and_no_others(path: Path) -> None:
         FSYNC="Interval:2s", LIMITS_RETENTION_S="1h", MEMORY_BYTES_MAX="64MiB", DATA="/d$$", READS="QUORUM",
         ALIGN="4096", CORE="cython", CELL_NAME="Other", WINDOW=""))
     assert (str(cell.fsync), cell.reads, cell.align, cell.name) == ("interval:2000", "quorum", 4096, "Other")
-    assert (cell.limits.past_s, cell.limits.memory_bytes_max, cell.limits.window) == (3600, 64 << 20, 4)
+    assert (cell.limits.retention_s, cell.limits.memory_bytes_max, cell.limits.window) == (3600, 64 << 20, 4)
     assert [str(replica.data) for replica in cell.replicas] == ["/a", "/d$"]
     assert (cell.core, cell.bootstrap) == ("python", "all")
 

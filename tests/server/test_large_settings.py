@@ -5,7 +5,8 @@ from pathlib import Path
 import pytest
 from tests.core.replica.test_large_values import solo_with
 
-from fastpaxos_live.config.cell import CellConfig, ConfigError, FsyncPolicy, parse_config
+from fastpaxos_live.config.cell import CellConfig, ConfigError, parse_config
+from fastpaxos_live.config.fsync import FsyncPolicy
 from fastpaxos_live.config.inherited import inherited
 from fastpaxos_live.ops.health.settings import of_large_values
 from fastpaxos_live.ops.local.cell import config_text
@@ -21,8 +22,9 @@ def cell_with(most: int, more: str = "") -> CellConfig:
 
 
 def test_the_default_election_timeout_follows_the_limit() -> None:
-    assert [cell_with(most).lease.patience_ms for most in (32 * MIB, 32 * MIB + 1, 128 * MIB)] == [600, 2000, 2000]
-    assert cell_with(128 * MIB, "[lease]\nelection_timeout_ms = 600").lease.patience_ms == 600
+    sizes = 32 * MIB, 32 * MIB + 1, 128 * MIB
+    assert [cell_with(most).lease.election_timeout_ms for most in sizes] == [600, 2000, 2000]
+    assert cell_with(128 * MIB, "[lease]\nelection_timeout_ms = 600").lease.election_timeout_ms == 600
     with pytest.raises(ConfigError, match="value_bytes_max"):
         cell_with(128 * MIB + 1)
 

@@ -10,7 +10,8 @@ from types import SimpleNamespace
 import pytest
 from structlog.testing import capture_logs
 
-from fastpaxos_live.config.cell import CellConfig, ConfigError, FsyncPolicy, parse_config
+from fastpaxos_live.config.cell import CellConfig, ConfigError, parse_config
+from fastpaxos_live.config.fsync import FsyncPolicy
 from fastpaxos_live.config.secret import cell_secret, is_open_to_others, make_secret, read_secret
 from fastpaxos_live.ops.local.cell import config_text
 

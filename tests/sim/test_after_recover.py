@@ -7,7 +7,7 @@ import pytest
 
 from fastpaxos_live._select import load_core
 from fastpaxos_live.disk.tools.recover import recover_cell
-from fastpaxos_live.sim.cell.node import WALL_MS
+from fastpaxos_live.sim.cell.clock import WALL_MS
 from fastpaxos_live.sim.cell.plan import Plan
 from fastpaxos_live.sim.cell.world import Restart
 from fastpaxos_live.sim.checks.tolerance import ToleranceCheck

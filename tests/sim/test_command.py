@@ -69,13 +69,6 @@ def test_seconds_without_an_answer_are_not_active() -> None:
     assert Case(1, plan="basic", seconds=2.0, settings=(("clients", 0),)).world().run().active_seconds == 0
 
 
-def test_former_names_of_plans_and_faults_work(capsys: pytest.CaptureFixture[str]) -> None:
-    former, _ = ran(capsys, 0, "sim", "--seed", "0", "--seconds", "1", "--plan", "relay", "--only", "relay")
-    today, _ = ran(capsys, 0, "sim", "--seed", "0", "--seconds", "1", "--plan", "failover", "--only", "double_failover")
-    assert former["trace_hash"] == today["trace_hash"]
-    assert former["faults"]["relay"] == former["faults"]["double_failover"] > 0
-
-
 def test_coverage_names_kinds_that_never_happened(capsys: pytest.CaptureFixture[str]) -> None:
     assert run(["sim", "--seeds", "0:3", "--seconds", "1", "--only", "crash", "--coverage"]) == 0
     lines = [line.split() for line in capsys.readouterr().out.splitlines()]

@@ -34,7 +34,7 @@ from ..ops.errors import CommandFailed
 from ..ops.files import ReadFile, of_redis, read, unwinding
 from ..ops.local.cell import CLUSTER
 from ..ops.words import time_text
-from ..peers.notes import RANDOM_BITS
+from ..peers.lineage import RANDOM_BITS
 from ..text import STANDARD, escape
 from .places import Until, archive_in, file_or_url, moment_in
 from .serve_early import _cell_file

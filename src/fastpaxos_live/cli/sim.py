@@ -16,7 +16,7 @@ from ..sim.checks.excuses import overused
 from ..sim.checks.outcome import Outcome
 from ..sim.runs.campaign import LARGE, Campaign
 from ..sim.runs.case import Case, check_settings, parse_names, parse_setting
-from ..sim.runs.plans import FORMER_PLANS, PLANS
+from ..sim.runs.plans import PLANS
 from ..sim.runs.shrink import ShrinkFailed, shrink
 from ..sim.runs.workers import SpreadFailed, spread
 from .choices import Core, seconds_option
@@ -32,7 +32,7 @@ SEEDS_TEXT_MAX = 100
 SECONDS_MAX = 100_000.0
 FIRST_SEEDS = 1 << 32  # a soak starts at a random seed below this
 
-Plan = StrEnum("Plan", [name.upper() for name in (*PLANS, *FORMER_PLANS)])  # type: ignore[misc]
+Plan = StrEnum("Plan", [name.upper() for name in PLANS])  # type: ignore[misc]
 
 
 def sim(

@@ -16,8 +16,9 @@ from rich.console import Group
 from rich.live import Live
 from rich.text import Text
 
-from ..config.cell import CellConfig, ConfigError, parse_fsync
+from ..config.cell import CellConfig, ConfigError
 from ..config.environment import ignored_by_up
+from ..config.fsync import parse_fsync
 from ..config.layout import LOCAL_DATA, PORT
 from ..host.tolerance import NOTE
 from ..ops.cluster.overview import overview

@@ -61,11 +61,6 @@ class Frame(NamedTuple):
     extra: int
     payload: bytes
 
-    @property
-    def mark(self) -> int:
-        """The name of `commit` in earlier releases."""
-        return self.commit
-
 
 class Value(NamedTuple):
     """The header of the value of a log entry; `checksum` identifies the whole value."""
@@ -113,15 +108,14 @@ class BadFrame(Exception):
 
 def frame_encode(
     seed: int, type: int, sender: int, incarnation: int, number: int = 0, instance: int = 0, commit: int = 0,
-    sent: int = 0, extra: int = 0, flags: int = 0, payload: bytes = b"", *, mark: int = 0,
+    sent: int = 0, extra: int = 0, flags: int = 0, payload: bytes = b"",
 ) -> bytes:
-    """Return a whole frame with its checksum. `mark` is the name of `commit` in earlier releases."""
+    """Return a whole frame with its checksum."""
     length = HEADER_BYTES + len(payload)
     assert length <= FRAME_BYTES_MAX
     version = VERSION_CHAINED if _may_chain(type, payload) else VERSION
     header = _FRAME.pack(
-        0, FRAME_MAGIC, version, type, sender, flags, length, incarnation, 0, number, instance, commit or mark, sent,
-        extra,
+        0, FRAME_MAGIC, version, type, sender, flags, length, incarnation, 0, number, instance, commit, sent, extra,
     )[8:]
     body = header[:14] + _header_check(seed, header).to_bytes(2, "little") + header[16:] + payload
     covered = body[: HEADER_BYTES + VALUE_BYTES - 8] if version == VERSION_CHAINED else body

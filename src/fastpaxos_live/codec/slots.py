@@ -2,7 +2,7 @@
 
 from binascii import crc_hqx
 
-from ..spec.cluster import SLOTS_OF_CLUSTER as SLOTS_OF_CLUSTER
+from ..spec.cluster import SLOTS_OF_CLUSTER
 from .ops import op_decode, op_parts, part_keys
 
 

@@ -26,19 +26,25 @@ from ..spec.operations import SCRIPT_COST_MAX
 from ..text import Address, InputError, did_you_mean, parse_address, read_text
 from ..text.hosts import ANY, is_loopback, is_unspecified, parse_endpoint, split_list
 from ..text.toml import CONFIDENTIAL, check_keys, convert, explain, read_toml
-from .fsync import FsyncPolicy as FsyncPolicy
-from .fsync import parse_fsync as parse_fsync
+from .fsync import FsyncPolicy, parse_fsync
 from .logins import configured_login
 from .memory import LARGE_VALUES_BYTES, memory_bytes
-from .rows import Machine, Setting
-from .settings import BY_NAME, LARGE_PATIENCE_MS, ROLES, SENTINEL_NAME, SETTINGS, CellTable, RedisTable, ReplicaTable
-from .settings import HOMES as HOMES
-from .settings import LEASE_MS_MAX as LEASE_MS_MAX
-from .settings import NAME as NAME
-from .settings import TABLES as TABLES
+from .rows import OLD_KEYS, Machine, Setting
+from .settings import (
+    BY_NAME,
+    HOMES,
+    LARGE_ELECTION_TIMEOUT_MS,
+    LEASE_MS_MAX,
+    ROLES,
+    SENTINEL_NAME,
+    SETTINGS,
+    TABLES,
+    CellTable,
+    RedisTable,
+    ReplicaTable,
+)
 from .settings import Lease as Lease
 from .settings import Limits as Limits
-from .settings import Name as Name
 
 FILE_BYTES_MAX = 1 << 20  # of a configuration
 # A generous bound on the rate error of a clock, in either direction. The master's lease by the slowest clock must be
@@ -244,8 +250,8 @@ def config_of(
         raise ConfigError('[cell] cluster: a cell with redirect = "standalone" can\'t be in a cluster')
     password_file = cell.requirepass_file
     lease, limits = parse_lease(data.get("lease", {})), parse_limits(data.get("limits", {}))
-    if limits.takes_large and not {"election_timeout_ms", "patience_ms"} & data.get("lease", {}).keys():
-        lease = replace(lease, patience_ms=LARGE_PATIENCE_MS)
+    if limits.takes_large and not _has(data.get("lease", {}), "election_timeout_ms"):
+        lease = replace(lease, election_timeout_ms=LARGE_ELECTION_TIMEOUT_MS)
     parsed: dict[str, Any] = {
         "id": parse_cell_id(cell.id),
         "fsync": parse_fsync(cell.fsync),
@@ -440,16 +446,19 @@ def check_reachable(replicas: tuple[ReplicaConfig, ...], insecure: bool) -> None
                     raise ConfigError(f"{key} of {replica.name!r}: {bound} {UNPROTECTED}")
 
 
+def _has(table: dict[str, Any], key: str) -> bool:
+    return key in table or OLD_KEYS[key] in table
+
+
 def parse_limits(table: Any) -> Limits:
     """Return the table `[limits]`. Raises ConfigError.
 
     Whoever sets `retention_s` has chosen how long deleted data stays, and gets no undo files unasked.
     """
-    limits = convert(table, Limits, "[limits]", HOMES)
+    limits = convert(table, Limits, "[limits]", HOMES, OLD_KEYS)
     if "value_bytes_max" not in table and memory_bytes() < LARGE_VALUES_BYTES:
         limits = replace(limits, value_bytes_max=VALUE_BYTES_MAX)
-    has_retention = "retention_s" in table or "past_s" in table
-    return replace(limits, undo_s=0) if has_retention and "undo_s" not in table else limits
+    return replace(limits, undo_s=0) if _has(table, "retention_s") and "undo_s" not in table else limits
 
 
 def parse_lease(table: Any) -> Lease:
@@ -458,10 +467,10 @@ def parse_lease(table: Any) -> Lease:
     A time that is not given has its default if that fits the given ones. Otherwise it follows from them, in the
     proportion of the defaults.
     """
-    lease, defaults = convert(table, Lease, "[lease]", HOMES), Lease()
-    has_heartbeat = "heartbeat_ms" in table or "beat_ms" in table
+    lease, defaults = convert(table, Lease, "[lease]", HOMES, OLD_KEYS), Lease()
+    has_heartbeat = _has(table, "heartbeat_ms")
     if "master_ms" not in table:
-        shortest_ms = 2 * lease.beat_ms if has_heartbeat else 0
+        shortest_ms = 2 * lease.heartbeat_ms if has_heartbeat else 0
         master_ms = defaults.master_ms
         if master_ms > longest_master_ms(lease.replica_ms):
             master_ms = lease.replica_ms * defaults.master_ms // defaults.replica_ms
@@ -472,8 +481,8 @@ def parse_lease(table: Any) -> Lease:
     if "replica_ms" not in table and lease.master_ms > longest_master_ms(lease.replica_ms):
         replica_ms = lease.master_ms * defaults.replica_ms // defaults.master_ms
         lease = replace(lease, replica_ms=min(replica_ms, LEASE_MS_MAX))
-    if not has_heartbeat and 2 * lease.beat_ms > lease.master_ms:
-        lease = replace(lease, beat_ms=lease.master_ms * defaults.beat_ms // defaults.master_ms)
+    if not has_heartbeat and 2 * lease.heartbeat_ms > lease.master_ms:
+        lease = replace(lease, heartbeat_ms=lease.master_ms * defaults.heartbeat_ms // defaults.master_ms)
     check_lease(lease)
     return lease
 
@@ -490,9 +499,9 @@ def check_lease(lease: Lease) -> None:
             f"[lease] master_ms: {lease.master_ms} is too close to replica_ms "
             f"({lease.replica_ms}) for clocks that drift: at most {longest_ms}"
         )
-    if lease.beat_ms * 2 > lease.master_ms:
+    if lease.heartbeat_ms * 2 > lease.master_ms:
         raise ConfigError(
-            f"[lease] heartbeat_ms: {lease.beat_ms} must be at most half of master_ms "
+            f"[lease] heartbeat_ms: {lease.heartbeat_ms} must be at most half of master_ms "
             f"({lease.master_ms}), or one lost heartbeat ends the lease"
         )
 
@@ -547,10 +556,10 @@ def replica_config(
         texts=[each.text() if each else "" for each in by_id],
         lease_us=cell.lease.replica_ms * 1000,
         lease_master_us=cell.lease.master_ms * 1000,
-        beat_us=cell.lease.beat_ms * 1000,
+        beat_us=cell.lease.heartbeat_ms * 1000,
         boost_us=cell.lease.boost_ms * 1000,
-        patience_us=cell.lease.patience_ms * 1000,
-        election_us=cell.lease.election_ms * 1000,
+        patience_us=cell.lease.election_timeout_ms * 1000,
+        election_us=cell.lease.election_jitter_ms * 1000,
         window=cell.limits.window,
         batch_bytes=cell.limits.batch_bytes,
         batch_requests=cell.limits.batch_requests,
@@ -562,7 +571,7 @@ def replica_config(
         feed_bytes=cell.limits.feed_bytes,
         wait_master_us=cell.limits.wait_master_ms * 1000,
         write_timeout_us=cell.limits.write_timeout_ms * 1000,
-        step_cost_max=max(SCRIPT_COST_MAX, cell.lease.patience_ms * 1_000_000 // 6),
+        step_cost_max=max(SCRIPT_COST_MAX, cell.lease.election_timeout_ms * 1_000_000 // 6),
         busy_us_max=cell.limits.busy_ms * 1000,
         redirect=REDIRECTS[cell.redirect],
         login=configured_login(cell.password),

@@ -39,8 +39,6 @@ LINKS = re.compile(r"_(SERVICE_HOST|SERVICE_PORT(_\w+)?|PORT(_\d+_(TCP|UDP|SCTP)
 
 NO_FILE = Path(os.devnull)
 WITHOUT_FILE = {"name": "fastpaxos", "bootstrap": "all"}  # of `[cell]`
-TUNING = tuple(setting.key for setting in SETTINGS if setting.table == "cell" and not setting.use.is_set_by_up)
-"""The keys of `[cell]` whose variables fit any cell."""
 
 VARIABLES = {variable: setting for setting in SETTINGS for variable in setting.variables}
 KNOWN = (*VARIABLES, REPLICAS, SECRET, REQUIREPASS, *OF_ANY_REPLICA, *OF_ONE_REPLICA, *OF_TOOLS)
@@ -204,7 +202,7 @@ class _Overlay:
             tables = {f"[{setting.table}]": self._tables.setdefault(setting.table, {})}
         for where, table in tables.items():
             if isinstance(table, dict):
-                table.pop(setting.field.name, None)
+                table.pop(setting.keys[-1], None)
                 table[key] = value
                 self._sources[f"{where} {key}"] = variable
 

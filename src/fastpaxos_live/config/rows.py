@@ -23,6 +23,16 @@ class Scope(Enum):
     CELL = "cell"  # a replica that joins inherits the setting; CONFIG SET logs a value for all replicas
 
 
+OLD_KEYS = {
+    "retention_s": "past_s",
+    "retention_log_bytes": "past_log_bytes",
+    "election_timeout_ms": "patience_ms",
+    "heartbeat_ms": "beat_ms",
+    "election_jitter_ms": "election_ms",
+}
+"""The keys under which stored files and variables may have these settings. They open in every release."""
+
+
 class Machine(NamedTuple):
     """The facts from which a default is computed."""
 
@@ -61,6 +71,11 @@ class Setting(NamedTuple):
         return self.field.encode_name
 
     @property
+    def keys(self) -> list[str]:
+        """All names that a file may have for the setting, the usual one first."""
+        return list(dict.fromkeys((self.key, OLD_KEYS.get(self.key, self.field.name))))
+
+    @property
     def meta(self) -> Meta:
         """The bounds and the description."""
         return next(part for part in reversed(self.field.type.__metadata__) if isinstance(part, Meta))
@@ -89,7 +104,7 @@ class Setting(NamedTuple):
             return []  # these are options of the commands
         if self.table == "redis":  # names such as FASTPAXOS_TIMEOUT would say too little
             return [f"{PREFIX}redis_{self.field.name}".upper()]
-        keys = ["secret_file"] if self.key == "secret" else list(dict.fromkeys((self.key, self.field.name)))
+        keys = ["secret_file"] if self.key == "secret" else self.keys
         tables = [f"{self.table}_"] if self.key in ("name", "id") else ["", f"{self.table}_"]
         return [f"{PREFIX}{table}{key}".upper() for table in tables for key in keys]
 

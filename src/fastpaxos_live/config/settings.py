@@ -1,13 +1,13 @@
 """The table of settings. A row has the type, bounds, default and description of a setting, and its `Use` (rows.py).
 
-The file, the variables, CONFIG, `serve --join`, INFO and configuration.md all follow from the rows. Where the key of a
-setting differs from its attribute, the file may have either.
+The file, the variables, CONFIG, `serve --join`, INFO and configuration.md all follow from the rows. A key of `[redis]`
+may have underscores for its hyphens.
 """
 
 from functools import partial
 from typing import Annotated, Any, Literal
 
-from msgspec import Meta, Struct, field, structs
+from msgspec import Meta, Struct, structs
 
 from ..codec.integer import INTEGER_MAX
 from ..spec.cluster import CELLS_MAX
@@ -30,13 +30,13 @@ from ..spec.pushes import TRACKED_KEYS_MAX
 from . import values
 from .fsync import policy_text
 from .memory import SHARE, data_limit
-from .rows import Machine, Scope, Setting, Use
+from .rows import OLD_KEYS, Machine, Scope, Setting, Use
 from .values import INT_MAX
 
 LEASE_MS_MAX = SPAN_US_MAX // 1000
 ROLES = ("client", "peer", "admin")  # of the three addresses of a replica
 
-LARGE_PATIENCE_MS = 2000  # the default election timeout with large values: five times the longest step for one
+LARGE_ELECTION_TIMEOUT_MS = 2000  # the default with large values: five times the longest step for one
 
 SENTINEL_NAME = "mymaster"  # as in the examples of Redis, and so in those of its clients
 
@@ -125,15 +125,15 @@ class Limits(Struct, frozen=True):
     snapshot_s: Annotated[int, _within(
         0, 366 * 86_400, "A replica also takes a snapshot when the last one is this old and there was a write since. "
         "If that fails, it tries again in 5 minutes. With 0, the age of a snapshot does not matter.")] = 0
-    past_s: Annotated[int, _within(
+    retention_s: Annotated[int, _within(
         0, 10 * 366 * 86_400, "How much history a replica keeps in its active log. It keeps up to four more snapshots "
         "for that, and the log since the oldest. Each start reads all of that log, which `undo_s` avoids. With 0, the "
         "log reaches back to the older of the last two snapshots.",
-    )] = field(name="retention_s", default=0)
-    past_log_bytes: Annotated[int, _within(
+    )] = 0
+    retention_log_bytes: Annotated[int, _within(
         0, 1 << 50, "How much log a replica keeps at most for `retention_s`. At this size, it removes about the older "
         "half.",
-    )] = field(name="retention_log_bytes", default=1 << 30)
+    )] = 1 << 30
     feed_bytes: Annotated[int, _within(
         1 << 16, 1 << 40, "How much memory a replica uses to remember the latest [changes](../develop/watch.md), once "
         "a client has asked for them. A change takes 32 bytes plus its key."),
@@ -204,17 +204,17 @@ class Lease(Struct, frozen=True):
     master_ms: Annotated[int, _within(
         10, 600_000, "How long the master relies on its lease, and so answers reads without asking the others. It must "
         "be shorter than `replica_ms`, so that the rate of each clock may be off by 2.5 %.")] = 225
-    patience_ms: Annotated[int, _within(
+    election_timeout_ms: Annotated[int, _within(
         1, LEASE_MS_MAX, "How long the master may be silent before the others replace it. They always wait at least "
         "`replica_ms`. A master that hears from no majority resigns after twice this time. With "
         "[large values](limits.md#large-values), the default is 2 s.",
-    )] = field(name="election_timeout_ms", default=600)
-    beat_ms: Annotated[int, _within(
+    )] = 600
+    heartbeat_ms: Annotated[int, _within(
         1, 60_000, "How often the master sends a heartbeat, which renews its lease. The interval may be at most half "
-        "of `master_ms`.")] = field(name="heartbeat_ms", default=25)
-    election_ms: Annotated[int, _within(
+        "of `master_ms`.")] = 25
+    election_jitter_ms: Annotated[int, _within(
         1, 600_000, "The longest random delay before a replica asks for votes after a start, or asks again.",
-    )] = field(name="election_jitter_ms", default=200)
+    )] = 200
     boost_ms: Annotated[int, _within(
         1_000, 86_400_000, "How often the master takes a higher Paxos sequence number, so that a replica which has "
         "promised a higher number while it was cut off does not depose it (Paxos Made Live, section 5.2). "
@@ -456,3 +456,4 @@ HOMES |= {
     for table, kind in reversed(TABLES.items())
     for key in (*kind.__struct_fields__, *kind.__struct_encode_fields__)
 }
+HOMES |= {old: HOMES[key] for key, old in OLD_KEYS.items()}

@@ -204,6 +204,6 @@ def learned_group(
     for instance, value in values:
         frames.append(record(LEARN, instance=instance, payload=value))
     if accepted:
-        frames.append(record(ACCEPT, instance=instance + 1, mark=instance, payload=accepted))
+        frames.append(record(ACCEPT, instance=instance + 1, commit=instance, payload=accepted))
     return group_encode(
         meta.cell_id, meta.replica_id, incarnation, position, GROUP_ALIGN_MAX, promised, instance, b"".join(frames))

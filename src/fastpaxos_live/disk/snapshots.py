@@ -40,7 +40,6 @@ from ..spec.levels import LEVEL_MAX
 from ..spec.limits import FRAME_BYTES_MAX, SESSIONS_AT, SNAPSHOT_CHUNK_BYTES, STORES_MAX, USERS_AT
 from .files import ARRIVING, EXHAUSTED, TRANSIENT, UNFINISHED, Directory, File, Readable
 from .names import arriving_instance, snapshot_name, snapshots
-from .names import snapshot_instance as snapshot_instance
 from .removal import remove_replaced, remove_undo_files, remove_unfinished, set_single_aside
 from .segments import file_number
 

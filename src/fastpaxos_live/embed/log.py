@@ -21,7 +21,6 @@ from structlog.stdlib import LoggerFactory
 from .._api import Config, Replica
 from .._select import CORES, load_core
 from ..config.cell import (
-    NAME,
     CellConfig,
     Lease,
     Limits,
@@ -29,9 +28,10 @@ from ..config.cell import (
     cell_terms,
     is_unspecified,
     parse_address,
-    parse_fsync,
     replica_config,
 )
+from ..config.fsync import parse_fsync
+from ..config.settings import NAME
 from ..disk.datadir import DataDirError, Identity
 from ..disk.files import Directory
 from ..disk.progress import Moment, Progress, embedded_name, read_moment
@@ -409,7 +409,7 @@ class Log:
     async def _serve(self, runtime: AsyncioRuntime, host: Host) -> None:
         self._data_dir = host.data_dir
         started = host.recover(
-            self._make, self._load, beat_us=self._config.lease.beat_ms * 1000, touch=lambda: self._edge.touch(),
+            self._make, self._load, beat_us=self._config.lease.heartbeat_ms * 1000, touch=lambda: self._edge.touch(),
             on_end=self._end, smaller="name all members again")
         async with AsyncExitStack() as on_error:
             on_error.callback(started.storage.close)

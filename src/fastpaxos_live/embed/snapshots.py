@@ -17,7 +17,6 @@ from typing import BinaryIO
 from ..disk.files import Directory
 from ..disk.names import snapshot_name
 from ..disk.progress import Moment
-from ..disk.progress import read_moment as read_moment
 from ..disk.removal import set_single_aside
 from ..disk.scrub import Damaged
 from ..disk.snapshots import KEPT, SnapshotWriter, data_in, newest_sound, snapshots

@@ -306,7 +306,7 @@ def hello_frame(hello: Hello, key: bytes, use: bytes, nonces: bytes) -> bytes:
     def frame(mac: bytes) -> bytes:
         return frame_encode(
             0, HELLO, hello.replica, hello.incarnation, number=hello.called, instance=hello.counter,
-            mark=hello.disk_id, sent=int(hello.begun), extra=hello.cell_id, flags=hello.channel, payload=text + mac,
+            commit=hello.disk_id, sent=int(hello.begun), extra=hello.cell_id, flags=hello.channel, payload=text + mac,
         )  # fmt: skip
 
     return frame(mac_of(key, use, nonces, frame(bytes(_MAC_BYTES))[8:-_MAC_BYTES]))
@@ -342,7 +342,7 @@ def _hello_of(data: bytes, text: str) -> Hello:
         raise Refused("its HELLO is damaged")
     return Hello(
         frame.extra, frame.sender, name, frame.incarnation, settings, frame.flags, frame.instance, frame.number,
-        frame.mark, frame.sent != 0, past._replace(level=needed), level, level_max, members, is_applied,
+        frame.commit, frame.sent != 0, past._replace(level=needed), level, level_max, members, is_applied,
     )
 
 

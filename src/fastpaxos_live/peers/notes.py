@@ -16,9 +16,7 @@ from typing import NamedTuple, Protocol
 
 from .._api import Levels
 from ..spec.formats import FIRST_GENERATION
-from .lineage import LOST, REFUSED, Dispute, Lineage, dispute
-from .lineage import RANDOM_BITS as RANDOM_BITS
-from .lineage import is_restored as is_restored
+from .lineage import LOST, REFUSED, Dispute, Lineage, dispute, is_restored
 
 _U64_END = 1 << 64
 _OPTIONAL = "founding", "origin", "written_ms", "epoch"  # fields of a Past that have no line if they are 0

@@ -22,8 +22,6 @@ from ..spec.limits import EVALUATED_MAX, LIBRARIES_BYTES_MAX, SCRIPTS_AT, SCRIPT
 from ..spec.operations import CATALOG_CLEAR, CATALOG_DELETE, CATALOG_PUT, OP_CATALOG
 from .interface import Workspace
 
-# No request gets the first one; programs that were written against a release may import it.
-ERR_SCRIPTS = b"-ERR loaded scripts may take %d bytes in all: SCRIPT FLUSH removes them\r\n" % SCRIPTS_BYTES_MAX
 ERR_LIBRARIES = b"-ERR libraries may take %d bytes in all: FUNCTION DELETE removes one\r\n" % LIBRARIES_BYTES_MAX
 
 _USAGE, _LENGTHS = struct.Struct("<5Q"), struct.Struct("<2I")

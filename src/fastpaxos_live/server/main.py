@@ -189,10 +189,10 @@ async def serve(
     stop.check()
     runtime = AsyncioRuntime(str(me.data))
     host_limits = HostLimits(
-        limits.snapshot_log_bytes, limits.snapshot_s, Retention(limits.past_s * 1000, limits.past_log_bytes),
+        limits.snapshot_log_bytes, limits.snapshot_s, Retention(limits.retention_s * 1000, limits.retention_log_bytes),
         undo_s=limits.undo_s, undo_bytes=limits.undo_bytes, wait_master_s=limits.wait_master_ms / 1000,
         move_value_bytes=limits.value_bytes_max if limits.value_bytes_max > VALUE_BYTES_DEFAULT else 0,
-        step_down_s=(2 * max(lease.patience_ms, lease.replica_ms) - lease.replica_ms) / 1000)
+        step_down_s=(2 * max(lease.election_timeout_ms, lease.replica_ms) - lease.replica_ms) / 1000)
     host = Host(
         runtime, host_limits, OsDirectory(me.data), Identity(config.id, config.name, me.id, me.name), new=new,
         replicas=len(config.replicas), fsync=str(config.fsync), segment_bytes=limits.segment_bytes,
@@ -449,7 +449,7 @@ class Process:
         with answering_probes(self._listening.bindings["admin"]._replace(role=""), certificates=self._certificates):
             try:
                 started = self.host.recover(
-                    make_replica, partial(load_snapshot, step=on_chunk), beat_us=config.lease.beat_ms * 1000,
+                    make_replica, partial(load_snapshot, step=on_chunk), beat_us=config.lease.heartbeat_ms * 1000,
                     touch=lambda: self.edge.touch(), on_end=self._on_verdict,
                     progress=replay_progress(stop, self.notifier.progress))
             except OSError as error:

@@ -7,7 +7,7 @@ import structlog
 
 from .._api import ReplicaDriver
 from ..config.memory import PROCESS_BYTES, memory_bytes
-from ..host.tolerance import LEASE_SYNCS as LEASE_SYNCS
+from ..host.tolerance import LEASE_SYNCS
 
 CHECK_S = 1.0  # between two checks of the memory
 CALM_S = 60.0  # without a refused write, until the memory counts as free again

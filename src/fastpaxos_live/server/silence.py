@@ -49,7 +49,7 @@ class Prober:
     ) -> None:
         """`drop` closes the connection with a peer on a channel."""
         self._loop, self._replica, self._touch, self._drop = loop, replica, touch, drop
-        self._beat_s = lease.beat_ms / 1000
+        self._beat_s = lease.heartbeat_ms / 1000
         self._patience_s = max(lease.replica_ms / 1000 - MISSED_BEATS * self._beat_s, MISSED_BEATS * self._beat_s)
         self.files: dict[int, int] = {}  # by peer: the socket of channel 1, while the edge has it
         self._grant = _Grant(0, 0, 0)

@@ -77,7 +77,7 @@ class Sentinel:
             return master
         assert self._lost_at is not None
         lease = self._cell.config.lease
-        election_s = (max(lease.replica_ms, lease.patience_ms) + 2 * lease.election_ms) / 1000 + _SLACK_S
+        election_s = (max(lease.replica_ms, lease.election_timeout_ms) + 2 * lease.election_jitter_ms) / 1000 + _SLACK_S
         election_s += ELECTION_COMMITS * self._replica.commit_us() / 1e6
         await request.until(self._can_answer, self._lost_at + election_s - self._runtime.now())
         return self.poll()

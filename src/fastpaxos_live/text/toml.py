@@ -56,22 +56,27 @@ def explain(error: tomllib.TOMLDecodeError, text: str) -> str:
     return said
 
 
-def convert(table: Any, kind: type[T], where: str, homes: Mapping[str, str] | None = None) -> T:
+def convert(
+    table: Any, kind: type[T], where: str, homes: Mapping[str, str] | None = None,
+    old_keys: Mapping[str, str] | None = None,
+) -> T:
     """Convert a table to a Struct. Sizes and durations may have units. `homes` is as for `check_keys`.
 
-    A field that the Struct renames is accepted under either name, but not under both.
+    A field that the Struct renames, or that has a row in `old_keys`, is accepted under either name, but not under both.
     Raises InputError for unknown and missing keys, and for wrong types and values.
     """
     if not isinstance(table, dict):
         raise InputError(f"{where} must be a table, with one pair of brackets")
     fields = msgspec.structs.fields(kind)
-    keys = {field.name: field.encode_name for field in fields}
+    others = {field.name: (old_keys or {}).get(field.name, field.name) for field in fields}
+    keys = {others[field.name]: field.encode_name for field in fields}
     check_keys({keys.get(key) or key: table[key] for key in table}, list(keys.values()), where, homes)
     values = {}
     for field in fields:
-        key = field.name if field.name in table else field.encode_name
+        key = others[field.name] if others[field.name] in table else field.encode_name
         if key != field.encode_name and field.encode_name in table:
-            raise InputError(f"{where}: `{key}` is {_former(field)} `{field.encode_name}`: set only one of them")
+            relation = "another spelling of" if key == field.name else "the old name of"
+            raise InputError(f"{where}: `{key}` is {relation} `{field.encode_name}`: set only one of them")
         if key in table:
             try:
                 values[field.name] = _value(key, table[key], field.type)
@@ -80,10 +85,6 @@ def convert(table: Any, kind: type[T], where: str, homes: Mapping[str, str] | No
         elif field.required:
             raise InputError(f"{where}: the key {key!r} is missing")
     return kind(**values)
-
-
-def _former(field: msgspec.structs.FieldInfo) -> str:
-    return "another spelling of" if field.name.replace("_", "-") == field.encode_name else "the old name of"
 
 
 def check_keys(table: dict[str, Any], known: list[str], where: str, homes: Mapping[str, str] | None = None) -> None:

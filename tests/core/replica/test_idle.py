@@ -31,7 +31,7 @@ def test_a_sole_replica_wakes_less_often_while_it_is_idle(core):
 def test_its_keys_expire_within_a_heartbeat(core, ms):
     solo = Solo(core)
     solo.ask(f"SET k v PX {ms}")
-    idle(solo, 1000 * (ms + solo.cell.lease.beat_ms + 1))
+    idle(solo, 1000 * (ms + solo.cell.lease.heartbeat_ms + 1))
     assert solo.replica.counts()["expired"] == 1
 
 

@@ -14,7 +14,7 @@ from fastpaxos_live.codec.glob import Glob
 from fastpaxos_live.codec.rdb import packed_string
 from fastpaxos_live.codec.rdb_packed import listpack, of_listpack
 from fastpaxos_live.codec.reply import bulk
-from fastpaxos_live.codec.slots import SLOTS_OF_CLUSTER, key_slot
+from fastpaxos_live.codec.slots import key_slot
 from fastpaxos_live.disk.snapshots import living
 from fastpaxos_live.disk.tools.dumps import _dumps
 from fastpaxos_live.disk.tools.dumps.snapshot import SHORT_BYTES, Scope
@@ -29,6 +29,7 @@ from fastpaxos_live.ops.migrate.write.target import packed
 from fastpaxos_live.reference.commands.dump_items import KINDS, fill
 from fastpaxos_live.reference.store.collection import Collection
 from fastpaxos_live.reference.store.pieces import raw_records
+from fastpaxos_live.spec.cluster import SLOTS_OF_CLUSTER
 from fastpaxos_live.spec.formats import ENTRIES_VERSION, FORM_COLLECTION
 from fastpaxos_live.text import InputError
 

@@ -90,7 +90,7 @@ def conversations() -> list[bytes]:
         return frame_encode(CELL_ID, kind, PEER, 1, **fields)  # type: ignore[arg-type]
 
     accepts = [
-        frame(ACCEPT, number=OTHER, instance=at, mark=at - 1, sent=5, extra=LEASE_US, payload=value)
+        frame(ACCEPT, number=OTHER, instance=at, commit=at - 1, sent=5, extra=LEASE_US, payload=value)
         for at, value in enumerate(VALUES, 1)
     ]
     learns = [frame(LEARN, number=OTHER, instance=at, payload=value) for at, value in enumerate(VALUES, 1)]

@@ -7,7 +7,8 @@ from tests.fuzz.target import Target, one_line
 from tests.kit import ROOT
 from tests.spec.bad_specs import BAD
 
-from fastpaxos_live.config.cell import ConfigError, FsyncPolicy, cell_terms, parse_config, replica_config
+from fastpaxos_live.config.cell import ConfigError, cell_terms, parse_config, replica_config
+from fastpaxos_live.config.fsync import FsyncPolicy
 from fastpaxos_live.ops.local.cell import config_text
 from fastpaxos_live.smc.emit_cython import emit_cython
 from fastpaxos_live.smc.emit_python import emit_python

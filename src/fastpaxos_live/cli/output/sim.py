@@ -14,7 +14,6 @@ from rich.table import Table
 from rich.text import Text
 
 from ...sim.checks.outcome import Happened, Outcome
-from ...sim.faults import FORMER_KINDS
 from ...sim.runs.campaign import Campaign
 from ...sim.runs.case import CONDITIONS, Case
 from ...sim.runs.shrink import LEAST, Shrunk
@@ -75,7 +74,6 @@ def print_campaign(campaign: Campaign, coverage: bool, as_json: bool) -> None:
     """Print the totals to stdout."""
     result = campaign_json(campaign, coverage)
     if as_json:
-        result["faults"] |= {old: campaign.faults[new] for old, new in FORMER_KINDS.items() if new in campaign.faults}
         print(json.dumps(result, indent=2))
         return
     for name in ("failed", "rows", "faults_never"):

@@ -356,7 +356,3 @@ cdef class LogInterface:
                     changed[name] = (t.before[i], t.after[i])
             rows.append(new_record(_api.Transition, (t.now, ROW_NAMES[t.row - 1], MESSAGE_NAMES[t.type], changed)))
         return rows
-
-    # The names of earlier releases.
-    life, other_history = incarnation, log_divergence
-    span_wanted, span_kept = lease_duration_wanted, lease_duration_stored

@@ -2,8 +2,6 @@
 
 from .dumps._dumps import extend_crc64
 
-LANE_BYTES = 512  # unused; programs that were written against a release may import it
-
 
 def extend(crc: int, data: bytes | bytearray) -> int:
     """Return the checksum of earlier bytes, which have the checksum `crc`, and of these."""

@@ -45,9 +45,6 @@ class PushCounts(NamedTuple):
     closed: int = 0  # connections that did not read their pushes
 
 
-NO_PUSHES = PushCounts()
-
-
 class Hub:
     """Subscriptions, keyspace events and tracking. Its driver calls `poll` whenever the core has notices."""
 

@@ -12,16 +12,9 @@ from pathlib import Path
 from typing import NamedTuple
 
 from ..._select import load_core
-from ...config.cell import (
-    CellConfig,
-    ConfigError,
-    FsyncPolicy,
-    ReplicaConfig,
-    config_file_text,
-    load_config,
-    parse_config,
-)
+from ...config.cell import CellConfig, ConfigError, ReplicaConfig, config_file_text, load_config, parse_config
 from ...config.environment import variable_of
+from ...config.fsync import FsyncPolicy
 from ...config.logged import OBEYS, OF_CELL, has_limit
 from ...config.secret import cell_secret, make_secret
 from ...config.settings import BY_NAME

@@ -29,19 +29,19 @@ CHECKS = {
     "certificates": ("no replica's certificate has expired, or is due for renewal", "certificate"),
     "import": ("no copy from Redis is unfinished", "import"),
     "state": ("the replicas have the same data", "diverged"),
-}  # fmt: skip
-"""By name: what the check asks for, and the kinds of causes that belong to it."""
-# These are listed only with a finding, since programs count the checks of 0.4.0.
-_OCCASIONAL = {
     "processors": ("no loop is saturated while cores are idle", "saturated"),
     "files": ("the replicas take the same settings of the cell from their files", "unequal_files"),
     "founding": ("no replica would found a second cell if it lost its disk", "sole_founder"),
     "rights": ("each user that may read all data may also take a backup", RIGHTS),
     "limits": ("no limit has refused a request or a connection for a day", REFUSALS),
-}
-CHECK_OF = {kind: name for name, (_, kinds) in (CHECKS | _OCCASIONAL).items() for kind in kinds.split()}
+}  # fmt: skip
+"""By name: what the check asks for, and the kinds of causes that belong to it."""
+CHECK_OF = {kind: name for name, (_, kinds) in CHECKS.items() for kind in kinds.split()}
 # These can't pass if a voter is silent.
-NEED_ALL = ("links", "hosts", "disks", "clocks", "versions", "secret", "certificates", "state")
+NEED_ALL = (
+    "links", "hosts", "disks", "clocks", "versions", "secret", "certificates", "state", "processors", "files",
+    "founding", "limits",
+)  # fmt: skip
 NEED_FACTS = ("hosts", "clocks")  # can't pass unless a master has the facts of all
 
 OF_CLUSTER = {
@@ -59,7 +59,7 @@ OF_CLUSTER = {
 
 def diagnosis(report: health.Report, *, is_strict: bool = False) -> dict[str, Any]:
     """Return the JSON of `doctor`, from that of `status`. With `is_strict`, a certificate that is due fails."""
-    found: dict[str, list[Finding]] = {name: [] for name in CHECKS | _OCCASIONAL}
+    found: dict[str, list[Finding]] = {name: [] for name in CHECKS}
     for finding in findings(report):
         name = CHECK_OF.get(finding["kind"], "voters")  # a later version may know more kinds
         found[name].append(_weighed(finding, is_strict))
@@ -77,7 +77,7 @@ def diagnosis(report: health.Report, *, is_strict: bool = False) -> dict[str, An
 
     checks = [
         {"name": name, "asks": asks, "result": result(name), "findings": found[name]}
-        for name, (asks, _) in (CHECKS | _OCCASIONAL).items() if found[name] or name in CHECKS
+        for name, (asks, _) in CHECKS.items()
     ]  # fmt: skip
     same = (
         "cell", "master", "master_not_answering", "failures_tolerated", "failures_configured",
@@ -88,7 +88,7 @@ def diagnosis(report: health.Report, *, is_strict: bool = False) -> dict[str, An
 
 
 def _weighed(finding: Finding, is_strict: bool) -> Finding:
-    # A certificate that is due is only a note by default: scripts of 0.4.0 rely on that exit code.
+    # A certificate that is due is only a note by default, since nothing is wrong yet.
     is_raised = is_strict and finding["kind"] in ("certificate", "cell_certificate")
     return finding | {"severity": WARNING} if is_raised else finding
 

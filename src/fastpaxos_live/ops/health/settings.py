@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Sequence
 from typing import Any
 
-from ...config.settings import LARGE_PATIENCE_MS
+from ...config.settings import LARGE_ELECTION_TIMEOUT_MS
 from ...spec.levels import LEVEL_LARGE_VALUES
 from ..cluster.survey import record_of
 from ..remote.query import Info
@@ -46,9 +46,10 @@ def of_large_values(answers: Sequence[Info]) -> Iterator[str]:
         return
     if len({(one.get("value_bytes_max"), one.get("request_bytes_max")) for one in found.values()}) > 1:
         yield "the replicas differ in value_bytes_max or request_bytes_max, so some refuse large values"
-    if hasty := [name for name, one in found.items() if one and int(one["election_timeout_ms"]) < LARGE_PATIENCE_MS]:
+    hasty = [name for name, one in found.items() if one and int(one["election_timeout_ms"]) < LARGE_ELECTION_TIMEOUT_MS]
+    if hasty:
         yield (
-            f"a large value may depose the master: raise election_timeout_ms to {LARGE_PATIENCE_MS} at "
+            f"a large value may depose the master: raise election_timeout_ms to {LARGE_ELECTION_TIMEOUT_MS} at "
             f"{', '.join(hasty)}")
     if max(int(info.get("level", 1)) for info in answers) < LEVEL_LARGE_VALUES:
         yield "values above 32 MiB are refused until `fastpaxos-live upgrade finish` has raised the cell's level"

@@ -15,9 +15,8 @@ from typing import Any
 
 import tomli_w
 
-from ...config.cell import CellConfig, ConfigError, FsyncPolicy, config_file_text, load_config, read_tables
-from ...config.layout import ADMIN_OFFSET as ADMIN_OFFSET
-from ...config.layout import PEER_OFFSET as PEER_OFFSET
+from ...config.cell import CellConfig, ConfigError, config_file_text, load_config, read_tables
+from ...config.fsync import FsyncPolicy
 from ...config.layout import PORT, Place
 from ...config.secret import make_secret
 from ...disk.datadir import (

@@ -10,7 +10,8 @@ from typing import Annotated
 import msgspec
 from msgspec import Meta, Struct
 
-from ...config.cell import CellConfig, ConfigError, FsyncPolicy, parse_fsync
+from ...config.cell import CellConfig, ConfigError
+from ...config.fsync import FsyncPolicy, parse_fsync
 from ...config.layout import PORT, PORT_MAX
 from ...spec.cluster import CELLS_MAX
 from ...spec.limits import REPLICAS_MAX

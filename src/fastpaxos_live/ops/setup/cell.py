@@ -9,7 +9,8 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from ...config.cell import CellConfig, ConfigError, parse_cell_id, parse_fsync, parse_listen
+from ...config.cell import CellConfig, ConfigError, parse_cell_id, parse_listen
+from ...config.fsync import parse_fsync
 from ...config.layout import PORT, Place
 from ...config.password import read_password
 from ...config.secret import make_secret, read_secret

@@ -16,7 +16,7 @@ from ..words import time_text
 from .files import TIMEOUT_S, Unreadable, past_at
 from .history import History, Start
 
-__all__ = ["Archive", "LiveHistory", "Start", "master_of", "past_of"]
+__all__ = ["LiveHistory", "Start", "master_of", "past_of"]
 
 
 class LiveHistory(History):
@@ -60,9 +60,6 @@ class LiveHistory(History):
 
     def _passed_over(self, troubles: list[str]) -> None:
         pass  # it is usual for a replica to lag, or to have missed entries
-
-
-Archive = LiveHistory  # the name in 0.4.0
 
 
 def past_of(member: Member, master: Info, cell: Target, timeout_s: float = TIMEOUT_S) -> Past | str:

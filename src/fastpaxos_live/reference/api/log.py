@@ -230,7 +230,3 @@ class LogInterface:
             })
             for now, row, type, before, after in self.log.transitions()
         ]  # fmt: skip
-
-    # The names of earlier releases.
-    life, other_history = incarnation, log_divergence
-    span_wanted, span_kept = lease_duration_wanted, lease_duration_stored

@@ -32,7 +32,8 @@ from ..linger import CLOSE_S, POLL_S, Linger
 from ..tls import native
 from ..tls.session import UNASKED_BYTES_MAX
 from . import ownership
-from .interface import GONE_S, LINGER_S, UNHEARD_BYTES_MAX, EdgeFailed, MetaWriter, limit_unsent, report, vacancies
+from ...host.lingering import LINGER_S
+from .interface import GONE_S, UNHEARD_BYTES_MAX, EdgeFailed, MetaWriter, limit_unsent, report, vacancies
 
 include "../../generated/limits.pxi"
 include "../../core/base/xxh64.pyx"

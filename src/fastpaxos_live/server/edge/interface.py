@@ -11,7 +11,6 @@ from typing import Any, NamedTuple, Protocol
 from ..._api import MemoryFault, ReplicaDriver, SnapshotFrame
 from ...disk.files import PASSING
 from ...host.exits import Fatal
-from ...host.lingering import LINGER_S as LINGER_S
 from ...host.settings import LogWriter
 from ...service.system import IoThreads
 from ...spec.limits import BULK_WAITING_BYTES

@@ -18,8 +18,9 @@ from socket import socket
 from typing import Any
 
 from ..._api import DiskWrite, ReplicaDriver
-from ...config.cell import FsyncPolicy, parse_fsync
+from ...config.fsync import FsyncPolicy, parse_fsync
 from ...disk.storage import NoSpace, Storage, StorageError, log_damaged
+from ...host.lingering import LINGER_S
 from ...peers.handshake import CHANNELS
 from ...service.system import IoThreads
 from ...spec.limits import BULK_WAITING_BYTES, UNSYNCED_BYTES
@@ -29,7 +30,7 @@ from ..linger import CLOSE_S, POLL_S, Linger, unacknowledged_bytes
 from ..sockets import error_text
 from ..tls.session import Session
 from . import interface
-from .interface import GONE_S, LINGER_S, RETRY_S, EdgeFailed, Hooks, boot_us, limit_unsent, report, wall_ms
+from .interface import GONE_S, RETRY_S, EdgeFailed, Hooks, boot_us, limit_unsent, report, wall_ms
 
 CLIENT_BUFFER_BYTES = 1 << 20  # in a transport, not yet sent; above it no more replies are drained
 PEER_BUFFER_BYTES = 4 << 20, BULK_WAITING_BYTES  # in a peer's transport, not yet sent, by channel

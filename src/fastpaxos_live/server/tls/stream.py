@@ -7,7 +7,7 @@ from concurrent.futures import Executor
 from contextlib import suppress
 
 from ...text.tls import HANDSHAKE, tls_reason
-from ..linger import REFUSAL_S as REFUSAL_S
+from ..linger import REFUSAL_S
 from .certificates import Contexts
 from .session import RECORD_BYTES, Session
 

@@ -23,7 +23,7 @@ class Field(NamedTuple):
     name: str
     value: Callable[[View], object]  # None omits the field; a family returns the `Fields` of its members
     description: str
-    alias: str = ""  # the name in an earlier release, which INFO shows as well
+    alias: str = ""  # a second name, which the manual does not show, and which ends with 0.9.0
     is_of_follower: bool = False  # the master omits the field
     metric: str = ""  # the name in /metrics, where times are seconds, and counters end with `_total`
     series: tuple[Series, ...] = ()

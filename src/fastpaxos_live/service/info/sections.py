@@ -42,7 +42,7 @@ def _file_settings(view: View) -> dict[tuple[str, ...], int]:
 def _large_settings(view: View) -> str | None:
     limits = view.cell.limits
     sizes = f"value_bytes_max={limits.value_bytes_max},request_bytes_max={limits.request_bytes_max}"
-    return f"{sizes},election_timeout_ms={view.cell.lease.patience_ms}" if limits.takes_large else None
+    return f"{sizes},election_timeout_ms={view.cell.lease.election_timeout_ms}" if limits.takes_large else None
 
 
 def _cluster_checksums(view: View) -> dict[tuple[str, ...], int]:

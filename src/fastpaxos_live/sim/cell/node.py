@@ -35,8 +35,6 @@ from ..checks import trace as t
 from ..checks.invariants import Violation
 from ..checks.log_mark import check_mark
 from .client_side import ClientSide
-from .clock import PPM as PPM
-from .clock import WALL_MS as WALL_MS
 from .clock import Clock
 from .disk import Died, Disk
 from .effort import Effort
@@ -48,12 +46,9 @@ from .peer_side import PeerSide
 from .place import Place
 from .program import Program
 from .replay import Replay
-from .runtime import NOTES_US as NOTES_US
 from .runtime import VirtualRuntime, small_limits
 from .system import SimulatedSystem, config_of
 from .tokens import Watcher
-from .turns import CLIENT_ITEMS as CLIENT_ITEMS
-from .turns import SPINS_MAX as SPINS_MAX
 from .turns import Turns
 from .writer import Writer
 

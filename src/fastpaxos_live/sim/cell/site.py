@@ -28,11 +28,11 @@ from ...peers.notes import Forgotten
 from ...peers.seats import Membership, Seat
 from ..checks import trace as t
 from ..checks.invariants import Violation
+from .clock import WALL_MS
 from .disk import Disk
 from .environment import Environment, Process
 from .handshake import feed_whole
 from .machine import seat_at
-from .node import WALL_MS
 from .plan import Plan
 from .runtime import VirtualRuntime, small_limits
 

@@ -44,9 +44,9 @@ def config_of(plan: Plan, own: Settings, cell_id: int, seats: Sequence[Seat]) ->
         lease=Lease(
             replica_ms=lease_ms(plan.lease_us),
             master_ms=lease_ms(plan.lease_master_us),
-            patience_ms=lease_ms(plan.patience_us),
-            beat_ms=lease_ms(plan.beat_us),
-            election_ms=plan.election_us // 1000,
+            election_timeout_ms=lease_ms(plan.patience_us),
+            heartbeat_ms=lease_ms(plan.beat_us),
+            election_jitter_ms=plan.election_us // 1000,
         ),
         redis=RedisTable(maxmemory_policy=_POLICY_NAMES[plan.eviction]),
     )

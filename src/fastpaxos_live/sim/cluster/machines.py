@@ -19,8 +19,8 @@ from ...host.host import Host
 from ...host.pushes.driver import Driver
 from ...host.pushes.hub import Hub
 from ...peers.seats import Membership
+from ..cell.clock import WALL_MS
 from ..cell.link import decode, encode
-from ..cell.node import WALL_MS
 from ..cell.site import DELAY_US, LEASE_US, Server, Site
 from ..cell.world import World
 from ..checks.invariants import Violation

@@ -30,13 +30,6 @@ KINDS: dict[str, Fault] = {
 KINDS |= {fault.__name__: fault for fault in (*HAND_OVER, *SETTINGS, *ZEROES, *LYING_DISK)}
 DAMAGE = tuple(fault.__name__ for fault in DAMAGING)
 
-# Names that faults had in a release.
-FORMER_KINDS = {
-    "relay": "double_failover", "depose": "isolate_master", "exchange": "isolate_voter", "sever": "disconnect_master",
-    "usurp": "stale_master", "comeback": "master_returns", "starve": "withhold_entry", "inherit": "power_in_takeover",
-    "put_back": "disk_rollback", "outvote": "rollback_election", "pair": "cut_link", "partial": "partial_partition",
-}  # fmt: skip
-
 
 class Unhandled(NamedTuple):
     """Damage that no replica can detect, and that is therefore never injected."""

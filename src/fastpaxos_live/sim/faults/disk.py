@@ -16,7 +16,7 @@ from ...disk.snapshots import snapshot_name, snapshots
 from ...spec.formats import HEADER_BYTES
 from ...spec.limits import SECTOR_BYTES
 from ..cell.disk import Died
-from ..cell.node import NOTES_US
+from ..cell.runtime import NOTES_US
 from ..checks.invariants import Violation
 from ..checks.levels import stated_level
 from .context import Fault, FaultContext, both_ways

@@ -28,9 +28,9 @@ from ...disk.tools.restore import Refused, Restore
 from ...disk.tools.survey import FoundLog, survey_all
 from ...peers.seats import Membership, seat_of
 from ...spec.formats import ACCEPT, HEADER_BYTES, LEARN
+from ..cell.clock import WALL_MS
 from ..cell.disk import PAGE, Died, Disk, SimFile, Trouble
 from ..cell.machine import founder_seat
-from ..cell.node import WALL_MS
 from ..cell.world import Backup, Restart, World
 from ..checks.collections import contents
 from ..checks.history import Log, applied_values

@@ -13,7 +13,6 @@ from typing import Any
 from ..._select import load_core
 from ..cell.plan import Plan
 from ..checks.outcome import Outcome
-from ..faults import FORMER_KINDS
 from ..faults.permanent import PERMANENT
 from .plans import FAULTS, PLANS
 from .simulation import Simulation, seldom_collected
@@ -104,8 +103,7 @@ def parse_names(text: str) -> tuple[str, ...]:
     names = []
     for name in () if text == NOTHING else text.split(","):
         kind, mark, number = name.partition("#")
-        kind = FORMER_KINDS.get(kind, kind)
-        names.append(kind + mark + number)
+        names.append(name)
         if not (kind in KINDS and (not mark or number.isdecimal()) or name in CONDITIONS):
             raise ValueError(f"there is no fault {name!r}; there are: {', '.join((*KINDS, *CONDITIONS))}")
     return tuple(names)

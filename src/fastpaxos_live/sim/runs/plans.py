@@ -1176,21 +1176,7 @@ def moves_plan(random: Draws) -> Plan:
     return replace(_as_cluster(random, plan), think_us=30_000, fill_bytes=0)
 
 
-# Names that plans had in a release.
-FORMER_PLANS = {
-    "polite": "basic", "relay": "failover", "aimed": "targeted", "doomed": "majority_loss", "pieces": "fragments",
-    "usurp": "stale_master", "eager": "open_loop", "choke": "backpressure", "rotten": "bit_rot", "full": "disk_full",
-    "sever": "disconnect", "images": "vm_pause", "backups": "rollback", "blocks": "torn_blocks", "ends": "torn_tail",
-    "cuts": "compaction", "crammed": "memory_full", "crowd": "large_cell",
-}  # fmt: skip
-
-
-class _Plans(dict[str, Callable[[Random], Plan]]):
-    def __missing__(self, former: str) -> Callable[[Random], Plan]:
-        return self[FORMER_PLANS[former]]
-
-
-PLANS = _Plans(swarm=draw_plan)
+PLANS: dict[str, Callable[[Random], Plan]] = {"swarm": draw_plan}
 PLANS.update((draw.__name__.removesuffix("_plan"), draw) for draw in (
     hand_over_plan, troubled_hand_over_plan,
     basic_plan, failover_plan, lossy_plan, restart_plan, boost_plan, drift_plan, targeted_plan, disk_plan,

@@ -18,11 +18,12 @@ from ...disk.startup import Started
 from ...reference.replica.clock import CLOCK_BOUND_MS
 from ...spec.levels import LEVEL_MAX, LEVEL_MIN
 from ...spec.limits import REPLICAS_MAX
+from ..cell.clock import WALL_MS
 from ..cell.disk import kept_lease_us
 from ..cell.machine import Machine, founder_seat
 from ..cell.members import Members
 from ..cell.network import Network
-from ..cell.node import WALL_MS, Node
+from ..cell.node import Node
 from ..cell.plan import Plan
 from ..cell.replay import Replay
 from ..cell.runtime import PART_BYTES

@@ -20,10 +20,6 @@ Ask = Callable[..., Any]  # sends a request, and returns its reply as RESP2 has 
 Page = tuple[list[Item], int | None]  # with the place of the next one
 
 
-class FieldsExpire(Exception):
-    """Nothing raises this; programs that were written against a release may catch it."""
-
-
 def items_of(ask: Ask, key: bytes, type: str) -> Iterator[Item]:
     """Yield the items of a key that does not change meanwhile. Raises RedisError."""
     if type == STREAM:

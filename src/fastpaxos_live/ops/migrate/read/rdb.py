@@ -14,7 +14,6 @@ from ....codec.rdb_items import HASH, SET, STREAM, TYPES, sound_stream
 from ....codec.rdb_packed import Malformed
 from ....codec.rdb_read import Reader, has_expiring_fields, type_of
 from ....disk.snapshots import Entry
-from ....disk.tools.crc64 import LANE_BYTES as LANE_BYTES
 from ....disk.tools.crc64 import extend
 from ....text import InputError
 from ..batch import Batch, singly

@@ -18,8 +18,9 @@ from typing import Any
 import redis
 
 from ....client import code_of
-from ....codec.slots import SLOTS_OF_CLUSTER, key_slot
+from ....codec.slots import key_slot
 from ....multiop import MultiOp, absent, present
+from ....spec.cluster import SLOTS_OF_CLUSTER
 from ....spec.limits import SESSION_MS
 from ...errors import CommandFailed
 from ..compound import PIECE_BYTES, TEXT_BYTES, Compound
