@@ -24,7 +24,7 @@ from ..systems.guest import RunningCell, Visit
 from . import rates, turns
 from .grid import BASE, DEFAULT, Grid, Load, Setting
 from .turns import Point, Table
-from .windows import TunedCell, Windows, setting_of, values_of
+from .windows import WARM_UP_S, TunedCell, Windows, setting_of, values_of
 
 QUICK_S = 150.0  # a quick sweep begins no round that would end later
 POLICIES = ("always", "interval:100", "never")
@@ -89,7 +89,7 @@ class _Sweep:
         self.tables += tables
         seconds = max(self.seconds, *(table.least_s for table in tables))
         policies = {point.setting.fsync: turns.window_s(point.setting, seconds) for point in tables[0].points}
-        offers_s = sum(one + 4 * windows.WARM_UP_S for one in policies.values())
+        offers_s = sum(one + 4 * WARM_UP_S for one in policies.values())
         offers_s *= has_offers * len(RATE_SHARES) * min(self.rounds, RATE_ROUNDS)
         long_s = has_aim * sum(2 * rates.long_s(one) for one in policies.values())
         step.expect(self.rounds * points)
