@@ -8,15 +8,16 @@ from pathlib import Path
 
 import pytest
 import redis
-from tests.deploy.files import DEPLOY, Step, Unit, blocks, steps
+from tests.deploy.files import DEPLOY, Unit, blocks, steps
 from tests.deploy.machines import Network, innermost, stop
 from tests.deploy.site import HOME, USER, Site, type_line
 from tests.deploy.systemd import UNIT
 from tests.kit.programs import require_tool
 from tests.kit.releases import release_env
+from tests.releases.recorded import RELEASED_LEVELS
 
 from fastpaxos_live import __version__
-from fastpaxos_live.spec.levels import LEVEL_MAX, RELEASES
+from fastpaxos_live.spec.levels import LEVEL_MAX, LEVEL_MIN, RELEASES
 from fastpaxos_live.testing import wait_until
 
 pytestmark = pytest.mark.long
@@ -225,34 +226,27 @@ peer = "{1}:8001"
 admin = "{1}:9001"
 data = "/var/lib/fastpaxos/{0}"
 """
-OLD_UNIT = """
-[Service]
-ExecStart=/usr/local/bin/fastpaxos-live serve --config /etc/fastpaxos/cell.toml --name %l {}
-User=fastpaxos
-StateDirectory=fastpaxos
-Restart=always
-RestartPreventExitStatus=65
-"""
+OLD = RELEASES[LEVEL_MIN]
 
 
 @pytest.fixture
 def old_site(network: Network) -> Site:
-    """Return a cell of 0.1.0, with this version installed beside it."""
-    source = Path(release_env("11d03f4")["PYTHONPATH"])
+    """Return a cell of the last release, with this version installed beside it."""
+    source = Path(release_env(RELEASED_LEVELS[LEVEL_MIN])["PYTHONPATH"])
     site = Site(network, [source])
-    site.install("0.1.0", source)
+    site.install(OLD, source)
     text = OLD_CELL + "".join(OLD_REPLICA.format(name, one.address) for name, one in site.machines.items())
     for machine in site.machines.values():
-        machine.know({name: one.address for name, one in site.machines.items()})  # it listens on one address only
+        machine.know({name: one.address for name, one in site.machines.items()})
         machine.run(f"""
-            ln -sf /opt/fastpaxos-0.1.0/bin/fastpaxos-live /usr/local/bin/
+            ln -sf /opt/fastpaxos-{OLD}/bin/fastpaxos-live /usr/local/bin/
             useradd --system --user-group fastpaxos; mkdir /etc/fastpaxos; cd /etc/fastpaxos
             echo '{text}' > cell.toml; echo {"5a" * 32} > secret; chmod 600 secret; chown fastpaxos secret
-            echo '{OLD_UNIT.format("--new")}' > {UNIT}""")
+            touch {UNIT}""")
+        site.services[machine.name].reload((DEPLOY / "fastpaxos.service").read_text())
         site.services[machine.name].start()
     for name, machine in site.machines.items():
-        wait_until(lambda machine=machine: site.outsider.get(machine, "/healthz") == 200, f"a master at {name}")
-        site.services[name].reload(OLD_UNIT.format(""))
+        wait_until(lambda machine=machine: site.outsider.get(machine, "/readyz") == 200, f"a master at {name}")
     site.write("first")
     return site
 
@@ -266,44 +260,34 @@ def versions(site: Site) -> tuple[int, list[str]]:
 
 def test_an_upgrade_a_rollback_and_an_upgrade_to_its_end(old_site: Site) -> None:
     site, db1 = old_site, old_site.machines["db1"]
-    switch, _, finish = steps("operate/upgrade.md", "Upgrade")  # 0.1.0 has no archiver
-    (to_previous,) = steps("operate/upgrade.md", "Rollback")
-    previous = RELEASES[LEVEL_MAX - 1]
-    assert previous in to_previous[0].line
-    rollback = [Step(step.where, step.line.replace(previous, "0.1.0"), step.output) for step in to_previous]
+    switch, _, finish = steps("operate/upgrade.md", "Upgrade")  # this cell has no archiver
+    (rollback,) = steps("operate/upgrade.md", "Rollback")
     with site.load():
         assert "upgrade finish" in site.follow(switch)
-        assert versions(site) == (1, [__version__] * 3)
+        assert versions(site) == (LEVEL_MIN, [__version__] * 3)
         site.follow(rollback)
-        assert versions(site) == (1, ["0.1.0"] * 3)
+        assert versions(site) == (LEVEL_MIN, [OLD] * 3)
         type_line(db1, "rm before-upgrade.fpl")
         saved = list(site.written)
         site.follow(switch)
         site.follow(finish)
         assert versions(site) == (LEVEL_MAX, [__version__] * 3)
-
-        for name, machine in site.machines.items():  # as docs/reference/older-releases.md says
-            machine.run("""sed -i '/^.cell.$/a bootstrap = "all"' /etc/fastpaxos/cell.toml""")
-            site.services[name].reload((DEPLOY / "fastpaxos.service").read_text())
-        follow(site, "operate/restart.md", "Rolling restart")
     site.write("too late")
 
     link, _, wait = rollback
-    old_serve = "/opt/fastpaxos-0.1.0/bin/fastpaxos-live serve --config /etc/fastpaxos/cell.toml --name".split()
+    old_serve = f"/opt/fastpaxos-{OLD}/bin/fastpaxos-live serve --config /etc/fastpaxos/cell.toml --name".split()
     for name, machine in site.machines.items():  # now only the backup leads back
         site.services[name].stop()
-        site.services[name].reload(OLD_UNIT.format(""))
-        machine.run("sed -i /bootstrap/d /etc/fastpaxos/cell.toml")
         checksums = f"find {DATA} -type f ! -name '*.new' | sort | xargs cksum"  # but for an unused log file
         before = machine.run(checksums)
         refused = machine.attempt([*old_serve, name], user="fastpaxos")
-        assert refused.returncode == 1 and "format" in refused.stderr
+        assert refused.returncode == 65 and "format" in refused.stderr
         assert machine.run(checksums) == before
         machine.run(f"mv {DATA}/{name} {DATA}/away")
     type_line(db1, "mv before-upgrade.fpl backup.fpl")
     *restore, start, _ = steps("operate/backup.md", "Restore")[0]
     site.follow([*restore, link, start, wait])
-    assert versions(site) == (1, ["0.1.0"] * 3)
+    assert versions(site) == (LEVEL_MIN, [OLD] * 3)
     site.written = saved
     site.check_written()
     assert site.ask("db1", "GET", "too late") is None

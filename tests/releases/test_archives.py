@@ -5,26 +5,23 @@ import os
 import subprocess
 import tarfile
 import tempfile
-import time
 from pathlib import Path
 
 import pytest
 from tests.cell.test_archive import objects_in, value_at
-from tests.cell.test_archive_histories import archive_all, found_anew, restored, serving
-from tests.cell.test_undo import SMALL, compact
+from tests.cell.test_archive_histories import archive_all, restored
 from tests.kit.archives import Archiver, Tools
 from tests.kit.programs import command
 from tests.kit.releases import release_env
 from tests.releases.recorded import RELEASED_LEVELS
 
 from fastpaxos_live.disk.tools.replay import Moment, entries
-from fastpaxos_live.ops.archive.bases import expire
 from fastpaxos_live.ops.archive.objects import VERSION
 from fastpaxos_live.ops.archive.reading import chosen, histories_at
+from fastpaxos_live.spec.levels import LEVEL_MIN
 from fastpaxos_live.testing import Cell, wait_until
 
 FOLDER = Path(__file__).parent / "archives"
-FIRST_LEVEL = 5  # of a release with archives
 FIRST = {b"key:%d" % number: b"%d" % number for number in range(20)}
 
 
@@ -41,12 +38,6 @@ def test_a_recorded_archive_is_read(version, tmp_path, capsys):
     assert tool("restore", url, "--data", tmp_path / "restored")["keys"] == 1
 
 
-@pytest.fixture
-def former():
-    """Return the variables that run 0.5.0, the first release with archives."""
-    return release_env(RELEASED_LEVELS[FIRST_LEVEL])
-
-
 def called(env, *words):
     done = subprocess.run(command(*words, "--json"), env=os.environ | env, capture_output=True, text=True)
     assert done.returncode == 0, done.stderr
@@ -54,9 +45,8 @@ def called(env, *words):
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("level", [level for level in RELEASED_LEVELS if level >= FIRST_LEVEL])
-def test_two_releases_continue_and_restore_each_others_archive(tmp_path, capsys, level):
-    tool, url, former = Tools(capsys), tmp_path / "archive", release_env(RELEASED_LEVELS[level])
+def test_two_releases_continue_and_restore_each_others_archive(tmp_path, capsys):
+    tool, url, former = Tools(capsys), tmp_path / "archive", release_env(RELEASED_LEVELS[LEVEL_MIN])
     with Cell(tmp_path / "cell", 1, env={1: former}) as cell:
         client = cell.client(1)
         for number, env in enumerate([former, {}, former, {}], 1):
@@ -71,7 +61,7 @@ def test_two_releases_continue_and_restore_each_others_archive(tmp_path, capsys,
                 archiver.stop()
             assert tool("restore", url, "--data", tmp_path / f"new-{number}")["keys"] == 2 * number
             assert called(former, "restore", url, "--data", tmp_path / f"old-{number}")["keys"] == 2 * number
-        assert cell.info(1)["level"] == level
+        assert cell.info(1)["level"] == LEVEL_MIN
     for said in tool("verify", url), called(former, "verify", url):
         assert len(said["histories"]) == 1 and not said["damages"]
     with restored(tool, url, tmp_path / "restored", env={1: former}) as cell:
@@ -82,50 +72,25 @@ def test_two_releases_continue_and_restore_each_others_archive(tmp_path, capsys,
 
 
 @pytest.mark.long
-def test_the_rule_for_histories_needs_nothing_that_the_first_release_lacks(tmp_path, capsys, former):
-    tool, url = Tools(capsys), tmp_path / "archive"
-    with Cell(tmp_path / "old", 1, env={1: former}) as old:
-        old.client(1).set("k", "old")
-        archive_all(old, url, env=former)
-        with restored(tool, url, tmp_path / "new", env={1: former}) as new:
-            new.client(1).set("k", "new")
-            archive_all(new, url, env=former)
-        old.restart()
-        serving(old)
-        archive_all(old, url, env=former)
-        assert value_at(url, b"k") == b"new"
-        old.client(1).set("k", "stray")
-        archive_all(old, url, env=former)
-    tool("restore", url, "--data", tmp_path / "copy", code=1)
-    assert "has a write at" in tool.err
-
-
-@pytest.mark.long
-def test_a_founding_that_the_first_release_has_mixed_in_is_listed_and_expires_nothing(tmp_path, capsys, former):
-    tool, url = Tools(capsys), tmp_path / "archive"
-    with Cell(tmp_path / "cell", 1, limits=SMALL | {"undo_s": 0}, env={1: former}) as cell:
-        cell.client(1).set("orders", 5000)
-        cell.client(1).save()
-        cell.client(1).incr("orders")
-        archive_all(cell, url, env=former)
-        earlier = [path for folder in ("note", "base", "log") for path in objects_in(url, folder)]
-        found_anew(cell)
-        for _ in range(10):  # beyond the end of the archive
-            cell.client(1).incr("visits")
-        compact(cell)
-        archive_all(cell, url, env=former)
-        first = objects_in(url, "note")[-1]
-        with Archiver(cell, url, "--base-every", 1) as archiver:  # it continues what it finds
-            cell.client(1).set("cart", 1)
-            last = archiver.wait_for(cell)
-            wait_until(lambda: objects_in(url, "note")[-1].name == f"{last:020}", "a base")
-    [[history]] = histories_at(str(url)).values()
-    assert expire(history.generation, time.time_ns() // 1_000_000, lambda: None)
-    assert not first.exists() and all(path.exists() for path in earlier)
-    tool("restore", url, "--data", tmp_path / "copy", code=1)
-    assert "was founded anew" in tool.err
-    source, _, instance = tool.err.splitlines()[1].split()[:3]
-    assert value_at(source, b"orders", Moment(int(instance))) == b"5001"
+def test_an_archive_goes_on_across_the_rise_of_an_old_cell(tmp_path, capsys):
+    tool, url, envs = Tools(capsys), tmp_path / "archive", {1: release_env(RELEASED_LEVELS[5])}
+    with Cell(tmp_path / "cell", 1, env=envs) as cell:
+        cell.client(1).set("k", "old")
+        archive_all(cell, url, env=envs[1])
+        with Archiver(cell, url) as archiver:  # the steps of upgrade.md
+            cell.client(1).setbit("long", 1 << 20, 1)  # level 6 changes how that counts in the state checksum
+            archiver.wait_for(cell)
+            tool("backup", cell.addresses(), tmp_path / "before.fpl")
+            assert cell.stop(1) == 0
+            envs[1] = {}
+            cell.start(1)
+            cell.client(cell.master()).set("k", "new")
+            assert cell.info(1)["level"] == LEVEL_MIN
+            archiver.wait_for(cell)
+            assert archiver.metric("gaps_total") == 0
+            archiver.stop()
+    assert not tool("verify", url)["damages"] and value_at(url, b"k") == b"new"
+    assert tool("restore", url, "--data", tmp_path / "copy")["keys"] == 2
 
 
 def record():

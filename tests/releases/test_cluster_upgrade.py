@@ -6,14 +6,13 @@ from threading import Event
 
 import pytest
 from tests.kit.clusters import key_in, slots_of, tool
-from tests.releases.test_rolling_upgrade import NEW, MixedCell
+from tests.releases.test_rolling_upgrade import NEW, OLD, MixedCell
 
 from fastpaxos_live.client import Client
 from fastpaxos_live.spec.levels import LEVEL_MAX
 from fastpaxos_live.testing import WAIT_S
 
 pytestmark = pytest.mark.long
-OLD = "0.3.0"
 KEYS = [key_in(range(first, first + 1000)) for first in range(0, 16_000, 2000)]
 PACE_S = 0.005
 
@@ -40,7 +39,7 @@ class Counters:
 
 class Shard(MixedCell):
     def __init__(self, folder, n):
-        super().__init__(folder / f"c{n}", OLD, settings={"name": f"c{n}", "id": 4710 + n})
+        super().__init__(folder / f"c{n}", settings={"name": f"c{n}", "id": 4710 + n})
         self.counters = None
 
     def wait_served(self):

@@ -1,25 +1,20 @@
-"""A real release and this version in one cell, under load: upgrade, roll back, upgrade again, and finish."""
+"""The last release and this version in one cell, under load: upgrade, roll back, upgrade again, and finish."""
 
 import json
 import os
 import shutil
 import subprocess
-import time
 from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager
 from functools import partial
 from http.client import HTTPConnection
-from itertools import count, cycle
+from itertools import count
 from pathlib import Path
-from random import Random
-from threading import Thread
 from typing import Any
 
 import pytest
-import redis
 from tests.kit.programs import assert_one_line, command, run
 from tests.kit.releases import release_env
-from tests.redis_server.witness import redis_server
 from tests.releases.checked_load import SESSION, Load
 from tests.releases.recorded import RELEASED_LEVELS
 
@@ -28,25 +23,23 @@ from fastpaxos_live.host.exits import AGAIN
 from fastpaxos_live.ops.health import verdict as health
 from fastpaxos_live.ops.health.survey import look
 from fastpaxos_live.ops.remote.query import Asker, Survey
-from fastpaxos_live.ops.upgrade import finish, release_of
-from fastpaxos_live.spec.levels import LEVEL_MAX, RELEASES
-from fastpaxos_live.testing import HOST, WAIT_S, Cell, connect, listens, wait_until
+from fastpaxos_live.ops.upgrade import finish
+from fastpaxos_live.spec.levels import LEVEL_MAX, LEVEL_MIN, RELEASES
+from fastpaxos_live.testing import HOST, WAIT_S, Cell, listens, wait_until
 
 pytestmark = pytest.mark.long
 
-COMMITS = {RELEASES[level]: commit for level, commit in RELEASED_LEVELS.items()}  # by their versions
-LOWER = [version for version in COMMITS if release_of(version) < release_of(RELEASES[LEVEL_MAX])]  # of a lower level
+OLD = RELEASES[LEVEL_MIN]
 NEW = __version__
 SMALL = {"segment_bytes": 1 << 16, "snapshot_log_bytes": 1 << 18}  # so that the logs are compacted all the time
 PROGRESS = 20  # acknowledged requests that show that a client is served
-BITS = 16 << 20  # of a large bitmap
 
 
 class MixedCell(Cell):
     """Three replicas, each of either version, that begin as the old one."""
 
-    def __init__(self, directory: Path, old: str, **options: Any) -> None:
-        self.old, self.old_env = old, release_env(COMMITS[old])
+    def __init__(self, directory: Path, **options: Any) -> None:
+        self.old_env = release_env(RELEASED_LEVELS[LEVEL_MIN])
         self.envs = dict.fromkeys((1, 2, 3), self.old_env)
         self.learners: set[int] = set()
         super().__init__(directory, limits=SMALL, env=self.envs, **options)
@@ -67,7 +60,7 @@ class MixedCell(Cell):
 
     def join_as(self, version: str) -> int:
         """Start a learner with that version, and return it."""
-        self.envs[len(self.ids) + 1] = self.old_env if version == self.old else {}
+        self.envs[len(self.ids) + 1] = self.old_env if version == OLD else {}
         missed = self.info(self.master())["instance_committed"]
         (i,) = self.join()
         self.learners.add(i)
@@ -76,7 +69,7 @@ class MixedCell(Cell):
         return i
 
     def running_version(self, version: str) -> list[int]:
-        return [i for i in self.members() if (self.envs[i] == self.old_env) == (version == self.old)]
+        return [i for i in self.members() if (self.envs[i] == self.old_env) == (version == OLD)]
 
     def check_alive(self) -> None:
         """Also do what a supervisor does for a replica that ends when it has got a snapshot."""
@@ -139,7 +132,7 @@ class MixedCell(Cell):
         """Restart a replica with that version, which must take its directory as it is."""
         incarnation = self.info(i)["incarnation"]
         with self.without(i, is_clean=is_clean):
-            self.envs[i] = self.old_env if version == self.old else {}
+            self.envs[i] = self.old_env if version == OLD else {}
         info = self.info(i)
         assert (info["fastpaxos_version"], info["incarnation"]) == (version, incarnation)
         assert list(self.data(i).glob("lost.*")) == []
@@ -179,11 +172,11 @@ class MixedCell(Cell):
         return subprocess.run(command(*words), env=environment, capture_output=True, text=True, timeout=WAIT_S)
 
 
-@pytest.fixture(params=COMMITS)
-def cell(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[MixedCell]:
-    """Yield a cell of each release, under load."""
-    with MixedCell(tmp_path / "cell", request.param) as cell, cell.under_load():
-        assert {cell.info(i)["fastpaxos_version"] for i in cell.ids} == {cell.old}
+@pytest.fixture
+def cell(tmp_path: Path) -> Iterator[MixedCell]:
+    """Yield a cell of the last release, under load."""
+    with MixedCell(tmp_path / "cell") as cell, cell.under_load():
+        assert {cell.info(i)["fastpaxos_version"] for i in cell.ids} == {OLD}
         yield cell
 
 
@@ -204,15 +197,14 @@ def tolerate_failures(cell: MixedCell, version: str) -> None:
     cell.survive(next(i for i in cell.running_version(version) if i != cell.elect(version)))
     cell.wipe(odd)
     cell.survive(cell.elect(version))
-    if cell.old in LOWER:
-        old = cell.running_version(cell.old)
-        refused = run("upgrade", "finish", cell.addresses())
-        assert_one_line(refused, 1, *(f"r{i} runs version {cell.old}" for i in old), "Nothing")
+    old = cell.running_version(OLD)
+    refused = run("upgrade", "finish", cell.addresses())
+    assert_one_line(refused, 1, *(f"r{i} runs version {OLD}" for i in old), "Nothing")
 
 
 def test_upgrade_roll_back_upgrade_and_finish(cell: MixedCell, tmp_path: Path) -> None:
     cell.upgrade_next()
-    tolerate_failures(cell, cell.old)
+    tolerate_failures(cell, OLD)
     cell.upgrade_next()
     tolerate_failures(cell, NEW)
     cell.upgrade_next()
@@ -224,11 +216,11 @@ def test_upgrade_roll_back_upgrade_and_finish(cell: MixedCell, tmp_path: Path) -
     assert cell.info(cell.master())["epoch"] > epoch
     counter = backup(cell, tmp_path / "before")
     status = cell.upgrade("status")
-    assert (status["earliest_version"], status["rollback_possible"]) == (cell.old, cell.old in LOWER)
-    assert cell.next_step()["action"] == ("finish" if cell.old in LOWER else "none")
+    assert (status["earliest_version"], status["rollback_possible"]) == (OLD, True)
+    assert cell.next_step()["action"] == "finish"
 
     for i in cell.ids:
-        cell.switch(i, cell.old, is_clean=i != 2)
+        cell.switch(i, OLD, is_clean=i != 2)
     cell.survive(cell.master())
     assert cell.run_old("restore", tmp_path / "before", "--data", tmp_path / "old", "--replicas", 1).returncode == 0
     dump = map(json.loads, cell.run_old("replay", tmp_path / "old/r1", "--dump").stdout.splitlines())
@@ -240,16 +232,13 @@ def test_upgrade_roll_back_upgrade_and_finish(cell: MixedCell, tmp_path: Path) -
     assert cell.next_step()["action"] == "none"
     for i in cell.ids:
         cell.survive(i)
-    if cell.old in LOWER:
-        the_old_version_is_refused(cell, tmp_path)
-    else:  # the level is the same, so the way back stays open
-        cell.switch(1, cell.old)
+    the_old_version_is_refused(cell, tmp_path)
 
 
 def test_a_cell_with_changed_members_is_upgraded(tmp_path: Path) -> None:
     """Members change before the upgrade, between the two versions, and after it."""
-    with MixedCell(tmp_path / "cell", "0.2.0") as cell:
-        cell.join_as(cell.old)
+    with MixedCell(tmp_path / "cell") as cell:
+        cell.join_as(OLD)
         cell.member("replace", "r3", "r4")
         cell.wait_end(3)
         cell.learners.clear()
@@ -257,14 +246,14 @@ def test_a_cell_with_changed_members_is_upgraded(tmp_path: Path) -> None:
             cell.switch(1, NEW)
             cell.switch(4, NEW, is_clean=False)
             cell.elect(NEW)
-            cell.join_as(cell.old)
+            cell.join_as(OLD)
             cell.switch(2, NEW)
-            assert_one_line(run("upgrade", "finish", cell.addresses()), 1, f"r5 runs version {cell.old}", "Nothing")
+            assert_one_line(run("upgrade", "finish", cell.addresses()), 1, f"r5 runs version {OLD}", "Nothing")
             assert cell.upgrade_next() == 5
             assert cell.upgrade("status")["rollback_possible"] and cell.next_step()["action"] == "finish"
 
             for i in cell.members():
-                cell.switch(i, cell.old, is_clean=i != 2)
+                cell.switch(i, OLD, is_clean=i != 2)
             cell.survive(cell.master())
 
             assert sorted(cell.upgrade_next(is_clean=i != 2) for i in cell.members()) == [1, 2, 4, 5]
@@ -278,14 +267,13 @@ def test_a_cell_with_changed_members_is_upgraded(tmp_path: Path) -> None:
                 assert list(cell.data(i).glob("lost.*")) == []
 
 
-@pytest.mark.parametrize("old", [*COMMITS][1:])
-def test_a_cell_is_rolled_back_and_upgraded_while_it_is_down(old, tmp_path):
+def test_a_cell_is_rolled_back_and_upgraded_while_it_is_down(tmp_path):
     """Running peers would make up for a file that a replica can't read, so each starts alone first."""
 
     def switch_all(version):
         cell.kill(*cell.ids)
         for i in cell.ids:
-            cell.envs[i] = cell.old_env if version == old else {}
+            cell.envs[i] = cell.old_env if version == OLD else {}
             cell.start(i)
             cell.until(partial(listens, cell.ports[i]), f"r{i} to start alone")
             cell.kill(i)
@@ -295,24 +283,24 @@ def test_a_cell_is_rolled_back_and_upgraded_while_it_is_down(old, tmp_path):
         assert list(cell.directory.glob("r*/lost.*")) == []
         return cell.client(cell.master()).incr("switches")
 
-    with MixedCell(tmp_path / "cell", old) as cell:
-        cell.join_as(old)
+    with MixedCell(tmp_path / "cell") as cell:
+        cell.join_as(OLD)
         assert switch_all(NEW) == 1
         cell.join_as(NEW)
-        assert [switch_all(old), switch_all(NEW)] == [2, 3]
+        assert [switch_all(OLD), switch_all(NEW)] == [2, 3]
         cell.wait_equal()
 
 
 def test_a_cell_under_load_changes_its_version_only_by_kills(tmp_path: Path) -> None:
-    """0.5.0 leaves the mark of the log as it finds it, and no clean stop says where a log ends."""
-    with MixedCell(tmp_path / "cell", "0.5.0") as cell, cell.under_load():
+    """No clean stop says where a log ends."""
+    with MixedCell(tmp_path / "cell") as cell, cell.under_load():
         rebuilds = {i: cell.log(i).read_text().count("rebuilds") for i in cell.ids}
-        for version in NEW, cell.old, NEW:
+        for version in NEW, OLD, NEW:
             for i in cell.ids:
                 cell.switch(i, version, is_clean=False)
-        for version in cell.old, NEW:
+        for version in OLD, NEW:
             cell.kill()
-            cell.envs.update(dict.fromkeys(cell.ids, cell.old_env if version == cell.old else {}))
+            cell.envs.update(dict.fromkeys(cell.ids, cell.old_env if version == OLD else {}))
             cell.start()
             cell.wait_healthy()
             cell.wait_served()
@@ -335,18 +323,15 @@ def test_wait_and_config_set_work_between_the_versions(tmp_path: Path) -> None:
         return cell.client(i).config_get("timeout") == {"timeout": seconds}
 
     timeouts = count(1000)
-    with MixedCell(tmp_path / "cell", "0.4.0") as cell, cell.under_load():
+    with MixedCell(tmp_path / "cell") as cell, cell.under_load():
         for _ in cell.ids:
             use_each_replica()
             cell.upgrade_next()
         use_each_replica()
-        with pytest.raises(redis.ResponseError, match="level"):
-            cell.client(1).config_set("redis-version", "8.4")
-        cell.switch(1, cell.old)
+        cell.switch(1, OLD)
         use_each_replica()
         cell.switch(1, NEW)
         assert cell.upgrade("finish")["level"] == LEVEL_MAX
-        assert cell.client(1).config_set("redis-version", "8.4")
         use_each_replica()
 
 
@@ -374,98 +359,15 @@ def the_old_version_is_refused(cell: MixedCell, tmp_path: Path) -> None:
     with cell.without(1, is_clean=True):
         before = files_of(cell.data(1))
         refused = cell.run_old("serve", "--config", cell.config, "--name", "r1")
-        meets_files = cell.old == "0.1.0" and any(cell.data(1).glob("undo.*"))  # it looks at the names first
-        words = ["unknown files"] if meets_files else ["format", str(LEVEL_MAX + 3)]
-        assert_one_line(refused, 1 if cell.old == "0.1.0" else os.EX_DATAERR, *words)
+        assert_one_line(refused, os.EX_DATAERR, "format", str(LEVEL_MAX + 3))
         assert files_of(cell.data(1)) == before
 
         shutil.rmtree(cell.data(1))
         cell.envs[1] = cell.old_env
         cell.start(1)
-        if cell.old == "0.1.0":  # which does not know why its peers refuse it, and keeps trying
-            cell.until(lambda: "no rollback" in cell.log(1).read_text(), "a refusal that names the cause")
-            step = cell.next_step()
-            assert (step["action"], step["replica"]) == ("upgrade", "r1")
-            assert (cell.info(1)["master"], cell.info(1)["instance_applied"]) == ("", 0)
-            cell.kill(1)
-        else:
-            assert cell.wait_end(1) == os.EX_DATAERR and "can't be rolled back" in cell.log(1).read_text()
+        assert cell.wait_end(1) == os.EX_DATAERR and "can't be rolled back" in cell.log(1).read_text()
         cell.envs[1] = {}
 
     backup(cell, tmp_path / "after")
     assert_one_line(cell.run_old("restore", tmp_path / "after", "--data", tmp_path / "refused"), 1, "format version")
     assert not list((tmp_path / "refused").glob("r*/*"))
-
-
-class LargeValues(Thread):
-    """Changes long strings and streams in the cell and in a Redis, with writes that may be repeated."""
-
-    def __init__(self, cell: MixedCell, mirror: redis.Redis) -> None:
-        super().__init__(daemon=True)
-        self.cell, self.mirror, self.rounds, self.is_wanted = cell, mirror, 0, True
-        self.start()
-
-    def run(self) -> None:
-        random = Random(1)
-        while self.is_wanted:
-            id, offset = self.rounds + 1, random.randrange(BITS)
-            names = [f"field{number}" for number in range(random.choice((1, 20)))]
-            self._write("SETBIT", f"bits{id % 2}", offset, 1)
-            self._write("SETRANGE", "text", offset // 80, f"round {id}")
-            self._write("PEXPIREAT", "text", 4_000_000_000_000 + id)
-            self._write("XADD", f"events{id % 2}", id, *(word for name in names for word in (name, id)))
-            self._write("XTRIM", "events0", "MAXLEN", 500)
-            self._write("SET", f"long{id % 3}", random.randbytes(13_000 if id % 50 == 0 else 9))
-            self.rounds += 1
-
-    def _write(self, *words: object) -> None:
-        self.mirror.execute_command(*words)
-        for port in cycle(self.cell.ports.values()):
-            try:
-                with connect(port) as client:
-                    client.execute_command(*words)
-                return
-            except redis.RedisError as error:
-                if "equal or smaller" in str(error):  # an earlier try has added it
-                    return
-                time.sleep(0.01)
-
-    def wait_more(self) -> None:
-        """Wait for more writes, and then until each follower has found its state equal to the master's."""
-        cell, before = self.cell, self.rounds
-        cell.until(lambda: self.rounds >= before + PROGRESS, "writes to the large values")
-        compared = {i: cell.info(i)["states_compared"] for i in cell.ids}
-        cell.until(lambda: sum(cell.info(i)["states_compared"] > compared[i] for i in cell.ids) >= 2, "equal states")
-        assert [cell.info(i)["state_diverged_instance"] for i in cell.ids] == [0, 0, 0]
-
-
-def test_large_bitmaps_and_streams_are_upgraded_under_writes(tmp_path: Path) -> None:
-    """Level 6 changes how long strings count in the state checksum, and how entries are stored."""
-    with redis_server(tmp_path) as port, MixedCell(tmp_path / "cell", "0.5.0") as cell:
-        for client in connect(port), cell.client(cell.master()):
-            client.setbit("bits0", BITS, 1)
-            client.set("still", b"x" * 100_000)  # no write follows
-        with cell.under_load():
-            writer = LargeValues(cell, connect(port))
-            writer.wait_more()
-            for _ in cell.ids:
-                cell.upgrade_next()
-                writer.wait_more()
-            backup(cell, tmp_path / "before")
-            assert cell.upgrade("finish")["level"] == LEVEL_MAX
-            writer.wait_more()
-            cell.wipe(cell.master())
-            for i in cell.ids:
-                cell.survive(i)
-                writer.wait_more()
-            writer.is_wanted = False
-            writer.join(WAIT_S)
-        backup(cell, tmp_path / "after")
-        for name in "before", "after":
-            assert (done := run("verify", tmp_path / name)).returncode == 0, done
-        assert_one_line(cell.run_old("export", tmp_path / "after"), 1)
-        with (tmp_path / "dump.rdb").open("wb") as dump:
-            subprocess.run(command("export", tmp_path / "after", "--format", "rdb"), stdout=dump, check=True)
-        for ours in cell.addresses(), tmp_path / "after", tmp_path / "dump.rdb":
-            matches = [word for key in ("bits*", "text", "events*", "long*", "still") for word in ("--match", key)]
-            assert (done := run("compare", f"redis://{HOST}:{port}", ours, *matches)).returncode == 0, done

@@ -13,10 +13,11 @@ from tests.releases.interface import called
 from tests.releases.recorded import FOLDER, RELEASED_LEVELS, RELEASES, unpack
 
 from fastpaxos_live.config.environment import with_options
+from fastpaxos_live.disk.datadir import format_of
 from fastpaxos_live.disk.names import JOINED
 from fastpaxos_live.embed import Log
 from fastpaxos_live.ops.members.join import KEPT, Join
-from fastpaxos_live.spec.levels import LEVEL_MAX
+from fastpaxos_live.spec.levels import LEVEL_MAX, LEVEL_MIN
 from fastpaxos_live.testing import HOST, Cell, free_ports
 
 
@@ -64,7 +65,7 @@ def test_a_cell_serves_all_keys_and_goes_on(stored, name, replicas):
     expected = json.loads((stored / f"{name}.json").read_text())
     assert len(expected["0"]) > 100
     with Cell(stored / name, replicas, secret=(stored / name / "secret").exists()) as cell:
-        assert served(cell) == expected
+        assert served(cell) == expected and cell.info(cell.master())["level"] == LEVEL_MIN
         with cell.client(1) as client:
             client.set("new", "1")
             client.save()
@@ -73,6 +74,7 @@ def test_a_cell_serves_all_keys_and_goes_on(stored, name, replicas):
         expected["0"][b"new".hex()] = [b"1".hex(), -1]
         assert served(cell) == expected
     assert list((stored / name).glob("r*/lost.*")) == []
+    called("verify", stored / name / "r1")  # across the rise
 
 
 @since("d43b661")
@@ -181,7 +183,7 @@ def test_a_cluster_with_evictions_and_expiring_fields_opens_whole_and_goes_on(st
         found = [full_cluster.described(cell) | {"contents": full_cell.contents(cell, 1, 1)} for cell in cells]
         assert found == json.loads((stored / "cluster.json").read_text())
         assert all(one["fields"] and one["settings"] == full_cluster.SETTINGS for one in found)
-        called("cluster", "move", first, "0-16383")  # at the release's level
+        called("cluster", "move", first, "0-16383")  # before the upgrade is finished
         if release.name != RELEASED_LEVELS.get(LEVEL_MAX):  # slots move only between cells of the same level
             with Cell(stored / "new", 1, settings={"name": "c3", "id": 4713}) as new:
                 called("cluster", "add", first, new.addresses(), codes=(1,))
@@ -280,3 +282,4 @@ def test_an_embedded_log_has_all_values(stored, recovers):
         log.stop()
         thread.join()
     assert values == [str(i) for i in range(31)]
+    assert json.loads((stored / "embedded/meta.json").read_text())["format"] == format_of(LEVEL_MIN)

@@ -1,4 +1,4 @@
-"""`upgrade`, `status --check` and FPL.UPGRADE, on the data that 11d03f4 has stored."""
+"""`upgrade`, `status --check` and FPL.UPGRADE, on the data that the last release has stored."""
 
 import json
 from pathlib import Path
@@ -6,11 +6,11 @@ from pathlib import Path
 import pytest
 import redis
 from tests.kit import PATIENT
-from tests.releases.recorded import FOLDER, unpack
+from tests.releases.recorded import RELEASES, unpack
 from tests.releases.test_stored import served
 
 from fastpaxos_live.cli.application import run
-from fastpaxos_live.spec.levels import LEVEL_MAX
+from fastpaxos_live.spec.levels import LEVEL_MAX, LEVEL_MIN
 from fastpaxos_live.testing import HOST, Cell
 
 
@@ -25,11 +25,11 @@ def test_a_stored_cell_keeps_its_level_until_the_upgrade_is_finished(
     def formats() -> set[int]:
         return {json.loads((cell.data(i) / "meta.json").read_text())["format"] for i in cell.ids}
 
-    unpack(FOLDER / "11d03f4", tmp_path)
+    unpack(RELEASES[-1], tmp_path)
     with Cell(tmp_path / "three", lease=PATIENT) as cell:
         address = ",".join(f"{HOST}:{port}" for port in cell.ports.values())
         assert "the upgrade is not finished" in said(0, "status", "--wait", "1m")
-        assert said(0, "upgrade", "status").startswith("cell test: level 1, a rollback is possible\n")
+        assert said(0, "upgrade", "status").startswith(f"cell test: level {LEVEL_MIN}, a rollback is possible\n")
 
         master = cell.master()
         down, other = (i for i in cell.ids if i != master)
@@ -44,7 +44,7 @@ def test_a_stored_cell_keeps_its_level_until_the_upgrade_is_finished(
         ):  # fmt: skip
             with cell.client(i) as client, pytest.raises(redis.ResponseError, match=error):
                 client.execute_command("FPL.UPGRADE", level)
-        assert formats() == {4}
+        assert formats() == {LEVEL_MIN + 3}
 
         cell.start(down)
         said(0, "status", "--wait", "1m")

@@ -21,7 +21,6 @@ from tests.redis_server.witness import redis_server
 from tests.releases.recorded import RELEASED_LEVELS
 
 from fastpaxos_live.config.layout import ADMIN_OFFSET, PEER_OFFSET
-from fastpaxos_live.service.readers import FUTILE
 from fastpaxos_live.spec.levels import LEVEL_MAX, RELEASES
 from fastpaxos_live.testing import HOST, WAIT_S, Cell, connect, free_ports, wait_until
 
@@ -31,12 +30,6 @@ pytestmark = pytest.mark.long
 @pytest.fixture
 def former():
     return release_env(RELEASED_LEVELS[LEVEL_MAX - 1])
-
-
-@pytest.fixture
-def nameless():
-    """Return the variables that run 0.6.0, whose archiver states no version, and goes on at any level."""
-    return release_env(RELEASED_LEVELS[6])
 
 
 @contextmanager
@@ -124,47 +117,6 @@ def test_a_plain_finish_waits_only_for_an_archiver_that_runs(tmp_path, former):
             assert refused.returncode == 1 and "an archiver" in refused.stderr and "--ignore-readers" in refused.stderr
             assert cell.info(1)["level_needed"] == LEVEL_MAX - 1
         assert run("upgrade", "finish", cell.addresses()).returncode == 0
-
-
-def test_a_forgotten_archiver_is_slowed_down_and_told_why(tmp_path, nameless):
-    url = tmp_path / "archive"
-    with old_cell(tmp_path / "cell", nameless) as (cell, switch):
-        with Archiver(cell, url, env=nameless) as old:
-            await_write(cell, url)
-            switch()
-            await_write(cell, url)
-            done = run("upgrade", "finish", cell.addresses(), "--ignore-readers")
-            assert done.returncode == 0 and "warning: an archiver" in done.stdout
-
-            def is_told():
-                # After its first snapshot it tries the log once more, which begins the count anew.
-                assert write(cell) and cell.info(1)["rdb_saves"] <= 1 + FUTILE
-                return "restart it with the cell's version" in old.log.read_text()
-
-            wait_until(is_told, "the refusal")
-            assert (
-                "asks for snapshots"
-                in json.loads(run("upgrade", "status", cell.addresses(), "--json").stdout)["warnings"][0]
-            )
-            assert run("backup", cell.addresses(), tmp_path / "backup.fpl").returncode == 0
-        with Archiver(cell, url) as new:
-            await_write(cell, url)
-            assert new.metric("gaps_total") == 0
-
-
-def test_an_archiver_of_the_same_level_is_not_slowed_down(tmp_path, nameless):
-    url = tmp_path / "archive"
-    with old_cell(tmp_path / "cell", nameless) as (cell, switch), ExitStack() as stack:
-        switch()
-        stack.enter_context(Archiver(cell, url, env=nameless))
-        await_write(cell, url)
-        cell.client(1).save()
-        wait_until(lambda: len([*url.glob("*/*/note/[!.]*")]) == 2, "the base of the day")
-        await_write(cell, url)
-        for saves in range(2, 12):
-            cell.client(1).execute_command("BGSAVE", "SCHEDULE")
-            wait_until(lambda saves=saves: cell.info(1)["rdb_saves"] >= saves, "the snapshot")
-            assert "asks for snapshots" not in run("upgrade", "status", cell.addresses(), "--json").stdout
 
 
 def test_each_advice_to_finish_checks_the_readers(tmp_path, former):

@@ -44,12 +44,10 @@ def test_a_value_has_the_level_of_its_highest_part() -> None:
     assert [level_of_value(value) for value in values] == [1, 1, 2, 2, 2, 2]
 
 
-def test_frames_have_the_level_of_their_values_and_of_parts() -> None:
-    whole = frame_encode(1, STREAM_DATA, 1, 1, flags=2, instance=1, payload=b"PING\r\n")
-    assert level_of_frames(whole + frame_encode(1, ACCEPT, 1, 1, payload=members(1))) == 1
-    assert level_of_frames(whole + frame_encode(1, ACCEPT, 1, 1, payload=members(2))) == 2
-    assert level_of_frames(frame_encode(1, STREAM_DATA, 1, 1, flags=2, payload=b"PI")) == 2
-    assert level_of_frames(frame_encode(1, STREAM_DATA, 1, 1, instance=1, payload=b"PING\r\n")) == 3
+def test_frames_have_the_level_of_their_values() -> None:
+    other = frame_encode(1, STREAM_DATA, 1, 1, instance=1, payload=b"PING\r\n")
+    assert level_of_frames(other + frame_encode(1, ACCEPT, 1, 1, payload=members(1))) == 1
+    assert level_of_frames(other + frame_encode(1, ACCEPT, 1, 1, payload=members(2))) == 2
 
 
 def test_a_format_counts_only_when_it_is_durable() -> None:
@@ -96,7 +94,7 @@ def test_a_master_that_is_deposed_in_its_first_turn_may_found_the_cell(monkeypat
         after.append((node.serving, node.program.needed))
 
     def stall_the_first_master(node: Node, boot: int, wall: int) -> None:
-        if stalled or not node.replica.glance().serving:
+        if stalled or not node.replica.rows()["reign.serve"]:
             end(node, boot, wall)
         else:
             stalled.append(node)
@@ -151,9 +149,8 @@ def test_only_voters_that_refuse_to_start_excuse_a_lost_finish(
 @pytest.mark.long
 @pytest.mark.parametrize("plan, seeds, wanted", [
     ("upgrade", 80, {"finish_accepted", "finish_repeated", "outdated_directory", "outdated_cell", "drained"}),
-    ("heavy", 8, {"finish_accepted", "downgrade"}),
     ("bootstrap", 20, {"first_start", "renewed_wipe_majority", "renewed_emptied_dir", "second_phase"}),
-], ids=["upgrade", "heavy", "bootstrap"])  # fmt: skip
+], ids=["upgrade", "bootstrap"])  # fmt: skip
 def test_a_plan_reaches_its_situations(plan: str, seeds: int, wanted: set[str]) -> None:
     reached: Counter[str] = Counter()
     for seed in range(10 * seeds):

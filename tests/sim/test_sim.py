@@ -55,9 +55,9 @@ FEW_FAULTS = {
 """The least mean number of faults, for plans whose faults last long."""
 AIMED_AT = {
     Excuse.DAMAGED_PEER: {"bootstrap", "changes", "members"},
-    Excuse.RECOVERED_PEER: {"bootstrap", "changes", "feed", "heavy", "runbook", "upgrade"},
+    Excuse.RECOVERED_PEER: {"bootstrap", "changes", "feed", "runbook", "upgrade"},
     Excuse.REMOVED_MEMBER: {"changes", "members"},
-    Excuse.OUTDATED_PROGRAM: {"collections", "heavy", "outdated", "upgrade"},
+    Excuse.OUTDATED_PROGRAM: {"collections", "outdated", "upgrade"},
 }
 """The plans whose faults need an excuse more often than the default runs do."""
 SELDOM = {"stays_down", "stale_master"}  # kinds that may be absent from a campaign

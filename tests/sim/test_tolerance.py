@@ -10,11 +10,9 @@ from fastpaxos_live._select import load_core
 from fastpaxos_live.sim.cell.node import Node
 from fastpaxos_live.sim.cell.plan import Plan
 from fastpaxos_live.sim.checks.tolerance import search
-from fastpaxos_live.sim.faults.upgrade import ask_to_finish
 from fastpaxos_live.sim.load.open_loop import new_client
 from fastpaxos_live.sim.runs.plans import masked_plan
 from fastpaxos_live.sim.runs.simulation import Simulation
-from fastpaxos_live.spec.levels import LEVEL_MAX
 
 LEASE_US = 120_000
 
@@ -22,12 +20,11 @@ LEASE_US = 120_000
 class Trial(Simulation):
     """A calm cell without clients, with lasting faults. The master is called 0, and its followers 1, 2 and so on."""
 
-    def __init__(self, replicas: int, cut: list[tuple[int, int]], paused: list[int], level: int = LEVEL_MAX) -> None:
+    def __init__(self, replicas: int, cut: list[tuple[int, int]], paused: list[int]) -> None:
         def calm(random: Random) -> Plan:
             zeros = (0,) * replicas
             return replace(
-                masked_plan(random), replicas=replicas, faults={}, drift_ppm=zeros, wall_offset_ms=zeros, clients=0,
-                program_level=level)
+                masked_plan(random), replicas=replicas, faults={}, drift_ppm=zeros, wall_offset_ms=zeros, clients=0)
 
         super().__init__(1, load_core("cython"), draw=calm)
         self._format_disks()
@@ -35,7 +32,7 @@ class Trial(Simulation):
             self.after(0, node.start)
         self.run_for(8)
         self.ranked: list[Node] = sorted(self.nodes[1:], key=lambda node: not node.serving)
-        assert level < LEVEL_MAX or self.said() == {(replicas - 1) // 2}
+        assert self.said() == {(replicas - 1) // 2}
         self.network.block([(self.ranked[one].id, self.ranked[other].id) for one, other in cut])
         for rank in paused:
             self.ranked[rank].pause(1 << 40)
@@ -106,23 +103,6 @@ def test_facts_that_were_held_up_are_not_believed() -> None:
     cell.network.unblock([(sender.id, receiver.id)])
     cell.run_for(1)
     assert [cause.kind for cause in receiver.host.health.assessment().causes] == ["silent"]
-
-
-def test_a_replica_that_is_paused_as_the_level_rises_counts_on_no_cut_link() -> None:
-    cell = Trial(3, [], [], level=1)
-    for node in cell.ranked:
-        node.program.install(LEVEL_MAX)
-        node.crash()
-        node.start()
-        cell.run_for(8)
-    master, sleeper, other = sorted(cell.ranked, key=lambda node: not node.serving)
-    cell.network.block([(sleeper.id, other.id), (other.id, sleeper.id)])
-    assert ask_to_finish(cell, master) == []
-    while sleeper.program.level < LEVEL_MAX:
-        cell._advance(cell.now + 10)
-    sleeper.pause(8 * LEASE_US)
-    cell.run_for(10)
-    assert cell.said() == {0}
 
 
 @pytest.mark.long

@@ -313,8 +313,8 @@ class Log:
         """Be a member until `stop`. Raises RuntimeError if it is called a second time.
 
         Raises the error that ended the member, with a text of one line: Removed, MustRebuild, Outnumbered, OSError,
-        LevelUnsupported, EdgeFailed, or one of `fastpaxos_live.disk.startup.REFUSALS`. Also raises the exceptions of `on_value` and
-        `on_snapshot`.
+        LevelUnsupported, EdgeFailed, or one of `fastpaxos_live.disk.startup.REFUSALS`. Also raises the exceptions of
+        `on_value` and `on_snapshot`.
         """
         with self._lock:
             if self._running:

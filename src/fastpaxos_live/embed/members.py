@@ -12,10 +12,9 @@ import structlog
 
 from .._api import LogMember
 from ..host.context import Context
-from ..host.member_changes import NotYet, Outcome, Refused, Request, change
+from ..host.member_changes import NotYet, Refused, Request, change
 from ..host.runtime import Event
 from ..peers.handshake import Refused as NoPeer
-from ..peers.lineage import founding_of
 from ..peers.seats import Membership
 from ..server.joining import hello_of
 from ..text import Address
@@ -57,7 +56,7 @@ class Changes:
         while not context.stopping.is_set:
             try:
                 if self._member.master() == self._own:
-                    await self._change(request)
+                    await change(self._context, request)
                 else:
                     await self._ask(request)
             except Refused as reason:
@@ -67,11 +66,6 @@ class Changes:
             else:
                 context.roster.poll()
                 return done(None)
-
-    async def _change(self, request: Request) -> Outcome:
-        if not founding_of(self._member.members()):  # until its first members entry, a new log seems to have level 1
-            raise NotYet("the log has not named its first members yet")
-        return await change(self._context, request)
 
     async def _ask(self, request: Request) -> None:
         # Returns when the roster has the change. Raises Refused.
@@ -115,7 +109,7 @@ class Changes:
     async def _serve(self, peer: int, number: int, request: Request) -> None:
         answer: list[object]
         try:
-            outcome = await self._change(request)
+            outcome = await change(self._context, request)
             answer = [self._member.members_instance() if outcome.changed else 0]
         except Refused as reason:
             answer = [str(reason), reason.is_transient]

@@ -424,7 +424,8 @@ class Greeter:
 
     def _own_hello(self) -> Hello:
         terms = self._terms
-        lines = LEVEL_1_TERMS | terms.said() | self._tokens.lines | ({FSYNC_LOGGED: "1"} if self.is_fsync_logged() else {})
+        lines = LEVEL_1_TERMS | terms.said() | self._tokens.lines
+        lines |= {FSYNC_LOGGED: "1"} if self.is_fsync_logged() else {}
         hello = Hello(terms.cell_id, self._own, self._name, self._incarnation, lines, members=self._known())
         if self._roster is not None and hello.members is not None:
             hello = hello._replace(is_applied=self._roster._is_durably_applied())

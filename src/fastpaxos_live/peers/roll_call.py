@@ -1,8 +1,8 @@
 """The roll call before a replica opens a directory that is below LEVEL_MIN.
 
-Its first master will raise that cell, after which the release that wrote it can't run it. A replica can't tell by itself
-whether all were stopped for that, or it was restarted alone by mistake. So it first exchanges HELLOs with its peers, and
-changes no file until a majority runs this release, and none that answers an older one.
+Its next master will raise that cell, after which the release that wrote it can't run it. A replica can't tell by
+itself whether all were stopped for that, or it was restarted alone by mistake. So it first exchanges HELLOs with its
+peers, and changes no file until a majority runs this release, and none that answers an older one.
 """
 
 from collections.abc import Iterable
@@ -17,7 +17,7 @@ from .tokens import Tokens
 
 
 def needs_roll_call(meta: Meta) -> bool:
-    """Return whether a directory with log entries waits for its peers. One that was just recovered is the only voter."""
+    """Return whether a directory with log entries waits for its peers. A freshly recovered one votes alone."""
     return meta.level < LEVEL_MIN and not (is_recovered(meta.generation) and not meta.lives)
 
 

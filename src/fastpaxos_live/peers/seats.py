@@ -29,7 +29,7 @@ class Seat(NamedTuple):
     admin: str = ""
     standing: int = VOTER
     disk_id: int = 0  # with which it votes; 0: no entry names one
-    added: int = 0  # the instance after which it was added; 0: it is a founder, or the cell had level 2
+    added: int = 0  # the instance after which it was added; 0: it is a founder, or the entry does not say
 
     @property
     def is_voter(self) -> bool:
@@ -81,7 +81,6 @@ def membership_lines(known: Membership | None) -> dict[str, str]:
     if known is None:
         return {}
     seats = {f"member{seat.id}": f"{seat.standing} {seat.disk_id} {seat.text().decode()}" for seat in known.seats}
-    # What level 3 has brought stands in lines of its own, which older programs pass over.
     later = {f"added{seat.id}": str(seat.added) for seat in known.seats if seat.added}
     later |= {_FOUNDING: str(known.founding)} if known.founding else {}
     return {_AS_OF: f"{known.generation}:{known.instance}", _FOUNDERS: str(known.founders), **seats, **later}

@@ -15,6 +15,7 @@ from ...peers.handshake import CHANNELS, Handshake, Hello, Inquiry, Refused
 from ...peers.lineage import REFUSED, Dispute
 from ...peers.notes import Forgotten
 from ...spec.formats import FETCH, FETCHED, LEARN
+from ...spec.levels import LEVEL_MAX, LEVEL_MIN
 from ..checks.excuses import Excuse
 from ..checks.invariants import Violation
 from ..checks.trace import Fields, frames_of
@@ -125,7 +126,7 @@ class Network:
         node = self.world.nodes[replica]
         greeter = node.host.greeter(self.handshakes.terms._replace(begins_with_all=node.program.starts_as_new))
         if greeter is not None:
-            node._watcher.begin(greeter._tokens, node.program.supported)
+            node._watcher.begin(greeter._tokens)
         self.handshakes.begin(replica, node.starts, node.data_dir.meta.incarnation, node.notes, greeter)
         self.handshakes.seats[replica] = node.replica_id, node.name
         self.started.add(replica)
@@ -296,7 +297,8 @@ class Network:
             return Excuse.REMOVED_MEMBER
         if conn.dialled != conn.ids[conn.high] and self.world.members.changes:
             return Excuse.MEMBER_ADDED_AGAIN
-        if min(conn.programs.values()) < self.world.levels.allowed:
+        has_yet_to_rise = min(conn.programs.values()) < LEVEL_MAX and max(conn.needs.values()) < LEVEL_MIN
+        if min(conn.programs.values()) < self.world.levels.allowed or has_yet_to_rise:
             return Excuse.OUTDATED_PROGRAM
         if node.damage and node.program.needed > conn.needs[other.id]:
             return Excuse.ABANDONED_LEVEL

@@ -417,12 +417,9 @@ class Node:
         self.when_ended.append(then)
         if self.halted or self.drain:
             return
-        if self.program.supported == 1:  # that release has no drain
-            self._halt()
-        else:
-            self.service.stop()
-            self.drain = Drain(self.host.context, self.lease_us)
-            Task(self.runtime, partial(self._drain_requests, self.drain))
+        self.service.stop()
+        self.drain = Drain(self.host.context, self.lease_us)
+        Task(self.runtime, partial(self._drain_requests, self.drain))
 
     async def _drain_requests(self, drain: Drain) -> None:
         await drain.run()

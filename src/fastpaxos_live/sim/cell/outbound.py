@@ -61,10 +61,7 @@ class Outbound:
             world.trace.event(world.now, node.id, t.TO_PEER, peer, channel, data)
             conn = node.peers[key]
             receiver = conn.other(node.id)
-            release = conn.programs[receiver]
-            if conn.closed:  # nobody reads it, and the peer's next program may have said its level already
-                release = max(release, node.program.met.get(receiver, 0))
-            node.program.sends(data, release)
+            node.program.sends(data)
             frames = headers_of(data)
             if world.members.watch is not None:
                 world.members.watch(world.nodes[node.id], data)

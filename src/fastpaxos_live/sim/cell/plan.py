@@ -116,7 +116,6 @@ class Plan:
     feed_bytes: int = FEED_BYTES  # for the changes at each replica
     repairs: int = 0  # acts of `sim/cluster/slips.py`, on a cluster of its own after the run
     slips: int = 0  # acts of `sim/faults/slips.py`, on a cell of its own after the run
-    heavy_us: int = 0  # mean pause of the client of `sim/load/heavy.py`; 0: there is no such client
     pushes_us: int = 0  # mean pause of the clients of `sim/load/pushes.py`; 0: none
     operators_us: int = 0  # the same for `sim/load/operators.py`
     collections_us: int = 0  # the same for `sim/load/collections.py`

@@ -1,11 +1,10 @@
 """The program of a replica: its release, and what the checks of levels see of its processes."""
 
 from ...disk.names import LOCK
-from ...spec.formats import RELEASE
 from ...spec.levels import LEVEL_MAX, LEVEL_MIN
 from ..checks.history import applied_values
 from ..checks.invariants import Violation
-from ..checks.levels import COMMAND_LEVELS, RELEASE_LEVEL, check_files, is_data, level_of_frames, stated_level
+from ..checks.levels import check_files, is_data, level_of_frames, stated_level
 from .disk import Disk
 from .environment import Environment, Process
 
@@ -21,7 +20,6 @@ class Program:
         # Of the newest process.
         self.supported = self.installed
         self.needed = self.level = 1
-        self.level_since = 0  # true time
         self.met: dict[int, int] = {}  # the release of each peer at the last handshake
         self._files_before: dict[str, bytes] | None = None  # at its start, if it must refuse them
 
@@ -31,8 +29,8 @@ class Program:
 
     @property
     def starts_as_new(self) -> bool:
-        """Whether it is started with --new and `bootstrap = "all"`, which the first release does not know."""
-        return self._world.plan.always_new and self.supported > 1 and not self._node.machine.has_joined
+        """Whether it is started with --new and `bootstrap = "all"`."""
+        return self._world.plan.always_new and not self._node.machine.has_joined
 
     # --- starts and ends
     def begin(self) -> None:
@@ -68,20 +66,18 @@ class Program:
         if self.level == LEVEL_MAX and not has_applied:
             return
         world, node = self._world, self._node
-        level, self.needed, _, _ = node.replica.levels()
-        if level != self.level:
-            self.level, self.level_since = level, world.now
+        self.level, self.needed, _, _ = node.replica.levels()
         applied = world.check.views[node.id].applied
-        if node.serving and level < LEVEL_MIN:
-            raise Violation(f"replica {node.id} serves at level {level}")
-        if self.needed > world.levels.allowed and self._is_master_in_turn(has_applied) and self._founds_cell(applied):
+        if node.serving and self.level < LEVEL_MIN:
+            raise Violation(f"replica {node.id} serves at level {self.level}")
+        if self.needed > world.levels.allowed and self._was_master() and self._founds_cell(applied):
             world.levels.allowed = self.supported
             world.levels.is_born_latest = world.plan.program_level == LEVEL_MAX
         world.levels.needs(node.id, self.needed, self.supported)
         world.levels.applied(node.id, applied, self.level)
 
-    def _is_master_in_turn(self, has_applied: bool) -> bool:
-        # A mastership begins when its epoch is applied. If that turn stalls, the mastership may also end in it.
+    def _was_master(self) -> bool:
+        # It raises the level when its epoch is applied, before it serves. If that turn stalls, it may be deposed in it.
         return self._node.replica.rows()["reign.serve"] > 0
 
     def _founds_cell(self, applied: int) -> bool:
@@ -91,21 +87,10 @@ class Program:
         checksums = {instance: world.check.values[instance] for instance in range(1, applied + 1)}
         return not any(map(is_data, applied_values(world.written, checksums)))
 
-    def has_had(self, level: int, since: int) -> bool:
-        """Return whether that level has been in force at this process since before that true time."""
-        return self.level >= level and self.level_since < since
-
-    def sends(self, frames: bytes, release: int) -> None:
-        """Check frames that leave for a program of that release."""
-        if self.needed == LEVEL_MAX:
-            return
-        # A replica that lags may pass on a RELEASE. Its first sender had the level, and so has the cell.
-        relayed = (RELEASE,) if release >= RELEASE_LEVEL and self._world.levels.is_in_force(RELEASE_LEVEL) else ()
-        if (level := level_of_frames(frames, relayed)) > self.needed:
-            raise Violation(f"replica {self._node.id} sends a frame of level {level} at level {self.needed}")
-        for command, level in COMMAND_LEVELS.items():
-            if level > release and b"\r\n%b\r\n" % command in frames:
-                raise Violation(f"replica {self._node.id} forwards {command.decode()} to a program that lacks it")
+    def sends(self, frames: bytes) -> None:
+        """Check frames that leave."""
+        if self.needed < LEVEL_MAX and (level := level_of_frames(frames)) > self.needed:
+            raise Violation(f"replica {self._node.id} sends an entry of level {level} at level {self.needed}")
 
     def listens_to(self, peer: int) -> None:
         """Check a peer whose bytes it has taken."""

@@ -3,7 +3,6 @@
 
 from ...spec.formats import HEADER_BYTES, STREAM_DATA, STREAM_REPLIES
 from ...spec.handover_codes import HAND_BEGUN
-from ...spec.levels import LEVEL_MARKS
 from ..checks.invariants import Violation
 from ..checks.requests import Request
 from ..checks.trace import Fields
@@ -76,13 +75,13 @@ class Streams:
                 continue
             if node.replica.status()["epoch"] < world.nodes[master].replica.status()["epoch"]:
                 continue  # only that entry shows what became of its requests
-            if node.id == master and node.program.level >= LEVEL_MARKS:
+            if node.id == master:
                 continue  # it has sent them to itself, in no frame
             if self._parted.get((node.id, master), 0) > since:
                 continue  # other requests may wait behind a long one for the new master, which no frame shows
             served_at = served[master - 1] if node.id == master else node.served_at
             # The log may have answered a try, which no frame shows.
-            blocked = node.replica.blocked() if node.program.level >= LEVEL_MARKS else ()
+            blocked = node.replica.blocked()
             for link in node.links.values():
                 if served_at < link.forward_at < since and link.id not in blocked:  # what it executed is not forwarded
                     self._bound(link, since, master)

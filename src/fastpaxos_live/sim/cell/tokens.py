@@ -4,7 +4,6 @@ from collections.abc import Callable
 from random import Random
 
 from ...peers.tokens import TOKEN_BYTES, Tokens
-from ...spec.levels import LEVEL_TOKENS
 from .environment import Process
 from .network import Networked
 
@@ -23,12 +22,11 @@ class Watcher:
         self._token = b""
         self._wait_us = 0  # the longest so far: a lossy network brings frames of earlier processes on new connections
 
-    def begin(self, tokens: Tokens, level_max: int) -> None:
-        """Begin a process whose program has that level."""
-        self._token = self._random.randbytes(TOKEN_BYTES) if level_max >= LEVEL_TOKENS else b""
+    def begin(self, tokens: Tokens) -> None:
+        """Begin a process."""
+        self._token = self._random.randbytes(TOKEN_BYTES)
         self._wait_us = max(self._wait_us, self._node.replica._sub_lease_wait())
-        if self._token:
-            tokens.announce(self._token, self._wait_us)
+        tokens.announce(self._token, self._wait_us)
 
     def on_death(self, posts: dict[int, Callable[[tuple], None]]) -> None:
         """Send the token. `posts` has the inbox of each other machine."""

@@ -1,10 +1,10 @@
 """The rules of levels, judged by the bytes on disks and connections (docs/internals/formats.md).
 
-1. No replica needs a level before an operator has finished the upgrade to it, except in a new cell. None needs a level
-   that its program lacks.
+1. No master serves below LEVEL_MIN. No replica needs a higher level before an operator has finished the upgrade to it,
+   except in a new cell. None needs a level that its program lacks.
 2. The level is a function of the instance. It is the one that the log's last members entry states, and never falls.
 3. A directory has nothing of a level that its durable format does not state, whenever the power fails.
-4. A replica sends nothing of a level that it does not need, and forwards no command that the master's program lacks.
+4. A replica sends no entry of a level that it does not need.
 """
 
 import json
@@ -17,50 +17,23 @@ from typing import Any, Protocol
 from ...codec import ops
 from ...disk.names import META, snapshot_instance
 from ...spec import operations
-from ...spec.formats import (
-    ACCEPT,
-    AUDIENCE,
-    BUSY,
-    CLIENT_CONTROL,
-    ENTRY,
-    EPOCH,
-    FACTS,
-    GONE,
-    HEADER_BYTES,
-    LEARN,
-    MEMBERS,
-    OPERATIONS,
-    PUBLISHED,
-    RELEASE,
-    STREAM_DATA,
-    STREAM_UNMARKED,
-    VALUE_BYTES,
-)
+from ...spec.formats import ACCEPT, ENTRY, EPOCH, HEADER_BYTES, LEARN, MEMBERS, OPERATIONS, VALUE_BYTES
 from ...spec.levels import LEVEL_MIN
-from ...spec.rights import LOGIN_PAIR
 from .invariants import Violation
 from .trace import frames_of
 
 # What each level brought is listed here again, so that a wrong row of the product's tables shows.
 FORMAT_LEVELS = {4: 1, 5: 2, 6: 3, 7: 4, 8: 5, 9: 6, 10: 7, 11: 8}
 SNAPSHOT_LEVELS = {2: 1, 3: 2, 4: 3, 5: 4, 6: 5, 7: 6, 8: 7, 9: 8}
-FIELD_LEVELS = {"end": 2}  # of meta.json
+FIELD_LEVELS = {"end": 2, "origin": 4, "crashed": 8, "absent": 8}  # of meta.json
 OPCODE_LEVELS = {36: 2, 53: 2, 54: 2, 55: 2, 56: 2, 58: 2, 57: 3, 60: 2, 61: 2}
 OPCODE_LEVELS |= dict.fromkeys(range(80, 211), 2)  # on collections
 OPCODE_LEVELS |= dict.fromkeys((*range(37, 44), *range(184, 188), 195, 196), 3)  # of Redis 8
 OPCODE_LEVELS |= dict.fromkeys((*range(102, 108), 206), 3)  # on the deadlines of fields
 OPCODE_LEVELS |= {59: 3, 62: 3, 208: 3}  # EVICT, CLUSTER and FOLLOW
 OPCODE_LEVELS |= {209: 4}  # CLOCK
-COMMAND_LEVELS = dict.fromkeys(
-    b"DELIFEQ EVAL EVAL_RO EVALSHA EVALSHA_RO HSET HGET RPUSH BLPOP SADD ZADD BZPOPMIN XADD XGROUP XREAD".split(), 2)
-RELEASE_LEVEL = 2
-_BUSY_LEVEL = 3
 _LAG_LEVEL = 6
-_FAILOVER_LEVEL = 3  # of marks, GONE and CLIENT_CONTROL
-_LOGINS_LEVEL = 6
-FACTS_LEVEL = 2
-PUSHES_LEVEL = 2
-PARTS_LEVEL = 2  # of requests that are forwarded in several frames
+_MARKS_LEVEL = 3
 
 _HIGHEST = max(FORMAT_LEVELS.values())
 _VALUE = Struct("<24xII")  # of a value's header: count, kind
@@ -93,7 +66,7 @@ def level_of_value(value: bytes) -> int:
     for _ in range(count):
         end = at + ops.op_size(value, at)
         level, at = max(level, level_of_operation(value[at:end])), end
-    return _FAILOVER_LEVEL if at < len(value) and level < _FAILOVER_LEVEL else level
+    return _MARKS_LEVEL if at < len(value) and level < _MARKS_LEVEL else level
 
 
 def level_of_operation(operation: bytes) -> int:
@@ -108,29 +81,10 @@ def level_of_operation(operation: bytes) -> int:
     return OPCODE_LEVELS.get(opcode, 1)
 
 
-def level_of_frames(data: bytes, skipped: Collection[int] = ()) -> int:
-    """Return the level that a program needs for these frames, without those of the skipped types."""
-    level = 1
-    for start, end, (kind, _, flags, _, _, _, requests, login, bytes_before, _) in frames_of(data):
-        if kind in skipped:
-            continue
-        if kind in (ACCEPT, ENTRY, LEARN):
-            level = max(level, level_of_value(data[start + HEADER_BYTES : end]))
-        elif kind == STREAM_DATA and login == LOGIN_PAIR:
-            level = max(level, _LOGINS_LEVEL)
-        elif kind in (GONE, CLIENT_CONTROL) or kind == STREAM_DATA and not flags & STREAM_UNMARKED:
-            level = max(level, _FAILOVER_LEVEL)
-        elif kind == STREAM_DATA and (bytes_before or not requests):
-            level = max(level, PARTS_LEVEL)
-        elif kind == FACTS:
-            level = max(level, FACTS_LEVEL)
-        elif kind in (PUBLISHED, AUDIENCE):
-            level = max(level, PUSHES_LEVEL)
-        elif kind == RELEASE:
-            level = max(level, RELEASE_LEVEL)
-        elif kind == BUSY:
-            level = max(level, _BUSY_LEVEL)
-    return level
+def level_of_frames(data: bytes) -> int:
+    """Return the level that a program needs for the entries in these frames."""
+    entries = ((start, end) for start, end, header in frames_of(data) if header[0] in (ACCEPT, ENTRY, LEARN))
+    return max((level_of_value(data[start + HEADER_BYTES : end]) for start, end in entries), default=1)
 
 
 def level_of_group(group: bytes) -> int:

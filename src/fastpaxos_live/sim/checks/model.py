@@ -17,7 +17,7 @@ from ...spec.formats import EPOCH, MEMBERS, OPERATIONS, VALUE_BYTES
 from ...spec.levels import LEVEL_PRIMARY_ORDER, LEVEL_STAMPS
 from ...spec.limits import CREATED_PLACES, SESSION_MS, SHOWN_AHEAD_MS, STAMPS_LOST
 from .collections import WAITS, Entry, _first_field, _hiding, _key_deadline, _without_hidden, execute
-from .requests import FOREVER, LATER_REQUEST, NO_SESSION, NOT_A_NUMBER, OK, TOO_HEAVY, database_of, place_of
+from .requests import FOREVER, LATER_REQUEST, NO_SESSION, NOT_A_NUMBER, OK, database_of, place_of
 
 Items = list[tuple[bytes, bytes]]
 
@@ -32,7 +32,6 @@ class Model:
         self.resp = resp  # of the replies about collections; others are alike in both versions once they are decoded
         self.reported: list[Change] = []  # by the last operation on collections
         self.created: dict[int, int] = {}  # since the epoch began: the last write that created a key with such a hash
-        self.began = 0  # the write before the epoch, which counts for all others
         self.entries: dict[bytes, Entry] = {}  # by their names among those of all databases
         self.sessions: dict[bytes, Last] = {}
         self.database = 0  # of the present write
@@ -53,12 +52,10 @@ class Model:
         if header.kind == EPOCH:
             self.epoch += 1
             self.told_ms = self.time_ms + SHOWN_AHEAD_MS
-            if self.level == 1:
-                self.created, self.began = {}, self.stamp
         elif header.kind == MEMBERS and header.epoch > self.epoch:  # after `recover` or `restore` no version repeats
             if self.level >= LEVEL_STAMPS:
                 self.stamp = stamp_at(header.epoch, self.stamp, header.epoch - self.epoch)
-            else:
+            else:  # the log was recovered before its first master had raised it
                 self.stamp += STAMPS_LOST + header.epoch - self.epoch
             self.epoch = header.epoch
         elif header.kind != MEMBERS and header.epoch != self.epoch and self.level >= LEVEL_PRIMARY_ORDER:
@@ -159,8 +156,6 @@ class Model:
         if flags & operations.MULTIOP_PLAIN and not all(results):
             return None, []
         chosen = parts[tests : tests + then] if all(results) else parts[tests + then :]
-        if self.level == 1 and _rehashed_bytes(chosen) > operations.HANDLED_SHARE * operations.HANDLED_BYTES_MAX:
-            return TOO_HEAVY, []
         done = [self.run(part) for part in chosen]
         replies = [reply for reply, _ in done]
         keys = [key for _, some in done for key in some]
@@ -251,10 +246,10 @@ class Model:
         if flags & operations.TEST_VERSION:
             return int(self._version(key) > arg if flags & operations.TEST_GREATER else self._version(key) == arg)
         if flags & operations.TEST_UNCHANGED:
-            # At level 1 an epoch begins as if everything had changed. Databases of watched keys are never swapped.
+            # Databases of watched keys are never swapped.
             there, was_there = key in self.entries, flags & operations.TEST_PRESENT > 0
             changed = self._version(key) if there else self.created.get(self._hash(key), 0)
-            return int(there == was_there and max(changed, self.began) <= arg)
+            return int(there == was_there and changed <= arg)
         return int(self._value(key) == wanted)
 
     # --- writes
@@ -374,16 +369,6 @@ class Model:
 def is_typed(opcode: int) -> bool:
     """Return whether the model leaves this operation, which has no parts, to `collections.py`."""
     return opcode not in _RUN
-
-
-def _rehashed_bytes(parts: list[bytes]) -> int:
-    # Level 1 counts a value twice for each change. Only the parts of `load/heavy.py`, on one new key, near the limit.
-    length = total = 0
-    for part in parts:
-        if ops.op_code(part, 0) == operations.OP_SETRANGE:
-            _, _, offset, [(_, text)] = ops.op_decode(part, 0)
-            total += length + (length := max(length, offset + len(text)))
-    return total
 
 
 _ON_DEADLINE = {operations.OP_EXPIRE, operations.OP_PERSIST}

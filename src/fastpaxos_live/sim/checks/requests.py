@@ -23,7 +23,6 @@ NOT_A_NUMBER: Final = b"ERR value is not an integer or out of range"
 WRONG_ARITY: Final = b"ERR wrong number of arguments for 'get' command"
 NO_SESSION: Final = b"NOSESSION nothing was done: this session has expired, was closed, or never began"
 LATER_REQUEST: Final = b"ERR nothing was done: this session has had a later request"
-TOO_HEAVY: Final = b"ERR nothing was done: a transaction may return and copy at most 67108864 bytes of values"
 OF_CELL: Final = (  # the beginnings of errors that say nothing of the data
     b"TRYAGAIN ", b"CLUSTERDOWN ", b"MOVED ", b"UNKNOWN ", b"OOM ", b"ERR disk ", b"ERR nothing was done")
 
@@ -67,7 +66,7 @@ class Kind(IntEnum):
     INCRBYFLOAT = auto()
     DEL = auto()
     GETDEL = auto()
-    DELIFEQ = auto()  # of level 2
+    DELIFEQ = auto()
     GETEX = auto()
     PEXPIRE = auto()
     PERSIST = auto()
@@ -407,9 +406,7 @@ class Request:
         return list(zip(self.executed(results), results + replies, strict=True))
 
     def is_refused(self, reply: object) -> bool:
-        """Return whether it is in the log, but had no effect: it was too heavy, or its session did not execute it."""
-        if reply == TOO_HEAVY and self.kind == Kind.MULTIOP:
-            return True
+        """Return whether it is in the log, but had no effect: its session did not execute it."""
         return self.once is not None and reply in (NO_SESSION, LATER_REQUEST)
 
     def balance(self) -> int:

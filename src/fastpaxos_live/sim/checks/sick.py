@@ -6,7 +6,6 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from ..._api import CellClock
 from ...host.tolerance import CLOCK_APART_MS
-from ...spec.levels import LEVEL_CLOCK_OFFSET, LEVEL_LAG
 from ...spec.limits import CLOCK_NEAR_MS
 from ..cell.clock import PPM, WALL_MS
 from .invariants import Violation
@@ -54,8 +53,8 @@ class TimeCheck:
         """Check that the log time has not jumped, if all processes were there to copy the last master's clock."""
         world, last, status = self._world, self._last, master.replica.status()
         clock_ms, boots = max(_clock_ms(master), status["time_ms"]), [node.boots for node in world.nodes[1:]]
-        has_level = master.replica.levels().current >= LEVEL_CLOCK_OFFSET and not world.check.chosen.is_blind
-        self._last = _Mastership(world.now, clock_ms, status["sequence_number"], boots) if has_level else None
+        began = _Mastership(world.now, clock_ms, status["sequence_number"], boots)
+        self._last = None if world.check.chosen.is_blind else began
         self._clocks[master.id] = master.replica.cell_clock()
         self._check_kept(master)
         self._lagging.pop(master.id, None)
@@ -86,8 +85,6 @@ class TimeCheck:
         self._may_keep_lag |= status["clock_relied_on"]
         if self._lag_ms(master) < lagging.lag_ms - CLOCK_APART_MS or not status["serving"]:
             del self._lagging[master.id]
-        elif master.program.level < LEVEL_LAG:
-            self._lagging[master.id] = lagging._replace(operations=status["operations"])
         elif status["operations"] > lagging.operations + 1:  # one may be the master's own, which logs the lag
             del self._lagging[master.id]
             self._kept_ms = max(self._kept_ms, lagging.lag_ms)
@@ -117,7 +114,7 @@ class TimeCheck:
         world = self._world
         voters = [world.nodes[id] for id in world.members.voters]
         master = next((node for node in voters if node.serving), None)
-        if master is None or master.program.level < LEVEL_CLOCK_OFFSET or world.broken:
+        if master is None or world.broken:
             return None
         if any(node.replica is None or node.damage or node.writer.lacking for node in voters):
             return None

@@ -12,7 +12,6 @@ from typing import TYPE_CHECKING
 from ...codec.frames import members_decode
 from ...reference.log.disk import STALL_LEASES, STALL_US_MIN
 from ...spec.formats import RETURNING
-from ...spec.levels import LEVEL_FACTS
 from ..cell.runtime import FACTS_AGE_LEASES
 from .invariants import Violation
 
@@ -65,7 +64,7 @@ class ToleranceCheck:
         broken = {id: what[0] for id, what in troubles if since[id, what] <= (noticed if HANGS in what else long_ago)}
         cut = {frozenset(link[0]) for link in links if since[link] <= long_ago}
         if broken or cut:
-            self._compare(voters, ids, broken, cut, long_ago)
+            self._compare(voters, ids, broken, cut)
 
     def _admitted(self) -> tuple[int, ...]:
         # Returns the voters that make the majority. After `recover`, one that is not admitted yet is not among them.
@@ -93,12 +92,11 @@ class ToleranceCheck:
         return [(what, node.boots, witness) for applies, what, witness in states if applies]
 
     def _compare(
-        self, voters: list["Node"], ids: Collection[int], broken: dict[int, str], cut: set[frozenset[int]],
-        long_ago: int,
+        self, voters: list["Node"], ids: Collection[int], broken: dict[int, str], cut: set[frozenset[int]]
     ) -> None:
         most = search(ids, [id for id in ids if id not in broken], cut)
         for node in voters:
-            if not self._answers(node) or not node.program.has_had(LEVEL_FACTS, long_ago):
+            if not self._answers(node):
                 continue
             said = node.host.health.assessment().tolerated or 0
             if said > most and node.host.roster.voters == self._world.members.voters:
@@ -116,7 +114,7 @@ class ToleranceCheck:
         world, plan = self._world, self._world.plan
         ids = world.members.voters
         well = [node for node in map(world.nodes.__getitem__, ids) if self._is_well(node)]
-        if not any(node.serving for node in well) or any(node.program.level < LEVEL_FACTS for node in well):
+        if not any(node.serving for node in well):
             return None
         quick = [node.id for node in well if node.slow * plan.disk_us[1] < node.lease_us]
         least = search(ids, quick, ())

@@ -17,7 +17,7 @@ def first_start(ctx: FaultContext) -> str | None:
     if world.check.values or world.now > FIRST_LEASES * world.plan.lease_us or node.disk.trouble is not None:
         return None
     node.crash()
-    may_be_wiped = not world.written[node.id] and world.plan.program_level > 1  # older programs get no --new
+    may_be_wiped = not world.written[node.id]
     is_wiped = may_be_wiped and ctx.random.random() < 0.5
     if is_wiped:
         node.disk.lose(node.disk.names())

@@ -18,7 +18,6 @@ from ...spec.limits import SECTOR_BYTES
 from ..cell.disk import Died
 from ..cell.runtime import NOTES_US
 from ..checks.invariants import Violation
-from ..checks.levels import stated_level
 from .context import Fault, FaultContext, both_ways
 
 if TYPE_CHECKING:
@@ -188,10 +187,7 @@ def _lose_mark(node: "Node") -> None:
 
 
 def zero_end(ctx: FaultContext) -> str | None:
-    """Stop a replica cleanly, and zero its log from the last group that it knew to be durable.
-
-    Only a directory of level 2 shows that. Before, it looks like a log that was shorter.
-    """
+    """Stop a replica cleanly, and zero its log from the last group that it knew to be durable."""
     node = _victim(ctx)
     if node is None or node.replica is None or node.halted or node.drain:
         return None
@@ -201,7 +197,7 @@ def zero_end(ctx: FaultContext) -> str | None:
 
 def _zero_end(ctx: FaultContext, node: "Node", boots: int) -> None:
     world, meta, position = ctx.world, node.data_dir.meta, node.writer.vouched_told
-    is_stopped = node.boots == boots and meta.clean and stated_level(node.disk.files) > 1
+    is_stopped = node.boots == boots and meta.clean and meta.end > 0
     if world.faulty and is_stopped and position >= meta.begins.position and may_be_damaged(ctx, node):
         node.damage, node.sure = ctx.name, True
         _lose_mark(node)

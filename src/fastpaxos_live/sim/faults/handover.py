@@ -4,7 +4,6 @@ from typing import TYPE_CHECKING
 
 from ...host.handover import HandOverFailed, hand_over
 from ...spec.handover_codes import HAND_BUSY
-from ...spec.levels import LEVEL_HANDOVER
 from ..checks.handover import is_undisturbed
 from ..checks.invariants import Violation
 from .context import Fault, FaultContext, both_ways
@@ -14,7 +13,7 @@ if TYPE_CHECKING:
 
 
 def _may_ask(node: "Node") -> bool:
-    return node.replica is not None and not (node.halted or node.drain) and node.program.supported > 1
+    return node.replica is not None and not (node.halted or node.drain)
 
 
 def failover(ctx: FaultContext) -> str | None:
@@ -57,7 +56,7 @@ def failover(ctx: FaultContext) -> str | None:
 def _healthy_master(ctx: FaultContext) -> "Node | None":
     # Returns the master if an operator would begin now: all replicas are ready, and the last change is over.
     master, world = ctx.master(), ctx.world
-    if master is None or not all(map(_may_ask, ctx.nodes())) or master.program.level < LEVEL_HANDOVER:
+    if master is None or not all(map(_may_ask, ctx.nodes())):
         return None
     counts = world.outcome.faults
     if world.now + 4 * world.plan.lease_us > world.heal_at or counts["transfer"] > counts["transfer_ended"]:

@@ -10,7 +10,6 @@ from ...host.member_changes import Refused, Request, change
 from ...host.runtime import Task
 from ...peers.seats import Seat
 from ...spec.formats import ACCEPT, ENLIST, HEADER_BYTES, LEARNER, MEMBERS, REMOVED, VALUE_BYTES
-from ...spec.levels import LEVEL_MEMBERS
 from ...spec.limits import REPLICAS_MAX
 from ..cell.machine import seat_at
 from ..checks.invariants import Violation
@@ -224,7 +223,7 @@ def _described(request: Request) -> str:
 def change_members(ctx: FaultContext) -> str | None:
     """Add, promote, replace, move or remove members, unless the last such change is still under way."""
     master = ctx.master()
-    if ctx.world.members.request or master is None or master.program.level < LEVEL_MEMBERS:
+    if ctx.world.members.request or master is None:
         return None
     (procedure,) = ctx.random.choices(tuple(PROCEDURES), tuple(PROCEDURES.values()))
     requests = procedure(ctx)

@@ -8,7 +8,6 @@ from typing import TYPE_CHECKING
 from ...disk.datadir import has_lost_unsynced, read_meta
 from ...disk.files import LostState
 from ...host.settings import ALWAYS, BATCH_BYTES, BATCH_REQUESTS, FSYNC_POLICY, TRIAL_UNTIL, WINDOW, tried_in
-from ...spec.levels import LEVEL_CELL_SETTINGS, LEVEL_TRIALS
 from ..cell.link import Link, decode, encode
 from ..cell.plan import WINDOWS
 from ..checks.invariants import Violation
@@ -54,7 +53,7 @@ class _Operator:
 def retune(ctx: FaultContext) -> str | None:
     """Change the settings at any replica. Cut the power of one meanwhile, or of all once "always" is confirmed."""
     world, random, node = ctx.world, ctx.random, ctx.target()
-    if node.replica is None or node.replica.levels().current < LEVEL_CELL_SETTINGS:
+    if node.replica is None:
         return None
     words = ["RESET", FSYNC_POLICY, BATCH_BYTES, WINDOW]
     if policy := random.choice(POLICIES):
@@ -97,7 +96,7 @@ def _is_last_change(ctx: FaultContext) -> bool:
 def trial(ctx: FaultContext) -> str | None:
     """Begin a trial of settings at any replica. Nobody ends it but the master."""
     world, random, node = ctx.world, ctx.random, ctx.target()
-    if node.replica is None or node.replica.levels().current < LEVEL_TRIALS:
+    if node.replica is None:
         return None
     words = ["TRY", str(TRIAL_S), BATCH_REQUESTS, str(random.choice(BATCH_COUNTS))]
     if policy := random.choice(POLICIES):

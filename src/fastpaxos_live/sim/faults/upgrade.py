@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from ...codec.frames import members_decode
 from ...spec.formats import VOTER
-from ...spec.levels import LEVEL_MAX
+from ...spec.levels import LEVEL_MAX, LEVEL_MIN
 from ..cell.disk import Died
 from ..checks.invariants import Violation
 from .context import Fault, FaultContext, both_ways
@@ -16,13 +16,6 @@ from .disk import CHANGES, fails_once, may_be_damaged, wipe
 if TYPE_CHECKING:
     from ..cell.node import Node
     from ..cell.world import World
-
-OLDER = LEVEL_MAX - 1
-
-
-def _older(world: "World") -> int:
-    # Returns the release from which this cell is upgraded.
-    return min(world.plan.program_level, OLDER)
 
 
 def _replace_program(ctx: FaultContext, node: "Node", release: int) -> None:
@@ -60,17 +53,17 @@ def upgrade(ctx: FaultContext) -> str | None:
 def downgrade(ctx: FaultContext) -> str | None:
     """Roll a replica back to the older release. After a finish it may get an empty disk, and is soon upgraded again."""
     node = ctx.target()
-    if node.program.installed < LEVEL_MAX or node.machine.has_joined and _older(ctx.world) == 1:  # it can't join
+    if node.program.installed < LEVEL_MAX:
         return None
     return f"replica {node.id}{_downgrade(ctx, node)}"
 
 
 def _downgrade(ctx: FaultContext, node: "Node") -> str:
-    is_careless = ctx.world.levels.allowed > _older(ctx.world)
+    is_careless = ctx.world.levels.allowed > LEVEL_MIN
     is_wiped = is_careless and ctx.random.random() < 0.3 and node.boots > 0 and may_be_damaged(ctx, node)
     if is_wiped:
         wipe(ctx, node)
-    _replace_program(ctx, node, _older(ctx.world))
+    _replace_program(ctx, node, LEVEL_MIN)
     if is_careless:
         ctx.world.after(ctx.leases(1, 4), _upgrade, ctx, node)
     return " after a finish" * is_careless + ", with an empty disk" * is_wiped
@@ -132,7 +125,7 @@ def hidden_rollback(ctx: FaultContext) -> str | None:
 
     They accept it before they learn of the level. The master would turn it away before it has sent them anything.
     """
-    if ctx.world.levels.allowed > _older(ctx.world):
+    if ctx.world.levels.allowed > LEVEL_MIN:
         return None
     master = ctx.master()
     if master is None or not ctx.others(master) or not may_finish(master) or ask_to_finish(ctx.world, master):

@@ -22,7 +22,6 @@ from itertools import accumulate
 from random import Random
 from typing import TYPE_CHECKING, Any
 
-from ...codec.ops import op_level
 from ...spec.eviction import POLICY_VOLATILE
 from ..cell.link import Error, Link, decode, encode
 from ..cell.plan import ALWAYS_MOVED
@@ -40,7 +39,6 @@ if TYPE_CHECKING:
 ERRORS = (b"TRYAGAIN", b"CLUSTERDOWN", b"MOVED", b"UNKNOWN")  # all but the last: definitely not applied
 DISK_ERRORS = b"ERR disk full, nothing was done", b"ERR disk lost, nothing was done"  # definitely not applied, either
 FULL_MEMORY = b": OOM command not allowed when used memory > 'maxmemory'."  # nor this, in reply to EXEC
-LOW_LEVEL = b"nothing was done: this command needs a higher level of the cell"  # nor this
 CLOSED = b"TRYAGAIN the replica has closed this connection"  # nor this, and only such errors follow
 KINDS = list(COMMANDS)
 WEIGHTS = list(accumulate(row.weight for row in COMMANDS.values()))
@@ -289,8 +287,7 @@ class Client:
             else:
                 request.failed = True
                 self.selection.learn(request, reply)
-            if LOW_LEVEL not in bytes(reply):
-                self._refused(word, reply)
+            self._refused(word, reply)
             return
         if request.misfit(reply):
             raise Violation(f"{request} was answered {reply!r:.200}, which is the reply to another request")
@@ -324,10 +321,6 @@ class Client:
             if world.plan.eviction and not world.plan.eviction & POLICY_VOLATILE:
                 return False
             return world.plan.memory_bytes_max > 0 and not self.sessions.has_answer(request)  # that needs no memory
-        if LOW_LEVEL in reply:
-            level = max(2, op_level(request.encoded(), 0)) if request.has(Kind.TYPED) else 2
-            has_level = world.levels.is_born_latest or not link.dead and link.node.program.has_had(level, request.asked)
-            return (request.has(Kind.DELIFEQ) or request.has(Kind.TYPED) or bool(request.script)) and not has_level
         if word == b"EXECABORT":
             return request.kind == Kind.EXEC and self.refused  # a command since MULTI
         if word == b"MOVED":

@@ -10,7 +10,6 @@ from collections.abc import Callable
 from random import Random
 from typing import TYPE_CHECKING
 
-from ...codec.ops import op_level
 from ...spec.commands import COMMANDS as ROWS
 from ...spec.operations import PIECE_BYTES
 from ..checks.requests import TYPED_DATABASE, Kind, Parts, Request, _altered, typed
@@ -138,9 +137,7 @@ class TypedClient(Client, ABC):
         parts = Parts(() if test is None else (test,), tuple(then))
         request = _altered(self._request(Kind.EXEC if is_exec else Kind.MULTIOP, ()), parts=parts)
         if form < SCRIPT_SHARE and self.world.plan.scripts and len(request.encoded()) <= SCRIPT_BYTES_MAX:
-            # The level would refuse one command in the middle of a script, which the model does not know.
-            has_level = self.world.levels.is_born_latest or op_level(request.encoded(), 0) <= 2
-            request.script = b"EVAL" if has_level and all(map(_may_be_in_script, then)) else b""
+            request.script = b"EVAL" if all(map(_may_be_in_script, then)) else b""
         return request
 
 

@@ -4,7 +4,6 @@ from collections.abc import Callable
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from ...spec.levels import LEVEL_LOGINS, LEVEL_SYNCED
 from ..cell.link import Error
 from ..checks.invariants import Violation
 from ..checks.messages import Messages
@@ -69,7 +68,7 @@ class SyncWaiter(_Operator):
         plan, node, random = self.world.plan, self.link.node, self.random
         timeout_ms = 1 + int(random.choice(WAIT_LEASES) * plan.lease_us / 1000)
         words = b"WAITAOF", b"%d" % random.randrange(2), b"%d" % random.randrange(plan.replicas), b"%d" % timeout_ms
-        if node.replica is not None and node.program.level >= LEVEL_SYNCED:
+        if node.replica is not None:
             instance = node.replica.status()["instance_applied"] if node.serving else len(self.world.check.applied_at)
             self.ask((words, partial(self._on_counts, instance)))
 
@@ -156,11 +155,10 @@ class PasswordUser(_Operator):
         self.ask(((b"AUTH", SHARED_USER, PASSWORD), self.must))
 
     def send(self) -> None:
-        replica = self.link.node.replica
-        self.ask(((b"GET", NO_KEY), partial(self._on_value, replica.levels().current if replica else 0)))
+        self.ask(((b"GET", NO_KEY), self._on_value))
 
-    def _on_value(self, level: int, reply: object) -> None:
-        if isinstance(reply, Error) and reply.startswith(b"NOAUTH") and level >= LEVEL_LOGINS:
+    def _on_value(self, reply: object) -> None:
+        if isinstance(reply, Error) and reply.startswith(b"NOAUTH"):
             raise Violation(f"client {self.id} has given the right password, and gets {reply!r:.80}")
         self.world.count("served_by_password")
 

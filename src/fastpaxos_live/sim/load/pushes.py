@@ -11,7 +11,6 @@ from random import Random
 from typing import TYPE_CHECKING, Any
 
 from ...reference.replica.clock import CLOCK_BOUND_MS
-from ...spec.levels import LEVEL_CLOCK_OFFSET, LEVEL_GAPS
 from ..cell.link import Error, Link, decode, encode
 from ..checks.invariants import Violation
 from ..checks.messages import Messages, Published
@@ -160,11 +159,9 @@ class Subscriber(Pushed):
         self.resp = self.random.choice((2, 3))
         self._since: dict[bytes, int] = {}  # by subscription: when it was confirmed
         self._last: dict[bytes, dict[tuple[int, int], int]] = {}
-        self._notices_gaps = False  # its replica had that level when it connected
 
     def begin(self) -> None:
         self._since, self._last = {}, {CHANNEL: {}, PATTERN: {}}
-        self._notices_gaps = self.link.node.replica.levels().current >= LEVEL_GAPS
         self._toggle(CHANNEL)
 
     def step(self) -> None:
@@ -185,7 +182,7 @@ class Subscriber(Pushed):
             return False
         if value[1] not in self._since:
             raise Violation(f"client {self.id} gets a message without a confirmed subscription: {value!r:.80}")
-        gapless_since = self.world.elected[-1][0] if self._notices_gaps and self.world.elected else FOREVER
+        gapless_since = self.world.elected[-1][0] if self.world.elected else FOREVER
         self.messages.receive(value[-1], self.world.now, self._since[value[1]], self._last[value[1]], gapless_since)
         self.world.count("message_received")
         return True
@@ -269,7 +266,7 @@ def pushed_clients(world: "World", first_id: int, messages: Messages) -> list[Pu
     plan, kinds = world.plan, list[Callable[..., Pushed]]()
     if plan.pushes_us:
         kinds += Publisher, Publisher, Subscriber, Subscriber, Cacher, Cacher
-    clocks_disagree = plan.program_level < LEVEL_CLOCK_OFFSET and max(plan.wall_offset_ms, default=0) > CLOCK_BOUND_MS
+    clocks_disagree = "crash_all" in plan.faults and max(plan.wall_offset_ms, default=0) > CLOCK_BOUND_MS
     has_timers = world.seed % 4 == 3 if plan.scripts else clocks_disagree and world.seed % 2  # their entries hide bugs
     if has_timers and not plan.cells:
         kinds += [partial(Timer, readings=Readings(world.written, world.check))] * 2

@@ -8,7 +8,7 @@ from ..cell.link import Error, Link, decode, encode
 from ..checks.feed import Cursor, Followed, Taken
 from ..checks.invariants import Violation
 from ..checks.requests import DATABASES, TYPED_DATABASE, Request
-from .clients import DISK_ERRORS, ERRORS, LOW_LEVEL
+from .clients import DISK_ERRORS, ERRORS
 
 if TYPE_CHECKING:
     from ..cell.world import World
@@ -105,17 +105,14 @@ class Watcher:
         self.done = self._goal is not None and self.cursor is not None and self.cursor >= self._goal
 
     def _refused(self, error: Error) -> None:
-        word, lacks_level = error.partition(b" ")[0], LOW_LEVEL in bytes(error)
-        is_low = lacks_level and not self.world.levels.is_born_latest
-        if self._words[0] == b"FPL.CHANGES" and (word in (b"TRIMMED", b"NOHISTORY") or lacks_level):
+        word = error.partition(b" ")[0]
+        if self._words[0] == b"FPL.CHANGES" and word in (b"TRIMMED", b"NOHISTORY"):
             self.world.count_reply(word.decode())
             if word != b"TRIMMED":
                 self._note(None)
             self._refusals += 1
             if self._refusals >= TRIES:
                 self.cursor, self._refusals = None, 0
-        elif is_low:
-            self.done = self.world.now >= self.world.load_until
         elif word not in ERRORS and error not in DISK_ERRORS:
             raise Violation(f"watcher {self.id} got {bytes(error)!r:.200} for {self._words}")
 

@@ -9,7 +9,7 @@ from dataclasses import replace
 from random import Random
 
 from ...spec.eviction import POLICIES
-from ...spec.levels import LEVEL_CLOCK_OFFSET, LEVEL_MAX, LEVEL_MIN
+from ...spec.levels import LEVEL_MIN
 from ...spec.limits import SNAPSHOT_CHUNK_BYTES
 from ..cell.plan import (
     BATCHES,
@@ -816,13 +816,13 @@ def clocks_plan(random: Draws) -> Plan:
 
 @by_name
 def uncopied_clocks_plan(random: Draws) -> Plan:
-    """Draw a plan in which a minority of the clocks is far ahead, at a level where each election goes by them."""
+    """Draw a plan in which a minority of the clocks is far ahead, and no replica has a copy of the master's."""
     plan, wrong = failover_plan(random), random["wrong clocks"].choice((1, 2))
     replicas = 2 * wrong + 1
     return replace(
         plan, replicas=replicas, clients=2, readers=0, think_us=50_000, lossy=True, repeat=0.5,
         drift_ppm=(0,) * replicas, wall_offset_ms=(0,) * (wrong + 1) + (WRONG_MS[0],) * wrong,
-        program_level=LEVEL_CLOCK_OFFSET - 1, faults={"double_failover": 200_000})
+        faults={"double_failover": 400_000, "crash_all": 400_000})
 
 
 @by_name
@@ -1019,14 +1019,6 @@ def outdated_plan(random: Draws) -> Plan:
 
 
 @by_name
-def heavy_plan(random: Draws) -> Plan:
-    """Draw a plan like `upgrade`, with long transactions that only the newer level executes."""
-    plan = replace(runbook_plan(random), replicas=3, clients=2, heavy_us=1_200_000, segment_bytes=256 << 10)
-    plan = _with_upgrade(random, replace(plan, faults={"crash": 800_000, "reset": 800_000}), 300_000)
-    return replace(plan, program_level=1)
-
-
-@by_name
 def bootstrap_plan(random: Draws) -> Plan:
     """Draw a plan in which each start has --new: the first one, and those on wiped disks, also of a majority."""
     plan = replace(
@@ -1184,7 +1176,7 @@ PLANS.update((draw.__name__.removesuffix("_plan"), draw) for draw in (
     large_cell_plan, open_loop_plan, partitions_plan, bulk_plan, backpressure_plan, malformed_plan, busy_plan,
     bit_rot_plan, disk_full_plan, duel_plan, disconnect_plan, vm_pause_plan, rollback_plan, torn_blocks_plan,
     torn_tail_plan, snapshots_plan, compaction_plan, memory_plan, divergence_plan, memory_full_plan, sessions_plan,
-    watches_plan, steady_plan, small_disk_plan, distant_plan, runbook_plan, upgrade_plan, heavy_plan, bootstrap_plan,
+    watches_plan, steady_plan, small_disk_plan, distant_plan, runbook_plan, upgrade_plan, bootstrap_plan,
     members_plan, changes_plan, sub_leases_plan, masked_plan, lost_snapshot_plan, outdated_plan, scripts_plan,
     pushes_plan, feed_plan, collections_plan, queues_plan, slips_plan, late_nack_plan, stale_value_plan,
     long_steps_plan, troubled_long_steps_plan, script_reads_plan, eviction_plan, cluster_plan, moves_plan,

@@ -57,7 +57,6 @@ from ..faults.settings import trial_problem
 from ..faults.slips import Operator
 from ..faults.upgrade import ask_to_finish, may_finish, upgrade_outdated
 from ..load.clients import Client
-from ..load.heavy import HeavyClient
 from ..load.open_loop import new_client
 from ..load.operators import operator_clients
 from ..load.pushes import pushed_clients
@@ -167,7 +166,6 @@ class Simulation:
         self.streams = Streams(self)
         self.clients = [new_client(self, id) for id in range(1, self.plan.clients + 1)]
         self.clients += [SteadyClient(self, self.plan.clients + 1)] if self.plan.steady_us else []
-        self.clients += [HeavyClient(self, len(self.clients) + 1)] if self.plan.heavy_us else []
         self.jobs = Jobs(phase=len(self.check.values))
         self.clients += typed_clients(self, len(self.clients) + 1, self.jobs)
         self.watchers = [Watcher(self, len(self.clients) + id) for id in range(1, self.plan.watchers + 1)]
