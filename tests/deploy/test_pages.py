@@ -217,6 +217,7 @@ name = "example"
 id = "0x1f2e3d4c5b6a7988"
 secret = "secret"
 insecure = true
+bootstrap = "all"
 """
 OLD_REPLICA = """
 [[replica]]

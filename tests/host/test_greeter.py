@@ -10,8 +10,9 @@ from fastpaxos_live.peers.lineage import RANDOM_BITS
 from fastpaxos_live.peers.notes import Forgotten, Notes, Past
 from fastpaxos_live.sim.cell.handshake import feed_whole
 from fastpaxos_live.spec.formats import FIRST_FOUNDING
+from fastpaxos_live.spec.levels import LEVEL_MAX, LEVEL_MIN
 
-TERMS = Terms(CELL_ID, ("r1", "r2", "r3"), bytes(32), LEVEL_1_TERMS)
+TERMS = Terms(CELL_ID, ("r1", "r2", "r3"), bytes(32), {})
 RESTORED = 5 << RANDOM_BITS
 RECOVERED = RESTORED | 1
 
@@ -91,14 +92,28 @@ def test_a_cell_that_was_founded_again_stops_no_older_program(own, theirs, stops
 
 
 @pytest.mark.parametrize(("founding", "is_stated"), [(FIRST_FOUNDING, True), (9, False)])
-def test_a_program_that_knows_no_foundings_finds_only_the_level_of_an_upgraded_cell(founding, is_stated):
+def test_the_line_with_the_level_has_the_name_that_the_last_release_reads(founding, is_stated):
     hello = Hello(CELL_ID, 1, "r1", 1, {}, past=Past(1, ((1, 0),), level=3, founding=founding), level=3, level_max=3)
     assert (b"\nlevel=3\n" in hello_frame(hello, bytes(32), b"", b"")) == is_stated
 
 
-def test_a_program_that_knows_no_levels_finds_its_terms_only_at_level_1():
-    assert LEVEL_1_TERMS.items() <= Side(1, 1).greeter._own_hello().settings.items()
-    assert "level 2" in Side(1, 1, stored=2).greeter._own_hello().settings["rules"]
+def test_the_terms_that_the_last_release_demands_are_sent_and_not_demanded():
+    first, second = Side(1, 1), Side(2, 1)
+    assert LEVEL_1_TERMS.items() <= first.greeter._own_hello().settings.items()
+    second.greeter.accept(first.greeter._own_hello()._replace(settings=TERMS.said(), called=2, counter=1))
+
+
+@pytest.mark.parametrize(
+    ("own", "peer", "is_refused"),
+    [
+        (0, {"level": 5, "program": 5}, True), (0, {"level": 5, "program": LEVEL_MIN}, True),
+        (0, {"level": 5, "program": LEVEL_MAX}, False), (0, {"program": LEVEL_MIN}, False),
+        (LEVEL_MIN, {"level": 5, "program": LEVEL_MIN}, False),  # it only lags
+    ],
+)
+def test_a_disk_that_has_not_risen_joins_no_cell_that_an_older_program_keeps_low(own, peer, is_refused):
+    verdict, _ = meet(Side(1, own, program=LEVEL_MAX), Side(2, **peer))
+    assert ("stop all replicas" in verdict) if is_refused else not verdict
 
 
 @pytest.mark.parametrize(("level", "yields"), [(1, False), (2, True)])

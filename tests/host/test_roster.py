@@ -8,7 +8,7 @@ from fastpaxos_live import _core
 from fastpaxos_live.codec.frames import Member, members_encode
 from fastpaxos_live.disk.datadir import Identity, open_data_dir
 from fastpaxos_live.host.roster import Roster, _newest, recall
-from fastpaxos_live.peers.handshake import LEVEL_1_TERMS, Greeter, Refused, Terms
+from fastpaxos_live.peers.handshake import Greeter, Refused, Terms
 from fastpaxos_live.peers.lineage import RANDOM_BITS
 from fastpaxos_live.peers.notes import Forgotten, Notes, Past
 from fastpaxos_live.peers.refusals import REFUSALS_MAX, Refusals
@@ -46,7 +46,7 @@ class Side:
         self.replica.start(1, 1)
         self.roster = Roster(self.replica, self.data_dir, seats, None, lambda: 7.0)
         notes = Notes(disk_id, Past(1, ((1, 0),), 7), self.replica, lambda generation: None)
-        terms = Terms(CELL_ID, tuple(seat.name for seat in seats), bytes(32), LEVEL_1_TERMS)
+        terms = Terms(CELL_ID, tuple(seat.name for seat in seats), bytes(32), {})
         self.greeter = Greeter(terms, id, 1, notes, roster=self.roster)
 
     @property
@@ -119,13 +119,6 @@ def test_a_voter_drops_a_removed_one_that_lags_while_another_peer_has_the_entry(
         assert stale.roster.keeps(1, "a") == is_kept
 
 
-def test_a_removed_replica_that_missed_the_rise_of_the_level_inquires_once_it_is_told(side):
-    removed, voter = side(2, "b", "a b c", level=1), side(3, "c", "a b c", "a -b c", 50)
-    assert not removed.greeter.inquires()
-    meet(removed, voter)
-    assert not removed.roster.is_dismissed and removed.greeter.inquires()
-
-
 def test_older_members_never_replace_newer_ones(side):
     old, new = side(1, "a", "a b c", "a b c +d", 20), side(2, "b", "a b c", "a b c -d", 30)
     changes = []
@@ -158,7 +151,7 @@ def test_a_removal_is_told_only_once_a_restart_would_know_it(side, core):
     cell.change({3: LEARNER})
     stays = side(1, "a", "a b")
     roster = Roster(cell.replicas[1], stays.data_dir, seats_of("a b"), None, lambda: 7.0)
-    greeter = Greeter(Terms(CELL_ID, ("a", "b"), bytes(32), LEVEL_1_TERMS), 1, 1, roster=roster)
+    greeter = Greeter(Terms(CELL_ID, ("a", "b"), bytes(32), {}), 1, 1, roster=roster)
     assert cell.begin({2: REMOVED}) == 0
     cell.until(lambda: cell.standings(1)[2] == REMOVED)
     for is_durable in False, True:

@@ -56,7 +56,7 @@ def test_a_lone_replica_waits_and_changes_no_file(tmp_path):
 
 
 def test_a_lost_disk_counts_for_the_roll_call_and_rebuilds(tmp_path):
-    cell, keys = stored(tmp_path, 1)
+    cell, keys = stored(tmp_path, 1, restarts=True)
     shutil.rmtree(cell.data(1))
     with cell:
         cell.start()

@@ -163,6 +163,13 @@ def test_the_tools_read_directories_with_all_types(stored):
         assert sorted(called("replay", stored / "full" / name, "--dump").splitlines()) == expected
 
 
+def as_raised(fields):
+    """Leave out the nameless consumer that logs below level 5 showed for released entries. These stay pending."""
+    if "consumers" in fields:
+        fields["consumers"] = [consumer for consumer in fields["consumers"] if consumer["name"]]
+    return fields
+
+
 @pytest.mark.long(but=1)
 @since("d5a4933f")
 @pytest.mark.parametrize("source", ["directories", "backup"])
@@ -181,7 +188,7 @@ def test_a_cluster_with_evictions_and_expiring_fields_opens_whole_and_goes_on(st
         if source == "backup":
             called("cluster", "repair", first, second)
         found = [full_cluster.described(cell) | {"contents": full_cell.contents(cell, 1, 1)} for cell in cells]
-        assert found == json.loads((stored / "cluster.json").read_text())
+        assert found == json.loads((stored / "cluster.json").read_text(), object_hook=as_raised)
         assert all(one["fields"] and one["settings"] == full_cluster.SETTINGS for one in found)
         called("cluster", "move", first, "0-16383")  # before the upgrade is finished
         if release.name != RELEASED_LEVELS.get(LEVEL_MAX):  # slots move only between cells of the same level
