@@ -15,9 +15,9 @@ from fastpaxos_live.cli.choices import seconds_option
 from fastpaxos_live.text.messages import InputError
 from fastpaxos_live.text.units import parse_duration
 
+from ..load import sizes
 from ..load.redis_benchmark import Shape
 from ..report import results
-from ..runs import grid
 from .running import _check_writable, fail
 
 DELAY_MAX_MS = 100  # the default lease is too short for much more
@@ -83,7 +83,7 @@ def with_data_dir(command: Callable[..., None]) -> Callable[..., None]:
 
 def parse_size(text: str) -> int:
     try:
-        return grid.parse_size(str(text))
+        return sizes.parse_size(str(text))
     except ValueError as error:
         raise typer.BadParameter(str(error)) from None
 

@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from fastpaxos_live.ops.profile.labels import stage_label
+from fastpaxos_live.ops.words import size_text
 
 from . import curves as curves_of
 from . import latencies, likeness, paper, seconds
@@ -88,12 +89,7 @@ def rounded_text(value: float) -> str:
 def bytes_text(value: Any) -> str:
     """Return a size in bytes as text, with its unit."""
     found = number(value)
-    if found is None:
-        return GAP
-    for limit, unit in ((2**30, "GiB"), (2**20, "MiB"), (2**10, "KiB")):
-        if found >= limit:
-            return f"{found / limit:.3g} {unit}"
-    return f"{found:.3g} B"
+    return GAP if found is None else size_text(found)
 
 
 def load_text(row: Row) -> str:

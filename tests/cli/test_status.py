@@ -459,7 +459,7 @@ def test_a_verdict_has_its_reason_if_all_are_up() -> None:
 def test_the_doctor_ends_with_the_verdict_and_a_count() -> None:
     result = without_r3()
     assert rendered(listing(diagnosis(result), result), 200)[-2:] == [
-        shown(result, 200)[5], "checks: 4 ok, 2 failed, 8 unknown for lack of facts"]
+        shown(result, 200)[5], "checks: 5 ok, 2 failed, 12 unknown for lack of facts"]
 
 
 def test_a_terminal_gets_lines_wrapped_and_commands_whole() -> None:

@@ -353,7 +353,7 @@ def test_hosts_may_have_the_same_directory(tmp_path: Path) -> None:
 )
 def test_times_of_the_lease_follow_from_the_given_ones(tmp_path: Path, given: str, times: tuple[int, ...]) -> None:
     lease = load(tmp_path, f"{ONE}[lease]\n{given}").lease
-    assert (lease.replica_ms, lease.master_ms, lease.beat_ms) == times
+    assert (lease.replica_ms, lease.master_ms, lease.heartbeat_ms) == times
 
 
 def test_a_small_container_has_a_lower_default_for_values(monkeypatch):

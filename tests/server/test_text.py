@@ -9,6 +9,7 @@ import tarfile
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
+from xopen import zstd
 
 from fastpaxos_live.text import (
     InputError,
@@ -128,10 +129,10 @@ class Drops(io.BytesIO):
         return super().read1(1)
 
 
-@pytest.mark.parametrize("pack", [bytes, gzip.compress, bz2.compress, lzma.compress])
-@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16", "utf-16-le", "utf-16-be", "utf-32"])
+@pytest.mark.parametrize("pack", [bytes, gzip.compress, bz2.compress, lzma.compress, zstd.compress])
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16-le", "utf-16-be"])
 def test_a_text_is_the_same_however_it_is_saved(tmp_path, encoding, pack):
-    data = pack(TEXT.encode(encoding))
+    data = pack(("\ufeff" * ("16" in encoding) + TEXT).encode(encoding))
     (tmp_path / "f").write_bytes(data)
     assert read_text(tmp_path / "f", 1000) == TEXT
     assert "".join(unpacked(Drops(data), "f").pieces()) == TEXT
@@ -142,10 +143,12 @@ def test_a_text_is_the_same_however_it_is_saved(tmp_path, encoding, pack):
     [
         (b"a\r\nb\n\xe9\n", "line 3: this is not UTF-8"), (gzip.compress(b"a" * 99)[:-9], "cut short"),
         (gzip.compress(b"a")[:-8] + bytes(8), "damaged"), ("ab".encode("utf-16")[:-1], "UTF-16"),
-        (b"\x28\xb5\x2f\xfd", "zstd"), (b"PK\x03\x04", "zip"), (tarfile.TarInfo("a").tobuf(), "tar"),
+        (b"\x04\x22\x4d\x18", "lz4"), (b"PK\x03\x04", "zip"), (tarfile.TarInfo("a").tobuf(), "tar"),
         (gzip.compress(bytes(1 << 20)), "longer than 1000 bytes"),
+        *((pack(bytes(range(256)))[:-9], "cut short") for pack in (bz2.compress, lzma.compress, zstd.compress)),
+        *(("ab".encode(encoding), "iconv") for encoding in ("utf-16-le", "utf-16-be", "utf-32", "utf-32-be")),
     ],
-    ids=range(8),
+    ids=range(15),
 )
 def test_a_file_that_is_no_text_gets_its_reason(tmp_path, data, words):
     (tmp_path / "f").write_bytes(data)

@@ -10,7 +10,6 @@ import re
 import secrets
 import stat
 from pathlib import Path
-from tempfile import mkstemp
 
 import structlog
 
@@ -20,6 +19,7 @@ from ..peers.secret import Secret
 from ..text import InputError, Stream
 from ..text.hosts import is_loopback
 from .cell import CellConfig, ConfigError
+from .durable import write_file
 
 log = structlog.get_logger()
 
@@ -146,19 +146,7 @@ def make_secret(path: Path) -> bool:
     if os.path.lexists(path):
         return False
     try:
-        file, unfinished = mkstemp(prefix=f".{path.name}.", dir=path.parent)  # mode 0600
-        try:
-            os.write(file, secrets.token_hex(SECRET_BYTES).encode() + b"\n")
-            os.fsync(file)
-            os.link(unfinished, path)
-        finally:
-            os.close(file)
-            os.unlink(unfinished)
-        directory = os.open(path.parent, os.O_RDONLY | os.O_DIRECTORY)
-        try:
-            os.fsync(directory)
-        finally:
-            os.close(directory)
+        write_file(path, [secrets.token_hex(SECRET_BYTES).encode() + b"\n"], may_replace=False)
     except FileExistsError:
         return False
     except OSError as error:

@@ -9,10 +9,10 @@ import sys
 import tempfile
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
-from errno import ENOSYS, EOPNOTSUPP, EPERM
 from pathlib import Path
 from typing import NoReturn
 
+from ..config.durable import name_file, sync
 from ..disk.datadir import META
 from ..disk.snapshots import BadSnapshot, snapshot_name, snapshots
 from ..server.files import OsDirectory
@@ -167,27 +167,9 @@ def placed(path: Path) -> Iterator[OsDirectory]:
         raise CommandFailed(f"{path}: {getattr(error, 'strerror', None) or error}") from None
 
 
-def name_file(file: Path, path: Path) -> None:
-    """Give a complete file its name, which no other file has. Raises OSError, CommandFailed."""
-    try:
-        os.link(file, path)
-    except OSError as error:
-        if error.errno not in (EPERM, EOPNOTSUPP, ENOSYS):  # there are no hard links on some file systems
-            raise
-        refuse_existing(path)
-        file.rename(path)
-
-
 def refuse_existing(path: Path) -> None:
     """Raise CommandFailed if there is such a file."""
     if os.path.lexists(path):
         raise CommandFailed(f"{path} exists: choose another name, or remove it")
 
 
-def sync(directory: Path) -> None:
-    """Make created and renamed files of the directory durable."""
-    descriptor = os.open(directory, os.O_RDONLY | os.O_DIRECTORY)
-    try:
-        os.fsync(descriptor)
-    finally:
-        os.close(descriptor)

@@ -13,9 +13,9 @@ def counted_slots(number: int) -> str:
     return f"{number} slot{'s' * (number != 1)}"
 
 
-def size_text(size: int) -> str:
+def size_text(size: float) -> str:
     """Return a number of bytes in binary units, with three digits."""
-    power = max(0, min(3, (size.bit_length() - 1) // 10))
+    power = max(0, min(3, (int(size).bit_length() - 1) // 10))
     number = size / 1024**power
     return f"{number:.{'3g' if number < 999 else '0f'}} {('B', 'KiB', 'MiB', 'GiB')[power]}"
 

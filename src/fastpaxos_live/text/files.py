@@ -1,14 +1,14 @@
 """Files as people save them: compressed, with a byte order mark, in UTF-16, or on standard input."""
 
-import codecs
 import io
 import os
 import re
 import sys
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
-from importlib import import_module
 from typing import Any
+
+import webencodings
 
 from .messages import InputError
 
@@ -16,21 +16,10 @@ STANDARD = "-"  # the name of standard input or output
 HEAD_BYTES = 512  # enough to recognize any format
 PIECE_CHARACTERS = 1 << 20
 
-COMPRESSIONS = {"gzip": rb"\x1f\x8b\x08", "bz2": rb"BZh[1-9]1AY&SY", "lzma": rb"\xfd7zXZ\0"}  # by module
 UNREADABLE = {
-    rb"\x28\xb5\x2f\xfd": "it is compressed with zstd: unpack it with `zstd -d`",
     rb"\x04\x22\x4d\x18": "it is compressed with lz4: unpack it with `lz4 -d`",
     rb"PK\x03\x04": "it is a zip archive or a spreadsheet: unpack it, or save it as CSV",
     rb"(?s).{100}[0-7 ]{7}\0.{149}ustar": "it is a tar archive: unpack it with `tar -xf`",
-}
-# By the first bytes; UTF-32 first, since its mark begins like that of UTF-16. Without a mark, zeros reveal UTF-16.
-ENCODINGS = {
-    re.escape(codecs.BOM_UTF32_LE): "utf-32",
-    re.escape(codecs.BOM_UTF32_BE): "utf-32",
-    re.escape(codecs.BOM_UTF16_LE): "utf-16",
-    re.escape(codecs.BOM_UTF16_BE): "utf-16",
-    rb"([^\0]\0){2}": "utf-16-le",
-    rb"(\0[^\0]){2}": "utf-16-be",
 }
 
 
@@ -75,9 +64,15 @@ class Stream(io.BufferedReader):
 
     def pieces(self) -> Iterator[str]:
         """Yield the lines of the text with their ends, a long line in several pieces. Raises InputError."""
-        encoding = next((name for mark, name in ENCODINGS.items() if re.match(mark, self.head)), "utf-8-sig")
-        # Whatever the locale says. A byte that is not UTF-8 passes the decoder, so that its line can be named.
-        text = io.TextIOWrapper(self, encoding, "surrogateescape" if encoding == "utf-8-sig" else "strict", newline="")
+        # A byte order mark decides, whatever the locale says.
+        head, encoding = webencodings.decode(self.head, webencodings.UTF8)
+        if "\0" in head[:2]:
+            raise InputError(f"{self.label}: this is not UTF-8 text; convert UTF-32 or unmarked UTF-16 with `iconv`")
+        if self.head.startswith(mark := "\ufeff".encode(encoding.name)):
+            self.read(len(mark))
+        # A byte that is not UTF-8 passes the decoder, so that its line can be named.
+        errors = "surrogateescape" if encoding is webencodings.UTF8 else "strict"
+        text = io.TextIOWrapper(self, encoding.name, errors, newline="")
         number, before = 1, ""
         try:
             while piece := text.readline(PIECE_CHARACTERS):
@@ -87,19 +82,17 @@ class Stream(io.BufferedReader):
                 before = piece
                 yield piece
         except UnicodeError:
-            raise InputError(f"{self.label} begins as {encoding.upper()} text, but is damaged or cut short") from None
+            raise InputError(f"{self.label} begins as UTF-16 text, but is damaged or cut short") from None
 
 
 def unpacked(file: Any, label: str) -> Stream:
     """Return the content of an open, buffered binary file, decompressed if it is compressed. Raises InputError."""
     stream = Stream(file, label)
-    for module, mark in COMPRESSIONS.items():
-        if re.match(mark, stream.head):
-            try:
-                stream = Stream(import_module(module).open(stream), label, compressed=True)
-            except ImportError:
-                raise InputError(f"{label}: it is compressed, and this Python lacks the module {module}") from None
-            break
+    if not stream.head.isascii():  # nothing compressed is, and most commands are spared a slow import
+        from xopen import xopen
+
+        if (content := xopen(stream, "rb", threads=0)) is not stream:
+            stream = Stream(content, label, compressed=True)
     for mark, reason in UNREADABLE.items():
         if re.match(mark, stream.head):
             raise InputError(f"{label}: {reason}")

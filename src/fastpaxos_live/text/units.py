@@ -30,12 +30,15 @@ _NUMBER = r"(?:[0-9]{1,20}(?:_[0-9]{1,20}){0,6}(?:\.[0-9]{1,20})?|\.[0-9]{1,20})
 _AMOUNT = rf"({_NUMBER})\s*([^\W\d_]+)\s*"
 
 
-def parse_size(text: str, unit: str = "b") -> int:
-    """Return the bytes of a size such as "64MB" or "1.5 GiB". A number alone counts in `unit`. Raises InputError."""
+def parse_size(text: str, unit: str = "b", *, is_binary: bool = False) -> int:
+    """Return the bytes of a size such as "64MB" or "1.5 GiB". Raises InputError.
+
+    A number alone counts in `unit`. With `is_binary`, 1k is 1024 bytes as well.
+    """
     found = re.fullmatch(_AMOUNT, _with_unit(text, unit))
     if found is None or found[2] not in SIZE_UNITS:
         raise InputError(f"{quoted(text)} is not a size: expected a form such as 512KB, 64MB or 1.5GB")
-    size = Fraction(found[1]) * SIZE_UNITS[found[2]]
+    size = Fraction(found[1]) * SIZE_UNITS[found[2] + "b" * (is_binary and found[2] in "kmgt")]
     if size.denominator > 1 and SIZE_UNITS[found[2]] == 1:
         raise InputError(f"{quoted(text)} is not a size: expected whole bytes")
     return int(size)

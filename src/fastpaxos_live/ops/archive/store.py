@@ -2,16 +2,16 @@
 
 import os
 import re
-import tempfile
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
+from secrets import token_hex
 from typing import Protocol
 from urllib.parse import unquote
 
+from ...config.durable import sync, write_file
 from ...text import InputError
 from ..errors import CommandFailed
-from ..files import name_file, sync
 from .errors import StoreFailed
 
 SCHEMES = "s3", "gs", "az"
@@ -124,19 +124,10 @@ class DirectoryStore:
     def _write(self, name: str, parts: Iterable[bytes]) -> bool:
         with self._failing(name) as path:
             self._make(path.parent)
-            descriptor, draft = tempfile.mkstemp(prefix=UNFINISHED, dir=path.parent)
             try:
-                with open(descriptor, "wb") as file:
-                    file.writelines(parts)
-                    file.flush()
-                    os.fsync(descriptor)
-                try:
-                    name_file(Path(draft), path)
-                except (FileExistsError, CommandFailed):
-                    return False
-            finally:
-                Path(draft).unlink(missing_ok=True)
-                sync(path.parent)
+                write_file(path, parts, may_replace=False, draft_name=UNFINISHED + token_hex(8))
+            except FileExistsError:
+                return False
         return True
 
     def _make(self, folder: Path) -> None:

@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Any
 
 from ...client.login import Login, status_text
+from ...config.durable import sync
 from ...disk.datadir import META
 from ...disk.files import EXHAUSTED, UNFINISHED
 from ...disk.snapshots import BadSnapshot, Handle, snapshot_name
@@ -25,7 +26,7 @@ from .. import feedback
 from ..cluster.cells import Remote
 from ..cluster.layout import only_one, owners_in, remote_of, surveyed
 from ..errors import CommandFailed
-from ..files import lack_of_room, read, refuse_existing, sync, unwinding
+from ..files import lack_of_room, read, refuse_existing, unwinding
 from ..readers import AGENT
 from ..remote.query import Info
 from ..words import time_text

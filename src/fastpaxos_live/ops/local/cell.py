@@ -8,7 +8,7 @@ import fcntl
 import os
 import re
 import secrets
-import shutil
+import stat
 from contextlib import ExitStack, closing
 from pathlib import Path
 from typing import Any
@@ -16,6 +16,7 @@ from typing import Any
 import tomli_w
 
 from ...config.cell import CellConfig, ConfigError, config_file_text, load_config, read_tables
+from ...config.durable import sync, write_file
 from ...config.fsync import FsyncPolicy
 from ...config.layout import PORT, Place
 from ...config.secret import make_secret
@@ -37,7 +38,6 @@ from ...server.files import OsDirectory, kernel_boot_id
 from ...server.members import on_this_machine
 from .. import feedback
 from ..errors import CommandFailed
-from ..files import sync
 
 CONFIG = "cell.toml"
 DRAFT = "cell.toml.new"
@@ -307,16 +307,5 @@ def add_secret(cell: CellConfig) -> CellConfig:
 def write(path: Path, content: str) -> None:
     """Write a file atomically and durably."""
     path = path.resolve()  # a symbolic link stays one
-    unfinished = path.with_name(path.name + ".part")
-    try:
-        with unfinished.open("w", encoding="utf-8") as file:
-            if path.exists():
-                shutil.copymode(path, unfinished)
-            file.write(content)
-            file.flush()
-            os.fsync(file.fileno())
-        unfinished.rename(path)
-    except OSError:
-        unfinished.unlink(missing_ok=True)
-        raise
-    sync(path.parent)
+    mode = stat.S_IMODE(path.stat().st_mode) if path.exists() else None
+    write_file(path, [content.encode()], mode, draft_name=f"{path.name}.part")

@@ -6,10 +6,10 @@ import time
 from collections.abc import Iterable
 from pathlib import Path
 
+from ...config.durable import sync
 from ...config.environment import local_environment
 from .. import feedback
 from ..errors import CommandFailed
-from ..files import sync
 from .cell import CLUSTER, CLUSTER_DRAFT
 from .child import REFUSED_S, message_of
 

@@ -6,7 +6,6 @@ from datetime import UTC, datetime, timedelta
 from ipaddress import ip_address
 from pathlib import Path
 from secrets import token_hex
-from tempfile import mkstemp
 from typing import NamedTuple
 
 from cryptography import x509
@@ -15,10 +14,10 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec, rsa
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
+from ...config.durable import write_file
 from ...config.secret import read_private
 from ...text.tls import CA, REPLICA_URI
 from ..errors import CommandFailed
-from ..files import sync
 
 CA_KEY = "ca.key"
 CA_DAYS = 7300
@@ -42,17 +41,7 @@ class Issued(NamedTuple):
         try:
             directory.mkdir(parents=True, exist_ok=True)
             for name, (data, mode) in files.items():
-                descriptor, unfinished = mkstemp(prefix=f".{name}.", dir=directory)
-                try:
-                    with os.fdopen(descriptor, "wb") as file:
-                        file.write(data)
-                        file.flush()
-                        os.fchmod(descriptor, mode)
-                        os.fsync(descriptor)
-                    os.replace(unfinished, directory / name)
-                finally:
-                    Path(unfinished).unlink(missing_ok=True)
-            sync(directory)
+                write_file(directory / name, [data], mode)
         except OSError as error:
             raise CommandFailed(f"{directory}: {error.strerror}") from None
         return [directory / name for name in files]

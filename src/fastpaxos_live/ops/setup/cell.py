@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Any
 
 from ...config.cell import CellConfig, ConfigError, parse_cell_id, parse_listen
+from ...config.durable import sync
 from ...config.fsync import parse_fsync
 from ...config.layout import PORT, Place
 from ...config.password import read_password
@@ -19,7 +20,6 @@ from ...text import quoted
 from ...text.hosts import is_loopback
 from ...text.tls import CA
 from ..errors import CommandFailed
-from ..files import sync
 from ..local.cell import CLUSTER, CLUSTER_DRAFT, CONFIG, DRAFT, RESTORED, SECRET, cell_id_text, lock_directory, write
 
 PASSWORD_FILE = "password"

@@ -1,16 +1,14 @@
 """The steps by which the file of a cell's secret changes."""
 
-import os
 import stat
 from enum import StrEnum
 from pathlib import Path
 from secrets import token_bytes
-from tempfile import mkstemp
 
+from ...config.durable import write_file
 from ...peers.handshake import SECRET_BYTES
 from ...peers.secret import Secret
 from ..errors import CommandFailed
-from ..files import sync
 
 
 class Step(StrEnum):
@@ -41,17 +39,6 @@ def replace_file(file: Path, text: str) -> None:
     path = file.resolve()  # a symbolic link stays one
     try:
         status = path.stat()
-        descriptor, unfinished = mkstemp(prefix=f".{path.name}.", dir=path.parent)
-        try:
-            with os.fdopen(descriptor, "w") as out:
-                out.write(text)
-                out.flush()
-                os.fchown(descriptor, status.st_uid, status.st_gid)
-                os.fchmod(descriptor, stat.S_IMODE(status.st_mode))
-                os.fsync(descriptor)
-            os.replace(unfinished, path)
-        finally:
-            Path(unfinished).unlink(missing_ok=True)
-        sync(path.parent)
+        write_file(path, [text.encode()], stat.S_IMODE(status.st_mode), owner=(status.st_uid, status.st_gid))
     except OSError as error:
         raise CommandFailed(f"{file} can't be replaced: {error.strerror}") from None

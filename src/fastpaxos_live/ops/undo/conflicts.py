@@ -9,10 +9,11 @@ from pathlib import Path
 
 from ...codec.rdb import version_of
 from ...codec.slots import key_slot
+from ...config.durable import sync, write_through
 from ...disk.snapshots import Entry
 from ...text import InputError
 from ..errors import CommandFailed
-from ..files import refuse_existing, sync
+from ..files import refuse_existing
 from ..migrate.batch import singly
 from ..migrate.compare.digests import digest_of_collection
 from ..migrate.compound import Compound
@@ -95,9 +96,7 @@ class Conflicts:
         try:
             with open(os.open(file, flags, 0o600), "ab") as out:
                 self._has_file = True
-                out.writelines(lines)
-                out.flush()
-                os.fsync(out.fileno())
+                write_through(out.fileno(), lines)
             sync(file.parent)
         except OSError as error:
             raise CommandFailed(f"{file}: {error.strerror}") from None

@@ -186,7 +186,7 @@ def _of_dump(stream: Stream, tally: Tally) -> Iterator[Batch | Found]:
 
 def _of_text(stream: Stream, tally: Tally) -> Iterator[Found]:
     label, pieces = stream.label, stream.pieces()
-    if b"\0\0\0\0" in stream.head and not stream.head.startswith((b"\xff\xfe", b"\0\0\xfe\xff")):
+    if b"\0\0\0\0" in stream.head:
         raise InputError(f"{label} is not text, an RDB file or a backup")
     top = []
     for piece in islice(pieces, LOOK_LINES):
