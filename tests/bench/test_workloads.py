@@ -50,7 +50,7 @@ def test_a_preset_saved_on_windows_is_the_same_workload(tmp_path, name, encoding
     [
         (f"clients = 2\npipline = 4\n{REQUEST}", 2, "did you mean 'pipeline'"),
         (f"\nclients = 0\n{REQUEST}", 2, "from 1 to 10000"),
-        (f'value_bytes = "much"\n{REQUEST}', 1, "such as 100, 4K"),
+        (f'value_bytes = "much"\n{REQUEST}', 1, "not a size"),
         (f"zipf = nan\n{REQUEST}", 1, "a number from 0 to 10"),
         (f"{REQUEST}clients = 5\n", 3, "above the first"),
         (f"{REQUEST}{REQUEST}weight = -1\n", 5, "a number from 0"),
