@@ -147,8 +147,6 @@ cdef bint arrival_on_frame(Log *log, uint32_t peer, const Head *h, const char *d
         arrival_on_learn(log, peer, h, data)
     elif h.type == ACCEPT and arrival_drops_accept(log, h, data + HEADER_BYTES):
         catchup_maybe_fetch(log, peer, h)   # as if the frame were lost: the disk or catch-up is behind
-    elif h.type == GONE and log_level(log) < LEVEL_TOKENS:
-        paxos_drop(log, DROP_NEEDLESS)   # this replica could not pass it on
     elif h.type == PROPOSE and h.flags:
         arrival_raise_arriving(log, h.number, log.settings.lease_us)
     elif message_of[h.type]:
@@ -257,7 +255,7 @@ cdef void arrival_on_arriving(Log *log, uint32_t id, const Head *h, size_t new, 
         # The others must wait, too. A plain PROPOSE would make them send their entries again.
         out.flags = 1
         for other in range(1, log.replicas + 1):
-            if members_is_reached(log, other, 0) and log.peers[other].level_max >= LEVEL_LARGE_VALUES:
+            if members_is_reached(log, other, 0):
                 log_send(log, other, 0, &out, NULL, 0)
 
 

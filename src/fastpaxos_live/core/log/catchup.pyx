@@ -72,8 +72,7 @@ cdef inline bint catchup_may_miss_change(Log *log) noexcept nogil:
     cdef Machines *s = &log.machines
     if s.acceptor.state == ACCEPTOR_NONVOTING:
         return True
-    return (
-        log.levels.current >= LEVEL_MEMBERS and s.reign.state == REIGN_IDLE and s.coordinator.state == COORDINATOR_IDLE)
+    return s.reign.state == REIGN_IDLE and s.coordinator.state == COORDINATOR_IDLE
 
 
 cdef uint32_t catchup_sources(Log *log) noexcept nogil:
@@ -262,7 +261,7 @@ cdef void catchup_read(Log *log, uint32_t peer, uint64_t first, const Place *pla
     window.reads += 1
     window.part = place.length
     window.end = place.position + place.length
-    if catchup_is_long(log, place.length) and log.levels.current >= LEVEL_LARGE_VALUES:
+    if catchup_is_long(log, place.length):
         h = log_head(log, FETCHED, 0)
         h.instance, h.extra, h.flags = first, place.length, FETCHED_READING
         log_send(log, peer, 1, &h, NULL, 0)

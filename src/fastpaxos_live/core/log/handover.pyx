@@ -95,8 +95,6 @@ cdef uint32_t log_hand_over(Log *log, uint32_t to) noexcept nogil:
     cdef uint32_t obstacle
     if not log_serving(log):
         return HAND_NOT_MASTER
-    if log_level(log) < LEVEL_HANDOVER:
-        return HAND_LEVEL
     if log.machines.handover.state != HANDOVER_IDLE:
         return HAND_UNDER_WAY
     o.to, o.master, o.quiet, o.able = to, 0, 0, 0

@@ -288,8 +288,6 @@ cdef uint32_t log_change_members(Log *log, const char *value, size_t size) noexc
     expect(records_are_sound(value, size, REMOVED), b"a requested entry must be validated")
     if not log_serving(log):
         return CHANGE_NOT_MASTER
-    if log.levels.current < LEVEL_MEMBERS:
-        return CHANGE_LEVEL
     if not members_are_stable(log) or not log_may_propose(log):
         return CHANGE_BUSY
     refusal = members_want(log, value, size)

@@ -167,7 +167,7 @@ cdef inline uint64_t log_reign_of(const Log *log, uint32_t peer) noexcept nogil:
 
 cdef void log_note_death(Log *log, uint32_t peer, uint64_t wait_us) noexcept nogil:
     # Only the next tick has a clock that was read after the death, and so after the last sub-lease began.
-    if log_level(log) >= LEVEL_TOKENS and log.peers[peer].reign > log.gone_number:
+    if log.peers[peer].reign > log.gone_number:
         log.gone_number, log.gone_lease = log.peers[peer].reign, wait_us
 
 

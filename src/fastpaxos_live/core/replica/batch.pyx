@@ -137,7 +137,6 @@ cdef bint replica_seal(ReplicaState *replica) noexcept nogil:
     if flying and size + buf_size(&b.body) + steps > FLIGHT_BYTES_MAX:
         return False
     is_sparing = replica.now < replica.spares_until or size >= PACED_BYTES_MAX
-    is_sparing = is_sparing or log_level(&replica.log) < LEVEL_PRIMARY_ORDER
     opens_at = log_window_opens_at(
         &replica.log, replica.settings.window, is_sparing, batch_is_full(b, &replica.settings))
     if replica.now < opens_at:

@@ -5,7 +5,6 @@ from dataclasses import dataclass
 from ...codec.frames import BadFrame, Frame, frame_decode, frame_length, value_level
 from ...spec import formats as F
 from ...spec.drops import DROP_FAR, DROP_NEEDLESS, DROP_REPLACED, DROP_SOON, DROP_UNASKED
-from ...spec.levels import LEVEL_LARGE_VALUES, LEVEL_TOKENS
 from ...spec.limits import (
     ARRIVING_US,
     CHANNEL_RESERVE,
@@ -162,8 +161,6 @@ class Arrival:
             self._on_learn(frame, data)
         elif type == F.ACCEPT and self._drops_accept(frame):
             self.catchup.maybe_fetch(id, frame)  # as if the frame were lost: the disk or catch-up is behind
-        elif type == F.GONE and self.members.levels.current < LEVEL_TOKENS:
-            self.dropped[DROP_NEEDLESS] += 1  # this replica could not pass it on
         elif type == F.PROPOSE and frame.flags:
             self.events.raise_event(M.M_ARRIVING, number=frame.number, wait=self.settings.lease_us)
         elif type in MESSAGE_OF:
@@ -237,7 +234,7 @@ class Arrival:
             # The others must wait, too. A plain PROPOSE would make them send their entries again.
             frame = self.members.frame(F.PROPOSE, number=c.number, flags=1)
             for other in self.members.ids:
-                if self.members.is_reached(other, 0) and self.peers[other].level_max >= LEVEL_LARGE_VALUES:
+                if self.members.is_reached(other, 0):
                     self.peers[other].links[0].send(frame)
 
     def _repetition_counts(self, id: int, commit: int, instance: int, whole: bool) -> bool:

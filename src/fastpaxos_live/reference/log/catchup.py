@@ -23,7 +23,6 @@ from ...spec.formats import (
     HASH_KNOWN,
     LEARN,
 )
-from ...spec.levels import LEVEL_LARGE_VALUES, LEVEL_MEMBERS
 from ...spec.limits import FETCH_AHEAD_MAX, FRAME_BYTES_MAX, SERVED_MAX
 from . import machines as M
 from .disk import LogDisk
@@ -106,7 +105,7 @@ class CatchUp:
         m = self.entries.machines
         if self.acceptor.state == M.ACCEPTOR_NONVOTING:
             return True
-        return self.members.levels.current >= LEVEL_MEMBERS and not (m.reign.state or m.coordinator.state)
+        return not (m.reign.state or m.coordinator.state)
 
     def _sources(self) -> list[int]:
         return [id for id in self.members.ids if self.members.is_reached(id, 1)]
@@ -263,7 +262,7 @@ class FetchServer:
         window = self.peers[id].window
         window.reads += 1
         window.part, window.end = read.length, read.position + read.length
-        if self._is_long(read.length) and self.members.levels.current >= LEVEL_LARGE_VALUES:
+        if self._is_long(read.length):
             frame = self.members.frame(FETCHED, instance=first, extra=read.length, flags=FETCHED_READING)
             self.peers[id].links[1].send(frame)
 

@@ -11,7 +11,6 @@ from dataclasses import dataclass
 from ...codec.frames import Frame
 from ...spec import handover_codes as H
 from ...spec.formats import PAUSE, PAUSE_ABLE, PAUSE_BEGIN, PAUSE_END, PAUSE_QUIET
-from ...spec.levels import LEVEL_HANDOVER
 from ...spec.limits import HANDOVER_COMMITS, HANDOVER_DOUBLINGS, HANDOVER_LEASES, SPAN_US_MAX
 from . import machines as M
 from .disk import LogDisk
@@ -101,8 +100,6 @@ class HandOverPause:
         """See `_api.LogInterface.hand_over`."""
         if not self.events.is_serving():
             return H.HAND_NOT_MASTER
-        if self.members.levels.current < LEVEL_HANDOVER:
-            return H.HAND_LEVEL
         if self.machines.handover.state != M.HANDOVER_IDLE:
             return H.HAND_UNDER_WAY
         self.to, self.master, self.quiet, self.able = to, 0, 0, 0

@@ -22,9 +22,8 @@ from ... import _api
 from ..._api import Channel, DiskRead, DiskWrite, PeerDisk, PeerState, SnapshotFrame
 from ...codec.frames import Member
 from ...spec.drops import DROP_REASONS
-from ...spec.formats import CHANGE_BUSY, CHANGE_LEVEL, CHANGE_NOT_MASTER, REMOVED, VOTER
+from ...spec.formats import CHANGE_BUSY, CHANGE_NOT_MASTER, REMOVED, VOTER
 from ...spec.handover_codes import HAND_ABORTED
-from ...spec.levels import LEVEL_MEMBERS, LEVEL_TOKENS
 from ...spec.limits import (
     BULK_WAITING_BYTES,
     LEFT_BY_WRITES,
@@ -225,7 +224,7 @@ class PaxosLog:
 
     def _note_death(self, peer: int, wait_us: int) -> None:
         # Only the next tick has a clock that was read after the death, and so after the last sub-lease began.
-        if self.levels.current >= LEVEL_TOKENS and self.peers[peer]._reign > self._gone[0]:
+        if self.peers[peer]._reign > self._gone[0]:
             self._gone = self.peers[peer]._reign, wait_us
 
     def announce(self, wait_us: int) -> None:
@@ -445,8 +444,6 @@ class PaxosLog:
     def change_members(self, members: list[Member]) -> int:
         if not self.serving():
             return CHANGE_NOT_MASTER
-        if self.levels.current < LEVEL_MEMBERS:
-            return CHANGE_LEVEL
         if self.machines.membership.state != M.MEMBERSHIP_STABLE or not self.may_propose():
             return CHANGE_BUSY
         if not (refusal := self.members.want(members)):

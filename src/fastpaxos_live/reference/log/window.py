@@ -5,10 +5,9 @@ time in which threads wake each other. So entries leave early, and each disk gat
 into its next group. They leave at even intervals: a fixed number in flight would leave in bursts, and requests that
 miss a burst would wait as before. Shorter intervals would only cost processor time.
 
-A deep pipeline has a price in three cases. A script waits until all entries are applied. Heartbeats queue behind many
-bytes, and a near link may be thin. And at a level without primary order, a change of master may keep an entry and drop
-the one before it. The pace is then *sparing*: entries leave no more often than a disk syncs, and one at a time unless a
-round trip takes longer.
+A deep pipeline has a price in two cases. A script waits until all entries are applied. Heartbeats queue behind many
+bytes, and a near link may be thin. The pace is then *sparing*: entries leave no more often than a disk syncs, and one
+at a time unless a round trip takes longer.
 """
 
 from dataclasses import dataclass

@@ -78,7 +78,7 @@ class Batches:
         flying, size = log.in_flight()
         if flying and size + VALUE_BYTES + len(batch.body) + steps > FLIGHT_BYTES_MAX:
             return False
-        is_sparing = clock.now < self._spares_until or size >= PACED_BYTES_MAX or log.level() < LEVEL_PRIMARY_ORDER
+        is_sparing = clock.now < self._spares_until or size >= PACED_BYTES_MAX
         opens_at = log.window_opens_at(self.config["window"], is_sparing, batch.is_full(self.config))
         if opens_at is None or clock.now < opens_at:
             self.seal_at = opens_at or 0
