@@ -13,7 +13,7 @@ cdef bint echo_send(
     cdef Forwarding *f = &c.stream
     cdef size_t before = buf_size(&f.outbox)
     cdef char word[ECHO_BYTES_MAX]
-    if not echo_may_join(replica, c) or reply[0] == c'-':   # an error is counted where it is written
+    if not echo_may_join(c) or reply[0] == c'-':   # an error is counted where it is written
         return False
     if size >= u64_min(ECHO_BYTES_MAX, c.parser.value_bytes_max) or not connection_echo(c):
         return False
@@ -28,16 +28,16 @@ cdef bint echo_send(
     return True
 
 
-cdef inline bint echo_may_join(const ReplicaState *replica, const Client *c) noexcept nogil:
+cdef inline bint echo_may_join(const Client *c) noexcept nogil:
     # Only a marked stream keeps the reply, which is due even if the stream ends. As in follower_follow, echoes alone
     # don't keep a connection at the master.
     cdef const Forwarding *f = &c.stream
     if not f.master or not f.number or f.unanswered + f.unsent <= c.followed:
         return False
-    return f.request_bytes <= FORWARD_BYTES_MAX and log_level(&replica.log) >= LEVEL_ECHOES
+    return f.request_bytes <= FORWARD_BYTES_MAX
 
 
-cdef bint echo_take(const ReplicaState *replica, Client *c, const char *data) noexcept nogil:
+cdef bint echo_take(Client *c, const char *data) noexcept nogil:
     # At the master: make the reply of an echo. Return False for any other request.
     cdef const char *word
     if c.parser.argc != 2 or c.parser.args[0].size != strlen(ECHO_NAME) or c.parser.args[1].size < 2:
@@ -45,7 +45,7 @@ cdef bint echo_take(const ReplicaState *replica, Client *c, const char *data) no
     word = resp_arg(&c.parser, data, 1)
     if memcmp(resp_arg(&c.parser, data, 0), ECHO_NAME, strlen(ECHO_NAME)) or <uint8_t>word[0] >= DATABASES_MAX:
         return False
-    if not c.peer or log_level_supported(&replica.log) < LEVEL_ECHOES:
+    if not c.peer:
         return False
     debug_expect(not request_size(c), b"an echo must be all of its request")
     c.request.kind, c.request.command, c.database = RESP_REPLY, 0, <uint8_t>word[0]

@@ -13,21 +13,19 @@ cdef bint replica_on_frame(void *self, uint32_t peer, const Head *h, const char 
     c = clients_get(&replica.forwarded[peer], <uint32_t>h.extra)
     if h.type == STREAM_DATA:
         if h.commit == LOGIN_PAIR:
-            if log_level_supported(&replica.log) < LEVEL_LOGINS or size < LOGIN_PAIR_BYTES:
+            if size < LOGIN_PAIR_BYTES:
                 return False
             size -= LOGIN_PAIR_BYTES
             memcpy(&logins, payload + size, LOGIN_PAIR_BYTES)
         # A request has more than one byte.
         if h.instance > size and h.instance - size > h.sent:
             return False
-        if not h.flags & STREAM_UNMARKED and h.instance and not forward_has_record(replica, payload, size):
+        if not h.flags & STREAM_UNMARKED and h.instance and not forward_has_record(payload, size):
             return False
         if h.flags >> 2 & 3 > TRY_LAST or <uint32_t>h.extra >= <uint32_t>STREAMS_MAX:
             return False
         if h.instance:
             forward_on_requests(replica, peer, h, payload, size, logins)
-        elif log_level_supported(&replica.log) < LEVEL_PARTS:
-            return False
         else:
             assembly_add(&replica.assemblies[peer], h, payload, size)
         return True
@@ -53,10 +51,8 @@ cdef bint replica_on_frame(void *self, uint32_t peer, const Head *h, const char 
     return True
 
 
-cdef inline bint forward_has_record(ReplicaState *replica, const char *payload, size_t size) noexcept nogil:
-    if log_level_supported(&replica.log) < LEVEL_MARKS or size <= STREAM_RECORD_BYTES:
-        return False
-    return xx_u64(payload + size - STREAM_RECORD_BYTES) != 0
+cdef inline bint forward_has_record(const char *payload, size_t size) noexcept nogil:
+    return size > STREAM_RECORD_BYTES and xx_u64(payload + size - STREAM_RECORD_BYTES) != 0
 
 
 cdef inline bint forward_offer(
@@ -130,8 +126,6 @@ cdef bint replica_forward(ReplicaState *replica, Client *c, uint32_t master) noe
     before = buf_size(&c.stream.outbox)
     data = c.input.data + c.input.start
     if client_is_exec(c):
-        if log_level(&replica.log) < LEVEL_NUMBERS:
-            transaction_shorten_numbers(&c.request.data)
         transaction_pack(c)
     elif db_unlikely(c.waiter != NULL) and buf_size(&c.waiter.request):
         buf_add(&c.stream.outbox, c.waiter.request.data, buf_size(&c.waiter.request))
@@ -167,16 +161,6 @@ cdef void forward_begin(ReplicaState *replica, Client *c, uint32_t master) noexc
     c.stream.sent = c.stream.answered = c.stream.received_bytes = c.stream.reported_bytes = c.stream.recalled_in = 0
 
 
-cdef void transaction_shorten_numbers(Buf *data) noexcept nogil:
-    # Leave one byte for the number of each command of a transaction.
-    cdef size_t size = db_op_size(data.data), count = (buf_size(data) - size) // NUMBER_BYTES, i
-    cdef uint16_t number
-    for i in range(count):
-        memcpy(&number, data.data + size + NUMBER_BYTES * i, NUMBER_BYTES)
-        data.data[size + i] = <char>u64_min(number, UNCOUNTED)
-    data.end = size + count
-
-
 cdef void transaction_pack(Client *c) noexcept nogil:
     # Add the transaction to the requests for another replica. No argument is too long for a request, even if the
     # master has the lower default.
@@ -201,7 +185,7 @@ cdef void forward_flush(ReplicaState *replica, Client *c) noexcept nogil:
 
 cdef inline bint forward_is_bulk(ReplicaState *replica, const Client *c) noexcept nogil:
     cdef bint is_long = buf_size(&c.stream.outbox) > REPLIES_BULK_BYTES or c.stream.id == replica.parted
-    return is_long and log_level(&replica.log) >= LEVEL_PARTS and c.stream.master != replica.settings.log.replica
+    return is_long and c.stream.master != replica.settings.log.replica
 
 
 cdef bint forward_send_requests(ReplicaState *replica, Client *c) noexcept nogil:
@@ -240,10 +224,10 @@ cdef bint forward_offer_data(ReplicaState *replica, Client *c, uint32_t count, s
     h.flags = <uint8_t>(<uint32_t>c.resp | <uint32_t>c.attempt << 2 | c.stream.database << 4)
     if c.stream.number:
         h.flags &= ~STREAM_UNMARKED
-    h.commit = c.login if log_level(&replica.log) >= LEVEL_USERS else LOGIN_UNNAMED
+    h.commit = c.login
     h.extra = c.stream.id
     buf_add(&c.stream.outbox, &record, more)   # the last frame has all of the outbox
-    if c.other_login and count and log_level(&replica.log) >= LEVEL_LOGINS:
+    if c.other_login and count:
         h.commit = LOGIN_PAIR   # the master may have newer users, under which only the other login is valid
         buf_add(&c.stream.outbox, &logins, LOGIN_PAIR_BYTES)
         more += LOGIN_PAIR_BYTES

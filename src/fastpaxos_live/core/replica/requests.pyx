@@ -146,7 +146,7 @@ cdef bint replica_parse(ReplicaState *replica, Client *c) noexcept nogil:
         admit_request(replica, c, True)
         if c.packs and transaction_was_skipped(c):   # like any EXEC, it ends the watches
             c.request.kind = RESP_UNWATCH
-    elif c.packs and (transaction_unpack(replica, c, data) or echo_take(replica, c, data)):
+    elif c.packs and (transaction_unpack(replica, c, data) or echo_take(c, data)):
         request_note_needs(replica, c)
     else:
         c.request.kind = resp_dispatch(
@@ -320,7 +320,7 @@ cdef inline bint request_dispatch(ReplicaState *replica, Client *c) noexcept nog
 
 cdef inline bint request_takes_marked(ReplicaState *replica, Client *c) noexcept nogil:
     # A marked stream belongs to one mastership. It ends in place of an error: its origin will ask the next master.
-    cdef bint is_current = replica.opened <= c.stream.number and log_level(&replica.log) >= LEVEL_MARKS
+    cdef bint is_current = replica.opened <= c.stream.number
     debug_expect(c.peer != replica.settings.log.replica, b"a stream of a replica to itself must not be marked")
     if not replica.stopping and ((replica_serving(replica) and is_current) or log_opening(&replica.log)):
         return True

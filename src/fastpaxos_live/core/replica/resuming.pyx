@@ -108,7 +108,7 @@ cdef void unanswered_release_all(Forwarding *f) noexcept nogil:
 cdef uint64_t resuming_number_for(ReplicaState *replica, uint32_t master) noexcept nogil:
     # Return the number for requests that begin now, or 0 if their writes can't be marked.
     debug_expect(master > 0, b"a stream needs a master")
-    if log_level(&replica.log) < LEVEL_MARKS or master == replica.settings.log.replica:
+    if master == replica.settings.log.replica:
         return 0
     if not replica.resuming.origin:   # the numbers of streams begin anew in each process
         replica.resuming.origin = (replica.settings.log.seed + replica.now) << 8 | replica.settings.log.replica

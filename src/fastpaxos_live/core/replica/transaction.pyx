@@ -219,7 +219,7 @@ cdef bint transaction_unpack(ReplicaState *replica, Client *c, const char *data)
     c.request.command = <uint16_t>(1 + (resp_row(&name) - resp_commands))
     queue_open(q)
     buf_add(&q.op, op + head, size - head)
-    if left - size == count:   # the form below LEVEL_NUMBERS
+    if left - size == count:   # from a follower of 0.7.0 that has not applied the rise to level 2 yet
         for i in range(count):
             number = <uint8_t>op[size + i]
             buf_add(&q.commands, &number, NUMBER_BYTES)

@@ -5,7 +5,6 @@ joins the stream as a request, and the master sends it back. It has the database
 """
 
 from ...codec.reply import array, bulk
-from ...spec.levels import LEVEL_ECHOES
 from ...spec.limits import DATABASES_MAX, ECHO_BYTES_MAX, FORWARD_BYTES_MAX
 from ..log.paxos import PaxosLog
 from . import connection as machine
@@ -34,7 +33,7 @@ def _may_join(log: PaxosLog, client: Client) -> bool:
     stream = client.stream
     if not stream.master or not stream._number or stream.unanswered + stream.unsent <= client.followed:
         return False
-    return stream.request_bytes <= FORWARD_BYTES_MAX and log.level() >= LEVEL_ECHOES
+    return stream.request_bytes <= FORWARD_BYTES_MAX
 
 
 def take(log: PaxosLog, client: Client) -> bool:
@@ -42,7 +41,7 @@ def take(log: PaxosLog, client: Client) -> bool:
     args = client.parser.args
     if len(args) != 2 or args[0] != ECHO_NAME or len(args[1]) < 2 or args[1][0] >= DATABASES_MAX:
         return False
-    if not client.peer or log.level_supported() < LEVEL_ECHOES:
+    if not client.peer:
         return False
     client.answer(args[1][1:])
     client.command, client.database = "", args[1][0]

@@ -8,7 +8,6 @@ their outcome is unknown, and the connection ends. Requests that still waited fo
 from typing import Protocol
 
 from ...codec.frames import Frame, frame_decode
-from ...codec.ops import op_size
 from ...spec.formats import (
     HEADER_BYTES,
     LOGIN_PAIR_BYTES,
@@ -23,18 +22,15 @@ from ...spec.formats import (
     StreamRecord,
     packing,
 )
-from ...spec.levels import LEVEL_LOGINS, LEVEL_MARKS, LEVEL_NUMBERS, LEVEL_PARTS, LEVEL_USERS
 from ...spec.limits import (
     FORWARD_BYTES_MAX,
-    NUMBER_BYTES,
     REPLICAS_MAX,
     REPLIES_BULK_BYTES,
     REPLIES_BYTES_MAX,
     STREAMS_MAX,
-    UNCOUNTED,
     VALUE_BYTES_MAX,
 )
-from ...spec.rights import LOGIN_PAIR, LOGIN_UNNAMED
+from ...spec.rights import LOGIN_PAIR
 from ...spec.types.blocking import ANNOUNCE_US, TRY_LAST
 from ..commands.request import NOTHING, WATCH
 from ..log.paxos import PaxosLog
@@ -48,13 +44,6 @@ _RECORD = packing(StreamRecord)
 _PAIR = packing(LoginPair)
 FORWARDED_EXEC = b"FPL.EXEC"  # the name of a forwarded transaction; only other replicas may send it
 ID_MASK = 0xFFFFFFFF  # the client's id in that of its stream
-
-
-def _with_short_numbers(data: bytes) -> bytes:
-    # Returns a transaction with one byte for the number of each command.
-    size = op_size(data, 0)
-    numbers = (int.from_bytes(data[at : at + NUMBER_BYTES], "little") for at in range(size, len(data), NUMBER_BYTES))
-    return data[:size] + bytes(min(number, UNCOUNTED) for number in numbers)
 
 
 def _relay(client: Client, payload: bytes, count: int) -> None:
@@ -102,7 +91,7 @@ class Forwarding:
         if frame.type == STREAM_DATA:
             logins = frame.commit, 0
             if frame.commit == LOGIN_PAIR:
-                if self.log.level_supported() < LEVEL_LOGINS or len(frame.payload) < LOGIN_PAIR_BYTES:
+                if len(frame.payload) < LOGIN_PAIR_BYTES:
                     return False
                 logins = _PAIR.unpack(frame.payload[-LOGIN_PAIR_BYTES:])
                 frame = frame._replace(payload=frame.payload[:-LOGIN_PAIR_BYTES])
@@ -114,8 +103,6 @@ class Forwarding:
                 return False
             if frame.instance:
                 self._on_requests(peer, frame, *logins)
-            elif self.log.level_supported() < LEVEL_PARTS:
-                return False
             else:
                 self.assemblies[peer].add(frame)
             return True
@@ -135,7 +122,7 @@ class Forwarding:
         return True
 
     def _has_record(self, frame: Frame) -> bool:
-        if self.log.level_supported() < LEVEL_MARKS or len(frame.payload) <= STREAM_RECORD_BYTES:
+        if len(frame.payload) <= STREAM_RECORD_BYTES:
             return False
         return bool(_RECORD.unpack(frame.payload[-STREAM_RECORD_BYTES:])[0])
 
@@ -197,8 +184,6 @@ class Forwarding:
             stream.progress_at, stream._has_new_users, stream.is_long = self.clock.now, False, False
             stream._number = self._resuming.number_for(master)
         if is_exec(client):  # its operation, in arguments that are not too long for a request
-            if self.log.level() < LEVEL_NUMBERS:
-                client.data = _with_short_numbers(client.data)
             most = min(client.parser.value_bytes_max, VALUE_BYTES_MAX)  # the master may have the lower default
             args = [FORWARDED_EXEC, *(client.data[at : at + most] for at in range(0, len(client.data), most))]
         request = b"*%d\r\n" % len(args) + b"".join(b"$%d\r\n%b\r\n" % (len(arg), arg) for arg in args)
@@ -232,7 +217,7 @@ class Forwarding:
 
     def _is_bulk(self, client: Client) -> bool:
         is_long = len(client.stream.outbox) > REPLIES_BULK_BYTES or client.stream.id == self.parted
-        return is_long and self.log.level() >= LEVEL_PARTS and client.stream.master != self._me
+        return is_long and client.stream.master != self._me
 
     def _send_requests(self, client: Client) -> bool:
         # Returns True if a part has left, and the rest waits for the client's next turn.
@@ -260,17 +245,13 @@ class Forwarding:
         stream = client.stream
         resp = client.resp & ~STREAM_UNMARKED if stream._number else client.resp
         record = _RECORD.pack(stream._number, self.clients._origin) if stream._number and count else b""
-        login = client.login if self.log.level() >= LEVEL_USERS else LOGIN_UNNAMED
-        if count and self._names_pair(client):
+        login = client.login
+        if count and client.other_login:  # the master may have newer users, under which only that one is valid
             login, record = LOGIN_PAIR, record + _PAIR.pack(login, client.other_login)
         return self.log.frame(
             STREAM_DATA, number=stream.sent, instance=count, sent=self.parted_bytes if stream.id == self.parted else 0,
             flags=resp | stream.database << 4 | client.attempt << 2, extra=stream.id,
             payload=bytes(stream.outbox[:size]) + record, commit=login)
-
-    def _names_pair(self, client: Client) -> bool:
-        # The master may have newer users, under which only the other login is valid.
-        return bool(client.other_login) and self.log.level() >= LEVEL_LOGINS
 
     def _send_part(self, client: Client) -> bool:
         stream = client.stream
@@ -291,7 +272,7 @@ class Forwarding:
     def _send_outbox(self, client: Client) -> None:
         stream = client.stream
         size = HEADER_BYTES + len(stream.outbox) + STREAM_RECORD_BYTES * bool(stream._number)
-        size += LOGIN_PAIR_BYTES * self._names_pair(client)
+        size += LOGIN_PAIR_BYTES * bool(client.other_login)
         if stream.master != self._me and not self.log.may_send(stream.master, 1, size):
             self._block(client)
             return

@@ -14,7 +14,6 @@ from ..._api import HTTP, TAPPED, TLS, Call
 from ...codec.ops import op_has, op_level
 from ...codec.reply import OK
 from ...spec.errors import ERR_EXEC_LEVEL, ERR_LEVEL
-from ...spec.levels import LEVEL_MARKS
 from ...spec.limits import OUTPUT_BYTES_MAX, WORK_ARGUMENT, WORK_CALL, WORK_HEAVY, WORK_REFUSED, WORK_REQUEST, WORK_TRY
 from ...spec.operations import PUBLISHES, SCRIPTS
 from ..commands.dispatch import COMMANDS, encode
@@ -290,7 +289,7 @@ class Requests:
 
     def _takes_marked(self, client: Client) -> bool:
         # A marked stream belongs to one mastership. It ends in place of an error: its origin will ask the next master.
-        is_current = self.admission.batches.opened <= client.stream._number and self.log.level() >= LEVEL_MARKS
+        is_current = self.admission.batches.opened <= client.stream._number
         if not self.is_stopping and (self.log.opening() or self.log.serving() and is_current):
             return True
         if machine.connection_quiet(client):  # else its replies give it a turn

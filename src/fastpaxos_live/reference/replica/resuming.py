@@ -9,7 +9,6 @@ from itertools import islice
 
 from ...codec.ops import op_has, op_size
 from ...codec.reply import null_array
-from ...spec.levels import LEVEL_MARKS
 from ...spec.limits import PROCESS_BITS
 from ...spec.operations import PUBLISHES
 from ..commands.request import READ, WATCH
@@ -46,7 +45,7 @@ class Resuming:
     def number_for(self, master: int) -> int:
         """Return the number for requests that begin now, or 0 if their writes can't be marked."""
         settings = self.log._settings()
-        if self.log.level() < LEVEL_MARKS or master == settings.replica:
+        if master == settings.replica:
             return 0
         if not self.clients._origin:  # the numbers of streams begin anew in each process
             self.clients._origin = ((settings.seed + self.clock.now) << 8 | settings.replica) & 0xFFFFFFFFFFFFFFFF

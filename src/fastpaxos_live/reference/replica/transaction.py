@@ -228,7 +228,7 @@ class Transactions:
             return False
         _, _, arg, [(_, parts)] = op_decode(data, 0)
         numbers, count = data[size:], op_counts(arg)[1]
-        if len(numbers) == count:  # the form below LEVEL_NUMBERS
+        if len(numbers) == count:  # from a follower of 0.7.0 that has not applied the rise to level 2 yet
             numbers = b"".join(number.to_bytes(NUMBER_BYTES, "little") for number in numbers)
         if len(numbers) != NUMBER_BYTES * count:
             return False
