@@ -73,7 +73,7 @@ cdef bint replica_is_master(ReplicaState *replica) noexcept nogil
 cdef void replica_role(ReplicaState *replica, Role *role, uint64_t *durable) noexcept nogil
 # Return a number that changes with the replica's place in its cell: its master, peers, members, level and readiness.
 cdef uint64_t replica_standing(ReplicaState *replica) noexcept nogil
-cdef bint replica_counts_subscribers(ReplicaState *replica) noexcept nogil  # it is a master whose level has messages
+cdef bint replica_counts_subscribers(ReplicaState *replica) noexcept nogil  # it is the master
 cdef size_t replica_client_output(ReplicaState *replica, uint32_t conn, const char **data) noexcept nogil
 cdef void replica_client_sent(ReplicaState *replica, uint32_t conn, size_t size) noexcept nogil
 cdef void replica_client_end(ReplicaState *replica, uint32_t conn) noexcept nogil

@@ -34,5 +34,5 @@ MUTANTS = (
         "                self.receivers[kind].setdefault(name, {})[listener] = None\n"),
     _in(
         "a gap in the messages closes no subscriber", "reference/replica/pushes",
-        "self.log.level() >= LEVEL_GAPS and self._shows_gap(frame)", "False"),
+        "if self._shows_gap(frame):", "if False:"),
 )

@@ -196,7 +196,7 @@ cdef uint64_t replica_standing(ReplicaState *replica) noexcept nogil:
 
 
 cdef bint replica_counts_subscribers(ReplicaState *replica) noexcept nogil:
-    return replica_serving(replica) and log_level(&replica.log) >= LEVEL_MESSAGES
+    return replica_serving(replica)
 
 
 cdef bint replica_touched_next(ReplicaState *replica, uint32_t *conn) noexcept nogil:

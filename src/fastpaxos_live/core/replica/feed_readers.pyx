@@ -97,8 +97,7 @@ cdef bint watcher_visit(ReplicaState *replica, Watcher *w) noexcept nogil:
         return watcher_refuse(replica, w, ERR_STOPPING)
     # A history that is yet to begin here can't be older than the log time.
     if w.history != feed.history and (not is_behind or w.history < replica.dbs.shared.time_ms):
-        return watcher_refuse(
-            replica, w, REPLY_ERR_NO_HISTORY if log_level(&replica.log) >= LEVEL_CHANGES_KEPT else REPLY_ERR_LEVEL)
+        return watcher_refuse(replica, w, REPLY_ERR_NO_HISTORY)
     if is_behind:
         return not watcher_waits(replica, w, replica.settings.wait_master_us) and watcher_refuse(
             replica, w, REPLY_ERR_BEHIND)

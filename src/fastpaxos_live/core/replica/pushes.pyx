@@ -253,7 +253,7 @@ cdef void pushes_remind(ReplicaState *replica) noexcept nogil:
     # No later frame would show that the last ones were lost. A heartbeat can't: it overtakes them.
     cdef const Pushes *pushes = &replica.pushes
     debug_expect(not buf_size(&pushes.outbox), b"a reminder has no messages")
-    if pushes.serial and pushes.outbox_epoch == pushes.newest_epoch and log_level(&replica.log) >= LEVEL_GAPS:
+    if pushes.serial and pushes.outbox_epoch == pushes.newest_epoch:
         pushes_send_outbox(replica)
 
 
@@ -261,12 +261,11 @@ cdef void pushes_send_outbox(ReplicaState *replica) noexcept nogil:
     cdef const Buf *outbox = &replica.pushes.outbox
     cdef uint32_t peer
     cdef Head h
-    debug_expect(log_level(&replica.log) >= LEVEL_MESSAGES, b"messages are sent only from their level on")
     for peer in range(1, REPLICAS_MAX + 1):
         if log_is_open(&replica.log, peer, 1):
             h = log_head(&replica.log, PUBLISHED, replica.pushes.outbox_epoch)
             h.instance = replica.pushes.serial
-            h.extra = pushes_users_revision(replica) if log_level(&replica.log) >= LEVEL_GAPS else 0
+            h.extra = pushes_users_revision(replica)
             log_send(&replica.log, peer, 1, &h, outbox.data + outbox.start, buf_size(outbox))
 
 
@@ -275,7 +274,7 @@ cdef bint pushes_on_frame(ReplicaState *replica, const Head *h, const char *payl
     cdef Pushes *pushes = &replica.pushes
     if not db_are_sound(payload, size, PUBLISHES):
         return False
-    if log_level(&replica.log) >= LEVEL_GAPS and pushes_shows_gap(pushes, h, size):
+    if pushes_shows_gap(pushes, h, size):
         pushes_lose(pushes, LOST_ON_THE_WAY)
     # Those of an earlier master may come late. They are dropped, since their publishers may have gone on.
     if h.number > pushes.newest_epoch or (h.number == pushes.newest_epoch and h.instance > pushes.newest_serial):

@@ -15,7 +15,6 @@ from ...spec import events
 from ...spec.commands import COMMANDS
 from ...spec.errors import (
     ERR_BEHIND,
-    ERR_LEVEL,
     ERR_NO_AUTH,
     ERR_NO_HISTORY,
     ERR_NO_WATCHING,
@@ -23,7 +22,6 @@ from ...spec.errors import (
     ERR_TRIMMED,
     ERR_WORK,
 )
-from ...spec.levels import LEVEL_CHANGES_KEPT
 from ...spec.limits import INSTANCE_MAX, PATTERN_WORK_MAX, WATCHERS_US, WORK_CHANGE
 from ...spec.rights import DENIED_COST, DENIED_KEY, KEY_READ
 from ..commands.feed import reply_cursor
@@ -106,7 +104,7 @@ class Watchers:
             return ERR_STOPPING
         # A history that is yet to begin here can't be older than the log time.
         if history != feed.history and (not is_behind or history < self.shared.time_ms):
-            return ERR_NO_HISTORY if self.log.level() >= LEVEL_CHANGES_KEPT else ERR_LEVEL
+            return ERR_NO_HISTORY
         if is_behind:
             return b"" if self._waits(watcher, self.wait_us) else ERR_BEHIND
         if watcher.position < feed.floor:

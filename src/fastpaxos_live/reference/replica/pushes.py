@@ -14,7 +14,6 @@ from ...codec.ops import op_decode, op_encode, op_places, op_size
 from ...spec import pushes as spec
 from ...spec.errors import ERR_CALL
 from ...spec.formats import PUBLISHED
-from ...spec.levels import LEVEL_GAPS
 from ...spec.limits import REPLICAS_MAX
 from ...spec.operations import OP_PUBLISH, PUBLISHES
 from ..commands.request import CALL, READ, REPLY, WRITE, may_call
@@ -189,11 +188,11 @@ class Pushes:
 
     def _remind(self) -> None:
         # No later frame would show that the last ones were lost. A heartbeat can't: it overtakes them.
-        if self.serial and self.outbox_epoch == self.newest[0] and self.log.level() >= LEVEL_GAPS:
+        if self.serial and self.outbox_epoch == self.newest[0]:
             self._send_outbox()
 
     def _send_outbox(self) -> None:
-        revision = self._users_revision() if self.log.level() >= LEVEL_GAPS else 0
+        revision = self._users_revision()
         frame = self.log.frame(
             PUBLISHED, number=self.outbox_epoch, instance=self.serial, extra=revision, payload=bytes(self.outbox))
         for peer in range(1, REPLICAS_MAX + 1):
@@ -207,7 +206,7 @@ class Pushes:
             if not (size := sound_size(payload, at, PUBLISHES, {})):
                 return False
             at += size
-        if self.log.level() >= LEVEL_GAPS and self._shows_gap(frame):
+        if self._shows_gap(frame):
             self._lose(spec.LOST_ON_THE_WAY)
         # Those of an earlier master may come late. They are dropped, since their publishers may have gone on.
         if (frame.number, frame.instance) > self.newest:
