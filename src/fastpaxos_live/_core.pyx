@@ -52,14 +52,14 @@ cdef class Replica(LogInterface):
         s.window = config["window"]
         s.batch_bytes = config["batch_bytes"]
         s.batch_requests = config.get("batch_requests") or INSTANCE_MAX
-        s.value_bytes_set = config["value_bytes_max"]
+        s.value_bytes_max = config["value_bytes_max"]
         s.wait_master_us = config["wait_master_us"]
         s.write_timeout_us = config["write_timeout_us"]
         s.work_max = config.get("work_max", WORK_MAX)
         s.meanwhile_bytes = config.get("meanwhile_bytes", GROWN_MEANWHILE)
         s.step_cost_max = config.get("step_cost_max", SCRIPT_COST_MAX)
         s.busy_us_max = config.get("busy_us_max", 0)
-        s.request_bytes_set = config.get("request_bytes_max", s.value_bytes_set + REQUEST_SLACK)
+        s.request_bytes_max = config.get("request_bytes_max", s.value_bytes_max + REQUEST_SLACK)
         s.client_bytes_max = config.get("client_bytes_max", CLIENT_BYTES_MAX)
         s.clients_bytes_max = config.get("clients_bytes_max", <uint64_t>INSTANCE_MAX)
         s.memory_bytes_max = config.get("memory_bytes_max", 0) or <uint64_t>INSTANCE_MAX
@@ -652,7 +652,6 @@ cdef class Replica(LogInterface):
     def begin_log(self, position, instance, history, members):
         LogInterface.begin_log(self, position, instance, history, members)
         self.state.dbs.level = log_level(self.log)   # the state checksum depends on it, and no entry may follow
-        replica_limit_sizes(&self.state)
 
     def load_snapshot(self, uint64_t instance, uint64_t time_ms, uint64_t epoch, uint64_t opened):
         self.state.loaded = instance

@@ -69,13 +69,8 @@ MUTANTS = (
         "heavy",
     ),
     Mutant(
-        "forward in parts at level 1", "reference/replica/forward",
-        "return is_long and self.log.level() >= LEVEL_PARTS", "return is_long",
-        "heavy",
-    ),
-    Mutant(
         "admit a command above the cell's level", "reference/replica/requests",
-        "if level <= self.log.level():", "if level <= self.log.level_supported():",
+        "if level <= self.log.level_served():", "if level <= self.log.level_supported():",
         "upgrade",
     ),
     Mutant(

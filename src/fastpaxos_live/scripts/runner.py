@@ -33,7 +33,7 @@ _ERR_LONG = (
     b"quarter of write_timeout_ms\r\n"
 )
 _ERR_SHORT = (
-    b"-ERR nothing was done: the request exceeded its budget of about %d ms. From level 3 on, [limits] busy_ms_max "
+    b"-ERR nothing was done: the request exceeded its budget of about %d ms. A higher [limits] busy_ms_max "
     b"allows more\r\n"
 )
 _NO_MEMORY = b"-OOM nothing was done"

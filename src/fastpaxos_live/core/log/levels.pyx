@@ -63,6 +63,11 @@ cdef inline uint32_t log_level(const Log *log) noexcept nogil:
     return log.levels.current
 
 
+cdef inline uint32_t log_level_served(const Log *log) noexcept nogil:
+    # Return a level that any serving master has, however far this replica lags.
+    return max(log.levels.current, log.levels.lowest)
+
+
 cdef inline uint32_t log_level_needed(const Log *log) noexcept nogil:
     # Return the highest level that the log has had, or is about to get.
     return log.levels.needed

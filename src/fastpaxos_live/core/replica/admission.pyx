@@ -63,20 +63,17 @@ cdef const char *ERR_COST = (
 cdef inline bint admit_request(const ReplicaState *replica, Client *c, bint oversized) noexcept nogil:
     # Return False if the request is rejected, and replaced by its error. `oversized`: the parser skipped it.
     if oversized:
-        return admit_skipped(&replica.settings, c)
+        return admit_skipped(c)
     return request_size(c) <= ITEM_BYTES * REQUEST_KEYS_MAX or admit_long(&replica.settings, c)
 
 
-cdef bint admit_skipped(const Settings *s, Client *c) noexcept nogil:
-    cdef const char *advice = b"; more needs `fastpaxos-live upgrade finish`"
+cdef bint admit_skipped(Client *c) noexcept nogil:
     cdef char text[256]
-    if s.value_bytes_max == s.value_bytes_set and s.request_bytes_max == s.request_bytes_set:
-        advice = b""
     snprintf(
         text, sizeof(text),
         b"-ERR request too large: at most %llu bytes an argument and %llu in all, which [limits] value_bytes_max "
-        b"and request_bytes_max set%s\r\n",
-        <unsigned long long>c.parser.value_bytes_max, <unsigned long long>c.parser.request_bytes_max, advice)
+        b"and request_bytes_max set\r\n",
+        <unsigned long long>c.parser.value_bytes_max, <unsigned long long>c.parser.request_bytes_max)
     return client_reject(c, text)
 
 
@@ -116,24 +113,6 @@ cdef bint admit_large(ReplicaState *replica, Client *c) noexcept nogil:
     return request_park(replica, c, WAITS_TURN)
 
 
-cdef void replica_limit_sizes(ReplicaState *replica) noexcept nogil:
-    # Put the settings for sizes into force as far as the level allows, also for the connections that are open.
-    cdef Settings *s = &replica.settings
-    cdef uint64_t value = s.value_bytes_set, request = s.request_bytes_set
-    cdef Clients *clients
-    cdef uint32_t peer, i
-    if replica.dbs.level < LEVEL_LARGE_VALUES:
-        value, request = u64_min(value, USUAL_VALUE_BYTES_MAX), u64_min(request, USUAL_REQUEST_BYTES_MAX)
-    if value == s.value_bytes_max and request == s.request_bytes_max:
-        return
-    s.value_bytes_max, s.request_bytes_max, replica.dbs.lone_reply_max = value, request, 2 * value
-    for peer in range(REPLICAS_MAX + 1):
-        clients = &replica.forwarded[peer] if peer else &replica.clients
-        for i in range(clients.capacity):
-            if clients.items[i] != NULL:
-                client_limit_sizes(s, clients.items[i])
-
-
 # 2. After MULTI.
 cdef bint admit_queued(ReplicaState *replica, Client *c) noexcept nogil:
     # Return False if the request is rejected: it needs memory. A follower learns that only at EXEC.
@@ -150,8 +129,8 @@ cdef bint admit_queued(ReplicaState *replica, Client *c) noexcept nogil:
 
 # 3. Above the cell's level, and at a replica that is not the master.
 cdef LevelVerdict admit_level(ReplicaState *replica, const Client *c, uint32_t level) noexcept nogil:
-    # Return the verdict on a request of a higher level than that of the last applied instance. A follower may lag
-    # behind the rise. So the master decides, unless its program does not know the request.
+    # Return the verdict on a request of a higher level than log_level_served. A follower may lag behind the rise.
+    # So the master decides, unless its program does not know the request.
     cdef uint32_t master = replica_remote_master(replica, c)
     if level > log_level_supported(&replica.log):
         return LEVEL_LACKING
@@ -269,7 +248,7 @@ cdef inline WriteVerdict judge_bounds(
             reply = request_size(c)   # each step is longer than its result
     if reply and c.pending and c.hooked_bytes + reply > HOOKED_BYTES_MAX:
         return WRITE_MAY_FLOOD        # applying a batch can't pause until the client has read its replies
-    if work and not is_full and replica_may_be_too_large(replica, c, work) and replica_may_use_copies(replica, c):
+    if work and not is_full and replica_may_be_too_large(replica, c, work) and request_may_use_copies(c):
         return WRITE_COSTLY           # only a run can show whether it stays within the limits on bytes and memory
     if is_full or batch_lacks_space(replica.open, work, c.request.waiting_since):
         c.request.reply_bound = work
@@ -334,7 +313,7 @@ cdef inline void batch_append(ReplicaState *replica, Client *c, const WriteBound
 cdef bint admit_costly(ReplicaState *replica, Client *c) noexcept nogil:
     # Let a read or write whose bounds are too high run on the copies.
     debug_expect(not c.request.needs & NEEDS_SCRIPT, b"a script has no bounds")
-    if not replica_may_use_copies(replica, c):
+    if not request_may_use_copies(c):
         return replica_refuse(replica, c, ERR_COST)
     c.request.needs |= NEEDS_COPIES
     return admit_write(replica, c)
@@ -371,11 +350,9 @@ cdef uint32_t admission_left_by(const char *op) noexcept nogil:
     return LEFT_BY_DELETIONS if db_op_has(op, DELETES) else LEFT_BY_READS
 
 
-cdef inline bint replica_may_use_copies(const ReplicaState *replica, const Client *c) noexcept nogil:
+cdef inline bint request_may_use_copies(const Client *c) noexcept nogil:
     # The try of a blocking request is one command, whose own limits keep it short.
-    if c.request.needs & NEEDS_TRIES or db_op_has(request_op(c), ON_HISTORY):
-        return False
-    return not CONTAINERS[db_op_code(request_op(c))] or replica.dbs.level >= LEVEL_COPIES
+    return not (c.request.needs & NEEDS_TRIES or db_op_has(request_op(c), ON_HISTORY))
 
 
 cdef inline bint replica_may_be_too_large(ReplicaState *replica, const Client *c, uint64_t bound) noexcept nogil:
@@ -466,7 +443,7 @@ cdef bint replica_may_overshoot(ReplicaState *replica, const Client *c) noexcept
 cdef bint replica_suits_copies(ReplicaState *replica, const Client *c) noexcept nogil:
     # Whether a write may run on the copies only to have its keys counted. They refuse one that overshoots, though one
     # that needs no more memory than it has bytes is otherwise taken.
-    if not replica_may_use_copies(replica, c):
+    if not request_may_use_copies(c):
         return False
     return db_op_has(request_op(c), MULTIPLIES) or not replica_bound_overshoots(replica, c)
 
@@ -508,12 +485,12 @@ cdef uint64_t replica_giving_bound(ReplicaState *replica, const Client *c, uint6
 
 
 cdef uint64_t replica_work_bound(ReplicaState *replica, const Client *c) noexcept nogil:
-    # The same for a write with a short reply. Programs of level 1 hash all of a value with each change of it.
+    # The same for a write with a short reply.
     cdef Batch *b = replica.open
     cdef const char *ops = b.body.data + b.body.start + VALUE_BYTES
     cdef Growths growths
     debug_expect(VALUE_BYTES + b.changes_at <= buf_size(&b.body), b"noted changes must be within the batch")
-    if not IN_PLACE[db_op_code(request_op(c))] or replica.dbs.level < LEVEL_CHANGES:
+    if not IN_PLACE[db_op_code(request_op(c))]:
         return replica_reply_bound(replica, c)
     while VALUE_BYTES + b.changes_at < buf_size(&b.body):   # only now, so that other writes pay nothing for it
         db_changes_forget(&b.changes, ops + b.changes_at)
@@ -549,7 +526,7 @@ cdef inline bint batch_reserve(Batch *b, uint64_t bytes, uint64_t since) noexcep
 # 5. Reads at the master.
 cdef inline bint admit_read(ReplicaState *replica, const Client *c) noexcept nogil:
     # Whether a read can run at once. Otherwise it needs the copies.
-    if db_unlikely(CONTAINERS[db_op_code(request_op(c))]) and replica_may_use_copies(replica, c):
+    if db_unlikely(CONTAINERS[db_op_code(request_op(c))]) and request_may_use_copies(c):
         if replica_may_outgrow(replica, c):
             return False
     return not replica_is_too_costly(replica, c)

@@ -240,12 +240,6 @@ cdef void replica_epoch_value(void *self, uint64_t number, Buf *value) noexcept 
 
 
 # Applying.
-cdef inline void replica_follow_level(ReplicaState *replica, const char *value, uint32_t kind) noexcept nogil:
-    replica.dbs.level = max(log_level(&replica.log), value_level(value))
-    if db_unlikely(kind == MEMBERS):
-        replica_limit_sizes(replica)
-
-
 cdef void replica_deliver(void *self, uint64_t instance, const char *value, size_t size) noexcept nogil:
     # Apply a chosen log entry. A batch of another epoch has no effect.
     cdef ReplicaState *replica = <ReplicaState *>self
@@ -257,7 +251,7 @@ cdef void replica_deliver(void *self, uint64_t instance, const char *value, size
     cdef uint64_t handled = replica.dbs.handled
     expect(instance == log_applied(&replica.log), b"only the log's current instance is applied")
     memcpy(&v, value, VALUE_BYTES)
-    replica_follow_level(replica, value, v.kind)
+    replica.dbs.level = max(log_level(&replica.log), value_level(value))
     if instance <= replica.loaded:   # the snapshot has its effects
         replica_note_applied(replica, instance, v.checksum)
         return

@@ -67,7 +67,7 @@ cdef void replica_clock(ReplicaState *replica, uint64_t boot_us, uint64_t wall_m
     replica.wall = time_shifted(wall_ms, -replica.dbs.shared.offset_ms)
     replica.clock.steady_ms = steady_ms = mclock_at(&replica.clock, replica.now)
     if u64_max(replica.wall, steady_ms) - u64_min(replica.wall, steady_ms) > CLOCK_NEAR_MS:
-        if replica.clock.is_used and log_level(&replica.log) >= LEVEL_CLOCK_OFFSET:
+        if replica.clock.is_used:
             replica.wall = steady_ms
     log_clock(&replica.log, replica.now, replica.wall)
 

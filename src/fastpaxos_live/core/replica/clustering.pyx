@@ -109,14 +109,14 @@ cdef bint clustering_propose(ReplicaState *replica, const char *steps, size_t si
     # Return False if these are no steps.
     if not db_are_sound(steps, size, ONLY_STEPS):
         return False
-    if replica_serving(replica) and log_level(&replica.log) >= db_level_of[OP_CLUSTER]:
+    if replica_serving(replica):
         buf_add(&replica.clustering.steps, steps, size)
     return True
 
 
 cdef void clustering_propose_offset(ReplicaState *replica, int64_t offset_ms) noexcept nogil:
     cdef Buf *steps = &replica.clustering.steps
-    if replica_serving(replica) and log_level(&replica.log) >= db_level_of[OP_CLOCK] and not steps.end:
+    if replica_serving(replica) and not steps.end:
         buf_reserve(steps, OP_BYTES)
         db_op_header(steps.data, OP_BYTES, 0, offset_ms, OP_CLOCK, 0)
         steps.end = OP_BYTES
@@ -138,7 +138,7 @@ cdef inline size_t clustering_due_bytes(ReplicaState *replica, const Batch *b) n
     if not size or log_is_paused(&replica.log) or log_full(&replica.log, batch_size(b) + size):
         return 0
     # A large value can't wait for an empty batch: under steady writes there is none.
-    counted = size if log_level(&replica.log) < LEVEL_LARGE_VALUES else u64_min(size, PARTS_BYTES_MAX // 2)
+    counted = u64_min(size, PARTS_BYTES_MAX // 2)
     return 0 if b.count and buf_size(&b.body) - VALUE_BYTES + counted > PARTS_BYTES_MAX else size
 
 

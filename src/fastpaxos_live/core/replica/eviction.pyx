@@ -102,7 +102,7 @@ cdef uint64_t eviction_all_candidates(const ReplicaState *replica) noexcept nogi
 
 cdef bint eviction_may_help(const ReplicaState *replica) noexcept nogil:
     # Whether a store above its limit is about to shrink.
-    if not replica.eviction.policy or replica.dbs.level < LEVEL_EVICTION:
+    if not replica.eviction.policy:
         return False
     return replica.now >= replica.eviction.retry_at and eviction_all_candidates(replica) > 0
 

@@ -24,7 +24,7 @@ cdef struct LongSteps:
 
 cdef inline bint long_steps_are_possible(ReplicaState *replica) noexcept nogil:
     cdef const Settings *s = &replica.settings
-    return 1000 * s.busy_us_max > s.step_cost_max and log_level(&replica.log) >= LEVEL_LONG_STEPS
+    return 1000 * s.busy_us_max > s.step_cost_max
 
 
 cdef inline bint long_step_must_wait(const ReplicaState *replica) noexcept nogil:

@@ -204,7 +204,7 @@ cdef bint replica_take_other(ReplicaState *replica, Client *c) noexcept nogil:
 
 
 cdef inline void request_note_needs(ReplicaState *replica, Client *c) noexcept nogil:
-    cdef uint32_t level = log_level(&replica.log)
+    cdef uint32_t level = log_level_served(&replica.log)
     debug_expect(c.request.kind != RESP_NOTHING, b"only a parsed request has needs")
     if c.request.kind > RESP_WRITE:
         return
@@ -263,7 +263,7 @@ cdef bint request_submit(ReplicaState *replica, Client *c) noexcept nogil:
     cdef LevelVerdict verdict = LEVEL_PASSED_ON
     debug_expect(c.request.kind <= RESP_WRITE or c.request.kind == RESP_WATCH, b"only requests on data are submitted")
     if c.request.needs & NEEDS_LEVEL:
-        if db_op_level(request_op(c)) <= log_level(&replica.log):
+        if db_op_level(request_op(c)) <= log_level_served(&replica.log):
             c.request.needs &= ~NEEDS_LEVEL   # a level that is reached stays
         else:
             verdict = admit_level(replica, c, db_op_level(request_op(c)))

@@ -26,8 +26,6 @@ cdef struct Settings:           # see _api.Config
     uint64_t step_cost_max      # of a request on the copies, in a step that is not announced
     uint64_t busy_us_max        # of the run in one that is
     uint64_t request_bytes_max  # the largest request, as received
-    uint64_t value_bytes_set    # these two as configured; the level may allow less
-    uint64_t request_bytes_set
     uint64_t client_bytes_max   # buffered for one client
     uint64_t clients_bytes_max  # buffered for all clients
     uint64_t memory_bytes_max   # for the store
@@ -147,7 +145,7 @@ cdef void replica_init(ReplicaState *replica) noexcept nogil:
     log_init(&replica.log, &replica.settings.log, &host)
     db_init(&replica.dbs, replica.settings.hash_seed)
     replica.dbs.lone_cost_max = 2 * replica.settings.step_cost_max
-    replica_limit_sizes(replica)
+    replica.dbs.lone_reply_max = 2 * replica.settings.value_bytes_max
     replica.dbs.lap_part, replica.dbs.lapper = replica_lap_part, replica
     access_init(&replica.access)
     tap_arm(&replica.tap)

@@ -494,6 +494,10 @@ class PaxosLog:
         """Return the level in force after the last entry applied."""
         return self.levels.current
 
+    def level_served(self) -> int:
+        """Return a level that any serving master has, however far this replica lags."""
+        return max(self.levels.current, self.levels.lowest)
+
     def level_needed(self) -> int:
         """Return the highest level that the log has had, or is about to get."""
         return self.levels.needed

@@ -36,7 +36,6 @@ from ...spec.errors import (
 )
 from ...spec.eviction import EVICT_ROOM_SHARE
 from ...spec.formats import HEADER_BYTES, ITEM_BYTES
-from ...spec.levels import LEVEL_CHANGES, LEVEL_COPIES
 from ...spec.limits import (
     CLIENT_BYTES_MAX,
     EVICTIONS_MAX,
@@ -117,7 +116,6 @@ ERR_TOO_LARGE = (
     b"-ERR request too large: at most %d bytes an argument and %d in all, which [limits] value_bytes_max and "
     b"request_bytes_max set\r\n"
 )
-_ADVICE_LEVEL = b"; more needs `fastpaxos-live upgrade finish`\r\n"
 ERR_MANY_KEYS = b"-ERR too many keys: a request or a transaction has at most %d; divide it\r\n" % REQUEST_KEYS_MAX
 ERR_NO_MASTER = b"-CLUSTERDOWN The cell has no master\r\n"
 ERR_MEMORY = b"-OOM command not allowed when used memory > 'maxmemory'.\r\n"
@@ -190,8 +188,7 @@ class Admission:
     def admit_request(self, client: Client, oversized: bool = False) -> bool:
         """Return False if the request is rejected, and replaced by its error. `oversized`: the parser skipped it."""
         if oversized:
-            error = ERR_TOO_LARGE % (client.parser.value_bytes_max, client.parser.request_bytes_max)
-            client.reject(error[:-2] + _ADVICE_LEVEL if self.replies.clients.awaits_level() else error)
+            client.reject(ERR_TOO_LARGE % (client.parser.value_bytes_max, client.parser.request_bytes_max))
             return False
         is_long = len(client.data) > ITEM_BYTES * REQUEST_KEYS_MAX
         if is_long and client.kind in (READ, WRITE) and op_keys(client.data) > REQUEST_KEYS_MAX:
@@ -238,7 +235,7 @@ class Admission:
 
     # --- 3. above the cell's level, and at a replica that is not the master
     def admit_level(self, client: Client, level: int) -> int:
-        """Return the verdict on a request of a higher level than that of the last applied instance.
+        """Return the verdict on a request of a higher level than `PaxosLog.level_served`.
 
         A follower may lag behind the rise. So the master decides, unless its program does not know the request.
         """
@@ -412,9 +409,7 @@ class Admission:
 
     def _may_use_copies(self, client: Client) -> bool:
         # The try of a blocking request is one command, whose own limits keep it short.
-        if client.needs & _NEEDS_TRIES or op_has(client.data, ON_HISTORY):
-            return False
-        return op_code(client.data, 0) not in CONTAINERS or self.dbs.level >= LEVEL_COPIES
+        return not (client.needs & _NEEDS_TRIES or op_has(client.data, ON_HISTORY))
 
     def _suits_copies(self, client: Client) -> bool:
         # Whether a write may run there only to have its keys counted. They refuse one that overshoots, though one that
@@ -502,9 +497,9 @@ class Admission:
         return reply_bound(self.dbs, operation, self.batches.growths())
 
     def _work_bound(self, operation: bytes) -> int:
-        # The same for a write with a short reply. Programs of level 1 hash all of a value with each change of it.
+        # The same for a write with a short reply.
         batch = self.batches.open
-        if op_code(operation, 0) not in IN_PLACE or self.dbs.level < LEVEL_CHANGES:
+        if op_code(operation, 0) not in IN_PLACE:
             return self._reply_bound(operation)
         since = bytes(batch.body[batch.changes_at :])
         for at in op_places(since, 0):  # only now, so that other writes pay nothing for it

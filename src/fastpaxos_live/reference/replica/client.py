@@ -9,7 +9,6 @@ from ..._api import FORWARDED, Complaint
 from ...codec.ops import op_code
 from ...codec.users import Grant
 from ...spec.formats import ITEM_BYTES, OP_BYTES
-from ...spec.levels import LEVEL_LARGE_VALUES
 from ...spec.limits import (
     ARGUMENT_BYTES,
     BATCH_REPLIES_MAX,
@@ -19,8 +18,6 @@ from ...spec.limits import (
     OWN_REPLY_BYTES,
     REPLICAS_MAX,
     REQUEST_SLACK,
-    USUAL_REQUEST_BYTES_MAX,
-    USUAL_VALUE_BYTES_MAX,
 )
 from ...spec.operations import MULTIOP_PLAIN, MULTIOPS, PARTS_BYTES_MAX
 from ...spec.rights import LOGIN_ANONYMOUS, LOGIN_UNNAMED, STRANGER_BULK_BYTES_MAX
@@ -591,10 +588,8 @@ class Clients:
 
     def __init__(self, config: dict, counts: Counts) -> None:
         self.counts = counts
-        self._value_bytes_set = config["value_bytes_max"]
-        self._request_bytes_set = config.get("request_bytes_max", self._value_bytes_set + REQUEST_SLACK)
-        self.value_bytes_max = min(self._value_bytes_set, USUAL_VALUE_BYTES_MAX)  # these two are in force
-        self.request_bytes_max = min(self._request_bytes_set, USUAL_REQUEST_BYTES_MAX)
+        self.value_bytes_max = config["value_bytes_max"]
+        self.request_bytes_max = config.get("request_bytes_max", self.value_bytes_max + REQUEST_SLACK)
         self.local: dict[int, Client] = {}  # by id
         self.forwarded: list[dict[int, Client]] = [{} for _ in range(REPLICAS_MAX + 1)]  # by origin and id
         self.local_touched: list[Client] = []  # the driver must look at them
@@ -613,18 +608,6 @@ class Clients:
         client.packs = peer > 0
         self.log_in(client, LOGIN_UNNAMED if peer else LOGIN_ANONYMOUS)
         return client
-
-    def awaits_level(self) -> bool:
-        """Return whether the level allows less than the settings for sizes do."""
-        return (self.value_bytes_max, self.request_bytes_max) != (self._value_bytes_set, self._request_bytes_set)
-
-    def follow_level(self, level: int) -> None:
-        """Put the settings for sizes into force if the level allows that, also for the connections that are open."""
-        if level >= LEVEL_LARGE_VALUES and self.awaits_level():
-            self.value_bytes_max, self.request_bytes_max = self._value_bytes_set, self._request_bytes_set
-            for table in (self.local, *self.forwarded):
-                for client in table.values():
-                    self.limit_sizes(client)
 
     def limit_sizes(self, client: Client) -> None:
         """Give a connection its limits. A stranger's is lower, and a forwarded transaction may exceed any request."""

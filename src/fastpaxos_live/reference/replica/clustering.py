@@ -8,8 +8,7 @@ from ...codec.check import sound_size
 from ...codec.ops import op_code, op_decode, op_encode, op_places
 from ...spec import cluster as spec
 from ...spec.errors import ERR_SCRIPT_SLOT, ERR_SUSPENDED, ERR_UNSERVED
-from ...spec.levels import LEVEL_LARGE_VALUES
-from ...spec.operations import LEVELS, OP_CLOCK, OP_CLUSTER, OP_REPLY, OP_SESSION, PARTS_BYTES_MAX
+from ...spec.operations import OP_CLOCK, OP_CLUSTER, OP_REPLY, OP_SESSION, PARTS_BYTES_MAX
 from ..commands.ownership import gone, is_elsewhere, refusal, slot_of
 from ..commands.request import WRITE
 from ..commands.steps import check_cluster
@@ -83,11 +82,11 @@ class Clustering:
             if not (size := sound_size(steps, at, {OP_CLUSTER}, {OP_CLUSTER: check_cluster})):
                 raise ValueError("these are no steps")
             at += size
-        if self._log.serving() and self._log.level() >= LEVELS[OP_CLUSTER]:
+        if self._log.serving():
             self._steps += steps
 
     def propose_offset(self, offset_ms: int) -> None:
-        if self._log.serving() and self._log.level() >= LEVELS[OP_CLOCK] and not self._steps:
+        if self._log.serving() and not self._steps:
             self._steps = op_encode(OP_CLOCK, 0, offset_ms, [])
 
     def on_deposed(self) -> None:
@@ -99,7 +98,7 @@ class Clustering:
         if not size or self._log.is_paused() or self._log.full(len(batch.body) + batch._marks_bytes + size):
             return 0
         # A large value can't wait for an empty batch: under steady writes there is none.
-        counted = size if self._log.level() < LEVEL_LARGE_VALUES else min(size, PARTS_BYTES_MAX // 2)
+        counted = min(size, PARTS_BYTES_MAX // 2)
         return 0 if batch.count and len(batch.body) + counted > PARTS_BYTES_MAX else size
 
     def add_steps(self, batch: Batch) -> None:

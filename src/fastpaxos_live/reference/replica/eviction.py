@@ -8,7 +8,6 @@ from typing import NamedTuple
 from ...codec.ops import op_database, op_decode, op_encode, op_parts, op_size, part_keys
 from ...spec import eviction as spec
 from ...spec.formats import ITEM_BYTES
-from ...spec.levels import LEVEL_EVICTION
 from ...spec.limits import (
     DATABASES_MAX,
     DUE_BYTES,
@@ -106,7 +105,7 @@ class Eviction:
 
     def may_help(self) -> bool:
         """Return whether a store above its limit is about to shrink."""
-        if not self._policy or self._dbs.level < LEVEL_EVICTION:
+        if not self._policy:
             return False
         return self._clock.now >= self._retry_at and any(self._candidates())
 

@@ -3,7 +3,6 @@
 A long step lasts from its announcement until a majority has applied its entry. docs/internals/scripts.md has the rules.
 """
 
-from ...spec.levels import LEVEL_LONG_STEPS
 from ...spec.limits import INSTANCE_MAX, SPAN_US_MAX
 from ...spec.operations import COST_CLOCKED_TIMES, COST_LONG_TIMES, SCRIPT_COST_MAX
 from ..log.paxos import PaxosLog
@@ -31,7 +30,7 @@ class LongSteps:
         self._applied_at = 0  # when that entry was applied here
 
     def are_possible(self) -> bool:
-        return 1000 * self.us_max > self.cost_max and self._log.level() >= LEVEL_LONG_STEPS
+        return 1000 * self.us_max > self.cost_max
 
     def must_wait(self) -> bool:
         """Return whether the last one is not over, or the other requests have not had as much time since."""

@@ -187,7 +187,7 @@ class Requests:
         return True
 
     def _needs_of(self, operation: bytes) -> int:
-        needs = _NEEDS_LEVEL * (op_level(operation) > self.log.level())
+        needs = _NEEDS_LEVEL * (op_level(operation) > self.log.level_served())
         return needs | _NEEDS_SCRIPT * op_has(operation, SCRIPTS) | _NEEDS_TRIES * may_block(operation)
 
     def _end_input(self, client: Client, last_reply: bytes) -> None:
@@ -239,7 +239,7 @@ class Requests:
     def _check_level(self, client: Client) -> bool | None:
         # Returns None if the request goes on. Each try decides again, since the master may change meanwhile.
         level = op_level(client.data)
-        if level <= self.log.level():
+        if level <= self.log.level_served():
             client.needs &= ~_NEEDS_LEVEL  # a level that is reached stays
             return None
         verdict = self.admission.admit_level(client, level)

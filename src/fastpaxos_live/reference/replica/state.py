@@ -10,7 +10,7 @@ from functools import partial
 from ...codec.frames import Frame, value_header, value_level
 from ...codec.times import shifted
 from ...spec.formats import COMPARE, PUBLISHED, STREAM_WATCHES
-from ...spec.levels import LEVEL_CLOCK_OFFSET, LEVEL_MAX
+from ...spec.levels import LEVEL_MAX
 from ...spec.limits import FEED_BYTES, WORK_MAX
 from ...spec.operations import SCRIPT_COST_MAX
 from ..commands.apply import operations_level, value_is_sound
@@ -115,8 +115,7 @@ class ReplicaState:
     def clock(self, boot_us: int, wall_ms: int) -> None:
         self.times.now = max(self.times.now, boot_us)
         self._wall_ms = wall_ms
-        ignores_steps = self.times._is_used and self.log.level() >= LEVEL_CLOCK_OFFSET
-        self.times.read_wall(shifted(wall_ms, -self.dbs.shared.offset_ms), ignores_steps)
+        self.times.read_wall(shifted(wall_ms, -self.dbs.shared.offset_ms), self.times._is_used)
         self.log.clock(self.times.now, self.times.wall)
 
     def turn(self, boot_us: int, wall_ms: int) -> None:
@@ -231,16 +230,10 @@ class ReplicaState:
         while self.waiters.keys and self.waiters.serve():
             self._run_ready()
 
-    def limit_sizes(self) -> None:
-        """Put the settings for sizes into force as far as the level allows."""
-        self.clients.follow_level(self.dbs.level)
-        self.dbs.lone_reply_max = 2 * self.clients.value_bytes_max
-
     # --- callbacks of the log
     def deliver(self, instance: int, value: bytes) -> None:
         self.applied_log.append((instance, value_header(value).checksum))
         self.dbs.level = max(self.log.level(), value_level(value))
-        self.limit_sizes()
         if instance > self.loaded:  # else the snapshot has its effects
             self.batches.apply(instance, value)
             self.comparing.on_applied(instance)
