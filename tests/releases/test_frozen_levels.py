@@ -29,6 +29,8 @@ LEVELS = pytest.mark.parametrize("level", range(1, LEVEL_MAX + 1))
 ADVICE = "this must not change within a level: see the head of this file"
 # Layouts in which a later level took bytes that were always 0 for a new field, and what they were at level 1.
 SPLIT = {("ValueHead", "<QQQIHH"): "<QQQII"}
+# Constants of the records that no stored byte depends on: a term of HELLO, and a flag of a request that is never logged.
+RETIRED = {"LAST", "SCRIPT_FORMER"}
 
 # Each case runs on GIVEN. "n * command" is a MultiOp with that many of them, {session} is an open session, and {dump}
 # the DUMP of a value. Reads count, too: a session keeps their replies.
@@ -170,6 +172,7 @@ def recorded(level: int) -> dict[str, dict[str, Any]]:
 @LEVELS
 def test_the_tables_of_a_level_stay(level: int) -> None:
     record = recorded(level)
+    record["constants"] = {name: value for name, value in record["constants"].items() if name not in RETIRED}
     for name, table in tables(level).items():
         if level < LEVEL_MAX and name not in ("opcodes", "commands"):  # a later level may have added to it
             split = SPLIT if level == 1 else {}

@@ -91,7 +91,6 @@ class Engine(Protocol):
     cost_max: int  # of the next request in the interpreter; the runner sets it
     is_late: Callable[[], bool] | None  # says whether that request's time is up; the runner sets it
     is_long: bool  # that request runs in a long step; the runner sets it
-    has_server: bool  # the cell's level lets a new library use the name `server`; the runner sets it
     called: set[bytes]  # gets the name of each function that runs, in lower case; the runner sets it
     _must_pause: Callable[[], bool]  # asked between the stored libraries that run again; see ERR_RELOADING
 
@@ -129,10 +128,6 @@ class Workspace(Protocol):
     is_long: bool  # it runs in a long step
     may_be_long: bool  # it can get a long step
     may_undo: bool  # a limit has refused a command of the last script, or that has called FPL.FOLLOW
-
-    @property
-    def level(self) -> int:
-        """The level of the cell."""
 
     def begin(self, read_only: bool, may_exceed_memory: bool) -> None:
         """See `View`."""

@@ -12,7 +12,6 @@ from ..codec.reply import array, integer, null_array
 from ..spec import operations as spec
 from ..spec.errors import ERR_HUGE, ERR_NOT_KEPT, ERR_OVERSHOOT, ERR_SCRIPT_REPLY, ERR_SCRIPT_WRITES, REFUSALS_BY_LIMITS
 from ..spec.formats import SessionRecord, packing
-from ..spec.levels import LEVEL_VALKEY
 from ..spec.limits import SESSION_REPLY_BYTES_MAX, SESSIONS_AT
 from .catalog import Catalog
 from .interface import (
@@ -174,13 +173,12 @@ class Runner:
         has_own_limit = words[0].upper() == b"FUNCTION" and (workspace.is_long or not workspace.may_be_long)
         self._engine.is_late = workspace._is_late if self._options.get("clock") and not has_own_limit else None
         self._engine.cost_max, self._engine.is_long = workspace.cost_max, workspace.is_long
-        self._engine.has_server = workspace.level >= LEVEL_VALKEY
         return self._reply_of(self._engine.run(words, self._view), has_own_limit)
 
     def _must_pause(self) -> bool:
         if self._workspace.may_be_long:
             return self._workspace._is_late()
-        self._workspace._restart_clock()  # without long steps a pause would refuse what earlier releases took
+        self._workspace._restart_clock()  # without long steps a pause would refuse the request
         return False
 
     def _reply_of(self, outcome: Outcome, has_own_limit: bool) -> bytes:

@@ -35,7 +35,7 @@ PREVOTE_REPLY = 7
 """number, flags 1 = would promise, commit, extra = promised, sent = after a no, the time (us) until it may be a yes, 0:
 unknown. From level 8 on payload = as in PROMISE"""
 PROPOSE = 8
-"""number, flags 1 = wait, and do not answer: a long ENTRY is arriving. Only a program of level 7 gets that"""
+"""number, flags 1 = wait, and do not answer: a long ENTRY is arriving"""
 ENTRY = 9
 """number and commit of the PROMISE it belongs to, instance, extra = number it was accepted at; payload = value"""
 PROMISE = 10
@@ -45,22 +45,21 @@ each id that may have entries which it has lost"""
 REJECT = 11
 """number (refused), extra = promised"""
 RELEASE = 27
-"""number of a reign that is over, commit, extra = the successor, which passes the frame on. From level 2 on"""
+"""number of a reign that is over, commit, extra = the successor, which passes the frame on"""
 BUSY = 42
-"""number, sent = how long (us) the master or its followers may be silent for a long step, 0: it has ended. From level 3
-on"""
+"""number, sent = how long (us) the master or its followers may be silent for a long step, 0: it has ended"""
 GONE = 43
-"""number of a reign whose process has died, extra = how long (us) a sub-lease of it may still last. From level 3 on"""
+"""number of a reign whose process has died, extra = how long (us) a sub-lease of it may still last"""
 REJOIN = 22
 """from a non-voting replica: number, commit, instance = the commit index of the heartbeat that it answers"""
 BORROW = 29
-"""from level 2 on: number, instance = the last one seen. flags 1 = it asks for a sub-lease, and sent = its clock; else
+"""number, instance = the last one seen. flags 1 = it asks for a sub-lease, and sent = its clock; else
 it uses none that it asked for before `sent`"""
 LEND = 30
-"""from level 2 on: number, commit, flags 0 = all sub-leases are recalled. extra = a sub-lease in us, 0: none; with one,
+"""number, commit, flags 0 = all sub-leases are recalled. extra = a sub-lease in us, 0: none; with one,
 sent (echo), instance = last proposed, payload = u64 ms that the master's clock does not pass meanwhile"""
 ENLIST = 33
-"""number: a master asks for a promise without entries, before it changes the voters; from level 2 on"""
+"""number: a master asks for a promise without entries, before it changes the voters"""
 ENLISTED = 36
 """number: the sender has durably promised it, or a higher one; also from a non-voting replica"""
 
@@ -72,14 +71,13 @@ LEARN = 13
 """instance, number; payload = value (chosen). Also a log record"""
 FETCHED = 14
 """instance = next one to fetch, commit, flags = 0, or why none is sent: 1 the logs have diverged, 2 it is
-compacted. From level 7 on, 3: the reply is still to come, and begins with a read of `extra` bytes"""
+compacted, 3: the reply is still to come, and begins with a read of `extra` bytes"""
 STREAM_DATA = 15
 """extra = stream, number = requests before, flags = RESP version + 16 * the database, payload = whole requests,
-instance = their count. From level 2 on they may come in parts: sent = bytes of the parts before, and instance = 0 in
-all but the last; commit = the login of the connection; and flags also has 4 * the try of a blocking request. From level
-3 on flags is 2 less if the writes are to be marked; a StreamRecord then follows the last request. From level 4 on the
-database is that of the first request, and `FPL.ECHO` has one word: a byte for the database after it, and its reply.
-From level 6 on commit may be 4; the payload then ends with a LoginPair"""
+instance = their count. They may come in parts: sent = bytes of the parts before, and instance = 0 in all but the last.
+flags also has 4 * the try of a blocking request, and is 2 less if the writes are to be marked; a StreamRecord then
+follows the last request. The database is that of the first request, and `FPL.ECHO` has one word: a byte for the
+database after it, and its reply. commit = the login of the connection, or 4: the payload ends with a LoginPair"""
 STREAM_REPLIES = 16
 """number = requests answered before, sent = bytes before, instance = requests whose replies end here, flags = 0, or
 1 + the reason why the stream ends, plus 128 if it is marked and no later request has begun, payload = replies
@@ -87,27 +85,27 @@ or a part of one, at most 1 MiB, commit = the sender's last applied instance aft
 STREAM_RESET = 17
 """extra = stream: its client has gone"""
 STREAM_WINDOW = 19
-"""extra = stream, sent = bytes of its replies that its client has taken. With extra = 0, from level 2 on: clients wait
+"""extra = stream, sent = bytes of its replies that its client has taken. With extra = 0: clients wait
 at the sender, so announce commits at once"""
 STREAM_WATCHES = 35
 """extra = stream, flags 1 = the origin asks for the tests of its watched keys; in the answer number = requests
-answered, payload = a MultiOp of these tests, or nothing if they are too long. From level 2 on"""
+answered, payload = a MultiOp of these tests, or nothing if they are too long"""
 PUBLISHED = 40
 """number = the epoch of the master that publishes them, instance = counts these frames, payload = operations that
-publish. From level 2 on. From level 3 on the count begins at 1 in each epoch, extra = the revision of the master's
+publish. The count begins at 1 in each epoch, extra = the revision of the master's
 users, and a frame without payload repeats the last count"""
 AUDIENCE = 41
-"""from level 2 on: instance = names a report of the sender's subscriptions, extra = the number of this part of it, sent
+"""instance = names a report of the sender's subscriptions, extra = the number of this part of it, sent
 = 0 a part, 1 it was taken, 2 begin again; payload = counts by channel or pattern, as a MessagePack array"""
 CLIENT_CONTROL = 45
-"""from level 3 on: instance = numbers the sender's requests, extra = the id of a connection, sent = 1 unblock it, 2
-with an error, 3 kill it; in the answer 4 = that was not done, 5 = it was. sent = 0 only asks for a TCP ACK. From level 4
-on, sent = 6 asks for the named connections after the id in extra; 7 answers with some lines of CLIENT LIST, and with
+"""instance = numbers the sender's requests, extra = the id of a connection, sent = 1 unblock it, 2
+with an error, 3 kill it; in the answer 4 = that was not done, 5 = it was. sent = 0 only asks for a TCP ACK.
+sent = 6 asks for the named connections after the id in extra; 7 answers with some lines of CLIENT LIST, and with
 extra = the id after which to go on, or 0. For WAIT, 16 asks the master; 17 answers with extra = its last instance
 applied, payload = the last one on the disk of each voter that it hears, in 8 bytes"""
 PAUSE = 28
 """number of a master that hands over, sent = when it first asked, extra = how long to pause (us), flags = 0 pause, 1 go
-on; in the answer 2 = no request is under way, 3 = and the sender can be master. From level 2 on"""
+on; in the answer 2 = no request is under way, 3 = and the sender can be master"""
 SNAPSHOT_FETCH = 23
 """instance = the snapshot wanted, 0: the newest, extra = bytes of it that are here"""
 SNAPSHOT_PART = 24
@@ -119,7 +117,7 @@ answers with that over its state"""
 SNAPSHOT_TURN = 26
 """extra = 1 while the sender writes a snapshot, 0 when that is over"""
 FACTS = 31
-"""from level 2 on: instance = the sender's stamp, extra = the last stamp that it got from the receiver, 0: none, sent =
+"""instance = the sender's stamp, extra = the last stamp that it got from the receiver, 0: none, sent =
 the time (us) since it got that, payload = what it knows of its health and its peers, as a MessagePack map"""
 
 # On both, when a connection begins.
@@ -132,8 +130,7 @@ CHALLENGE = 20
 PROOF = 21
 """handshake: payload = a proof; sender and all other fields are 0"""
 TOKEN = 44
-"""in place of TLS and the handshake: payload = the token of a process that has died; sender and all other fields are 0.
-From level 3 on"""
+"""in place of TLS and the handshake: payload = the token of a process that has died; sender and all other fields are 0"""
 
 # On neither.
 PROMISED = 32
@@ -179,7 +176,7 @@ STREAM_UNMARKED = 2
 
 # --- flags of STREAM_REPLIES
 STREAM_REFUSED = 128
-"""the requests without a reply have done nothing; from level 3 on"""
+"""the requests without a reply have done nothing"""
 
 # --- flags of FETCHED
 FETCHED_ALL = 0

@@ -125,7 +125,6 @@ globals().update(_OF_TYPES)
 # What follows from the rows.
 NAMES = {opcode: name[3:].lower() for name, opcode in [*globals().items()] if name.startswith("OP_")}
 FUNCTIONS["run"] = NAMES | FUNCTIONS["run"]
-LAST = max(opcode for opcode in WRITES if LEVELS[opcode] == 1)  # programs of level 1 compare it
 KEYLESS |= NO_ITEMS
 LENGTHENS |= COPIES | MOVES | FILLS | APPENDS
 IN_PLACE = FILLS | APPENDS
@@ -232,7 +231,7 @@ PUBLISH_SHARD = 1  # PUBLISH: to a shard channel
 PUBLISH_RELAYED = 2  # PUBLISH: it comes from another cell of the cluster
 FLUSH_ALL = 1  # FLUSH: all databases
 FIELD_ALONE = 1  # BITFIELD: reply with the only result, not with an array
-SCAN_OTHERS = 1  # SCAN: no strings; a program of level 1 knows only this bit
+SCAN_OTHERS = 1  # SCAN: no strings
 SCAN_TYPE_AT = 1  # SCAN: the bit at which the wanted type begins, unless all flags are 0
 OBJECT_ENCODING = 0
 OBJECT_REFCOUNT = 1
@@ -247,7 +246,7 @@ MULTIOP_PLAIN = 1  # MULTIOP: reply as EXEC does: only what the operations reply
 CATALOG_PUT = 0
 CATALOG_DELETE = 1
 CATALOG_CLEAR = 2
-SCRIPT_FORMER = 1  # SCRIPT: it is FUNCTION DUMP, FLUSH or LIST, which level 1 has, too
+# Release 0.7.0 also sets the flag 1 of SCRIPT, which has no effect.
 SCRIPT_CHANGES = 4  # it changes libraries, so its user needs the category "write"
 SCRIPT_READS = 8  # it is one of the _RO forms
 

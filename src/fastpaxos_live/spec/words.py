@@ -70,7 +70,7 @@ Admitted = event(source=Replica)  # a chosen members entry makes this replica a 
 Reconfigured = event(members=Replicas)  # a chosen members entry names these voters
 Included = event()  # that entry includes this replica with its current disk
 Excluded = event()  # that entry does not: it names another disk, or this one before it lost data
-Enable = event()  # the setting and the level allow sub-leases
+Enable = event()  # the setting allows sub-leases, and the cell has a level that serves
 Retire = event()  # this process stops serving clients
 Unblocked = event()  # the holders of sub-leases, or what they have seen, may have changed
 Quiet = event()  # nothing more is proposed in this turn

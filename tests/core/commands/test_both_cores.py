@@ -208,7 +208,7 @@ def any_of(opcodes: set[int]) -> st.SearchStrategy[bytes]:
 
 
 PARTS = any_of(operations.PARTS - operations.WORDS)  # test_words.py has the others
-SINGLE = {*range(operations.LAST + 2), *operations.READS, 255} - operations.CONTAINERS - operations.WORDS
+SINGLE = {*range(54), *operations.READS, 255} - operations.CONTAINERS - operations.WORDS
 MULTIOPS = st.builds(
     ops.op_multiop, st.lists(any_of(operations.TESTS), max_size=2), st.lists(PARTS, max_size=3),
     st.lists(PARTS, max_size=3), st.integers(0, 1),

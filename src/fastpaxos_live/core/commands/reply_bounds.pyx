@@ -96,12 +96,11 @@ cdef uint64_t db_short_parts_bound(const char *op) noexcept nogil:
 
 
 cdef uint64_t db_change_bound(Databases *all, const char *op, const Growths *growths, Changes *changes) noexcept nogil:
-    # db_reply_bound for a change in place that follows `changes`, and is noted there. From LEVEL_PIECES on, the first
-    # change of a value hashes no more than any other. But a replica that takes a snapshot may copy the value, once.
+    # db_reply_bound for a change in place that follows `changes`, and is noted there. The first change of a value
+    # hashes no more than any other. But a replica that takes a snapshot may copy the value, once.
     cdef uint64_t read
     cdef uint64_t filled = db_handled(all, op, growths, changes, &read)
-    if all.level >= LEVEL_PIECES:
-        read = u64_min(read // COST_KEPT_SHARE, BATCH_REPLIES_MAX)
+    read = u64_min(read // COST_KEPT_SHARE, BATCH_REPLIES_MAX)
     return REPLY_SHORT + LOOKUP_BYTES + filled + read // 2   # so that the longest value leaves room for more changes
 
 

@@ -102,7 +102,6 @@ cdef int resp_scan(const RespRequest *q, const RespCommand *row) noexcept nogil:
 
 
 cdef uint8_t resp_type_flags(const RespRequest *q, uint32_t i) noexcept nogil:
-    # A program of level 1 knows only SCAN_OTHERS, and has only strings.
     cdef size_t size = strnlen(resp_text(q, i), u64_min(resp_size(q, i), 7)), at
     cdef uint8_t kind = TYPE_STREAM
     cdef char name[8]

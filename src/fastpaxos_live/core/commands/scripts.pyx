@@ -17,19 +17,15 @@ cdef int resp_script(const RespRequest *q, const RespCommand *row) noexcept nogi
 
 cdef int resp_function(const RespRequest *q, const RespCommand *row) noexcept nogil:
     cdef uint8_t flags = SCRIPT_CHANGES if resp_changes_libraries(resp_text(q, 1), resp_size(q, 1)) else 0
-    cdef bint fits = True
+    cdef bint fits
     cdef RespName name
     resp_word(q, 1, &name)
-    if resp_is(&name, b"FLUSH"):
-        flags |= SCRIPT_FORMER
-    elif resp_is(&name, b"LIST"):
-        flags = SCRIPT_FORMER
-    elif resp_is(&name, b"DUMP"):
-        flags, fits = SCRIPT_FORMER, q.argc == 2
+    if resp_is(&name, b"FLUSH") or resp_is(&name, b"LIST"):
+        fits = True
     elif flags:
         fits = q.argc == 3 if resp_is(&name, b"DELETE") else q.argc > 2
     else:
-        fits = resp_is(&name, b"STATS") and q.argc == 2
+        fits = (resp_is(&name, b"DUMP") or resp_is(&name, b"STATS")) and q.argc == 2
     return resp_operation(q, OP_SCRIPT, flags, 0, 0, 1) if fits else resp_call(q, row)
 
 

@@ -283,10 +283,7 @@ cdef inline bint request_begin(ReplicaState *replica, Client *c) noexcept nogil:
 
 
 cdef bint request_refuse_level(ReplicaState *replica, Client *c) noexcept nogil:
-    cdef bint done
-    if db_op_code(request_op(c)) == OP_SCRIPT and db_op_flags(request_op(c)) & SCRIPT_FORMER:
-        return workspace_reply_former(replica, c)
-    done = replica_refuse(replica, c, REPLY_ERR_EXEC_LEVEL if client_is_exec(c) else REPLY_ERR_LEVEL)
+    cdef bint done = replica_refuse(replica, c, REPLY_ERR_EXEC_LEVEL if client_is_exec(c) else REPLY_ERR_LEVEL)
     if done and client_is_exec(c):
         transaction_unwatch(replica, c)
     return done

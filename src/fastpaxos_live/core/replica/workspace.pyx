@@ -93,17 +93,6 @@ cdef inline bint workspace_needs_entry(void *workspace) noexcept with gil:
     return (<Workspace>workspace).needs_entry()
 
 
-cdef bint workspace_reply_former(ReplicaState *replica, Client *c) noexcept with gil:
-    # Reply as a cell of level 1 does. Return False if the request has to wait.
-    cdef bytes reply = REPLY_ERR_LEVEL
-    try:
-        from .scripts.former import former_reply
-        reply = former_reply(workspace_words(request_op(c)))
-    except Exception:   # such as a failed import, while no file can be opened
-        pass
-    return replica_reply(replica, c, reply, len(reply))
-
-
 cdef bint workspace_catch_up(ReplicaState *replica) noexcept with gil:
     # Show the copies all writes of the batch. Return False if the batch takes no more scripts.
     cdef Workspace workspace = workspace_open(replica, VALUE_BYTES)
@@ -359,10 +348,6 @@ cdef class Workspace:
         return True
 
     # For the runner.
-    @property
-    def level(self):
-        return self.replica.dbs.level
-
     cpdef bint _is_late(self) except -1:
         clock = self.wall if self.is_long or self.may_be_long else self.clock
         if clock is None:

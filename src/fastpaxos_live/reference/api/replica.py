@@ -333,7 +333,6 @@ class Replica(LogInterface, ReplicaTools, ReplicaCluster):
     def begin_log(self, position: int, instance: int, history: int, members: bytes) -> None:
         super().begin_log(position, instance, history, members)
         self.dbs.level = self.log.level()  # the state checksum depends on it, and no entry may follow the snapshot
-        self.limit_sizes()
 
     def load_snapshot(self, instance: int, time_ms: int, epoch: int, opened: int) -> None:
         self.loaded = instance

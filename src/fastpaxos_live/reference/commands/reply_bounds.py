@@ -87,12 +87,10 @@ def _short_parts_bound(operation: bytes) -> int:
 def change_bound(all: Databases, operation: bytes, growths: Sequence[Growth], changes: Changes) -> int:
     """Return `reply_bound` for a change in place that follows `changes`, and note it there.
 
-    From LEVEL_PIECES on, the first change of a value hashes no more than any other. But a replica that takes a snapshot
-    may copy the value, once.
+    The first change of a value hashes no more than any other. But a replica that takes a snapshot may copy it, once.
     """
     filled, read = _handled(all, operation, op_decode(operation, 0), growths, changes)
-    if all.level >= LEVEL_PIECES:
-        read = min(read // spec.COST_KEPT_SHARE, BATCH_REPLIES_MAX)
+    read = min(read // spec.COST_KEPT_SHARE, BATCH_REPLIES_MAX)
     return REPLY_SHORT + LOOKUP_BYTES + filled + read // 2  # so that the longest value leaves room for more changes
 
 

@@ -129,7 +129,6 @@ def encode_scan(request: Request) -> Encoded:
 
 
 def _type_flags(name: bytes) -> int:
-    # A program of level 1 knows only SCAN_OTHERS, and has only strings.
     kind = TYPE_NAMES.index(name) if name in TYPE_NAMES else TYPE_NONE
     return kind << SCAN_TYPE_AT | (SCAN_OTHERS if kind != TYPE_STRING else 0)
 

@@ -12,7 +12,6 @@ from ...spec.operations import (
     CATALOG_DELETE,
     OP_SCRIPT,
     SCRIPT_CHANGES,
-    SCRIPT_FORMER,
 )
 from .call import Call
 from .request import Command, Encoded, Request, encode_call, on_keys
@@ -20,8 +19,8 @@ from .request import Command, Encoded, Request, encode_call, on_keys
 # The subcommands that the master runs: their arity, and the flags of their operation.
 _SCRIPT = {b"EXISTS": (-3, 0), b"FLUSH": (-2, 0), b"LOAD": (3, 0)}
 _FUNCTION = {
-    b"DELETE": (3, SCRIPT_CHANGES), b"DUMP": (2, SCRIPT_FORMER), b"FLUSH": (-2, SCRIPT_CHANGES | SCRIPT_FORMER),
-    b"LIST": (-2, SCRIPT_FORMER), b"LOAD": (-3, SCRIPT_CHANGES), b"RESTORE": (-3, SCRIPT_CHANGES), b"STATS": (2, 0),
+    b"DELETE": (3, SCRIPT_CHANGES), b"DUMP": (2, 0), b"FLUSH": (-2, SCRIPT_CHANGES),
+    b"LIST": (-2, 0), b"LOAD": (-3, SCRIPT_CHANGES), b"RESTORE": (-3, SCRIPT_CHANGES), b"STATS": (2, 0),
 }  # fmt: skip
 
 

@@ -6,16 +6,15 @@ joins the stream as a request, and the master sends it back. It has the database
 
 from ...codec.reply import array, bulk
 from ...spec.limits import DATABASES_MAX, ECHO_BYTES_MAX, FORWARD_BYTES_MAX
-from ..log.paxos import PaxosLog
 from . import connection as machine
 from .client import _KEPT_ECHO, Client, _Kept
 
 ECHO_NAME = b"FPL.ECHO"  # only other replicas may send it
 
 
-def send(log: PaxosLog, client: Client, reply: bytes, database: int) -> bool:
+def send(client: Client, reply: bytes, database: int) -> bool:
     """Add a reply to the client's stream; return False if it has to wait for the earlier ones instead."""
-    if not _may_join(log, client) or reply.startswith(b"-"):  # an error is counted where it is written
+    if not _may_join(client) or reply.startswith(b"-"):  # an error is counted where it is written
         return False
     if len(reply) >= min(ECHO_BYTES_MAX, client.parser.value_bytes_max) or not machine.connection_echo(client):
         return False
@@ -27,7 +26,7 @@ def send(log: PaxosLog, client: Client, reply: bytes, database: int) -> bool:
     return True
 
 
-def _may_join(log: PaxosLog, client: Client) -> bool:
+def _may_join(client: Client) -> bool:
     # Only a marked stream keeps the reply, which is due even if the stream ends. As in follower_reads.py, echoes alone
     # don't keep a connection at the master.
     stream = client.stream
@@ -36,7 +35,7 @@ def _may_join(log: PaxosLog, client: Client) -> bool:
     return stream.request_bytes <= FORWARD_BYTES_MAX
 
 
-def take(log: PaxosLog, client: Client) -> bool:
+def take(client: Client) -> bool:
     """At the master: make the reply of an echo. Return False for any other request."""
     args = client.parser.args
     if len(args) != 2 or args[0] != ECHO_NAME or len(args[1]) < 2 or args[1][0] >= DATABASES_MAX:

@@ -50,7 +50,6 @@ from .replies import CLOSED, MASTER_CHANGED, Replies
 from .stopping import stopping_error
 from .tap import Tap
 from .transaction import Transactions
-from .workspace import former_reply
 
 ERR_NOT_HERE = b"-ERR this command is not forwarded\r\n"
 
@@ -153,7 +152,7 @@ class Requests:
             self.admission.admit_request(client, oversized=True)
             if client.packs and parser.skipped == FORWARDED_EXEC:  # like any EXEC, it ends the watches
                 client.kind = UNWATCH
-        elif not client.packs or not (self.transactions.unpack(client) or echoes.take(self.log, client)):
+        elif not client.packs or not (self.transactions.unpack(client) or echoes.take(client)):
             client.kind, client.data = encode(parser.args, client.resp, parser.value_bytes_max, client.database)
             name = parser.args[0].upper()
             client.command = name.lower().decode() if name in COMMANDS else ""
@@ -218,7 +217,7 @@ class Requests:
             return self._call(client)
         reply, database = (OK, client.data[0]) if client.kind == SELECT else (client.data, client.database)
         if not self.replies.reply(client, reply):
-            if client.kind == UNWATCH or not echoes.send(self.log, client, reply, database):
+            if client.kind == UNWATCH or not echoes.send(client, reply, database):
                 return False
         client.database = database
         if client.kind == UNWATCH:
@@ -247,8 +246,6 @@ class Requests:
             return None
         if verdict == LEVEL_AWAITED:
             return self.admission.wait(client)
-        if reply := former_reply(client.data):
-            return self.replies.reply(client, reply)
         done = self.admission.refuse(client, ERR_EXEC_LEVEL if is_exec(client) else ERR_LEVEL)
         if done and is_exec(client):
             self.transactions.unwatch(client)

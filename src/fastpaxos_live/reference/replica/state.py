@@ -60,6 +60,7 @@ class ReplicaState:
         clock._is_held = lambda: dbs.shared._is_time_held
         self.comparing = Comparing(config, clock, log, dbs)
         self.clients = clients = Clients(config, counts)
+        dbs.lone_reply_max = 2 * clients.value_bytes_max
         self.scheduler = scheduler = Scheduler(config.get("work_max", WORK_MAX))
         self.pushes = Pushes(log, dbs, clients, scheduler)
         self.replies = replies = Replies(dbs, clients, scheduler, self.pushes)

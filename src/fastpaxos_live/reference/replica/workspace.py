@@ -47,15 +47,6 @@ from .tap import Tap
 _Driver = Callable[[list[bytes], int, int], bytes]  # see `_api.ReplicaDriver.answer_scripts`
 
 
-def former_reply(operation: bytes) -> bytes:
-    """Return the reply of a cell of level 1, or nothing if that lacks this command."""
-    if op_code(operation, 0) != spec.OP_SCRIPT or not operation[17] & spec.SCRIPT_FORMER:
-        return b""
-    from ...scripts import former
-
-    return former.former_reply([word for word, _ in op_decode(operation, 0).items])
-
-
 class Workspace:
     """Runs the scripts of one replica. From `open` to `close` it serves one batch, and in `run` one request."""
 
@@ -210,10 +201,6 @@ class Workspace:
         shared.time_ms = log_time
 
     # --- for the runner
-    @property
-    def level(self) -> int:
-        return self._dbs.level
-
     def _is_late(self) -> bool:
         # The peers wait in real time. But where lateness is a refusal, a busy machine must not count against a request.
         clock = self._wall if self.is_long or self.may_be_long else self._clock

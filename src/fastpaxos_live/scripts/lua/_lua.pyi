@@ -36,10 +36,8 @@ class Interpreter:
         """Return the function of a chunk. Raises LuaError."""
 
     def release(self, function: int) -> None: ...
-    def load(
-        self, function: int, register: Callable[[bytes, int, bytes | None, bytes], bytes], has_server: bool = True
-    ) -> None:
-        """Run a library, whose top-level code has the global `server` if `has_server`. Raises LuaError.
+    def load(self, function: int, register: Callable[[bytes, int, bytes | None, bytes], bytes]) -> None:
+        """Run a library. Raises LuaError.
 
         `register` gets the name, function, description and flags (each ends in a comma) of a function, and returns
         the text of an error, or nothing.

@@ -309,8 +309,8 @@ cdef class Interpreter:
         cdef Job job = Job(0, function, NULL, NULL, 0, 0, False)
         self.perform(do_release, &job)
 
-    def load(self, int function, register, bint has_server=True):
-        cdef Job job = Job(LIBRARY if has_server else LIBRARY_WITHOUT_SERVER, function, NULL, NULL, 0, 0, False)
+    def load(self, int function, register):
+        cdef Job job = Job(LIBRARY, function, NULL, NULL, 0, 0, False)
         self.register = register
         try:
             output = self.perform(do_run, &job)

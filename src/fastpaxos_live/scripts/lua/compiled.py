@@ -4,7 +4,6 @@ from collections.abc import Callable, Mapping
 from hashlib import sha1
 from typing import NamedTuple
 
-from ...spec.errors import ERR_LEVEL
 from ._lua import Exceeded, Interpreter, Limit, LuaError
 from .limits import COMPILED_BYTES_MAX, COMPILED_MAX, SECONDS_MAX
 from .shebang import BAD_NAME, FLAGS, Refused, flag_bits, is_name, parse_library, parse_script
@@ -54,7 +53,7 @@ class Compiled:
         self._functions: dict[bytes, Routine] = {}
         self._outlines = {} if _outlines is None else _outlines
         self._stored: Mapping[bytes, bytes] | None = None  # what those three agree with
-        self.is_long, self.has_server = False, True  # see `interface.Engine`
+        self.is_long = False  # see `interface.Engine`
         self.called: set[bytes] = set()  # see `interface.Engine`
         self._must_pause: Callable[[], bool] = lambda: False  # see `interface.Engine`
 
@@ -140,11 +139,8 @@ class Compiled:
         known = [name for name, library in self._outlines.items() if function in library.functions]
         return known or sorted(stored.keys() - self._outlines.keys(), key=rank)
 
-    def load(self, code: bytes, has_server: bool = True) -> Library:
-        """Run a library, which the caller must then keep or release. Raises Refused.
-
-        Without `has_server` its top-level code lacks that name, as it would at a master of an earlier release.
-        """
+    def load(self, code: bytes) -> Library:
+        """Run a library, which the caller must then keep or release. Raises Refused."""
         name, body = parse_library(code)
         library = Library(name, code, {})
         try:
@@ -168,11 +164,9 @@ class Compiled:
 
         unused = [chunk]
         try:
-            self.interpreter.load(chunk, register, has_server)
+            self.interpreter.load(chunk, register)
         except LuaError as error:
             self.release(library)
-            if not has_server and b"nonexistent global variable 'server'" in error.args[0]:
-                raise Refused(ERR_LEVEL[1:].replace(b"this command", b"the name `server` in a library")) from None
             raise Refused(b"ERR Error registering functions: " + error.args[0]) from None
         finally:
             for function in unused:

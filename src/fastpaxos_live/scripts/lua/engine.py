@@ -118,7 +118,7 @@ class LuaEngine:
         self._compiled: Compiled | None = None
         self._outlines: Outlines = {}
         self._interpreters = 0  # made so far
-        self.is_long, self.has_server = False, True
+        self.is_long = False
         self.called: set[bytes] = set()
         self.cost_max = STEPS_MAX * STEP_NS
         self.is_late: Callable[[], bool] | None = None  # in place of `clock` and SECONDS_MAX
@@ -135,7 +135,7 @@ class LuaEngine:
         interpreter = compiled.interpreter
         interpreter.steps, interpreter.steps_max, interpreter.is_overdue = 0, self.cost_max // STEP_NS, self.is_late
         interpreter.deadline, compiled._must_pause, compiled.is_long = 0, self._must_pause, self.is_long
-        compiled.has_server, compiled.called = self.has_server, self.called
+        compiled.called = self.called
         try:
             reply = _COMMANDS[args[0].lower()](compiled, args, view)
         except Refused as error:

@@ -56,7 +56,7 @@ def _add(compiled: Compiled, view: View, codes: list[bytes], policy: bytes) -> b
                 if compiled._must_pause():
                     raise _Outlasted
                 compiled.interpreter.deadline = 0
-            new[name] = compiled.load(code, compiled.has_server)
+            new[name] = compiled.load(code)
         libraries = [library for name, library in old.items() if name not in new]
         for library in new.values():
             _check_functions(library, libraries)

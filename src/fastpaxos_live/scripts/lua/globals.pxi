@@ -5,9 +5,8 @@ cdef enum:  # keys of the registry
     SCRIPT = 1  # the globals of EVAL
     CALLBACK = 2  # the globals of FCALL
     LIBRARY = 3  # the globals of a library while it is loaded
-    LIBRARY_WITHOUT_SERVER = 4  # the same for a new one, in a cell whose next master may lack the name `server`
-    STRICT_METATABLE = 5  # what getmetatable(_G) gives
-    ERROR_HANDLER = 6
+    STRICT_METATABLE = 4  # what getmetatable(_G) gives
+    ERROR_HANDLER = 5
 
 cdef const char *LISTED = (
     b"_VERSION assert collectgarbage error gcinfo getmetatable ipairs load loadstring next pairs pcall rawequal rawget "
@@ -75,15 +74,14 @@ cdef void open_globals(State *lua, Sandbox *box) noexcept nogil:
     lua_createtable(lua, 0, 0)
     protect(lua)
     lua_replace(lua, GLOBALS)
-    for mode in range(SCRIPT, LIBRARY_WITHOUT_SERVER + 1):
+    for mode in range(SCRIPT, LIBRARY + 1):
         lua_createtable(lua, 0, 64)
         if mode < LIBRARY:
             copy_listed(lua, 1)
         open_redis(lua, mode)
         add_library(lua, "redis")
-        if mode != LIBRARY_WITHOUT_SERVER:  # Valkey's name for it
-            lua_getfield(lua, -1, "redis")
-            lua_setfield(lua, -2, "server")
+        lua_getfield(lua, -1, "redis")  # Valkey's name for it
+        lua_setfield(lua, -2, "server")
         make_strict(lua)
         lua_rawseti(lua, REGISTRY, mode)
     lua_pushcclosure(lua, refuse_global, 0)
