@@ -149,7 +149,7 @@ def led_by_the_first(core):
     cell = Logs(core, window=4)
     cell.disks = {me: (me, 1) for me in cell.ids}
     cell.own = {1: {"election_us": 1000}, 3: {"election_us": 5_000_000}}
-    assert cell.newest().master() == 1
+    assert cell.ready().master() == 1
     return cell
 
 

@@ -13,7 +13,6 @@ from typing import NamedTuple
 from tests.kit.hand import CLIENT, Cell
 
 from fastpaxos_live.codec.rdb import pack
-from fastpaxos_live.spec.levels import LEVEL_MAX
 from fastpaxos_live.spec.limits import DATABASES_MAX, REQUEST_KEYS_MAX, VALUE_BYTES_MAX
 from fastpaxos_live.spec.operations import PARTS_MAX
 from fastpaxos_live.testing import request
@@ -196,7 +195,7 @@ class Alone(Cell):
 
     def __init__(self) -> None:
         super().__init__(
-            "cython", 1, request_bytes_max=16 * MIB, level_stored=LEVEL_MAX, interpreter={"clock": thread_time})
+            "cython", 1, request_bytes_max=16 * MIB, interpreter={"clock": thread_time})
         self.lines, self.is_filled = 0, False
         self.turns: list[float] = []  # the processor time at the end of each, when a master's frames would leave
         self.ready()

@@ -15,7 +15,7 @@ class Watched(Cell):
     """A cell at the highest level whose replicas take calls of FPL.CHANGES."""
 
     def __init__(self, core: str, replicas: int = 3, **more: Any) -> None:
-        super().__init__(core, replicas, **{"level_stored": LEVEL_MAX, **more})
+        super().__init__(core, replicas, **more)
         self.heard: dict[tuple[int, int], bytes] = {}
         self._changes: dict[int, list[Change]] = {}
 

@@ -82,7 +82,6 @@ class Cell:
         self.told: set[tuple[int, int]] = set()  # (replica, client): drained, or to be read again
         self.deaf: set[int] = set()  # replicas whose clients read nothing
         self.replicas: dict[int, Any] = {}
-        self.knows_levels = False  # the replicas tell each other their levels, so a new cell gets the highest one
 
     def start(self) -> "Cell":
         """Start all replicas."""
@@ -93,15 +92,6 @@ class Cell:
     def ready(self) -> "Cell":
         """Start all replicas, and wait until they have a master and have applied everything."""
         self.start().master()
-        self.settle()
-        return self
-
-    def newest(self) -> "Cell":
-        """Be `ready`, at the highest level of the programs."""
-        self.knows_levels = True
-        master = self.start().master()
-        assert self.replicas[master].raise_level() == []
-        self.until(lambda: all(one.levels().current == one.levels().supported for one in self.replicas.values()))
         self.settle()
         return self
 
@@ -122,9 +112,8 @@ class Cell:
                 begun = replica.highest() > 0, self.replicas[other].highest() > 0
                 self.replicas[other].meet_peer(me, self.disks[me][0], begun[0])
                 replica.meet_peer(other, self.disks[other][0], begun[1])
-            if self.knows_levels:
-                self.replicas[other].meet_level(me, replica.levels().supported)
-                replica.meet_level(other, self.replicas[other].levels().supported)
+            self.replicas[other].meet_level(me, replica.levels().supported)
+            replica.meet_level(other, self.replicas[other].levels().supported)
             for channel in (0, 1):
                 self.replicas[other].open_peer(me, channel)
                 replica.open_peer(other, channel)

@@ -47,7 +47,6 @@ class Owner(Watched):
 
     def __init__(self, core: str, moving: int | None = OWN, replicas: int = 1, **more: Any) -> None:
         super().__init__(core, replicas, **{"lease_us": 60_000, "lease_master_us": 50_000, "beat_us": 5_000} | more)
-        self.knows_levels = True
         self.start()
         self.me = self.master()
         self.until(lambda: all(one.levels().current == one.levels().supported for one in self.replicas.values()))

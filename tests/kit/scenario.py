@@ -5,7 +5,7 @@ Both cores must show the same. FPL_REWRITE=1 writes the visible lines anew; a re
 | command | effect |
 |---|---|
 | `cell 3 window=1 r2.lease_us=300000` | start that many replicas with these settings, and make r1 the master |
-| `cell 3 level=2` | the same at that level, and with disks that have ids, as the next three commands need |
+| `cell 3 disks=1` | the same with disks that have ids, as the next three commands need |
 | `hand-over r1 r2` | the master r1 begins to hand over to r2; how that ends is printed |
 | `members r1 r4=learner r2=removed` | the master r1 begins to give these standings; how that ends is printed |
 | `join r4` | start a replica with a new, empty disk |
@@ -101,14 +101,12 @@ class Stage(Cell):
     """A cell whose clients, frames and rows are written down as they can be seen."""
 
     def __init__(self, core: str, replicas: int, more: dict[str, int], own: dict[int, dict[str, int]]) -> None:
-        level = more.pop("level", 0)
+        has_ids = more.pop("disks", 0)
         super().__init__(core, replicas, **more)
         make = self.make
         self.make = lambda settings: make(settings | {"replicas": replicas})  # the founders, also after others join
-        if level:
-            self.more |= {"level_stored": level, "level_max": level}
+        if has_ids:
             self.disks = {me: (1000 + me, 1) for me in self.ids}
-            self.knows_levels = True
         self.handing: set[int] = set()  # replicas whose hand-over has not ended
         self.changing: dict[int, int] = {}  # by replica that changes the members: the instance of those before
         self.own = own
@@ -405,8 +403,7 @@ def start(core: str, replicas: str, *settings: str) -> Stage:
     stage = Stage(core, int(replicas), more, own)
     stage.start()
     stage.master(1)
-    if stage.knows_levels:
-        stage.until(lambda: all(one.levels().current == one.levels().supported for one in stage.replicas.values()))
+    if stage.disks:
         stage.run(2 * BEAT_US)
     for me, election_us in quick.items():  # only now, or it would be the first master
         stage.stop(me)

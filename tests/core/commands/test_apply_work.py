@@ -10,7 +10,7 @@ from tests.redis_server.types.beside import NAMES, generator
 from fastpaxos_live.disk.recovery import replay
 from fastpaxos_live.reference.commands.dispatch import operation_of
 from fastpaxos_live.spec.formats import FETCH, NACK
-from fastpaxos_live.spec.levels import LEVEL_MAX
+from fastpaxos_live.spec.levels import LEVEL_PIECES
 from fastpaxos_live.testing import request as encoded
 
 LONG = 100_000
@@ -18,9 +18,9 @@ WRITES = 150  # more than a master keeps in memory
 TURN = 4 * LONG
 
 
-def works(core: str, *requests: bytes) -> list[int]:
+def works(core: str, *requests: bytes, **settings: int) -> list[int]:
     """Return by how much the requests raise the count at the master, and at a follower."""
-    cell = Cell(core).start()
+    cell = Cell(core, **settings).start()
     master = cell.master()
     both = master, cell.others(master)[0]
     assert cell.ask(master, b"SETRANGE long %d x" % (LONG - 1)) == b":%d\r\n" % LONG
@@ -36,7 +36,6 @@ def works(core: str, *requests: bytes) -> list[int]:
 @pytest.mark.parametrize("requests", [
     [b"COPY long other"], [b"BITOP NOT other long"], [b"GETEX long EX 100"], [b"SET long short GET"],
     [b"SETRANGE other %d x" % LONG], [b"MULTI", b"RENAME long other", b"BITCOUNT other", b"EXEC"],
-    [b"WATCH long", b"MULTI", b"SET a b", b"EXEC"],
 ])  # fmt: skip
 def test_work_on_a_long_value_counts(requests: list[bytes]) -> None:
     compiled = works("cython", *requests)
@@ -44,18 +43,20 @@ def test_work_on_a_long_value_counts(requests: list[bytes]) -> None:
     assert min(compiled) >= LONG
 
 
-def test_a_series_of_small_changes_counts_a_long_value_once() -> None:
+def test_a_series_of_small_changes_counts_a_long_value_once_in_an_old_log_and_else_not() -> None:
+    """Below LEVEL_PIECES, the state checksum has a hash over all of the value."""
     requests = b"SETBIT long 7 1", b"APPEND long x", b"SETRANGE long 5 x", b"BITFIELD long INCRBY u8 0 1"
-    compiled = works("cython", *requests)
-    assert compiled == works("python", *requests)
+    compiled = works("cython", *requests, level_max=LEVEL_PIECES - 1)
+    assert compiled == works("python", *requests, level_max=LEVEL_PIECES - 1)
     assert all(2 * LONG < work < 3 * LONG for work in compiled)
+    assert works("cython", *requests) == works("python", *requests) < [2 * LONG] * 2
 
 
 @pytest.mark.parametrize("name", NAMES)
 @pytest.mark.parametrize("is_large", [False, pytest.param(True, marks=pytest.mark.long)])
 def test_any_command_counts_the_same_in_both_cores(name: str, is_large: bool) -> None:
     """The count ends turns and asks for snapshots, so a shortcut of one core must count, too."""
-    cells = [Cell(core, 1, level_stored=LEVEL_MAX).start() for core in ("cython", "python")]
+    cells = [Cell(core, 1).start() for core in ("cython", "python")]
     for args in islice(generator(name).requests(Random(300), is_large), 1000 if is_large else 300):
         if operation_of(args):
             for cell in cells:  # in a transaction, no command blocks

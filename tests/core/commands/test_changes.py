@@ -1,4 +1,4 @@
-"""Many small changes of a long value: from level 2 on they count as little as they cost."""
+"""Many small changes of a long value: they count as little as they cost."""
 
 from random import Random
 
@@ -9,12 +9,11 @@ from tests.core.store.probes import T, pair
 from tests.kit.hand import Cell
 from tests.kit.solo import Solo
 
-from fastpaxos_live.spec.errors import ERR_HANDLED
-from fastpaxos_live.spec.levels import LEVEL_PIECES
+from fastpaxos_live.spec.levels import LEVEL_AGGREGATE_COUNT, LEVEL_MAX, LEVEL_PIECES
 from fastpaxos_live.testing import request
 
 
-def single(core: str, level: int, **more: int) -> Cell:
+def single(core: str, level: int = LEVEL_MAX, **more: int) -> Cell:
     cell = Cell(core, 1, level_stored=level, level_max=level, **more).start()
     cell.until(lambda: cell.serving() and cell.replicas[1].levels().current == level)
     return cell
@@ -32,8 +31,7 @@ def executed(cell: Cell, text: str) -> bytes:
     f"| 2000 BITFIELD k SET u1 {FAR} 1 INCRBY u8 0 1, SET other {{n}}",
 ])  # fmt: skip
 def test_they_fit_into_one_transaction(text: str) -> None:
-    assert executed(single("cython", 1), text) == ERR_HANDLED
-    assert executed(single("cython", 2), text).startswith(b"*")
+    assert executed(single("cython"), text).startswith(b"*")
 
 
 @pytest.mark.parametrize("text", [
@@ -44,24 +42,25 @@ def test_they_fit_into_one_transaction(text: str) -> None:
     "9 SETRANGE {n} 8388607 x | 12 " + ", ".join(f"SETBIT {key} 5 1" for key in range(9)),  # each is hashed each time
 ], ids=lambda text: text[:50])  # fmt: skip
 def test_changes_that_do_take_long_are_refused(text: str) -> None:
-    assert executed(single("cython", 2), text).startswith(b"-ERR nothing was done: the request exceeded its budget")
+    assert executed(single("cython"), text).startswith(b"-ERR nothing was done: the request exceeded its budget")
 
 
 def test_a_replay_uses_the_rules_of_each_instance() -> None:
-    cell = single("cython", 1)
-    assert executed(cell, f"{LONG} | 100 SETBIT k {{n}} 1") == ERR_HANDLED
-    cell.more["level_max"] = cell.more["level_stored"] = 2
-    for _ in range(2):
+    """Below LEVEL_AGGREGATE_COUNT this write is logged, and its effect is an error."""
+    cell, write = single("cython", LEVEL_AGGREGATE_COUNT - 1), b"ZUNIONSTORE %b 1 z AGGREGATE COUNT"
+    cell.ask(1, b"ZADD z 5 a")
+    assert cell.ask(1, write % b"early") == b"-ERR syntax error\r\n" and b"early" in cell.log(1)
+    cell.more["level_max"] = cell.more["level_stored"] = LEVEL_MAX
+    for count, key in enumerate((b"first", b"second"), 1):
         cell.stop(1)
         cell.boot(1)
-        cell.until(lambda: cell.serving() and cell.replicas[1].levels().current == 2)
-        assert executed(cell, "| 70 SETBIT k 1000{n} 1").startswith(b"*")
-        assert cell.ask(1, b"BITCOUNT k 0 -2") == b":70\r\n"
+        assert cell.ask(1, write % key) == b":1\r\n"
+        assert cell.ask(1, b"EXISTS early first second") == b":%d\r\n" % count
 
 
-def entries(core: str, level: int, before: str, text: str) -> int:
+def entries(core: str, before: str, text: str) -> int:
     """Return how many log entries these pipelined writes take."""
-    cell, sent = single(core, level), lines(text)
+    cell, sent = single(core), lines(text)
     pipeline(cell, 1, *lines(before), replies=len(lines(before)))
     first = cell.replicas[1].status()["instance_applied"]
     pipeline(cell, 1, *sent, replies=len(sent))
@@ -69,34 +68,32 @@ def entries(core: str, level: int, before: str, text: str) -> int:
 
 
 def test_they_share_log_entries() -> None:
-    assert entries("cython", 1, LONG, "200 SETBIT k {n} 1") == 200
-    assert entries("cython", 2, LONG, "200 SETBIT k {n} 1, SET other v") == 1
-    assert entries("cython", 2, LONG, f"20 DEL k, SETBIT k {FAR} 1") >= 20
+    assert entries("cython", LONG, "200 SETBIT k {n} 1, SET other v") == 1
+    assert entries("cython", LONG, f"20 DEL k, SETBIT k {FAR} 1") >= 20
 
 
 def test_several_long_values_share_log_entries() -> None:
     before, text = f"3 SETBIT {{n}} {FAR} 1", "50 " + ", ".join(f"SETBIT {key} {FAR} 0" for key in range(3))
-    assert entries("cython", LEVEL_PIECES - 1, before, text) >= 50
-    assert entries("cython", LEVEL_PIECES, before, text) == 1
+    assert entries("cython", before, text) == 1
 
 
 @pytest.mark.parametrize("core", ["cython", "python"])
 def test_transactions_that_change_a_long_value_share_log_entries(core: str) -> None:
     before = "1 SETRANGE k 8388607 x"
-    assert entries(core, LEVEL_PIECES, before, "6 MULTI, SETBIT k {n} 1, EXPIRE k 100, EXEC") == 1
-    assert entries(core, LEVEL_PIECES, before, "3 MULTI, SETBIT k {n} 1, GETRANGE k 0 999999, EXEC") == 3
+    assert entries(core, before, "6 MULTI, SETBIT k {n} 1, EXPIRE k 100, EXEC") == 1
+    assert entries(core, before, "3 MULTI, SETBIT k {n} 1, GETRANGE k 0 999999, EXEC") == 3
 
 
 @pytest.mark.parametrize("core", ["cython", "python"])
 def test_results_for_the_same_key_share_log_entries(core: str) -> None:
     before = "1 SADD few 1; 40 SADD large " + " ".join(f"{{n}}.{n}" for n in range(200))
-    assert entries(core, LEVEL_PIECES, before, "20 SINTERSTORE into few large") == 1
-    assert entries(core, LEVEL_PIECES, before, "3 SUNIONSTORE few large, SINTERSTORE into few large") > 1
+    assert entries(core, before, "20 SINTERSTORE into few large") == 1
+    assert entries(core, before, "3 SUNIONSTORE few large, SINTERSTORE into few large") > 1
 
 
 @pytest.mark.parametrize("core", ["cython", "python"])
 def test_a_long_value_that_stays_in_its_place_is_little_work(core: str) -> None:
-    cell = single(core, LEVEL_PIECES)
+    cell = single(core)
     cell.ask(1, b"SETRANGE a 999999 x")
     for text, is_moved in (b"RENAME a b", False), (b"RENAME b cc", True), (b"MOVE cc 1", False):
         before = cell.replicas[1].status()["apply_work"]
@@ -105,7 +102,7 @@ def test_a_long_value_that_stays_in_its_place_is_little_work(core: str) -> None:
 
 
 def test_a_value_that_stays_does_not_count_as_new_memory() -> None:
-    cell, sent = single("cython", LEVEL_PIECES, memory_bytes_max=200 << 20), lines(f"200 SETBIT k {FAR} 0")
+    cell, sent = single("cython", memory_bytes_max=200 << 20), lines(f"200 SETBIT k {FAR} 0")
     pipeline(cell, 1, *lines(LONG), replies=1)
     first = cell.replicas[1].status()["instance_applied"]
     pipeline(cell, 1, *sent, replies=len(sent))
@@ -130,7 +127,7 @@ def test_a_read_counts_by_its_part(text: str) -> None:
     ("SADD k {members}", "SINTERCARD 1 k LIMIT 1", "SINTERCARD 2 k k"),
 ])  # fmt: skip
 def test_a_search_ends_the_turn_only_if_it_goes_far(core: str, fill: str, early: str, late: str) -> None:
-    solo, answered = Solo(core, level_stored=LEVEL_PIECES, level_max=LEVEL_PIECES), []
+    solo, answered = Solo(core), []
     assert solo.ask(fill.format(members=" ".join(map(str, range(5000))))).startswith(b":")
     for text in early, late:
         solo.replica.feed_client(1, request(*text.encode().split()) * 20)
@@ -152,7 +149,7 @@ def test_a_long_value_that_has_gone_leaves_nothing_in_the_sum(core: str) -> None
 
 def test_both_cores_make_the_same_entries() -> None:
     text = "12 SETBIT k 1 1, APPEND k x, BITFIELD k INCRBY u8 0 1, SETRANGE j 999999 x, DEL j"
-    assert entries("cython", 2, "1 SETRANGE k 1048575 x", text) == entries("python", 2, "1 SETRANGE k 1048575 x", text)
+    assert entries("cython", "1 SETRANGE k 1048575 x", text) == entries("python", "1 SETRANGE k 1048575 x", text)
 
 
 @pytest.mark.parametrize("level", [2, LEVEL_PIECES])

@@ -11,7 +11,6 @@ from tests.kit.hand import Cell
 
 from fastpaxos_live.reference.replica.admission import ERR_COST
 from fastpaxos_live.spec.commands import COMMANDS
-from fastpaxos_live.spec.errors import ERR_HANDLED
 from fastpaxos_live.testing import request
 
 LONG = "1 SETRANGE k 8388607 x"
@@ -31,6 +30,7 @@ ACCEPTED = [
     "| 65536 INCRBYFLOAT f 1.5e-05",
     "| 4 KEYS *", "| 64 SCAN 0 MATCH user:*", "| 1024 RANDOMKEY",
 ]  # fmt: skip
+NO_COPIES = "; 1 FPL.STOPCHANGES"  # with this command a transaction can't run on the copies, so its bound decides
 REFUSED = [
     f"| 50 DEL k, SETBIT k {FAR} 1",
     f"| 50 FLUSHDB, SETRANGE k {FAR // 8} x",
@@ -82,24 +82,18 @@ def test_ordinary_transactions_are_executed(core: str, text: str) -> None:
 @BOTH_IN_THE_LONG_RUN
 @pytest.mark.parametrize("text", REFUSED, ids=lambda text: text[:60])
 def test_a_transaction_that_would_take_too_long_stays_out_of_the_log(core: str, text: str) -> None:
-    assert executed(core, text) == (ERR_COST, 0)
+    assert executed(core, text + NO_COPIES) == (ERR_COST, 0)
 
 
 def test_the_refusal_comes_through_a_follower(core: str) -> None:
-    assert executed(core, REFUSED[0], 3) == (ERR_COST, 0)
+    assert executed(core, REFUSED[0] + NO_COPIES, 3) == (ERR_COST, 0)
 
 
 def test_earlier_writes_of_the_client_count(core: str) -> None:
-    assert executed(core, f"{LONG} | 1 SET x 1; 300 BITCOUNT k") == (ERR_COST, 0)
+    assert executed(core, f"{LONG} | 1 SET x 1; 300 BITCOUNT k{NO_COPIES}") == (ERR_COST, 0)
     cell = Cell(core, 1).start()
     talk(cell, cell.master(), LONG[2:])
     assert b"*301\r\n" in pipeline(cell, 1, *lines("1 DEL k; 1 MULTI; 1 SET x 1; 300 BITCOUNT k; 1 EXEC"), replies=304)
-
-
-@pytest.mark.parametrize(("before", "most"), [(LONG, 64), (MIDDLE, 4096)])
-def test_the_documented_number_of_changes_of_a_long_value(before: str, most: int) -> None:
-    assert executed("cython", f"{before} | {most} SETBIT k 5 1")[0].startswith(b"*")
-    assert executed("cython", f"{before} | {most + 1} SETBIT k 5 1")[0] == ERR_HANDLED
 
 
 def test_a_repetition_in_a_session_gets_its_first_reply(core: str) -> None:
@@ -109,7 +103,7 @@ def test_a_repetition_in_a_session_gets_its_first_reply(core: str) -> None:
     [first] = talk(cell, 1, f"FPL.SESSION {session} 1 {multiop}")
     talk(cell, 1, LONG[2:])
     assert talk(cell, 1, f"FPL.SESSION {session} 1 {multiop}") == [first]
-    assert cell.ask(1, f"FPL.SESSION {session} 2 {multiop}".encode()) == ERR_COST
+    assert b"exceeded its budget" in cell.ask(1, f"FPL.SESSION {session} 2 {multiop}".encode())
 
 
 def test_keys_count_that_are_no_arguments() -> None:

@@ -6,7 +6,6 @@ import pytest
 from tests.kit.solo import Solo
 from tests.redis_server.types.hyperloglog import CORRUPT, HEAD
 
-from fastpaxos_live.spec.levels import LEVEL_MAX
 from fastpaxos_live.testing import request
 
 ONES = HEAD + b"\x83\x83\x81\x00\x83\x80\x87\x87\x84\x00\x87\x01" * 100 + (0x4000 + 16384 - 3200 - 1).to_bytes(2)
@@ -23,7 +22,7 @@ DIVIDED_OTHERWISE += [
     ("value", "count"), [(b"", 2000), (ONES, 1200), *((value, 3) for value in DIVIDED_OTHERWISE + CORRUPT)],
     ids=lambda value: str(value)[-12:])
 def test_one_element_changes_a_sparse_value_as_two_equal_ones_do(fresh_seed, value, count):
-    solo, random, replies = Solo("cython", level_stored=LEVEL_MAX), Random(fresh_seed), []
+    solo, random, replies = Solo("cython"), Random(fresh_seed), []
     elements = [random.randbytes(6) for _ in range(count)]
     for key, times in ((b"once", 1), (b"twice", 2)):
         steps = [request(b"SET", key, value)] * bool(value)
@@ -34,7 +33,7 @@ def test_one_element_changes_a_sparse_value_as_two_equal_ones_do(fresh_seed, val
 
 
 def test_a_count_is_known_only_for_as_long_as_the_value_stays():
-    solo, counts = Solo("cython", level_stored=LEVEL_MAX), []
+    solo, counts = Solo("cython"), []
     for change in ("PFADD p a", "PFADD p b", "PFDEBUG TODENSE p", "PFADD p c", "SETRANGE p 100 AAA", "DEL p"):
         solo.ask(change)
         counts.append(solo.ask("PFCOUNT p none"))

@@ -94,7 +94,7 @@ def test_idle_entries_of_a_backlog_are_claimed_in_several_requests() -> None:
 @pytest.mark.parametrize("core", CORES)
 def test_a_cell_of_level_2_refuses_them(core: str) -> None:
     cell = Guarded(core, level=2, level_max=2)
-    client = cell.connect(cell.place("follower"))
+    client = cell.connect(cell.serving)
     assert [line for line in LATER if client.ask(line) != ERR_LEVEL] == []
     assert client.ask("ZUNION 1 k AGGREGATE COUNT") == b"-ERR syntax error\r\n"
     assert client.ask("GEOSEARCH k BYPOLYGON 3 0 0 1 0 1 1") == b"-ERR syntax error\r\n"

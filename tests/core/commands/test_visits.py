@@ -74,7 +74,7 @@ def test_the_options_of_a_search_do_not_count_before_there_are_polygons(kind: st
 def test_the_work_of_a_write_grows_with_its_members_and_is_the_same_in_both_cores(line: str) -> None:
     works = set()
     for core in "cython", "python":
-        cell = Cell(core, 1, level_stored=LEVEL_MAX).start()
+        cell = Cell(core, 1).start()
         talk(cell, cell.master(), "ZADD z " + " ".join(f"{n} m{n}" for n in range(50)), line)
         works.add(cell.replicas[1].status()["apply_work"])
     assert len(works) == 1 and 50 * HANDLED_CHANGE < works.pop() < 50 * 5 * HANDLED_CHANGE

@@ -18,7 +18,7 @@ QUICK_US = 15_000  # of an election
 
 
 def start(core, replicas=3, rate=RATE):
-    cell = Cell(core, replicas, long_frame_bytes=UNIT, patience_us=TIMEOUT_US, write_timeout_us=60_000_000).newest()
+    cell = Cell(core, replicas, long_frame_bytes=UNIT, patience_us=TIMEOUT_US, write_timeout_us=60_000_000).ready()
     master = cell.master()
     cell.slow = {(master, other): rate for other in cell.others(master)} if rate else {}
     cell.replies[master] = b""
@@ -140,7 +140,7 @@ def test_a_long_write_may_take_longer(core):
 
 @pytest.mark.long(but=1)
 def test_a_huge_entry_that_waits_for_the_disk_keeps_out_no_other(core):
-    cell = Cell(core, value_bytes_max=128 << 20).newest()
+    cell = Cell(core, value_bytes_max=128 << 20).ready()
     master = cell.master()
     late = cell.others(master)[0]
     cell.held, cell.replies[master] = {late}, b""
@@ -152,7 +152,7 @@ def test_a_huge_entry_that_waits_for_the_disk_keeps_out_no_other(core):
 
 @pytest.mark.long(but=1)
 def test_the_largest_entry_keeps_no_heartbeat_out_of_a_channel(core):
-    cell = Cell(core, value_bytes_max=128 << 20).newest()
+    cell = Cell(core, value_bytes_max=128 << 20).ready()
     master = cell.master()
     replica = cell.replicas[master]
     replica.feed_client(CLIENT, request(b"SET", b"k", bytes(70 << 20)))
@@ -178,7 +178,7 @@ class SlowReads:
 
 
 def lagging(core):
-    cell = Cell(core, 5, long_frame_bytes=UNIT, fetch_bytes=UNIT).newest()
+    cell = Cell(core, 5, long_frame_bytes=UNIT, fetch_bytes=UNIT).ready()
     master = cell.master()
     late = cell.others(master)[0]
     cell.stop(late)
@@ -239,7 +239,7 @@ def test_a_candidate_has_time_for_promises_that_carry_a_long_entry(core, replica
 
 
 def test_a_candidate_names_its_number_only_once_its_promise_is_durable(core):
-    cell = Cell(core, long_frame_bytes=UNIT, patience_us=TIMEOUT_US).newest()
+    cell = Cell(core, long_frame_bytes=UNIT, patience_us=TIMEOUT_US).ready()
     master = cell.master()
     cell.held = {*cell.others(master)}
     cell.stop(master)

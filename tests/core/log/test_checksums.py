@@ -5,7 +5,7 @@ from pathlib import Path
 from random import Random
 
 import pytest
-from tests.core.log.test_levels import Leveled, upgraded
+from tests.core.log.test_levels import Leveled
 from tests.core.store.probes import pair
 from tests.kit.hand import CELL_ID, CLIENT, LEASE_US, config
 from xxhash import xxh3_64_intdigest, xxh64_intdigest
@@ -135,13 +135,16 @@ def test_xxh3_needs_its_level(core):
 
 
 def test_entries_keep_their_checksums_in_catch_up_takeover_and_replay(core):
-    cell, master = upgraded(core)
+    cell = Leveled(core, [LEVEL_XXH3 - 1] * 3).ready()  # for entries with XXH64
+    master = cell.master()
     late, other = cell.others(master)
+    assert cell.ask(master, b"SET k v") == OK
     cell.isolate(late)
     assert cell.ask(master, b"SET a 1") == OK
     assert {value_hash(one) for one in batches(sent.frame for sent in cell.wire)} == {HASH_XXH64}
-    assert cell.replicas[master].raise_level() == []
-    cell.until(lambda: cell.replicas[master].levels().current == LEVEL_MAX)
+    cell.restart(LEVEL_MAX)
+    master = cell.master(master, other)
+    [other] = set(cell.others(master)) - {late}
     assert cell.ask(master, b"SET b 2") == OK
     cell.cut.add((other, master))  # the next entry stays open
     cell.feed_client(master, b"SET c 3")

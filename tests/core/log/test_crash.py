@@ -16,7 +16,7 @@ def after_power_loss(core: str, replicas: int = 3) -> tuple[Cell, list[int], int
     """Return a stopped cell, the honest disks with its last write, the disk that has lost that, and the others."""
     cell = Cell(core, replicas)
     cell.disks = {me: (100 + me, 1) for me in cell.ids}
-    master = cell.newest().master()
+    master = cell.ready().master()
     lagging, (liar, *honest) = cell.others(master)[: (replicas - 1) // 2], cell.others(master)[(replicas - 1) // 2 :]
     for me in lagging:
         cell.isolate(me)
@@ -111,7 +111,7 @@ def test_three_of_four_overlap_in_two_and_need_not_wait(core):
 
 @pytest.mark.parametrize("has_caught_up", [True, False])
 def test_a_failover_waits_only_until_a_rebooted_follower_has_caught_up(core, has_caught_up):
-    cell = Cell(core).newest()
+    cell = Cell(core).ready()
     master, follower = cell.master(), cell.place("follower")
     cell.stop(follower)
     assert cell.ask(master, b"SET k v") == b"+OK\r\n"

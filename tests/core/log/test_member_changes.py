@@ -16,7 +16,6 @@ from fastpaxos_live.codec.frames import (
 )
 from fastpaxos_live.spec import formats as F
 from fastpaxos_live.spec.formats import LEARNER, REMOVED, RETURNING, VOTER
-from fastpaxos_live.spec.levels import LEVEL_MEMBERS
 from fastpaxos_live.spec.limits import REPLICAS_MAX
 
 OK = b"+OK\r\n"
@@ -26,8 +25,8 @@ GIVE_UP_US = 2 * LEASE_US
 class Changing(Cell):
     """A cell of the first replicas, which any id can join; replica 1 is its master."""
 
-    def __init__(self, core: str, first: int = 3, level: int = LEVEL_MEMBERS) -> None:
-        super().__init__(core, REPLICAS_MAX, level_stored=level, level_max=level)
+    def __init__(self, core: str, first: int = 3) -> None:
+        super().__init__(core, REPLICAS_MAX)
         self.make = lambda settings: load_core(core).Replica(settings | {"replicas": first})
         self.own = {me: {"election_us": 1 if me == 1 else 200_000} for me in self.ids}
         for me in range(1, first + 1):
@@ -312,9 +311,8 @@ def test_a_managed_cell_admits_a_new_disk_and_ignores_its_configuration(cell: Ch
     assert members_decode(members)[2:] == [Member(3, VOTER, 2, 2003, b""), Member(4, LEARNER, 1, 0, b"")]
 
 
-def test_refusals(cell: Changing, core: str) -> None:
+def test_refusals(cell: Changing) -> None:
     master = cell.replicas[1]
-    assert Changing(core, 1, level=1).begin({2: LEARNER}) == F.CHANGE_LEVEL
     assert cell.begin({4: LEARNER}, at=2) == F.CHANGE_NOT_MASTER
     assert cell.begin({1: LEARNER}) == F.CHANGE_OWN
     assert cell.begin({2: RETURNING}) == F.CHANGE_STALE

@@ -13,7 +13,6 @@ from fastpaxos_live.codec.frames import (
     value_encode,
 )
 from fastpaxos_live.spec.formats import ACCEPT, LEARN, MEMBERS, MemberRecord, packing
-from fastpaxos_live.spec.levels import LEVEL_FOUNDING
 from fastpaxos_live.spec.limits import GROUP_ALIGN, MEMBER_TEXT_BYTES_MAX
 
 RECORD = packing(MemberRecord)
@@ -113,9 +112,9 @@ def test_a_cell_names_no_disk_before_all_replicas_are_there(core: str) -> None:
     for me in (1, 2):
         cell.boot(me)
     write(cell, cell.master(), b"key")
-    assert not any(sent.frame.type == ACCEPT and sent.frame.payload[28] == MEMBERS for sent in cell.wire)
+    assert not any(member.disk_id for member in members_decode(cell.replicas[cell.master()].members()))
     cell.boot(3)
-    cell.until(lambda: any(sent.frame.type == ACCEPT and sent.frame.payload[28] == MEMBERS for sent in cell.wire))
+    cell.until(lambda: all(member.disk_id for member in members_decode(cell.replicas[3].members())))
 
 
 def test_a_new_disk_is_not_admitted_with_nothing_however_short_the_log_is(cell: Cell) -> None:
@@ -132,7 +131,7 @@ def test_a_new_disk_is_not_admitted_with_nothing_however_short_the_log_is(cell: 
 
 
 def test_a_cell_keeps_the_founding_of_its_first_master(core: str) -> None:
-    cell = with_disk_ids(Cell(core, level_stored=LEVEL_FOUNDING, level_max=LEVEL_FOUNDING))
+    cell = with_disk_ids(Cell(core))
     cell.own = {me: {"founding": 500 + me} for me in cell.ids}
     first = cell.start().master()
     write(cell, first, b"key")

@@ -11,7 +11,7 @@ QUICK_US = 15_000  # of an election: the cell takes a step for each message and 
 
 
 def start(core, **settings):
-    cell = Cell(core, **settings).newest()
+    cell = Cell(core, **settings).ready()
     cell.run(200_000)
     return cell, cell.master()
 
@@ -105,14 +105,6 @@ def test_the_token_of_a_process_says_nothing_of_the_one_before(core):
         cell.replicas[id]._note_death(master, 0)
     cell.run(LEASE_MASTER_US - 100_000)
     assert cell.serving() == [master] and not cell.sent(GONE)
-
-
-def test_a_cell_of_level_2_waits_for_the_lease(core):
-    cell, master = start(core, level_max=2)
-    die(cell, master)
-    for id in cell.replicas:
-        cell.replicas[id]._note_death(master, 0)
-    assert pause_us(cell) > LEASE_MASTER_US and not cell.sent(GONE)
 
 
 def test_only_the_token_of_the_newest_hello_counts_and_only_once():

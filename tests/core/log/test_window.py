@@ -54,10 +54,10 @@ class Delayed(Cell):
         return [self.answers.popleft() - at for at in sent]
 
 
-def delayed(core, round_trip_us, is_newest=False, **more):
+def delayed(core, round_trip_us, **more):
     cell = Delayed(core, **more)
     cell.delays = dict.fromkeys(cell.ids, round_trip_us // 2)
-    master = (cell.newest() if is_newest else cell.start()).master()
+    master = cell.ready().master()
     for _ in range(600):  # two heartbeats, with steps that are short enough to measure them
         cell.step(STEP_US)
     return cell, master
@@ -71,9 +71,8 @@ def test_over_a_distance_a_write_waits_for_one_round_trip(core, window, round_tr
     assert len({sent.frame.instance for sent in cell.sent(ACCEPT)}) <= PACED_ENTRIES * 300 * STEP_US / 20_000 + 2
 
 
-@pytest.mark.parametrize("is_newest", [True, False])
-def test_a_near_majority_takes_entries_at_the_shortest_interval_if_they_keep_their_order(core, is_newest):
-    cell, master = delayed(core, 0, is_newest, window=0)
+def test_a_near_majority_takes_entries_at_the_shortest_interval(core):
+    cell, master = delayed(core, 0, window=0)
     near, far = cell.others(master)
     cell.delays[far] = 10_000
     cell.held = {near}
@@ -81,7 +80,7 @@ def test_a_near_majority_takes_entries_at_the_shortest_interval_if_they_keep_the
     for _ in range(20):
         cell.feed_client(master, b"SET k v")
         cell.step(STEP_US)
-    assert cell.replicas[master].highest() == before + (20 * STEP_US // PACE_US_MIN if is_newest else 1)
+    assert cell.replicas[master].highest() == before + 20 * STEP_US // PACE_US_MIN
 
 
 def test_a_paced_batch_needs_no_other_event_to_leave(core):
@@ -132,7 +131,7 @@ def entries_of(cell, master, count):
 def test_entries_leave_during_a_sync_unless_a_script_has_just_waited(core):
     cell = SlowDisks(core, window=0)
     cell.delays = dict.fromkeys(cell.ids, 2000)
-    master = cell.newest().master()
+    master = cell.ready().master()
     for _ in range(600):
         cell.step(STEP_US)
     cell.steps = 1
@@ -154,7 +153,7 @@ def test_entries_leave_during_a_sync_unless_a_script_has_just_waited(core):
 
 @pytest.mark.parametrize(("window", "flying"), [(0, WINDOW_MAX), (2, 2)])
 def test_a_full_batch_leaves_at_once_unless_the_window_is_fixed(core, window, flying):
-    cell, master = delayed(core, 0, True, window=window)
+    cell, master = delayed(core, 0, window=window)
     cell.replicas[master].limit_batches(1 << 20, window, 1)
     cell.held = set(cell.ids)
     before = cell.replicas[master].highest()
@@ -167,7 +166,7 @@ def test_a_full_batch_leaves_at_once_unless_the_window_is_fixed(core, window, fl
 @pytest.mark.long(but=1)
 def test_a_burst_of_large_writes_does_not_depose_the_master_of_a_thin_link(core):
     cell = Cell(core, window=0)
-    master = cell.newest().master()
+    master = cell.ready().master()
     for _ in range(600):
         cell.step(STEP_US)
     epoch, count = cell.replicas[master].status()["epoch"], 24

@@ -294,9 +294,8 @@ def test_a_value_whose_client_waits_no_longer_counts(core: str) -> None:
 
 
 @pytest.mark.parametrize("change", [
-    request(b"SETBIT", b"large", b"0", b"1"), request(b"SETRANGE", b"large", b"0", b"x"),
     request(b"BITOP", b"NOT", b"other", b"large"), request(b"COPY", b"large", b"other", b"REPLACE"),
-], ids=["SETBIT", "SETRANGE", "BITOP", "COPY"])  # fmt: skip
+], ids=["BITOP", "COPY"])  # fmt: skip
 def test_one_batch_does_not_change_a_large_value_many_times(cell: Cell, change: bytes) -> None:
     """Each change takes as long as the value is, although the requests and replies are short."""
     me = cell.master()
@@ -342,19 +341,6 @@ def test_replies_of_many_clients_behind_their_writes_have_a_bound_together(core:
         assert sum(map(len, now.values())) <= BATCH_REPLIES_MAX + 4 * MIB
         replies = {client: replies[client] + now[client] for client in clients}
     assert set(replies.values()) == {b"+OK\r\n$%d\r\n%b\r\n" % (len(said), said)}
-
-
-def test_appends_to_a_long_value_are_spread_over_several_values(core: str) -> None:
-    """Each one reads the whole value for its checksum, and an apply can't be stopped half-way."""
-    cell = made(core)
-    me = cell.master()
-    send(cell, me, request(b"SETRANGE", b"k", b"%d" % (MIB - 200), b"x"))
-    answers(cell, me, b":%d\r\n" % (MIB - 199))
-    cell.settle()
-    send(cell, me, request(b"APPEND", b"k", b"x") * 100)
-    answers(cell, me, b"".join(b":%d\r\n" % size for size in range(MIB - 198, MIB - 98)))
-    counts = [value_header(sent.frame.payload).operations for sent in cell.sent(ACCEPT)]
-    assert sum(counts) == 100 * 2 and max(counts) <= BATCH_REPLIES_MAX // MIB + 1
 
 
 # --- space for replies
@@ -486,7 +472,8 @@ def test_an_append_ends_at_the_bound_of_the_replica_that_took_it(core: str) -> N
     most = me * MIB
     send(cell, me, request(b"SET", b"k", b"x" * (most - 1)) + request(b"APPEND", b"k", b"y"))
     send(cell, me, request(b"APPEND", b"k", b"z") + request(b"STRLEN", b"k"))
-    too_long = b"-ERR string exceeds maximum allowed size (proto-max-bulk-len)\r\n"
+    too_long = b"-ERR string exceeds maximum allowed size (proto-max-bulk-len); use several keys, or raise [limits] "
+    too_long += b"value_bytes_max\r\n"
     answers(cell, me, b"+OK\r\n:%d\r\n" % most + too_long + b":%d\r\n" % most)
     cell.settle()
     assert len({cell.replicas[id].status()["state_sum"] for id in cell.ids}) == 1

@@ -19,7 +19,7 @@ REQUESTS = {
 def test_a_batch_takes_that_many_requests(core, kind, where):
     found = {}
     for limit in (0, 1, 4):
-        cell = Cell(core, redirect=2, batch_requests=limit).newest()
+        cell = Cell(core, redirect=2, batch_requests=limit).ready()
         me = cell.master() if where == "master" else cell.others(cell.master())[0]
         together(cell, me, [SCRIPT, "SET n 0"])  # the first run stores its source
         found[limit] = together(cell, me, REQUESTS[kind] * 12)
@@ -28,13 +28,13 @@ def test_a_batch_takes_that_many_requests(core, kind, where):
 
 
 def test_scripts_and_writes_count_together(core):
-    cell = Cell(core, batch_requests=3).newest()
+    cell = Cell(core, batch_requests=3).ready()
     together(cell, cell.master(), [SCRIPT])
     assert together(cell, cell.master(), ["INCR n", SCRIPT] * 6)[1] == 4
 
 
 def test_the_limit_changes_while_the_cell_serves(core):
-    cell = Cell(core).newest()
+    cell = Cell(core).ready()
     master = cell.replicas[cell.master()]
     for limit, entries in (2, 5), (0, 1):
         master.limit_batches(1 << 20, 0, limit)
@@ -43,7 +43,7 @@ def test_the_limit_changes_while_the_cell_serves(core):
 
 def test_the_request_of_a_session_counts_once(core):
     for limit, entries in (1, 6), (3, 2):
-        cell = Cell(core, batch_requests=limit).newest()
+        cell = Cell(core, batch_requests=limit).ready()
         sessions = [together(cell, cell.master(), ["FPL.SESSION OPEN"])[0].split()[1].decode() for _ in range(6)]
         lines = [f"FPL.SESSION {session} 1 FPL.MULTIOP THEN 2 INCR n THEN 2 INCR n" for session in sessions]
         assert together(cell, cell.master(), lines)[1] == entries and cell.get(cell.master(), b"n") == b"12"

@@ -10,7 +10,6 @@ from fastpaxos_live.codec.frames import frame_encode
 from fastpaxos_live.codec.reply import array, bulk
 from fastpaxos_live.spec import handover_codes
 from fastpaxos_live.spec.formats import ACCEPT, LEARN, STREAM_DATA, STREAM_REPLIES
-from fastpaxos_live.spec.levels import LEVEL_MAX
 from fastpaxos_live.spec.limits import PAUSE_NONE, PAUSE_WRITE, REPLIES_BYTES_MAX
 from fastpaxos_live.spec.types.blocking import (
     ERR_UNBLOCKED,
@@ -34,16 +33,11 @@ class Queues(Cell):
     """A cell with a connection for each waiter."""
 
     def __init__(self, core: str, **more: object) -> None:
-        super().__init__(core, level_stored=LEVEL_MAX, **more)
+        super().__init__(core, **more)
         self.heard: dict[int, bytes] = {}  # by connection
         self.at: dict[int, int] = {}  # the replica of each
         self.lagging = 0  # a replica that gets replies, but no log entries
         self.stalled = 0  # one that gets heartbeats, too
-
-    def ready(self) -> "Queues":
-        super().ready()
-        self.until(lambda: all(replica.levels().current == LEVEL_MAX for replica in self.replicas.values()))
-        return self
 
     def passed(self, sender: int, receiver: int, channel: int, data: bytes) -> bytes:
         if receiver == self.stalled:

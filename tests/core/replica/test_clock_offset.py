@@ -8,6 +8,7 @@ from tests.kit.scenario import start
 from fastpaxos_live.codec.times import shifted_chunk
 from fastpaxos_live.spec.cluster import PHASE_LOADING
 from fastpaxos_live.spec.formats import SNAPSHOT_MORE
+from fastpaxos_live.spec.levels import LEVEL_LAG, LEVEL_MAX
 from fastpaxos_live.spec.limits import FAR_MS
 from fastpaxos_live.testing import request
 
@@ -74,17 +75,15 @@ def test_a_move_has_one_pair_of_offsets(core):
     assert not source.state.is_exporting
 
 
-def test_an_offset_needs_its_level_and_bounds(core):
-    cell = Owner(core, None, level_max=3, level_stored=3)
-    shift(cell, DAY_MS)
-    assert cell.replica.cell_clock().offset_ms == 0
+def test_an_offset_has_bounds(core):
+    cell = Owner(core, None)
     with pytest.raises(ValueError, match="no clock offset"):
         cell.replica.propose_offset(FAR_MS)
 
 
 def test_a_master_that_only_inherits_the_new_offset_keeps_a_lock(core):
     """Its clock begins before it applies that entry."""
-    cell = start(core, "3", "level=4", "r2.election_us=1000", "r3.election_us=5000000")
+    cell = start(core, "3", "disks=1", "r2.election_us=1000", "r3.election_us=5000000")
     cell.request("a", 1, "SET lock 1 EX 600")
     for id in 2, 3:  # as their hosts do
         assert cell.replicas[id].copy_clock(cell.wall_ms(1), cell.now_us)
@@ -102,7 +101,7 @@ def test_a_master_that_only_inherits_the_new_offset_keeps_a_lock(core):
 
 
 def test_a_successor_with_a_fast_clock_shortens_no_time_to_live(core):
-    cell = start(core, "3", "level=4")
+    cell = start(core, "3", "disks=1")
     cell.request("a", 1, "SET lock 1 PX 60000")
     assert cell.replicas[2].copy_clock(cell.wall_ms(1), cell.now_us)
     cell.do_clock("r2", "+800ms")
@@ -114,7 +113,7 @@ def test_a_successor_with_a_fast_clock_shortens_no_time_to_live(core):
 
 @pytest.mark.parametrize("slow", [1, 2])
 def test_an_election_that_served_nobody_hides_no_lag(core, slow):
-    cell = start(core, "3", "level=4")
+    cell = start(core, "3", "disks=1")
     for _ in range(2):  # so that all have stored the level as chosen
         cell.request("a", 1, "SET k v")
     cell.do_stop("r1", "r2", "r3")
@@ -129,14 +128,14 @@ def test_an_election_that_served_nobody_hides_no_lag(core, slow):
     assert cell.replicas[cell.master(1, 2)].status()["clock_refused_ms"] == pytest.approx(DAY_MS, abs=10_000)
 
 
-def restart_with_lag(core, level=6):
+def restart_with_lag(core, level=LEVEL_MAX):
     """Return a cell that was down for a day, and its master. The clock of r2 has missed that day, and r3 stays down."""
-    cell = start(core, "3", f"level={level}")
+    cell = start(core, "3", "disks=1", f"level_max={level}")
     for line in "SET old 1 EX 1000000", "XADD s 1 f 1", "XGROUP CREATE s g 0", "XREADGROUP GROUP g c STREAMS s >":
         cell.request("a", 1, line)
     cell.do_stop("r1", "r2", "r3")
     cell.ahead_ms[1] = cell.ahead_ms[3] = DAY_MS
-    cell.more |= {"level_max": 6, "level_stored": 0}
+    cell.more["level_max"] = LEVEL_MAX
     return cell, elect(cell, 1, 2)
 
 
@@ -175,11 +174,8 @@ def test_a_master_with_a_copy_of_the_last_clock_loses_no_time(core):
 
 
 def test_an_epoch_that_began_below_the_level_logs_its_lag_before_the_next_write(core):
-    cell, master = restart_with_lag(core, level=5)
-    assert cell.replicas[master].status()["clock_lag_ms"] == 0
+    cell, master = restart_with_lag(core, level=LEVEL_LAG - 1)  # its first epoch comes before the rise
     cell.do_start("r3")
-    cell.until(lambda: not cell.replicas[master].raise_level())
-    cell.until(lambda: cell.replicas[master].levels().current == 6)
     cell.request("b", master, "SET lock 1 EX 600")
     cell.do_stop("r1", "r2", "r3")
     cell.request("c", elect(cell, 1, 3), "EXISTS lock")
@@ -187,7 +183,7 @@ def test_an_epoch_that_began_below_the_level_logs_its_lag_before_the_next_write(
 
 
 def test_a_snapshot_under_way_lacks_the_lag_of_a_later_epoch(core):
-    cell = start(core, "3", "level=6")
+    cell = start(core, "3", "disks=1")
     other = cell.replicas[2]
     cell.replicas[1].propose_offset(1)
     cell.until(lambda: other.cell_clock().offset_ms)
@@ -215,7 +211,7 @@ def test_the_next_offset_ends_the_lag(core):
 
 
 def test_the_time_goes_on_from_an_entry_that_a_lagging_master_takes_over(core):
-    cell = start(core, "3", "level=6")
+    cell = start(core, "3", "disks=1")
     cell.request("a", 1, "SET k v")
     cell.run(2_000_000)
     cell.do_lose("ACK")
@@ -242,7 +238,7 @@ def test_a_write_or_a_reply_with_the_time_ends_the_right_to_catch_up(core, line,
 
 
 def test_only_a_master_advances_its_clock(core):
-    cell = start(core, "3", "level=4")
+    cell = start(core, "3", "disks=1")
     cell.request("a", 1, "SET lock 1 EX 600")
     for id, found in (2, "a: 1"), (1, "a: 0"):
         assert cell.replicas[id].advance_clock(DAY_MS) == (id == 1)

@@ -17,7 +17,7 @@ def heard(cell, name="a"):
 
 def with_open_requests(core, at, requests, *settings):
     """Return a cell whose disks hang, and the connection that has sent these requests."""
-    cell = start(core, "3", "level=4", *settings)
+    cell = start(core, "3", "disks=1", *settings)
     cell.do_hold("r1", "r2", "r3")
     cell.request("a", at, f"{requests} &")
     cell.do_run("10ms")
@@ -69,7 +69,7 @@ def test_the_rest_of_a_pipeline_with_writes_is_refused(core, at, rest):
 @PLACES
 @pytest.mark.parametrize("how", ["killed", "stopped"])
 def test_a_waiter_behind_a_write_is_refused(core, at, how):
-    cell = start(core, "3", "level=4")
+    cell = start(core, "3", "disks=1")
     cell.request("a", at, "INCR n; BLPOP jobs 0; PING &")
     cell.do_run("20ms")
     cell.replicas[at].cut_client(cell.clients["a"][1]) if how == "killed" else cell.replicas[at].refuse_requests()
@@ -79,7 +79,7 @@ def test_a_waiter_behind_a_write_is_refused(core, at, how):
 
 
 def test_errors_replace_the_replies_that_no_lease_covers(core):
-    cell = start(core, "3", "level=4", "quorum_reads=1")
+    cell = start(core, "3", "disks=1", "quorum_reads=1")
     cell.do_cut("r1")
     cell.request("a", 1, "GET n; INCR n &")
     cell.request("b", 1, "GET n &")
@@ -89,7 +89,7 @@ def test_errors_replace_the_replies_that_no_lease_covers(core):
 
 
 def test_a_read_waits_for_its_lease_check_no_longer_than_a_write_for_its_commit(core):
-    cell = start(core, "3", "level=4", "quorum_reads=1", "write_timeout_us=50000")
+    cell = start(core, "3", "disks=1", "quorum_reads=1", "write_timeout_us=50000")
     cell.do_cut("r1")
     cell.request("a", 1, "GET n &")
     cell.do_run("100ms")
@@ -130,7 +130,7 @@ def test_a_dismissal_ends_with_its_cause(core):
 
 
 def test_clients_that_have_begun_nothing_go_at_once(core):
-    cell = start(core, "3", "level=4")
+    cell = start(core, "3", "disks=1")
     cell.request("idle", 2, "INCR n")
     cell.request("blocked", 2, "BLPOP jobs 0 &")
     cell.request("listening", 2, "PING")
@@ -150,7 +150,7 @@ def test_clients_that_have_begun_nothing_go_at_once(core):
 
 
 def test_a_write_that_never_left_gets_no_error_in_place_of_the_dismissal(core):
-    cell = start(core, "3", "level=4", "window=1", "write_timeout_us=10000000")
+    cell = start(core, "3", "disks=1", "window=1", "write_timeout_us=10000000")
     cell.do_cut("r1")
     cell.request("sent", 1, "INCR n &")
     cell.request("a", 1, "INCR n &")

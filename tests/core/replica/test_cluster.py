@@ -281,13 +281,6 @@ def test_malformed_steps_are_not_proposed(core):
     assert cell.state.steps == 1
 
 
-def test_a_cell_at_level_2_takes_no_step(core):
-    cell = Owner(core, None, level_max=2, level_stored=2)
-    cell.replica._propose_steps(steps_encode(cell.state, [Step(STEP_MAP, map_with(THEIRS))]))
-    assert cell.say("SET {m} 1", "GET {m}") == ["OK", "1"]
-    assert (cell.state.steps, cell.replica.cluster_map()) == (0, b"")
-
-
 # --- restores
 def test_a_restored_cell_serves_no_keys_until_a_step_says_so(core):
     cell = Owner(core, THEIRS)

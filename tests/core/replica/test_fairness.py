@@ -25,7 +25,7 @@ class Crowd(Cell):
     def __init__(self, core, **settings):
         super().__init__(core, redirect=2, **settings)
         self.clients, self.asked, self.answered = {}, Counter(), Counter()
-        self.newest()
+        self.ready()
 
     def join(self, where, make, depth):
         client, me = 10 + len(self.clients), self.place(where)

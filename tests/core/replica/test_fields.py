@@ -71,6 +71,7 @@ def test_a_script_sees_fields_expire_in_its_own_time(core):
 
 
 def test_a_lower_level_refuses_the_commands_also_in_a_script(core):
+    """These stand for the commands of a future level: none is above the lowest level that serves."""
     cell = Watched(core, 1, level_stored=LEVEL_FIELDS - 1, level_max=LEVEL_FIELDS - 1)
     cell.start().master()
     cell.until(lambda: cell.replicas[1].levels().current == LEVEL_FIELDS - 1)

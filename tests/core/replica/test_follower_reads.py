@@ -3,25 +3,19 @@
 import pytest
 from tests.kit.hand import BEAT_US, CLIENT, LEASE_MASTER_US, LEASE_US, STEP_US, Cell
 
-from fastpaxos_live.spec.formats import ACCEPT, BORROW, HEARTBEAT, LEND, STREAM_DATA
-from fastpaxos_live.spec.levels import LEVEL_MAX
+from fastpaxos_live.spec.formats import ACCEPT, HEARTBEAT, LEND, STREAM_DATA
 
 MASTER, HOLDER, OTHER = 1, 2, 3
 WAIT_US = LEASE_MASTER_US // 2
 OK, OLD, NEW = b"+OK\r\n", b"$3\r\nold\r\n", b"$3\r\nnew\r\n"
 
 
-def started(core: str, off: tuple[int, ...] = (), level: int = LEVEL_MAX) -> Cell:
+def started(core: str, off: tuple[int, ...] = ()) -> Cell:
     cell = Cell(core)
     for me in cell.ids:
         cell.own[me] = {"election_us": 1 if me == MASTER else 3_000_000, "sub_leases": me not in off}
     cell.start()
     assert cell.master() == MASTER
-    if level > 1:
-        for me in cell.ids:
-            for other in cell.others(me):
-                cell.replicas[me].meet_level(other, level)
-        assert cell.replicas[MASTER].raise_level() == []
     assert cell.ask(MASTER, b"SET key old") == OK
     cell.run(2 * BEAT_US)
     cell.settle()
@@ -166,13 +160,6 @@ def test_both_ends_need_the_setting(core: str, off: tuple[int, ...], holders: li
     cell = started(core, off)
     assert cell.replicas[MASTER].status()["holders"] == holders
     assert cell.ask(HOLDER, b"GET key") == OLD and answered(cell) == 0
-
-
-def test_level_1_has_no_such_frames(core: str) -> None:
-    cell = started(core, level=1)
-    cell.run(2 * BEAT_US)
-    assert cell.ask(HOLDER, b"GET key") == OLD
-    assert cell.sent(HEARTBEAT) and not cell.sent(BORROW) and not cell.sent(LEND)
 
 
 @pytest.mark.parametrize("is_cut_off, most_us", [(False, 20 * STEP_US), (True, LEASE_US + BEAT_US)])

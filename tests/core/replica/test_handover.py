@@ -7,17 +7,17 @@ from tests.kit.hand import BEAT_US, CELL_ID, CLIENT, LEASE_US, STEP_US
 from fastpaxos_live.codec.frames import frame_encode
 from fastpaxos_live.spec import handover_codes as H
 from fastpaxos_live.spec.formats import HEARTBEAT_ACK, PAUSE, PREVOTE, RELEASE, STREAM_WATCHES
+from fastpaxos_live.spec.levels import LEVEL_MAX
 from fastpaxos_live.spec.limits import HANDOVER_DOUBLINGS, HANDOVER_LEASES
 
 LIMIT_US = HANDOVER_LEASES * LEASE_US + 2 * BEAT_US
 
 
-def started(core, replicas=3, level=2, **settings):
+def started(core, replicas=3, **settings):
     """Return a cell, its master, and two of the others."""
-    cell = Leveled(core, [level] * replicas, replicas)
+    cell = Leveled(core, [LEVEL_MAX] * replicas, replicas)
     cell.more = settings
     cell.ready()
-    cell.until(lambda: all(replica.levels().current == level for replica in cell.replicas.values()))
     cell.run(2 * BEAT_US)
     cell.settle()
     return cell, cell.master(), *cell.others(cell.master())[:2]
@@ -131,11 +131,6 @@ def test_refusals_name_their_cause(core):
     cell.run(LEASE_US + 2 * BEAT_US)
     assert replica.hand_over(late) == replica.hand_over(0) == H.HAND_LAGS
     assert not cell.sent(PAUSE)
-
-
-def test_level_1_has_none(core):
-    cell, master, *_ = started(core, level=1)
-    assert cell.replicas[master].hand_over(0) == H.HAND_LEVEL
 
 
 @pytest.mark.parametrize("trouble", ["silent", "disk", "stopping", "restarted", "aborted", "no answer"])

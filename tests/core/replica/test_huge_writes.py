@@ -3,7 +3,6 @@
 from tests.kit.solo import Solo
 
 from fastpaxos_live.spec.errors import ERR_HUGE
-from fastpaxos_live.spec.levels import LEVEL_MAX
 from fastpaxos_live.testing import request
 
 MIB = 1 << 20
@@ -11,7 +10,7 @@ FILL = b"local v = string.rep('x', 2^18) for i = 1, tonumber(ARGV[1]) do redis.p
 
 
 def test_only_what_needs_too_many_copies_is_refused(core):
-    solo = Solo(core, level_stored=LEVEL_MAX)
+    solo = Solo(core)
     solo.replica.limit_used(solo.replica.memory()["used"] + 7 * MIB)
     half = request(b"SET", b"k", bytes(MIB // 2))
     for sent in (

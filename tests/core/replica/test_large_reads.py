@@ -8,7 +8,6 @@ from tests.kit.solo import WALL_MS, Solo
 from tests.redis_server.witness import redis_server
 
 from fastpaxos_live.spec.errors import ADVICE_PAGES, ERR_LONG_READ, ERR_REPLY, ERR_SKIPPED, ERR_VISITED
-from fastpaxos_live.spec.levels import LEVEL_MAX
 from fastpaxos_live.spec.operations import (
     CHANGED_MAX,
     COST_CHANGE,
@@ -34,7 +33,7 @@ def cost(visits, size):
 
 
 def filled(core, command, words=lambda name: (name,), count=COUNT, **settings):
-    solo = Solo(core, level_stored=LEVEL_MAX, **settings)
+    solo = Solo(core, **settings)
     for first in range(0, count, STEP):
         added = (word for name in names(first, first + STEP) for word in words(name))
         assert solo.send(request(command, b"k", *added))[:1] == b":"
@@ -88,7 +87,7 @@ def test_no_reply_is_longer_than_the_limit_however_much_time_there_is():
 
 @pytest.mark.long
 def test_the_consumers_of_a_large_group_are_listed():
-    solo, count = Solo("cython", level_stored=LEVEL_MAX), 260_000
+    solo, count = Solo("cython"), 260_000
     solo.ask("XGROUP CREATE k g $ MKSTREAM")
     for first in range(0, count, 100):
         creations = (request(b"XGROUP", b"CREATECONSUMER", b"k", b"g", name) for name in names(first, first + 100))
@@ -157,7 +156,7 @@ def _comparable(line, reply):
 def test_a_read_equals_that_of_redis_up_to_the_limit(tmp_path, kind):
     (usual, adding, reads), most = LIKE_REDIS[kind], VISITED_MAX + STEP
     budget = cost(most, NAME_BYTES * most) if usual == VISITED_MAX else 120_000_000  # the rows of streams are longer
-    solo = Solo("cython", level_stored=LEVEL_MAX, step_cost_max=budget // 2)
+    solo = Solo("cython", step_cost_max=budget // 2)
 
     def writes(first, end):
         for at in range(first, end, 250):
@@ -185,7 +184,7 @@ def test_a_read_equals_that_of_redis_up_to_the_limit(tmp_path, kind):
 
 @pytest.mark.long
 def test_pending_entries_are_not_searched_beyond_the_limit():
-    solo = Solo("cython", level_stored=LEVEL_MAX, step_cost_max=10**10)
+    solo = Solo("cython", step_cost_max=10**10)
     solo.ask("XGROUP CREATE k g $ MKSTREAM")
     add = b"for n = 1, ARGV[1] do redis.call('XADD', 'k', '*', 'f', 1) end "
     read = b"redis.call('XREADGROUP', 'GROUP', 'g', 'c', 'STREAMS', 'k', '>') return 1"
@@ -205,7 +204,7 @@ def test_both_cores_choose_the_same_members_in_the_same_order(adding, read, memb
     """The compiled one looks them up in the order of their ranks."""
     command, _, each = adding.partition(" k ")
     filling = f"{command} k " + " ".join(map(each.format, range(members)))
-    solos = [Solo(core, level_stored=LEVEL_MAX, level_max=LEVEL_MAX) for core in ("cython", "python")]
+    solos = [Solo(core) for core in ("cython", "python")]
     for line in filling, *map(read.format, (0, 1, -1, 2, 4, -7, 700, 1499, 1500, -4000)):
         compiled, reference = (solo.ask(line) for solo in solos)
         assert compiled == reference and compiled[:1] != b"-", line[:40]

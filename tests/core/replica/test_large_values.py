@@ -1,10 +1,9 @@
-"""From LEVEL_LARGE_VALUES on, the settings may allow strings and values of hashes of up to 128 MiB."""
+"""The settings may allow strings and values of hashes of up to 128 MiB."""
 
 import pytest
 from tests.kit.solo import WALL_MS, Solo
 
 from fastpaxos_live.spec.errors import ADVICE_PAGES, ERR_NOT_LARGE, ERR_REPLY, ERR_SCRIPT_WRITES, ERR_VALUE
-from fastpaxos_live.spec.levels import LEVEL_LARGE_VALUES, LEVEL_MAX
 from fastpaxos_live.spec.limits import LARGE_VALUE_BYTES_MAX, LARGE_WORDS_MAX, REQUEST_SLACK
 from fastpaxos_live.testing import request
 
@@ -14,10 +13,10 @@ TOO_LONG = ERR_REPLY[:-2] + ADVICE_PAGES
 CORES = pytest.mark.parametrize("core", ["cython", pytest.param("python", marks=pytest.mark.long)])
 
 
-def solo_with(core: str, most: int = LARGE_VALUE_BYTES_MAX, level: int = LEVEL_MAX) -> Solo:
+def solo_with(core: str, most: int = LARGE_VALUE_BYTES_MAX) -> Solo:
     """Return a replica as the configuration makes it for large values."""
     sizes = {"value_bytes_max": most, "request_bytes_max": most + REQUEST_SLACK}
-    return Solo(core, level_stored=level, level_max=level, step_cost_max=2 * 10**9 // 6, **sizes)
+    return Solo(core, step_cost_max=2 * 10**9 // 6, **sizes)
 
 
 def bulk(value: bytes) -> bytes:
@@ -131,10 +130,10 @@ def test_the_names_of_large_values_can_be_listed(core: str) -> None:
 
 
 @CORES
-def test_a_lower_level_keeps_its_limits_also_for_short_requests(core: str) -> None:
-    solo = solo_with(core, level=LEVEL_LARGE_VALUES - 1)
+def test_a_lower_setting_is_a_limit_also_for_short_requests(core: str) -> None:
+    solo = solo_with(core, 32 * MIB)
     reply = solo.send(request(b"SET", b"k", b"v" * (32 * MIB + 1)))
-    assert reply.startswith(b"-ERR request too large: at most 33554432 bytes") and b"upgrade finish" in reply
+    assert reply.startswith(b"-ERR request too large: at most 33554432 bytes")
     assert solo.ask(f"SETRANGE k {32 * MIB - 1} x") == b":%d\r\n" % (32 * MIB)
     assert solo.ask("APPEND k x") == solo.ask(f"SETRANGE k {32 * MIB} x") == ERR_VALUE
     assert solo.ask(f"SETBIT k {8 * 32 * MIB} 1")[:1] == b"-"

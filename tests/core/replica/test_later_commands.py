@@ -1,4 +1,8 @@
-"""A command of a later level, on both cores: refused below it, and never sent to a program that lacks it."""
+"""A command of a later level: refused below it, and never sent to a program that lacks it.
+
+No command is above LEVEL_MIN, so one of level 2 stands for those of a future level. Only the reference core can be made
+to serve at level 1 while it knows level 2.
+"""
 
 from typing import Any
 
@@ -19,16 +23,10 @@ ARRIVALS = [(1, OP_DEL, True), (1, OP_DELIFEQ, False), (2, OP_DELIFEQ, True)]
 
 
 class Leveled(Cell):
-    """A cell whose handshakes tell the levels, and whose directories record them unless the disk is held."""
+    """A cell whose directories record the levels unless the disk is held."""
 
     def __init__(self, core: str, replicas: int = 3, **more: Any) -> None:
         super().__init__(core, replicas, **{"redirect": FORWARD, "level_stored": 1, **more})
-
-    def boot(self, me: int) -> None:
-        super().boot(me)
-        for other in self.replicas.keys() - {me}:
-            self.replicas[me].meet_level(other, self.replicas[other].levels().supported)
-            self.replicas[other].meet_level(me, self.replicas[me].levels().supported)
 
     def step(self, us: int = STEP_US) -> None:
         super().step(us)
@@ -58,9 +56,21 @@ def old_cell(core: str) -> Leveled:
 
 
 @pytest.fixture
-def cell(core: str) -> Leveled:
+def lenient(monkeypatch: pytest.MonkeyPatch) -> str:
+    """Return the name of a core that serves at each level."""
+    monkeypatch.setattr("fastpaxos_live.reference.log.levels.LEVEL_MIN", 1)
+    return "python"
+
+
+@pytest.fixture
+def me(cell: Leveled, where: str) -> int:
+    return cell.place(where)
+
+
+@pytest.fixture
+def cell(lenient: str) -> Leveled:
     """Return a cell of level 1 whose replicas all run the new program."""
-    cell = old_cell(core)
+    cell = old_cell(lenient)
     cell.upgrade(*cell.others(cell.master()), cell.master())
     return cell
 
@@ -82,7 +92,11 @@ def refuses_each_form(cell: Cell, me: int) -> None:
     assert talk(cell, me, f"FPL.SESSION {session} 1 INCR n") == ["1"]
 
 
-@pytest.mark.long(but=2)
+def test_a_program_refuses_what_it_lacks(core: str) -> None:
+    cell = old_cell(core)
+    refuses_each_form(cell, cell.master())
+
+
 def test_it_is_refused_before_the_log_until_the_level_rises(cell: Leveled, me: int) -> None:
     assert b"`fastpaxos-live upgrade finish`" in ERR_LEVEL
     refuses_each_form(cell, me)
@@ -91,25 +105,25 @@ def test_it_is_refused_before_the_log_until_the_level_rises(cell: Leveled, me: i
     agree(cell)
 
 
-@pytest.mark.long(but=2)
 def test_a_refusal_keeps_its_place_in_a_pipeline(cell: Leveled, me: int) -> None:
     sent = [request(*line.split()) for line in (b"SET a 1", b"DELIFEQ a 1", b"INCR a")]
     assert pipeline(cell, me, *sent, replies=3) == b"+OK\r\n" + ERR_LEVEL + b":2\r\n"
 
 
-def test_it_is_never_forwarded_to_an_older_program(core: str) -> None:
-    cell = old_cell(core)
+def test_it_is_never_forwarded_to_an_older_program(lenient: str) -> None:
+    cell = old_cell(lenient)
     follower = cell.place("follower")
     cell.upgrade(follower)
-    refuses_each_form(cell, follower)
+    assert cell.ask(follower, b"DELIFEQ k v") == ERR_LEVEL
+    assert talk(cell, follower, "MULTI", "DELIFEQ k v", "EXEC", "GET k")[2:] == ["-EXECABORT", "v"]
     delifeq = op_encode(OP_DELIFEQ, 0, 0, [(b"k", b"v")])
     forwarded = b"".join(sent.frame.payload for sent in cell.sent(STREAM_DATA))
-    assert b"INCR" in forwarded and b"DELIFEQ" not in forwarded and delifeq not in forwarded
+    assert b"GET" in forwarded and b"DELIFEQ" not in forwarded and delifeq not in forwarded
 
 
-def test_it_waits_while_the_program_of_the_master_is_unknown(core: str) -> None:
+def test_it_waits_while_the_program_of_the_master_is_unknown(lenient: str) -> None:
     """A request in the outbox would leave as soon as the channel opens, whichever program is at its end."""
-    cell = old_cell(core)
+    cell = old_cell(lenient)
     master, follower = cell.master(), cell.place("follower")
     cell.upgrade(follower)
     replica = cell.replicas[follower]
@@ -142,11 +156,6 @@ def test_the_first_requests_of_a_new_cell_wait_for_its_rise(core: str) -> None:
     cell = Leveled(core).start()
     for me in cell.ids:
         cell.feed_client(me, b"DELIFEQ k v")
-    master = cell.master()
-    cell.held |= set(cell.ids)
-    cell.run(20_000)
-    assert cell.replicas[master].levels().current == 1 and not any(cell.replies.values())
-    cell.held.clear()
     cell.until(lambda: all(cell.replies.values()))
     assert set(cell.replies.values()) == {b":0\r\n"}
 

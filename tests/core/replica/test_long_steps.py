@@ -17,17 +17,11 @@ OTHER = 6
 STALL_US = max(STALL_US_MIN, STALL_LEASES * LEASE_US)
 
 
-def start(core, level=3, **more):
-    settings = {"busy_us_max": BUSY_US, "step_cost_max": 300_000, "level_stored": level, "level_max": level} | more
+def start(core, **more):
+    settings = {"busy_us_max": BUSY_US, "step_cost_max": 300_000} | more
     cell = Cell(core, redirect=FORWARD, **settings)
     cell.disks = {me: (100 + me, 1) for me in cell.ids}
-    cell.start()
-    for me in cell.ids:
-        for other in cell.others(me):
-            cell.replicas[me].meet_level(other, level)
-    cell.until(lambda: cell.serving() and all(one.levels().current == level for one in cell.replicas.values()))
-    cell.settle()
-    return cell
+    return cell.ready()
 
 
 def count(cell, master):
@@ -224,13 +218,13 @@ def test_the_clock_ends_a_transaction_without_a_script(core):
     assert talk(cell, master, "EXISTS n") == ["0"]
 
 
-@pytest.mark.parametrize("level", [2, 3])
-def test_a_busy_machine_gives_a_script_a_long_step_and_no_refusal(core, level):
+@pytest.mark.parametrize("busy_us", [0, 5_000_000])
+def test_a_busy_machine_gives_a_script_a_long_step_and_no_refusal(core, busy_us):
     ticks = iter([0, 1])
     clocks = {"clock": lambda: 1, "wall": lambda: next(ticks, 1) + 1}
-    cell = start(core, level, interpreter=clocks, step_cost_max=100_000_000)
+    cell = start(core, interpreter=clocks, step_cost_max=100_000_000, busy_us_max=busy_us)
     assert cell.ask(cell.master(), b'EVAL "for i = 1, 1e5 do end return 1" 0') == b":1\r\n"
-    assert count(cell, cell.master()) == level - 2
+    assert count(cell, cell.master()) == bool(busy_us)
 
 
 def test_a_busy_machine_does_not_refuse_a_library(core):
@@ -250,11 +244,11 @@ def test_the_libraries_of_a_request_share_one_long_step(core):
         assert pipeline(cell, cell.master(), restore, replies=1).startswith(reply)
 
 
-@pytest.mark.parametrize("level", [2, 3])
-def test_a_function_runs_although_its_libraries_take_longer_than_an_ordinary_step(core, level):
+@pytest.mark.parametrize("busy_us", [0, 5_000_000])
+def test_a_function_runs_although_its_libraries_take_longer_than_an_ordinary_step(core, busy_us):
     ticks = iter(range(1, 1 << 30))
     interpreter = {"clock": lambda: next(ticks) / 1000}
-    cell = start(core, level, interpreter=interpreter, step_cost_max=100_000_000, busy_us_max=5_000_000)
+    cell = start(core, interpreter=interpreter, step_cost_max=100_000_000, busy_us_max=busy_us)
     master = cell.master()
     source = b"#!lua name=a%d\nfor i = 1, 1e5 do end redis.register_function('f%d', function() return 7 end)"
     for number in range(60):
@@ -278,9 +272,9 @@ def test_the_clock_is_seen_while_the_keys_of_one_command_are_copied(core, within
     assert len(looks) >= 8  # one for each millisecond that the copies count
 
 
-def test_a_cell_of_level_2_has_none(core):
-    cell = start(core, 2)
-    assert b"From level 3 on" in cell.ask(cell.master(), LONG)
+def test_a_low_setting_allows_none(core):
+    cell = start(core, busy_us_max=0)
+    assert b"busy_ms_max allows more" in cell.ask(cell.master(), LONG)
     assert not cell.sent(BUSY) and talk(cell, cell.master(), "EXISTS list") == ["0"]
 
 
@@ -293,7 +287,7 @@ def test_an_announcement_beyond_any_limit_ends_the_connection(core):
 
 def test_the_libraries_that_a_transaction_must_run_again_take_none_of_its_budget(core):
     ticks = iter(range(1, 1 << 30))
-    cell = start(core, 2, interpreter={"clock": lambda: next(ticks) / 1000}, step_cost_max=20_000_000)
+    cell = start(core, interpreter={"clock": lambda: next(ticks) / 1000}, busy_us_max=0, step_cost_max=20_000_000)
     master = cell.master()
     source = b"#!lua name=a%d\nfor i = 1, 1e5 do end "
     source += b"redis.register_function('f%d', function() for i = 1, 5e3 do end end)"

@@ -6,7 +6,7 @@ from tests.kit.hand import CELL_ID, Cell
 
 from fastpaxos_live.codec.frames import frame_encode
 from fastpaxos_live.codec.ops import op_encode, op_multiop
-from fastpaxos_live.spec.formats import STREAM_DATA, STREAM_REPLIES
+from fastpaxos_live.spec.formats import STREAM_DATA, STREAM_RECORD_BYTES, STREAM_REPLIES
 from fastpaxos_live.spec.numbering import NUMBERS
 from fastpaxos_live.spec.operations import MULTIOP_PLAIN, OP_INCRBY
 from fastpaxos_live.testing import request
@@ -17,7 +17,7 @@ RELEASED = (ROOT / "tests/releases/data/11d03f4/commands.txt").read_text().split
 
 @pytest.fixture
 def cell(core: str) -> Cell:
-    return Cell(core, redirect=2, level_max=1).ready()
+    return Cell(core, redirect=2).ready()
 
 
 def test_the_released_numbers_stay_and_no_other_command_has_one_of_them() -> None:
@@ -25,28 +25,19 @@ def test_the_released_numbers_stay_and_no_other_command_has_one_of_them() -> Non
     assert [NUMBERS[name] for name in RELEASED] == list(range(len(RELEASED)))
 
 
-def test_from_level_2_on_a_number_has_two_bytes(core: str) -> None:
-    cell = Cell(core, redirect=2, level_stored=2, level_max=2).ready()
-    cell.until(lambda: all(replica.levels().current == 2 for replica in cell.replicas.values()))
+def test_a_number_has_two_bytes(cell: Cell) -> None:
     for line in (b"MULTI", b"DELIFEQ k v", b"SET k v", b"DECRBY k 1", b"EXEC"):
         cell.ask(cell.place("follower"), line)
     [sent] = cell.sent(STREAM_DATA)
     numbers = [NUMBERS["delifeq"], 0, RELEASED.index("set"), 0, RELEASED.index("decrby"), 0]
-    assert sent.frame.payload.endswith(bytes(numbers) + b"\r\n")
+    assert sent.frame.payload[:-STREAM_RECORD_BYTES].endswith(bytes(numbers) + b"\r\n")
     assert cell.replicas[cell.master()].counts()["failed"] == {"decrby": 1}
-
-
-def test_a_follower_sends_the_released_numbers(cell: Cell) -> None:
-    follower = cell.place("follower")
-    for line in (b"MULTI", b"APPEND k v", b"SET k v", b"UNLINK k", b"EXEC"):
-        cell.ask(follower, line)
-    [sent] = cell.sent(STREAM_DATA)
-    assert sent.frame.payload.endswith(bytes(map(RELEASED.index, ("append", "set", "unlink"))) + b"\r\n")
 
 
 @pytest.mark.long(but=4)
 @pytest.mark.parametrize("number", [bytes([RELEASED.index("decrby")]), b"\xfe", b"\xff", b"\x11\x01", b"\xff\xff"])
 def test_a_master_counts_an_error_only_under_a_number_that_it_knows(cell: Cell, number: bytes) -> None:
+    """The frame is that of a follower of 0.7.0 that lags at level 1: unmarked, without a login, with short numbers."""
     failed = {"decrby": 1} if number == bytes([RELEASED.index("decrby")]) else {}
     master, follower = cell.master(), cell.place("follower")
     cell.ask(master, b"SET k text")

@@ -1,4 +1,4 @@
-"""Long forwarded requests, which travel in parts from level 2 on, on both cores."""
+"""Long forwarded requests, which travel in parts, on both cores."""
 
 from collections import defaultdict
 
@@ -7,8 +7,8 @@ from tests.core.replica.test_transactions import FORWARD, agree
 from tests.kit.hand import CELL_ID, Cell, frames_of
 
 from fastpaxos_live.codec.frames import frame_encode
-from fastpaxos_live.reference.replica.replies import CUT_OFF, ERR_NOT_DONE, ERR_UNKNOWN
-from fastpaxos_live.spec.formats import STREAM_DATA
+from fastpaxos_live.reference.replica.replies import CUT_OFF, ERR_UNKNOWN
+from fastpaxos_live.spec.formats import STREAM_DATA, STREAM_RECORD_BYTES
 from fastpaxos_live.spec.limits import REPLIES_BYTES_MAX as PART
 from fastpaxos_live.testing import request
 
@@ -20,10 +20,10 @@ OK = b"+OK\r\n"
 class Forwarding(Cell):
     """A cell with several clients at one follower."""
 
-    def __init__(self, core: str, level: int = 2) -> None:
-        super().__init__(core, redirect=FORWARD, level_stored=level, level_max=level)
+    def __init__(self, core: str) -> None:
+        super().__init__(core, redirect=FORWARD)
         self.heard: dict[int, bytes] = defaultdict(bytes)
-        self.ready().until(lambda: all(replica.levels().current == level for replica in self.replicas.values()))
+        self.ready()
         self.target, self.origin = self.master(), self.place("follower")
         for client in range(10, 15):
             self.replicas[self.origin].open_client(client)
@@ -47,19 +47,18 @@ def cell(core: str) -> Forwarding:
     return Forwarding(core)
 
 
-@pytest.mark.parametrize(("level", "steps"), [(1, range(8, 12)), (2, range(4))])
-def test_a_short_request_does_not_wait_for_a_long_one(core: str, level: int, steps: range) -> None:
-    cell = Forwarding(core, level)
+def test_a_short_request_does_not_wait_for_a_long_one(core: str) -> None:
+    cell = Forwarding(core)
     cell.slow[cell.origin, cell.target] = PART + 1000
     cell.send(10, request(b"SET", b"k", VALUE))
     cell.step()
     cell.send(11, request(b"GET", b"other"))
     began = cell.now_us
     cell.until(lambda: cell.heard[11])
-    assert (cell.now_us - began) // 1000 in steps
+    assert (cell.now_us - began) // 1000 < 4
     cell.until(lambda: cell.heard[10])
     assert (cell.heard[10], cell.get(cell.target, b"k")) == (OK, VALUE)
-    assert bool(cell.parts()) == (level == 2)
+    assert cell.parts()
 
 
 def test_one_stream_at_a_time_has_parts_at_the_master_and_shorter_ones_take_turns_with_it(cell: Forwarding) -> None:
@@ -70,7 +69,8 @@ def test_one_stream_at_a_time_has_parts_at_the_master_and_shorter_ones_take_turn
     cell.until(lambda: len(cell.heard) == 4)
     assert list(cell.heard.items()) == [(13, OK), (10, OK), (11, OK), (12, OK)]
     order = [client for sent in cell.sent(STREAM_DATA) if (client := sent.frame.extra & 0xFF) != 13]
-    assert order == sorted(order) and max(len(sent.frame.payload) for sent in cell.sent(STREAM_DATA)) == PART
+    assert order == sorted(order)
+    assert PART <= max(len(sent.frame.payload) for sent in cell.sent(STREAM_DATA)) <= PART + STREAM_RECORD_BYTES
     agree(cell)
 
 
@@ -82,11 +82,11 @@ def test_a_pipeline_whose_last_frame_is_shorter_than_its_count(cell: Forwarding,
     cell.copies[STREAM_DATA] = 2
     cell.send(10, short, request(b"SET", b"k", value))
     cell.until(lambda: cell.heard[10].endswith(OK))
-    assert len(cell.sent(STREAM_DATA)[-1].frame.payload) == (rest or PART)
+    assert len(cell.sent(STREAM_DATA)[-1].frame.payload) == (rest or PART) + STREAM_RECORD_BYTES
     assert (cell.get(cell.target, b"n"), cell.get(cell.target, b"k")) == (b"50", value)
 
 
-def test_requests_whose_last_frame_has_not_left_were_not_executed(cell: Forwarding) -> None:
+def test_requests_whose_last_frame_has_not_left_are_sent_again_and_run_once(cell: Forwarding) -> None:
     before = cell.memory()
     cell.send(10, request(b"INCR", b"n"), request(b"SET", b"k", VALUE[: 3 * PART]))
     cell.until(lambda: cell.parts() == 2)
@@ -94,11 +94,8 @@ def test_requests_whose_last_frame_has_not_left_were_not_executed(cell: Forwardi
     for act in ("close_peer", "open_peer"):
         getattr(cell.replicas[cell.origin], act)(cell.target, 1)
         getattr(cell.replicas[cell.target], act)(cell.origin, 1)
-    cell.until(lambda: cell.heard[10])
-    assert cell.heard.pop(10) == ERR_NOT_DONE[CUT_OFF] * 2
     assert cell.memory() < before + PART
-    cell.send(10, request(b"SET", b"k", VALUE), request(b"INCR", b"n"))
-    cell.until(lambda: cell.heard[10] == OK + b":1\r\n")
+    cell.until(lambda: cell.heard[10] == b":1\r\n" + OK)
 
 
 def test_a_client_that_leaves_frees_the_master_and_the_channel(cell: Forwarding) -> None:

@@ -10,8 +10,7 @@ from tests.kit.hand import CLIENT, Cell
 from tests.kit.solo import Solo
 
 from fastpaxos_live._core import bytes_handled
-from fastpaxos_live.spec.formats import STREAM_DATA, STREAM_REPLIES
-from fastpaxos_live.spec.levels import LEVEL_ECHOES
+from fastpaxos_live.spec.formats import STREAM_DATA
 from fastpaxos_live.spec.limits import PAUSE_ALL, PAUSE_NONE
 from fastpaxos_live.testing import request
 
@@ -25,7 +24,7 @@ CALLS = (
 
 
 def new_cell(core):
-    cell = Cell(core, value_bytes_max=16 * MIB, batch_bytes=MIB).newest()
+    cell = Cell(core, value_bytes_max=16 * MIB, batch_bytes=MIB).ready()
     for replica in cell.replicas.values():
         replica.answer_locally(lambda: 1000 * cell.now_us, True)
     return cell
@@ -117,16 +116,6 @@ def test_a_lost_echo_is_no_unknown_outcome(core):
     cell.replicas[cell.me].close_peer(cell.old, 1)
     cell.run(5000)
     assert cell.replies[cell.me] == b":1\r\n+PONG\r\n" and not cell.is_closed()
-
-
-def test_no_echo_is_sent_below_its_level(core):
-    cell = Cell(core).ready()
-    me = cell.place("follower")
-    assert cell.replicas[me].levels().current < LEVEL_ECHOES
-    cell.lose = {STREAM_REPLIES}
-    cell.feed_client(me, b"SET a 1", b"PING", b"SET b 1")
-    cell.run(20_000)
-    assert [cell.replicas[cell.master()].get(key) for key in (b"a", b"b")] == [b"1", None]
 
 
 def test_time_shares_the_entry_and_never_goes_back(cell, me):

@@ -4,10 +4,10 @@ import pytest
 from tests.kit import CORES
 from tests.kit.scenario import play
 
-from fastpaxos_live.spec.levels import LEVEL_PRIMARY_ORDER
+from fastpaxos_live.spec.levels import LEVEL_MAX, LEVEL_PRIMARY_ORDER
 
 THREE_DEATHS = """
-$ cell 3 level={level} window=4 r2.election_us=1000 r3.election_us=5000000
+$ cell 3 disks=1 level_max={level} window=4 r2.election_us=1000 r3.election_us=5000000
 
 Only r1 accepts its instances i and i + 1.
 
@@ -54,18 +54,18 @@ def effects(core, level, where, text=THREE_DEATHS):
 
 @pytest.mark.parametrize("core", CORES)
 def test_a_write_has_no_effect_without_the_one_before_it(core):
-    assert effects(core, LEVEL_PRIMARY_ORDER, "r2") == [0, 0, 0]
+    assert effects(core, LEVEL_MAX, "r2") == [0, 0, 0]
 
 
 @pytest.mark.parametrize("core", CORES)
 def test_a_multiop_of_an_earlier_epoch_has_no_effect(core):
     text = THREE_DEATHS.replace("SET old 2", "FPL.MULTIOP THEN 3 SET old 2")
-    assert effects(core, LEVEL_PRIMARY_ORDER, "r2", text) == [0, 0, 0]
+    assert effects(core, LEVEL_MAX, "r2", text) == [0, 0, 0]
 
 
 @pytest.mark.parametrize("core", CORES)
 def test_a_follower_sends_both_writes_again(core):
-    assert effects(core, LEVEL_PRIMARY_ORDER, "r3") == [1, 1, 0]
+    assert effects(core, LEVEL_MAX, "r3") == [1, 1, 0]
 
 
 @pytest.mark.parametrize("core", CORES)

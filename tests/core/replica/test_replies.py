@@ -33,8 +33,10 @@ def test_a_reply_that_is_lost_with_the_lease_is_not_replaced_by_the_next_one(cor
     cell.down.clear()
     cell.run(50)
     told = before + cell[first].drain_client(0)
-    assert told.startswith(b"-UNKNOWN ")
-    assert cell[first].is_closing(0)
+    assert told == b"$7\r\nvalue-a\r\n"  # once, from the new master
+    cell[first].feed_client(0, request(b"GET", b"b"))
+    cell.run(50)
+    assert cell[first].drain_client(0) == b"$7\r\nvalue-b\r\n"
 
 
 def test_a_stream_that_ends_with_something_owed_ends_its_client(core: str) -> None:
@@ -59,16 +61,14 @@ def test_a_stream_that_ends_with_something_owed_ends_its_client(core: str) -> No
         assert told + cell.reply(first, 0) == bulk(b"value-a") + bulk(b"value-b")
 
 
-def test_a_request_for_an_old_master_is_ended_by_the_new_one(core: str) -> None:
+def test_a_request_for_an_old_master_is_answered_by_the_new_one(core: str) -> None:
     cell, master, first, second = started(core)
     cell.down.add(master)
     cell[first].feed_client(0, request(b"SET", b"a", b"1"))
-    cell[second].feed_client(0, request(b"GET", b"a"))
-    new = cell.master()
+    cell[second].feed_client(0, request(b"GET", b"b"))
+    cell.master()
     cell.run(60)  # one heartbeat, so that the other one follows
-    for id in (first, second):
-        assert cell[id].drain_client(0).startswith(b"-UNKNOWN the master changed"), id == new
-        assert cell[id].is_closing(0)
+    assert [cell[id].drain_client(0) for id in (first, second)] == [b"+OK\r\n", b"$7\r\nvalue-b\r\n"]
 
 
 def test_a_read_behind_a_write_in_flight_is_not_answered_from_a_stale_state(core: str) -> None:
@@ -131,6 +131,7 @@ def test_what_found_the_channel_full_was_not_done(core: str) -> None:
     cell.stuck.clear()
     cell.cut.add((first, master, 1))  # bytes already in the channel are lost, too
     cell[first].close_peer(master, 1)
+    cell.run(100)  # the master goes on, so its log will never show what became of them
     told = {conn: cell[first].drain_client(conn) for conn in clients}
     assert {reply.split()[0] for reply in told.values()} == {b"-UNKNOWN", b"-TRYAGAIN"}
     for conn, reply in told.items():

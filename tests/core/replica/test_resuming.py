@@ -18,7 +18,7 @@ class Failover(Cell):
     """The client is at `me`, which may be the next master or not."""
 
     def begin(self, is_successor=False):
-        self.old = self.newest().master()
+        self.old = self.ready().master()
         first = self.old % 3 + 1  # the next id runs first
         self.me = first if is_successor else first % 3 + 1
         self.run(2 * 50_000)

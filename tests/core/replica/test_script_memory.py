@@ -7,7 +7,6 @@ from tests.access.guarded import Connection, Guarded
 from tests.core.replica.test_scripts import agree, say, script, sha, word
 
 from fastpaxos_live.scripts import catalog
-from fastpaxos_live.spec.levels import LEVEL_VALKEY
 from fastpaxos_live.testing import request
 
 LEDGER = """#!lua name=%s
@@ -82,19 +81,17 @@ def test_a_master_that_returns_forgets_the_runs_that_it_has_lost(core: str) -> N
     assert say(cell.connect(first), "LLEN ledger", "FCALL book_a 0 second") == ["2", "3"]
 
 
-@pytest.mark.parametrize("level", [LEVEL_VALKEY - 1, LEVEL_VALKEY])
-def test_server_is_a_second_name_of_redis(core: str, level: int) -> None:
-    cell = Guarded(core, level=level, level_max=level, redirect=2)
+def test_server_is_a_second_name_of_redis(core: str) -> None:
+    cell = Guarded(core, redirect=2)
     client = cell.connect(cell.serving)
     uses = "return {server == redis, server.call('INCR', 'n')}", "local server = 7 return server", "server.call = 1"
     assert say(client, *map(script, uses)) == ["[1 1]", "7", "-ERR"]
     own = "#!lua name=own\nlocal server = redis server.register_function('f', function() end)"
     assert load(client, own) == b"$3\r\nown\r\n"
     loaded = load(client, "#!lua name=v\nserver.register_function('g', function() return server.call('INCR', 'n') end)")
-    if level < LEVEL_VALKEY:  # a master of an earlier release could not run it
-        assert b"the name `server` in a library needs a higher level" in loaded
+    assert loaded == b"$1\r\nv\r\n"
     cell.fail_over()
-    assert say(cell.connect(cell.serving), "FCALL g 0") == ["-ERR" if level < LEVEL_VALKEY else "2"]
+    assert say(cell.connect(cell.serving), "FCALL g 0") == ["2"]
 
 
 @pytest.mark.parametrize("bound", ["count", "bytes"])

@@ -8,13 +8,10 @@ from hashlib import sha1
 import pytest
 from tests.access.guarded import Connection, Guarded
 from tests.core.commands.test_multiop import told
-from tests.core.replica.test_later_commands import old_cell
-from tests.core.replica.test_transactions import talk
 from tests.kit.cells import Cell
 from tests.pushes.talking import Talking
 from tests.redis_server.witness import Reader
 
-from fastpaxos_live.codec.rdb import seal
 from fastpaxos_live.codec.reply import bulk
 from fastpaxos_live.scripts import catalog, runner
 from fastpaxos_live.spec import errors
@@ -424,12 +421,3 @@ def test_a_message_is_sent_once_if_its_script_stands(core: str) -> None:
     undone = cell.ask("sender", f"MULTI; EVAL {sends} 0; FPL.CURSOR; EXEC")
     assert undone.endswith(runner.ERR_BESIDE)
     assert cell.heard("listener") == b"*3\r\n" + bulk(b"message") + bulk(b"c") + bulk(b"m")
-
-
-def test_a_cell_of_level_1_has_no_scripts_and_no_functions(core: str) -> None:
-    cell = old_cell(core)
-    cell.upgrade(*cell.others(cell.master()), cell.master())
-    for me in (cell.master(), cell.place("follower")):
-        assert {cell.ask(me, line) for line in (b"EVAL return 0", b"SCRIPT LOAD x", b"FCALL f 0")} == {errors.ERR_LEVEL}
-        assert talk(cell, me, "FUNCTION LIST", "FUNCTION FLUSH", "FUNCTION LIST x") == ["[]", "OK", "-ERR"]
-        assert cell.ask(me, b"FUNCTION DUMP") == bulk(seal(b""))

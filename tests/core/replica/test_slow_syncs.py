@@ -14,7 +14,7 @@ def slow_write(cell, time):
 
 @pytest.mark.parametrize("is_relaxed", [False, True])
 def test_only_syncs_or_time_lower_the_estimate(core, is_relaxed):
-    cell = start(core, "3", "level=4")
+    cell = start(core, "3", "disks=1")
     cell.replicas[1].relax_syncs(is_relaxed)
     slow_write(cell, "800ms")
     for _ in range(20):
@@ -27,7 +27,7 @@ def test_only_syncs_or_time_lower_the_estimate(core, is_relaxed):
 
 
 def test_a_hand_over_waits_for_slow_commits(core):
-    cell = start(core, "3", "level=4")
+    cell = start(core, "3", "disks=1")
     slow_write(cell, "2s")
     cell.do_hold("r1", "r2", "r3")
     cell.request("a", 1, "INCR n &")

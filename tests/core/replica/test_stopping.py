@@ -6,7 +6,6 @@ from tests.kit.cells import Cell
 from fastpaxos_live.testing import request
 
 STOPPING = b"-TRYAGAIN this replica is stopping, nothing was done\r\n"
-CHANGED = b"-TRYAGAIN the master changed, nothing was done\r\n"
 
 
 def requests(*lines: bytes) -> bytes:
@@ -28,13 +27,12 @@ def replies(cell: Cell, id: int) -> bytes:
     return cell[id].drain_client(0)
 
 
-PLACES = pytest.mark.parametrize(("client_at", "stops", "refusal"), [
-    ("master", "master", STOPPING), ("follower", "follower", STOPPING), ("follower", "master", CHANGED)])
+PLACES = pytest.mark.parametrize("place", ["master", "follower"])
 
 
 @PLACES
-def test_taken_requests_are_answered_before_the_refusals(core: str, client_at: str, stops: str, refusal: bytes) -> None:
-    cell, origin, stopped = started(core, client_at, stops)
+def test_taken_requests_are_answered_before_the_refusals(core: str, place: str) -> None:
+    cell, origin, stopped = started(core, place, place)
     cell.hanging = set(cell.ids)
     cell[origin].feed_client(0, requests(b"INCR n", b"GET n"))
     cell.run(3)
@@ -43,7 +41,7 @@ def test_taken_requests_are_answered_before_the_refusals(core: str, client_at: s
     assert replies(cell, origin) == b""
     assert cell[stopped].backlog() == (1, 0)
     cell.hanging = set()
-    assert replies(cell, origin) == b":1\r\n$1\r\n1\r\n" + 3 * refusal + b"+PONG\r\n"
+    assert replies(cell, origin) == b":1\r\n$1\r\n1\r\n" + 3 * STOPPING + b"+PONG\r\n"
     assert cell[stopped].backlog() == (0, 0)
     assert [cell[id].get(b"n") for id in cell.ids] == 3 * [b"1"]
 
@@ -51,15 +49,13 @@ def test_taken_requests_are_answered_before_the_refusals(core: str, client_at: s
 @PLACES
 @pytest.mark.parametrize("before", [[], [b"WATCH n"]])
 @pytest.mark.parametrize("inside", [[b"INCR n"], [b"INCR n", b"SELECT 1"]])
-def test_a_transaction_is_refused_as_a_whole(
-    core: str, client_at: str, stops: str, refusal: bytes, before: list[bytes], inside: list[bytes]
-) -> None:
-    cell, origin, stopped = started(core, client_at, stops)
+def test_a_transaction_is_refused_as_a_whole(core: str, place: str, before: list[bytes], inside: list[bytes]) -> None:
+    cell, origin, stopped = started(core, place, place)
     cell[origin].feed_client(0, requests(*before, b"MULTI", b"INCR n"))
     assert replies(cell, origin).endswith(b"+OK\r\n+QUEUED\r\n")
     cell[stopped].refuse_requests()
     cell[origin].feed_client(0, requests(*inside, b"EXEC", b"WATCH n", b"INCR n"))
-    assert replies(cell, origin) == len(inside) * b"+QUEUED\r\n" + 3 * refusal
+    assert replies(cell, origin) == len(inside) * b"+QUEUED\r\n" + 3 * STOPPING
     assert cell[origin].client_seen(0).database == 0
     assert [cell[id].get(b"n") for id in cell.ids] == 3 * [None]
 
@@ -76,3 +72,19 @@ def test_a_request_that_waits_for_a_master_is_refused_and_counts_until_it_is_sen
     assert cell[1].backlog() == (0, 1)
     assert cell[1].drain_client(0) == STOPPING
     assert cell[1].backlog() == (0, 0)
+
+
+def test_what_a_stopping_master_does_not_take_from_a_follower_goes_to_the_next_one(core: str) -> None:
+    cell, origin, stopped = started(core, "follower", "master")
+    cell.hanging = set(cell.ids)
+    cell[origin].feed_client(0, requests(b"INCR n"))
+    cell.run(3)
+    cell[stopped].refuse_requests()
+    cell[origin].feed_client(0, requests(b"INCR n", b"MULTI", b"INCR n", b"EXEC"))
+    cell.hanging = set()
+    assert replies(cell, origin) == b":1\r\n"
+    assert cell[stopped].backlog() == (0, 0)
+    cell.down.add(stopped)
+    cell.master()
+    cell.run(60)
+    assert replies(cell, origin) == b":2\r\n+OK\r\n+QUEUED\r\n*1\r\n:3\r\n"

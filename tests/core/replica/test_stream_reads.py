@@ -5,13 +5,12 @@ from tests.core.commands.test_streams import fields, plain
 from tests.core.replica.test_reads import elected
 from tests.redis_server.witness import Reader
 
-from fastpaxos_live.spec.levels import LEVEL_MAX
 from fastpaxos_live.spec.limits import SHOWN_AHEAD_MS
 
 
 @pytest.mark.parametrize("me", [1, 2])
 def test_time_passes_in_an_idle_cell(core: str, me: int) -> None:
-    cell = elected(core, level_stored=LEVEL_MAX, level_max=LEVEL_MAX, sub_leases=True)
+    cell = elected(core, sub_leases=True)
     for line in b"XADD s 1 f v", b"XGROUP CREATE s g 0", b"XREADGROUP GROUP g c STREAMS s >":
         assert not cell.ask(me, line).startswith(b"-")
     since_us = cell.now_us

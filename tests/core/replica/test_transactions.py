@@ -141,14 +141,6 @@ def test_nothing_stays_watched_after_a_transaction(cell: Cell) -> None:
     assert talk(cell, me, "MULTI", "SET x 2", "EXEC") == ["OK", "QUEUED", "[OK]"]
 
 
-def test_tests_of_long_values_count_as_reads(cell: Cell) -> None:
-    """Each of them compares the whole value with its checksum."""
-    master = cell.master()
-    pipeline(cell, master, request(b"SET", b"k", bytes(MIB)), replies=1)
-    for test in ("PRESENT k", "VERSION k = 1"):
-        assert talk(cell, master, f"FPL.MULTIOP {f'IF {test} ' * 1100}THEN 3 SET x y", "EXISTS x") == ["-ERR", "0"]
-
-
 def test_a_new_master_executes_no_transaction_of_keys_that_the_old_one_watched(cell: Cell) -> None:
     master = cell.master()
     me, other = cell.others(master)

@@ -7,7 +7,7 @@ from tests.kit.feed import Watched
 from tests.kit.hand import CLIENT, parts_of
 
 from fastpaxos_live.host.changes import BadQuery, parse_query
-from fastpaxos_live.spec.errors import ERR_BEHIND, ERR_LEVEL, ERR_NO_HISTORY, ERR_STRANDED, ERR_TRIMMED, ERR_WORK
+from fastpaxos_live.spec.errors import ERR_BEHIND, ERR_NO_HISTORY, ERR_STRANDED, ERR_TRIMMED, ERR_WORK
 from fastpaxos_live.spec.formats import ACCEPT, LEARN
 from fastpaxos_live.spec.limits import PATTERN_BYTES_MAX
 
@@ -136,13 +136,6 @@ def test_a_long_search_takes_several_turns_and_a_reply_is_bounded(core: str) -> 
     began = cell.now_us
     assert shown(ask(cell, 1, f"FPL.CHANGES {cursor} MATCH k399")) == ["set k399"] and cell.now_us - began > 10_000
     assert 400 < len(cell.do(1, b"FPL.CHANGES", cursor.encode())) < 4096 // 4 + 100
-
-
-def test_a_cell_of_level_1_names_the_upgrade(core: str) -> None:
-    cell = Watched(core, 1, level_max=1, level_stored=1).start()
-    cell.master()
-    for words in ([b"FPL.CURSOR"], [b"FPL.STOPCHANGES"], [b"FPL.CHANGES", b"1-1-1"]):
-        assert cell.do(1, *words) == ERR_LEVEL
 
 
 @pytest.mark.parametrize(("line", "error"), [
