@@ -228,8 +228,6 @@ MEMBERS_MANAGED = 1 << 16
 # --- why a change of members does not begin
 CHANGE_NOT_MASTER = 1
 """this replica is not the serving master"""
-CHANGE_LEVEL = 2
-"""the level of the cell is too low"""
 CHANGE_BUSY = 3
 """another change, or a boost, is under way"""
 CHANGE_OWN = 4

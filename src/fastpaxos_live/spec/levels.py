@@ -23,48 +23,26 @@ LEVEL_CHANGES = 2
 """in a MultiOp and in a batch, only the first change in place of a long value counts all of it"""
 LEVEL_FACTS = 2
 """replicas tell each other the facts about their health"""
-LEVEL_PARTS = 2
-"""a long forwarded request travels in parts"""
-LEVEL_NUMBERS = 2
-"""the number of a command in a forwarded transaction has two bytes"""
 LEVEL_MEMBERS = 2
 """members are changed on request: managed members entries, learners, ENLIST and ENLISTED"""
 LEVEL_HANDOVER = 2
 """a master hands over: it has its followers pause, and releases their grants"""
 LEVEL_WATCHES = 2
 """a new epoch does not count as a change of all watched keys"""
-LEVEL_CHANGES_KEPT = 2
-"""the state says whether the replicas keep a history of changes, for FPL.CHANGES"""
-LEVEL_USERS = 2
-"""the state has users, and forwarded requests name their login"""
 LEVEL_MESSAGES = 2
 """pub/sub: the master sends messages to all replicas, and these report their subscriptions"""
 LEVEL_XXH3 = 2
 """entries with operations have an XXH3 checksum, and their frames do not hash them again"""
-LEVEL_SUB_LEASES = 2
-"""followers may ask for sub-leases, and answer reads"""
 LEVEL_FOUNDING = 3
 """a members entry ends with the founding of its cell"""
 LEVEL_ADDED = 3
 """the text of an added member says when it was added"""
-LEVEL_COPIES = 2
-"""a transaction or the request of a session may run on the master's copies, and only its writes are logged"""
-LEVEL_LONG_STEPS = 3
-"""a master announces a request that takes longer than a step, by BUSY"""
 LEVEL_BACKLOGS = 3
 """XREADGROUP without COUNT delivers as much as a command may, and ZREMRANGEBY... removes up to VISITED_MAX members"""
-LEVEL_GAPS = 3
-"""a replica notices that it has missed messages, and holds them back until it has the users that their master had"""
-LEVEL_MARKS = 3
-"""log entries say which forwarded requests their writes belong to, so that these survive a change of master"""
-LEVEL_TOKENS = 3
-"""the grants of a master end when its token shows that its process has died, and replicas pass that on by GONE"""
 LEVEL_SETTINGS = 3
 """CONFIG SET logs some settings, in the table of users"""
 LEVEL_FIELDS = 3
 """the fields of a hash may have deadlines, HSCAN takes NOVALUES, and ZSCAN NOSCORES"""
-LEVEL_EVICTION = 3
-"""a master may log the eviction of keys"""
 LEVEL_REMOTE_CLIENTS = 3
 """a replica asks another one to end or unblock a connection, by CLIENT_CONTROL"""
 LEVEL_REDIS_7_4 = 3
@@ -79,8 +57,6 @@ LEVEL_POLYGONS = 3
 """GEOSEARCH takes BYPOLYGON"""
 LEVEL_CELL_STATUS = 4
 """the map of a cluster has each cell's last repair, and its members that are down"""
-LEVEL_ECHOES = 4
-"""a follower sends its own replies through a stream, and with them its changes of the database"""
 LEVEL_PRIMARY_ORDER = 4
 """a batch of another epoch, or the no-op for a gap, ends the epoch"""
 LEVEL_REPLICA = 4
@@ -125,8 +101,6 @@ LEVEL_SYNCED = 6
 """replicas report how far their logs are synced, and WAITAOF waits for that"""
 LEVEL_VALKEY = 6
 """libraries of functions may use `server` as a second name for `redis`, and HSETEX takes NX and XX"""
-LEVEL_LOGINS = 6
-"""forwarded requests name both logins of a connection that has given a password"""
 LEVEL_PIECES = 6
 """a long string counts in the state checksum by a sum over its pieces, and in a MultiOp by the part that is read"""
 LEVEL_TEMPLATES = 6
