@@ -19,6 +19,7 @@ from .spec.commands import COMMANDS, HINTS, twins_in
 from .spec.drops import DROPS
 from .spec.limits import UNCOUNTED
 from .spec.numbering import NUMBERS
+from .spec.refusals import TEMPLATES
 from .spec.rights import TWINS, VALUE_TWINS
 from .spec.sound import troubles
 
@@ -81,7 +82,8 @@ def _twins(target: str, twins: str) -> list[str]:
 def _errors() -> str:
     defined = vars(errors) | types.DEFINED
     texts = {f"REPLY_{name}": text.decode() for name, text in defined.items() if name.startswith(("ERR_", "ADVICE_"))}
-    return "\n".join(["# Made by the build from spec/errors.py and spec/types/.", *_strings(texts)]) + "\n"
+    templates = ["", "REFUSAL_TEMPLATES = [", *(f"    {row!r}," for row in TEMPLATES.items()), "]"]
+    return "\n".join(["# Made by the build from spec/errors.py and spec/types/.", *_strings(texts), *templates]) + "\n"
 
 
 def _types(tables: list[Table]) -> str:

@@ -1,8 +1,8 @@
 """The replicas' errors have the phrases by which clients decide."""
 
 from fastpaxos_live.codec.reply import unknown
-from fastpaxos_live.reference.replica import admission, replies
-from fastpaxos_live.scripts import interface, runner
+from fastpaxos_live.reference.replica import replies
+from fastpaxos_live.scripts import runner
 from fastpaxos_live.server import main
 from fastpaxos_live.server.tls.clients import NEEDS_TLS
 from fastpaxos_live.service.commands import tunnel
@@ -11,8 +11,8 @@ from fastpaxos_live.spec import errors, phrases
 
 TOO_MUCH = [
     errors.ERR_CROSSSLOT, errors.ERR_OVERSHOOT, errors.ERR_HANDLED, errors.ERR_SCRIPT_BUDGET, errors.ERR_SCRIPT_WRITES,
-    errors.ERR_SCRIPT_REPLY, admission.ERR_COST, runner.ERR_BESIDE, runner._ERR_LONG, runner._ERR_SHORT,
-    interface.ERR_RELOADING]
+    errors.ERR_SCRIPT_REPLY, errors.ERR_COST, runner.ERR_BESIDE, errors.ERR_BUSY_MS, errors.ERR_SHORT_STEP,
+    errors.ERR_RELOADING]
 # The compiled core gives the same replies. tests/cell/test_like_redis_py.py has the errors that no constant names.
 ERRORS = {
     "NOTHING_DONE": [*replies.ERR_NOT_DONE, replies.ERR_DISK_FULL, replies.ERR_DISK_LOST, *TOO_MUCH[1:]],
@@ -29,10 +29,10 @@ ERRORS = {
     "NOT_INSIDE": [errors.ERR_INSIDE],
     "WITHOUT_MULTIOP": [
         errors.ERR_INSIDE, errors.ERR_COMMAND_DENIED % (b"User a", b"fpl.multiop"), unknown([b"FPL.MULTIOP"])],
-    "TOO_LARGE": [admission.ERR_TOO_LARGE],
-    "TOO_LONG": [admission.ERR_TOO_LARGE, errors.ERR_PARTS, admission.ERR_MANY_KEYS],
+    "TOO_LARGE": [errors.ERR_TOO_LARGE],
+    "TOO_LONG": [errors.ERR_TOO_LARGE, errors.ERR_PARTS, errors.ERR_MANY_KEYS],
     "CROSS_SLOT": [errors.ERR_CROSSSLOT],
-    "OUT_OF_TIME": [runner._ERR_LONG, runner._ERR_SHORT],
+    "OUT_OF_TIME": [errors.ERR_BUSY_MS, errors.ERR_SHORT_STEP],
     "OVERSHOOT": [errors.ERR_OVERSHOOT],
     "TOO_MUCH": TOO_MUCH,
 }

@@ -18,11 +18,10 @@ from hashlib import sha1
 from typing import NamedTuple
 
 from ..codec.ops import op_encode
+from ..spec.errors import ERR_LIBRARIES
 from ..spec.limits import EVALUATED_MAX, LIBRARIES_BYTES_MAX, SCRIPTS_AT, SCRIPTS_BYTES_MAX, STORED_SCRIPT_BYTES
 from ..spec.operations import CATALOG_CLEAR, CATALOG_DELETE, CATALOG_PUT, OP_CATALOG
 from .interface import Workspace
-
-ERR_LIBRARIES = b"-ERR libraries may take %d bytes in all: FUNCTION DELETE removes one\r\n" % LIBRARIES_BYTES_MAX
 
 _USAGE, _LENGTHS = struct.Struct("<5Q"), struct.Struct("<2I")
 _LOADED, _EVALUATED = b"L", b"E"

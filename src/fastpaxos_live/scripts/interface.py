@@ -3,11 +3,6 @@
 from collections.abc import Callable, Mapping
 from typing import Any, NamedTuple, Protocol
 
-ERR_RELOADING = (
-    b"-ERR nothing was done: the top-level code of the libraries takes longer than [limits] busy_ms_max sets. Send the "
-    b"request again: the master goes on where it has stopped\r\n"
-)
-
 
 class View(Protocol):
     """The databases and the stored scripts as one request sees them. It is valid only during `Engine.run`.

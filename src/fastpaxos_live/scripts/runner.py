@@ -10,14 +10,23 @@ from typing import Any
 from ..codec.ops import op_code, op_counts, op_database, op_decode, op_encode, op_parts
 from ..codec.reply import array, integer, null_array
 from ..spec import operations as spec
-from ..spec.errors import ERR_HUGE, ERR_NOT_KEPT, ERR_OVERSHOOT, ERR_SCRIPT_REPLY, ERR_SCRIPT_WRITES, REFUSALS_BY_LIMITS
+from ..spec.errors import (
+    ERR_BUSY_MS,
+    ERR_HUGE,
+    ERR_NOT_KEPT,
+    ERR_OVERSHOOT,
+    ERR_RELOADING,
+    ERR_SCRIPT_REPLY,
+    ERR_SCRIPT_WRITES,
+    ERR_SHORT_STEP,
+    REFUSALS_BY_LIMITS,
+)
 from ..spec.formats import SessionRecord, packing
 from ..spec.limits import SESSION_REPLY_BYTES_MAX, SESSIONS_AT
 from .catalog import Catalog
 from .interface import (
     _EXCESS_OF_MEMORY,
     _EXCESS_OF_WRITES,
-    ERR_RELOADING,
     EXCESS_OF_ROOM,
     Engine,
     Outcome,
@@ -27,14 +36,6 @@ from .interface import (
 from .listing import list_keys, merge_page
 
 ERR_BESIDE = b"-ERR nothing was done: FPL.CURSOR and FPL.STOPCHANGES can't share a transaction with a script\r\n"
-_ERR_LONG = (
-    b"-ERR nothing was done: the request exceeded its budget of %d ms, which [limits] busy_ms_max sets, up to a "
-    b"quarter of write_timeout_ms\r\n"
-)
-_ERR_SHORT = (
-    b"-ERR nothing was done: the request exceeded its budget of about %d ms. A higher [limits] busy_ms_max "
-    b"allows more\r\n"
-)
 _NO_MEMORY = b"-OOM nothing was done"
 _NEEDS_LONG_STEP = b""  # in place of a reply
 
@@ -144,8 +145,8 @@ class Runner:
         if workspace.excess == EXCESS_OF_ROOM:
             return Undone(ERR_HUGE)
         if workspace.is_long:
-            return Undone(_ERR_LONG % (workspace.time_us_max // 1000))
-        return Undone(_NEEDS_LONG_STEP if workspace.may_be_long else _ERR_SHORT % (workspace.cost_max // 1_000_000))
+            return Undone(ERR_BUSY_MS % (workspace.time_us_max // 1000))
+        return Undone(_NEEDS_LONG_STEP if workspace.may_be_long else ERR_SHORT_STEP % (workspace.cost_max // 1_000_000))
 
     def _atomically(self, run: Callable[[Any], bytes], request: object) -> bytes:
         try:

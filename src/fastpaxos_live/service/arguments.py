@@ -4,6 +4,7 @@ from collections.abc import Callable
 
 from ..codec.glob import Glob
 from ..codec.integer import INTEGER_MAX
+from ..spec.errors import ERR_ATTRIBUTE, ERR_CLIENT_NAME, ERR_NAME_PATTERN
 from ..spec.limits import NAME_PATTERN_BYTES_MAX
 from .reply import CommandError
 
@@ -57,13 +58,14 @@ def parse_name(argument: bytes, what: str) -> str:
     if argument.translate(None, NAME_BYTES):
         raise CommandError(f"ERR {what} cannot contain spaces, newlines or special characters.")
     if len(argument) > NAME_BYTES_MAX:
-        verb = "have" if what.endswith("names") else "has"
-        raise CommandError(f"ERR {what} {verb} at most {NAME_BYTES_MAX} bytes")
+        if what.endswith("names"):
+            raise CommandError.of(ERR_CLIENT_NAME % NAME_BYTES_MAX)
+        raise CommandError.of(ERR_ATTRIBUTE % (what.encode(), NAME_BYTES_MAX))
     return argument.decode()
 
 
 def matcher(pattern: bytes) -> Callable[[bytes], bool]:
     """Return a function that compares a lower-case name with a pattern in any case. Raises CommandError."""
     if len(pattern) > NAME_PATTERN_BYTES_MAX:
-        raise CommandError(f"ERR a pattern has at most {NAME_PATTERN_BYTES_MAX} bytes")
+        raise CommandError.of(ERR_NAME_PATTERN % NAME_PATTERN_BYTES_MAX)
     return Glob(pattern.lower()).matches

@@ -1,7 +1,7 @@
 """The limits on the arguments of requests that Python answers. The core lets long ones pass by their first word."""
 
 from ..host.pushes.tracking import PREFIXES_MAX
-from ..spec.errors import ERR_CALL
+from ..spec.errors import ERR_ARGUMENTS, ERR_CALL, ERR_RULES
 from ..spec.limits import CALL_ARGUMENTS_MAX, CALL_BYTES_MAX
 from ..spec.pushes import SUBSCRIBE_ARGUMENTS_MAX
 from ..spec.rights import USERS_BYTES_MAX
@@ -26,12 +26,9 @@ def length_error(name: str, args: Args) -> str | None:
     if name not in ARGUMENTS_MAX:
         return text(ERR_CALL[1:-2])
     if len(args) > ARGUMENTS_MAX[name]:
-        return f"ERR this command takes at most {ARGUMENTS_MAX[name]} arguments; divide it"
+        return text(ERR_ARGUMENTS[1:-2] % ARGUMENTS_MAX[name])
     if name == "acl|setuser" and not _are_few_rules(args[2:]):
-        return (
-            f"ERR this command takes at most {USERS_BYTES_MAX} bytes, {CALL_BYTES_MAX} in a rule, and {SLOW_RULES_MAX} "
-            "rules that are no patterns; divide it"
-        )
+        return text(ERR_RULES[1:-2] % (USERS_BYTES_MAX, CALL_BYTES_MAX, SLOW_RULES_MAX))
     return None
 
 

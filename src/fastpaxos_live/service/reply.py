@@ -24,6 +24,11 @@ class Encoded(bytes):
 class CommandError(Exception):
     """An error reply; the text is what the client sees, its code first ("ERR ...")."""
 
+    @classmethod
+    def of(cls, error: bytes) -> "CommandError":
+        """Return the exception for a whole reply, as `spec/errors.py` has them."""
+        return cls(error[1:-2].decode())
+
 
 class NotQueued(CommandError):
     """A request can't be a part of a transaction, so EXEC executes nothing."""

@@ -1,39 +1,43 @@
-"""The error replies that operations share. The compiled core knows each `ERR_X` as `REPLY_ERR_X`."""
+"""The error replies that operations share, and all refusals by limits. The compiled core has `REPLY_ERR_X` for each."""
 
+from .refusals import refusal
 from .limits import *
 from .operations import *
 from .pushes import SUBSCRIBE_ARGUMENTS_MAX, SUBSCRIBE_BYTES_MAX
 
 ERR_INTEGER = b"-ERR value is not an integer or out of range\r\n"
 ERR_OVERFLOW = b"-ERR increment or decrement would overflow\r\n"
-ERR_TOO_LONG = b"-ERR string exceeds maximum allowed size (proto-max-bulk-len)\r\n"
+ERR_TOO_LONG = refusal("value_size", b"-ERR string exceeds maximum allowed size (proto-max-bulk-len)\r\n")
 ERR_REPLY_HEAD, ERR_REPLY_TAIL = b"-ERR reply too large: at most ", b" bytes of values\r\n"  # around the limit
-ERR_REPLY = b"%b%d%b" % (ERR_REPLY_HEAD, REPLY_BYTES_MAX, ERR_REPLY_TAIL)
-ERR_HANDLED = (
-    b"-ERR nothing was done: a transaction may return and copy at most %d bytes of values\r\n" % HANDLED_BYTES_MAX
+ERR_REPLY = refusal("reply_size", ERR_REPLY_HEAD + b"%d" + ERR_REPLY_TAIL) % REPLY_BYTES_MAX
+ERR_HANDLED = refusal(
+    "transaction_size", b"-ERR nothing was done: a transaction may return and copy at most %d bytes of values\r\n"
+) % HANDLED_BYTES_MAX
+ERR_VISITED = refusal(
+    "work",
+    b"-ERR nothing was done: a command may visit at most %d members (fewer with look-ups or scores), use a range, a "
+    b"count or a SCAN form\r\n"
+) % VISITED_MAX
+ERR_LONG_READ = refusal(
+    "work",
+    b"-ERR nothing was done: a command may visit at most as many members as take a third of election_timeout_ms, use "
+    b"a range, a count or a SCAN form\r\n"
 )
-ERR_VISITED = (
-    b"-ERR nothing was done: a command may visit at most %d members (fewer with look-ups or scores), "
-    b"use a range, a count or a SCAN form\r\n" % VISITED_MAX
+ERR_SKIPPED = refusal(
+    "work",
+    b"-ERR nothing was done: a command may skip only so many fields that have expired, try again when the cell has "
+    b"removed them\r\n"
 )
-ERR_LONG_READ = (
-    b"-ERR nothing was done: a command may visit at most as many members as take a third of election_timeout_ms, "
-    b"use a range, a count or a SCAN form\r\n"
-)
-ERR_SKIPPED = (
-    b"-ERR nothing was done: a command may skip only so many fields that have expired, "
-    b"try again when the cell has removed them\r\n"
-)
-ERR_CHANGED = (
+ERR_CHANGED = refusal(
+    "work",
     b"-ERR nothing was done: a command may add or remove at most %d members, divide it into smaller requests\r\n"
-    % CHANGED_MAX
-)
-ERR_COMBINED = (
-    b"-ERR nothing was done: a command may merge at most %d members, use a SCAN form on each key\r\n" % CHANGED_MAX)
-ERR_AFFORDED = (
-    b"-ERR this command was not done: the earlier ones of its transaction have visited more than %d members\r\n"
-    % AFFORDED_MAX
-)
+) % CHANGED_MAX
+ERR_COMBINED = refusal(
+    "work", b"-ERR nothing was done: a command may merge at most %d members, use a SCAN form on each key\r\n"
+) % CHANGED_MAX
+ERR_AFFORDED = refusal(
+    "work", b"-ERR this command was not done: the earlier ones of its transaction have visited more than %d members\r\n"
+) % AFFORDED_MAX
 ERR_WRONGTYPE = b"-WRONGTYPE Operation against a key holding the wrong kind of value\r\n"
 ERR_POSITIVE = b"-ERR value is out of range, must be positive\r\n"
 ERR_NUMKEYS = b"-ERR numkeys should be greater than 0\r\n"
@@ -46,8 +50,10 @@ ERR_TIME = b"-ERR invalid expire time in 'getex' command\r\n"
 ERR_SYNTAX = b"-ERR syntax error\r\n"
 ERR_REAL = b"-ERR value is not a valid float\r\n"
 ERR_INFINITE = b"-ERR increment would produce NaN or Infinity\r\n"
-ERR_LCS = b"-ERR values too long for LCS: the product of their lengths is at most %d\r\n" % LCS_WORK_MAX
-ERR_BITOP = b"-ERR values too long for BITOP: at most %d bytes in all\r\n" % BITOP_BYTES_MAX
+ERR_LCS = refusal(
+    "work", b"-ERR values too long for LCS: the product of their lengths is at most %d\r\n"
+) % LCS_WORK_MAX
+ERR_BITOP = refusal("work", b"-ERR values too long for BITOP: at most %d bytes in all\r\n") % BITOP_BYTES_MAX
 ERR_DIGEST = b"-ERR must be exactly 16 hexadecimal characters\r\n"
 ERR_CONDITION = b"-ERR Invalid condition. Use IFEQ, IFNE, IFDEQ, or IFDNE\r\n"
 ERR_CONDITION_TYPE = b"-ERR Key should be of string type if conditions are specified\r\n"
@@ -62,8 +68,8 @@ ERR_INCREX_APPLIED_REAL = b"-ERR applied increment would be Infinity\r\n"
 ERR_NO_KEY = b"-ERR no such key\r\n"
 ERR_OPERATION = b"-ERR unknown operation\r\n"
 ERR_NO_TEXT = b"-ERR Not an sds encoded string.\r\n"
-ERR_PATTERN = b"-ERR a pattern has at most %d bytes\r\n" % PATTERN_BYTES_MAX
-ERR_WORK = b"-ERR this pattern takes too long: shorten the part between its stars\r\n"
+ERR_PATTERN = refusal("arguments", b"-ERR a pattern has at most %d bytes\r\n") % PATTERN_BYTES_MAX
+ERR_WORK = refusal("work", b"-ERR this pattern takes too long: shorten the part between its stars\r\n")
 ERR_TRIMMED = (
     b"-TRIMMED this replica no longer has all changes after the cursor: try another one, or take a new cursor and "
     b"read the keys again\r\n"
@@ -74,13 +80,19 @@ ERR_NO_HISTORY = (
 )
 ERR_BEHIND = b"-TRYAGAIN this replica has not reached the cursor yet\r\n"
 ERR_STRANDED = b"-TRYAGAIN this replica has lagged behind its master for wait_master_ms\r\n"
-ERR_NO_LONG_STEP = b"-TRYAGAIN the request got no long step within write_timeout_ms, nothing was done\r\n"
-ERR_NO_TURN = b"-TRYAGAIN the request got no turn within write_timeout_ms, nothing was done\r\n"
-ERR_NOT_FREED = b"-TRYAGAIN too little memory was freed within write_timeout_ms, nothing was done\r\n"
-ERR_STILL_MOVING = b"-TRYAGAIN a move of slots did not end within write_timeout_ms, nothing was done\r\n"
+ERR_NO_LONG_STEP = refusal(
+    "waiting", b"-TRYAGAIN the request got no long step within write_timeout_ms, nothing was done\r\n"
+)
+ERR_NO_TURN = refusal("waiting", b"-TRYAGAIN the request got no turn within write_timeout_ms, nothing was done\r\n")
+ERR_NOT_FREED = refusal(
+    "memory", b"-TRYAGAIN too little memory was freed within write_timeout_ms, nothing was done\r\n"
+)
+ERR_STILL_MOVING = refusal(
+    "waiting", b"-TRYAGAIN a move of slots did not end within write_timeout_ms, nothing was done\r\n"
+)
 ERR_NO_WATCHING = b"-NOPERM this user has no permissions to run the 'fpl.changes' command\r\n"
-ERR_KEYS = b"-ERR too many keys for KEYS, use SCAN\r\n"
-ERR_RANDOM = b"-ERR too few keys are left for RANDOMKEY, use SCAN\r\n"
+ERR_KEYS = refusal("reply_size", b"-ERR too many keys for KEYS, use SCAN\r\n")
+ERR_RANDOM = refusal("work", b"-ERR too few keys are left for RANDOMKEY, use SCAN\r\n")
 ERR_BUSY = b"-BUSYKEY Target key name already exists.\r\n"
 ERR_TTL = b"-ERR Invalid TTL value, must be >= 0\r\n"
 ERR_DUMP = b"-ERR DUMP payload version or checksum are wrong\r\n"
@@ -94,46 +106,62 @@ ERR_FREQ = (
     b"between policies at runtime LRU and LFU data will take some time to adjust.\r\n"
 )
 ERR_NO_SESSION = b"-NOSESSION nothing was done: this session has expired, was closed, or never began\r\n"
-ERR_SESSIONS = b"-ERR too many sessions: at most %d\r\n" % SESSIONS_MAX
+ERR_SESSIONS = refusal("sessions", b"-ERR too many sessions: at most %d\r\n") % SESSIONS_MAX
 ERR_EARLIER = b"-ERR nothing was done: this session has had a later request\r\n"
 ERR_OTHER_RESP = b"-ERR this was done, but its reply is in another version of RESP\r\n"
-ERR_NOT_KEPT = (
-    b"-ERR this was done, but its reply is too long to be repeated: at most %d bytes\r\n" % SESSION_REPLY_BYTES_MAX
-)
-ERR_CALL = b"-ERR this command takes at most %d arguments of %d bytes in all\r\n" % (CALL_ARGUMENTS_MAX, CALL_BYTES_MAX)
-ERR_SUBSCRIBE = b"-ERR this command takes at most %d arguments of %d bytes in all; divide it\r\n" % (
-    SUBSCRIBE_ARGUMENTS_MAX, SUBSCRIBE_BYTES_MAX)
+ERR_NOT_KEPT = refusal(
+    "sessions", b"-ERR this was done, but its reply is too long to be repeated: at most %d bytes\r\n"
+) % SESSION_REPLY_BYTES_MAX
+ERR_CALL = refusal(
+    "arguments", b"-ERR this command takes at most %d arguments of %d bytes in all\r\n"
+) % (CALL_ARGUMENTS_MAX, CALL_BYTES_MAX)
+ERR_SUBSCRIBE = refusal(
+    "arguments", b"-ERR this command takes at most %d arguments of %d bytes in all; divide it\r\n"
+) % (SUBSCRIBE_ARGUMENTS_MAX, SUBSCRIBE_BYTES_MAX)
 ERR_INSIDE = b"-ERR this command is not allowed in FPL.MULTIOP\r\n"
-ERR_PARTS = (
-    b"-ERR FPL.MULTIOP takes at most %d tests and commands of %d bytes in all, or a higher value_bytes_max; "
-    b"divide it\r\n" % (PARTS_MAX, PARTS_BYTES_MAX))
-ERR_NOT_LARGE = (
+ERR_PARTS = refusal(
+    "transaction_size",
+    b"-ERR FPL.MULTIOP takes at most %d tests and commands of %d bytes in all, or a higher value_bytes_max; divide "
+    b"it\r\n"
+) % (PARTS_MAX, PARTS_BYTES_MAX)
+ERR_NOT_LARGE = refusal(
+    "arguments",
     b"-ERR only strings and the values of hashes may be large: a command of more than %d bytes must store these, with "
-    b"at most %d arguments; divide it\r\n" % (USUAL_REQUEST_BYTES_MAX, LARGE_WORDS_MAX))
-ERR_POSITION = b"-ERR the position is too long: at most 64 KiB\r\n"
+    b"at most %d arguments; divide it\r\n"
+) % (USUAL_REQUEST_BYTES_MAX, LARGE_WORDS_MAX)
+ERR_POSITION = refusal("arguments", b"-ERR the position is too long: at most 64 KiB\r\n")
 ERR_REPLICA = b"-READONLY You can't write against a cell that follows a Redis: see `import --cutover`\r\n"
 ERR_LEVEL = (
     b"-ERR nothing was done: this command needs a higher level of the cell. When all replicas run the new version, "
     b"raise it with `fastpaxos-live upgrade finish`\r\n"
 )
 ERR_EXEC_LEVEL = b"-EXECABORT Transaction discarded because of: " + ERR_LEVEL[1:]
-ERR_SCRIPT_BUDGET = (
+ERR_SCRIPT_BUDGET = refusal(
+    "time",
     b"-ERR nothing was done: the commands of the script exceed its budget of about %d ms, divide it into smaller "
-    b"requests\r\n" % (SCRIPT_COST_MAX // 1_000_000)
+    b"requests\r\n"
+) % (SCRIPT_COST_MAX // 1000000)
+ERR_OVERSHOOT = refusal("memory", b"-OOM nothing was done: this would take the used memory far beyond 'maxmemory'\r\n")
+ERR_HUGE = refusal(
+    "container_memory",
+    b"-OOM nothing was done: the replica's container has too little memory left for so large a write\r\n"
 )
-ERR_OVERSHOOT = b"-OOM nothing was done: this would take the used memory far beyond 'maxmemory'\r\n"
-ERR_HUGE = b"-OOM nothing was done: the replica's container has too little memory left for so large a write\r\n"
-ERR_SCRIPT_WRITES = (
+ERR_SCRIPT_WRITES = refusal(
+    "transaction_size",
     b"-ERR nothing was done: the writes of a request may have %d bytes in all, or a higher value_bytes_max for "
-    b"strings and hashes; divide it\r\n" % PARTS_BYTES_MAX)
-ERR_SCRIPT_REPLY = (
-    b"-ERR nothing was done: the reply to a request may have %d bytes; ask for it in pages\r\n" % REPLY_BYTES_MAX)
+    b"strings and hashes; divide it\r\n"
+) % PARTS_BYTES_MAX
+ERR_SCRIPT_REPLY = refusal(
+    "reply_size", b"-ERR nothing was done: the reply to a request may have %d bytes; ask for it in pages\r\n"
+) % REPLY_BYTES_MAX
 ERR_SCRIPT_UNKNOWN = b"-ERR Unknown Redis command called from script\r\n"
 ERR_SCRIPT_ARITY = b"-ERR Wrong number of args calling Redis command from script\r\n"
 ERR_SCRIPT_BARRED = b"-ERR This Redis command is not allowed from script\r\n"
 ERR_SCRIPT_WRITE = b"-ERR Write commands are not allowed from read-only scripts.\r\n"
-ERR_SCRIPT_ARGUMENT = (
-    b"-ERR an argument of a command of the script is longer than value_bytes_max; raise that in [limits]\r\n")
+ERR_SCRIPT_ARGUMENT = refusal(
+    "value_size",
+    b"-ERR an argument of a command of the script is longer than value_bytes_max; raise that in [limits]\r\n"
+)
 ERR_SCRIPT_DENIED = b"-ERR ACL failure in script: "  # in a script this takes the place of -NOPERM
 ERR_SCRIPT_COMMAND = ERR_SCRIPT_DENIED + b"%s has no permissions to run the '%s' command\r\n"  # the user, the command
 ERR_SCRIPT_KEY = ERR_SCRIPT_DENIED + b"No permissions to access a key\r\n"
@@ -154,6 +182,93 @@ ERR_SCRIPT_SLOT = b"-ERR Script attempted to access a non local key in a cluster
 ERR_CLUSTER_SWAPDB = b"-ERR SWAPDB is not allowed in cluster mode\r\n"
 ERR_CLUSTER_SORT = b"-ERR SORT with GET, or with a pattern in BY, is denied in cluster mode\r\n"
 ERR_CLUSTER_FLUSH = b"-ERR nothing was done: slots are moving to this cell, try again when they have arrived\r\n"
+
+# Refusals at admission.
+ERR_TOO_LARGE = refusal(
+    "request_size",
+    b"-ERR request too large: at most %d bytes an argument and %d in all, which [limits] value_bytes_max and "
+    b"request_bytes_max set\r\n"
+)
+ERR_MANY_KEYS = refusal(
+    "arguments", b"-ERR too many keys: a request or a transaction has at most %d; divide it\r\n"
+) % REQUEST_KEYS_MAX
+ERR_MEMORY = refusal("memory", b"-OOM command not allowed when used memory > 'maxmemory'.\r\n")
+ERR_COST = refusal(
+    "work", b"-ERR nothing was done: this would hold up the cell for too long, divide it into smaller requests\r\n"
+)
+ERR_LONG_TRANSACTION = refusal(
+    "transaction_size",
+    b"-ERR a transaction has at most %d commands and watched keys, of %d bytes in all, or a higher value_bytes_max; "
+    b"divide it, or use a pipeline without MULTI\r\n"
+) % (PARTS_MAX, PARTS_BYTES_MAX)
+ERR_EXEC_MEMORY = b"-EXECABORT Transaction discarded because of: " + ERR_MEMORY[1:]
+# The parsers of both cores complete these.
+refusal("arguments", b"-ERR Protocol error: too big ")
+refusal("unauthenticated", b"-ERR Protocol error: unauthenticated ")
+
+# Refusals of scripts and libraries.
+ERR_BUSY_MS = refusal(
+    "time",
+    b"-ERR nothing was done: the request exceeded its budget of %d ms, which [limits] busy_ms_max sets, up to a "
+    b"quarter of write_timeout_ms\r\n"
+)
+ERR_SHORT_STEP = refusal(
+    "time",
+    b"-ERR nothing was done: the request exceeded its budget of about %d ms. A higher [limits] busy_ms_max "
+    b"allows more\r\n"
+)
+ERR_RELOADING = refusal(
+    "time",
+    b"-ERR nothing was done: the top-level code of the libraries takes longer than [limits] busy_ms_max sets. Send "
+    b"the request again: the master goes on where it has stopped\r\n"
+)
+ERR_BUDGET_STEPS = refusal("time", b"-ERR the script exceeded its budget of %d steps, and has changed nothing\r\n")
+ERR_BUDGET_TIME = refusal("time", b"-ERR the script exceeded its budget of %d ms, and has changed nothing\r\n")
+ERR_BUDGET_MEMORY = refusal(
+    "interpreter", b"-ERR the script exceeded its budget of %d MiB of memory, and has changed nothing\r\n"
+)
+ERR_BUDGET_CALLS = refusal("interpreter", b"-ERR the script exceeded its budget of calls, and has changed nothing\r\n")
+ERR_BUDGET_STACK = refusal(
+    "interpreter", b"-ERR the script exceeded its budget of stack space, and has changed nothing\r\n"
+)
+ERR_LIBRARIES = refusal(
+    "stored_scripts", b"-ERR libraries may take %d bytes in all: FUNCTION DELETE removes one\r\n"
+) % LIBRARIES_BYTES_MAX
+ERR_PAYLOAD = refusal(
+    "stored_scripts",
+    b"-ERR the libraries of a payload have at most %d bytes; use FUNCTION LIST WITHCODE and FUNCTION LOAD\r\n"
+)
+ERR_LIBRARY_HEAD = refusal("interpreter", b"-ERR FUNCTION LOAD timeout: the library ")  # for "-ERR the script "
+
+# Refusals of the commands that Python answers.
+ERR_ARGUMENTS = refusal("arguments", b"-ERR this command takes at most %d arguments; divide it\r\n")
+ERR_RULES = refusal(
+    "arguments",
+    b"-ERR this command takes at most %d bytes, %d in a rule, and %d rules that are no patterns; divide it\r\n"
+)
+ERR_CLIENT_NAME = refusal("arguments", b"-ERR Client names have at most %d bytes\r\n")
+ERR_ATTRIBUTE = refusal("arguments", b"-ERR %b has at most %d bytes\r\n")
+ERR_NAME_PATTERN = refusal("arguments", b"-ERR a pattern has at most %d bytes\r\n")
+ERR_PATTERNS = refusal("arguments", b"-ERR at most %d patterns in a request\r\n")
+ERR_LISTED = refusal("reply_size", b"-ERR a script can't list more than %d channels; ask outside of it\r\n")
+ERR_CHANNELS_REPLY = refusal("reply_size", b"-ERR reply too large: at most %d bytes; ask with a narrower pattern\r\n")
+ERR_USERS_SIZE = refusal("users", b"-ERR nothing was done: all users together may take %d bytes\r\n")
+ERR_USERS_BUSY = refusal("users", b"-TRYAGAIN too many changes of users wait, nothing was done\r\n")
+ERR_CHANNEL_NAME = refusal("subscriptions", b"-ERR nothing was done: a %b has at most %d bytes\r\n")
+ERR_SUBSCRIPTIONS = refusal(
+    "subscriptions", b"-ERR nothing was done: a connection has at most %d subscriptions; use another one\r\n"
+)
+ERR_SUBSCRIBED_BYTES = refusal(
+    "subscriptions",
+    b"-ERR nothing was done: the subscriptions of a connection have at most %d bytes; use another one\r\n"
+)
+ERR_ALL_SUBSCRIBED_BYTES = refusal(
+    "subscriptions", b"-ERR nothing was done: the subscriptions at a replica take at most %d bytes; use another one\r\n"
+)
+ERR_PREFIXES = refusal(
+    "subscriptions", b"-ERR a connection has at most %d prefixes; use shorter ones, which cover more\r\n"
+)
+ERR_ALL_PREFIXES = refusal("subscriptions", b"-ERR the prefixes at a replica take at most %d bytes\r\n")
 
 # The ways around limits. From LEVEL_ADVICE on, one of them takes the place of the error's last two bytes.
 ADVICE_PAGES = b"; ask for fewer at a time, or use a range, a count or a SCAN form\r\n"

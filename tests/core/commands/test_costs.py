@@ -9,8 +9,8 @@ from tests.core.store.probes import pair
 from tests.kit.costs import cases
 from tests.kit.hand import Cell
 
-from fastpaxos_live.reference.replica.admission import ERR_COST
 from fastpaxos_live.spec.commands import COMMANDS
+from fastpaxos_live.spec.errors import ERR_COST
 from fastpaxos_live.testing import request
 
 LONG = "1 SETRANGE k 8388607 x"

@@ -15,6 +15,7 @@ from fastpaxos_live.codec.frames import value_header
 from fastpaxos_live.reference.replica import admission
 from fastpaxos_live.server.memory import give_back
 from fastpaxos_live.spec import limits
+from fastpaxos_live.spec.errors import ERR_MANY_KEYS
 from fastpaxos_live.spec.formats import ACCEPT, ITEM_BYTES, OP_BYTES
 from fastpaxos_live.spec.limits import BATCH_REPLIES_MAX, HOOKED_BYTES_MAX, OUTPUT_BYTES_MAX, WORK_ARGUMENT, WORK_MAX
 from fastpaxos_live.testing import request
@@ -486,7 +487,7 @@ def test_more_than_a_million_arguments() -> None:
     for where in ("master", "follower"):
         me = cell.place(where)
         send(cell, me, request(b"EXISTS", *[b"k"] * count) + request(b"PING"))
-        answers(cell, me, admission.ERR_MANY_KEYS + b"+PONG\r\n")
+        answers(cell, me, ERR_MANY_KEYS + b"+PONG\r\n")
 
 
 # --- requests that Python answers

@@ -13,7 +13,7 @@ from fastpaxos_live.codec.refusals import limit_of
 from fastpaxos_live.config.settings import SETTINGS
 from fastpaxos_live.ops.health.notes import RECENT_S, notes
 from fastpaxos_live.service.refusals import LINE_S
-from fastpaxos_live.spec.refusals import BEGINNINGS, LIMITS, NUMBERS
+from fastpaxos_live.spec.refusals import LIMITS, NUMBERS, TEMPLATES
 from fastpaxos_live.testing import request
 
 VALUE_MAX = 1 << 16
@@ -122,7 +122,6 @@ SPEAKS_OF_A_LIMIT = re.compile(
 )
 COUNTED_ELSEWHERE = (
     "ERR max number", "ERR a cell has at most",  # by `Refusals.add`; an operator's own mistake
-    "ERR  exceeded its budget", "ERR   at most",  # their subjects are filled in: see the cases above
     "TRYAGAIN the last writes", "TRYAGAIN the source was flushed",  # between cells, which try again
 )  # fmt: skip
 
@@ -140,7 +139,7 @@ def texts_in_source():
                         yield re.sub("%[db]", "", text)
 
 
-def test_each_error_that_speaks_of_a_limit_is_in_the_table():
+def test_each_error_that_speaks_of_a_limit_names_it():
     texts = {text.removeprefix("-") for text in texts_in_source() if SPEAKS_OF_A_LIMIT.match(text)}
     unknown = {text for text in texts if not limit_of(f"-{text}".encode()) and not text.startswith(COUNTED_ELSEWHERE)}
     # The first piece of an f-string is also a string of its own.
@@ -148,11 +147,11 @@ def test_each_error_that_speaks_of_a_limit_is_in_the_table():
     assert len(texts) > 50
 
 
-def test_each_beginning_counts_for_its_limit_in_both_cores(core):
+def test_each_declared_error_counts_for_its_limit_in_both_cores(core):
     cell = Guarded(core)
     client, expected = cell.connect(cell.serving), Counter()
-    for beginning, number in BEGINNINGS:
-        error = beginning.replace(b"  ", b" 12 ")
+    for template, number in TEMPLATES.items():
+        error = template[1:].replace(b"%d", b"12").replace(b"%b", b"word")
         for text in error, b"EXECABORT Transaction discarded because of: " + error:
             cell[cell.serving].feed_client(client.conn, request(b"EVAL", b"return {err=ARGV[1]}", b"0", text))
             assert client.reply().startswith(b"-" + text)

@@ -15,6 +15,7 @@ from tests.redis_server.witness import Reader
 from fastpaxos_live.codec.reply import bulk
 from fastpaxos_live.scripts import catalog, runner
 from fastpaxos_live.spec import errors
+from fastpaxos_live.spec.errors import ERR_SHORT_STEP
 from fastpaxos_live.spec.limits import SCRIPTED
 from fastpaxos_live.testing import request
 
@@ -252,7 +253,7 @@ def test_what_a_script_may_not_call(cell: Guarded) -> None:
 def test_a_script_above_its_budget_has_done_nothing(cell: Guarded, client: Connection) -> None:
     add = script(ADD, "1 n")
     client.send(add, script(COSTLY), add)
-    assert [client.reply() for _ in range(3)] == [bulk(b"1"), runner._ERR_SHORT % 100, bulk(b"2")]
+    assert [client.reply() for _ in range(3)] == [bulk(b"1"), ERR_SHORT_STEP % 100, bulk(b"2")]
     assert say(client, "MULTI", add, script(COSTLY), "EXEC", "GET n", "DBSIZE")[3:] == ["-ERR", "2", "1"]
     agree(cell)
 

@@ -2,7 +2,7 @@
 
 cdef enum:
     LIMITS_MAX = 32       # a set of their numbers fits a word
-    BEGINNINGS_MAX = 128
+    TEMPLATES_MAX = 128
     ABORTED_BYTES = 44    # of ABORTED
 
 cdef extern from *:
@@ -13,21 +13,21 @@ cdef extern from *:
 
 cdef struct Refusals:  # spec/refusals.py
     uint32_t count
-    char initials[BEGINNINGS_MAX]       # the letter after the code, by which most errors are passed over
-    const char *beginnings[BEGINNINGS_MAX]
-    uint8_t limits[BEGINNINGS_MAX]
+    char initials[TEMPLATES_MAX]       # the letter after the code, by which most errors are passed over
+    const char *templates[TEMPLATES_MAX]
+    uint8_t limits[TEMPLATES_MAX]
     uint8_t client_memory, clients_memory
 
 cdef Refusals refusal_table
 
 
 cdef int refusals_load() except -1:
-    # The texts stay in their module.
-    from .spec.refusals import BEGINNINGS, NUMBERS
-    expect(len(BEGINNINGS) <= BEGINNINGS_MAX and len(NUMBERS) < LIMITS_MAX, b"the table of refusals must fit")
-    for beginning, number in BEGINNINGS:
-        refusal_table.beginnings[refusal_table.count] = <const char *><bytes>beginning
-        refusal_table.initials[refusal_table.count] = beginning.split()[1][0]
+    # The build has made REFUSAL_TEMPLATES, which keeps the texts.
+    from .spec.refusals import NUMBERS
+    expect(len(REFUSAL_TEMPLATES) <= TEMPLATES_MAX and len(NUMBERS) < LIMITS_MAX, b"the table of refusals must fit")
+    for template, number in REFUSAL_TEMPLATES:
+        refusal_table.templates[refusal_table.count] = <const char *><bytes>template + 1
+        refusal_table.initials[refusal_table.count] = template.split()[1][0]
         refusal_table.limits[refusal_table.count] = number
         refusal_table.count += 1
     refusal_table.client_memory, refusal_table.clients_memory = NUMBERS["client_memory"], NUMBERS["clients_memory"]
@@ -37,15 +37,19 @@ cdef int refusals_load() except -1:
 refusals_load()
 
 
-cdef inline bint refusal_begins_with(const char *text, const char *end, const char *beginning) noexcept nogil:
-    # The digits of the text don't count.
-    while beginning[0] and text < end:
-        if beginning[0] == text[0]:
-            beginning += 1
-        elif not c'0' <= text[0] <= c'9':
-            break
-        text += 1
-    return not beginning[0]
+cdef inline bint refusal_fits(const char *text, const char *end, const char *form) noexcept nogil:
+    # Return whether the text begins as the template says.
+    while form[0]:
+        if form[0] == c'%':
+            while text < end and (c'0' <= text[0] <= c'9' if form[1] == c'd' else text[0] != c' '):
+                text += 1
+            form += 2
+        elif text < end and text[0] == form[0]:
+            text += 1
+            form += 1
+        else:
+            return False
+    return True
 
 
 cdef uint8_t refusal_limit_of(const char *error, size_t size) noexcept nogil:
@@ -58,6 +62,6 @@ cdef uint8_t refusal_limit_of(const char *error, size_t size) noexcept nogil:
         text += ABORTED_BYTES
     space = <const char *>memchr(text, c' ', <size_t>(end - text))
     for i in range(refusal_table.count if space != NULL and space + 1 < end else 0):
-        if refusal_table.initials[i] == space[1] and refusal_begins_with(text, end, refusal_table.beginnings[i]):
+        if refusal_table.initials[i] in (space[1], c'%') and refusal_fits(text, end, refusal_table.templates[i]):
             return refusal_table.limits[i]
     return 0

@@ -185,7 +185,7 @@ cdef const char *access_check_call(ReplicaState *replica, Client *c, const RespR
     reason = access_request(&replica.access, c.grant, q, 0, q.argc, False)
     access_charge(replica)
     if not reason or reason == DENIED_COST:
-        return ERR_COST if reason else NULL
+        return REPLY_ERR_COST if reason else NULL
     access_describe(replica, c, reason, False, &denial)
     denial.in_script = True
     if notes:
@@ -423,7 +423,7 @@ cdef void access_refuse(ReplicaState *replica, Client *c, int reason, bint is_ex
     elif reason == DENIED_LOGIN:
         error = REPLY_ERR_USERS_UNKNOWN if c.login == LOGIN_UNNAMED else REPLY_ERR_NO_AUTH
     elif reason == DENIED_COST:
-        error = ERR_COST
+        error = REPLY_ERR_COST
     else:
         access_describe(replica, c, reason, in_multi, &denial)
         access_keep(&replica.access, &denial)

@@ -50,13 +50,7 @@ cdef enum:
     MOVED_BYTES = 320    # for a redirection
     IDLE_US = 1_000_000  # between two checks for idle clients
 
-cdef const char *ERR_MANY_KEYS = b"-ERR too many keys: a request or a transaction has at most 524288; divide it\r\n"
 cdef const char *ERR_NO_MASTER = b"-CLUSTERDOWN The cell has no master\r\n"
-cdef const char *ERR_MEMORY = b"-OOM command not allowed when used memory > 'maxmemory'.\r\n"
-cdef const char *ERR_EXEC_MEMORY = (
-    b"-EXECABORT Transaction discarded because of: OOM command not allowed when used memory > 'maxmemory'.\r\n")
-cdef const char *ERR_COST = (
-    b"-ERR nothing was done: this would hold up the cell for too long, divide it into smaller requests\r\n")
 
 
 # 1. After parsing.
@@ -79,7 +73,7 @@ cdef bint admit_skipped(Client *c) noexcept nogil:
 
 cdef bint admit_long(const Settings *s, Client *c) noexcept nogil:
     if c.request.kind <= RESP_WRITE and db_op_keys(request_op(c)) > REQUEST_KEYS_MAX:
-        return client_reject(c, ERR_MANY_KEYS)
+        return client_reject(c, REPLY_ERR_MANY_KEYS)
     if u64_min(request_size(c), s.request_bytes_max) > USUAL_REQUEST_BYTES_MAX:
         if c.request.kind > RESP_WRITE or db_is_oversized(request_op(c)):
             return client_reject(c, REPLY_ERR_NOT_LARGE)
@@ -124,7 +118,7 @@ cdef bint admit_queued(ReplicaState *replica, Client *c) noexcept nogil:
     if clustering_is_foreign(replica, request_op(c)):
         return True
     replica.refused_memory += 1
-    return client_reject(c, ERR_MEMORY)
+    return client_reject(c, REPLY_ERR_MEMORY)
 
 
 # 3. Above the cell's level, and at a replica that is not the master.
@@ -314,7 +308,7 @@ cdef bint admit_costly(ReplicaState *replica, Client *c) noexcept nogil:
     # Let a read or write whose bounds are too high run on the copies.
     debug_expect(not c.request.needs & NEEDS_SCRIPT, b"a script has no bounds")
     if not request_may_use_copies(c):
-        return replica_refuse(replica, c, ERR_COST)
+        return replica_refuse(replica, c, REPLY_ERR_COST)
     c.request.needs |= NEEDS_COPIES
     return admit_write(replica, c)
 
@@ -393,7 +387,7 @@ cdef inline bint replica_lacks_memory(ReplicaState *replica, const Client *c) no
 
 
 cdef bint replica_refuse_memory(ReplicaState *replica, Client *c) noexcept nogil:
-    cdef const char *text = ERR_EXEC_MEMORY if client_is_exec(c) else ERR_MEMORY
+    cdef const char *text = REPLY_ERR_EXEC_MEMORY if client_is_exec(c) else REPLY_ERR_MEMORY
     cdef bint done
     debug_expect(replica_is_over_memory(replica), b"an OOM refusal needs a store above its limit")
     if not replica_is_memory_full(replica):

@@ -214,5 +214,5 @@ cdef bint watcher_may_read(ReplicaState *replica, const Client *c, const Change 
     reason = users_denial(&replica.access.users, c.grant, demand)
     replica.watchers.work += <uint64_t>(PATTERN_WORK_MAX - max(demand.work, 0))
     if reason and reason != DENIED_KEY:
-        replica.watchers.error = ERR_COST if reason == DENIED_COST else REPLY_ERR_NO_WATCHING
+        replica.watchers.error = REPLY_ERR_COST if reason == DENIED_COST else REPLY_ERR_NO_WATCHING
     return not reason

@@ -18,9 +18,6 @@ cdef const char *ERR_EXEC = b"-ERR EXEC without MULTI\r\n"
 cdef const char *ERR_EXEC_ARITY = (
     b"-EXECABORT Transaction discarded because of: wrong number of arguments for 'exec' command\r\n")
 cdef const char *ERR_DISCARD = b"-ERR DISCARD without MULTI\r\n"
-cdef const char *ERR_LONG = (
-    b"-ERR a transaction has at most 65536 commands and watched keys, of 33554432 bytes in all, or a higher "
-    b"value_bytes_max; divide it, or use a pipeline without MULTI\r\n")
 
 
 # Requests, as they come.
@@ -80,10 +77,10 @@ cdef void transaction_leave(Client *c) noexcept nogil:
 cdef inline const char *transaction_refusal(const Client *c, uint64_t count, size_t size, uint64_t keys) noexcept nogil:
     # Return the error if a transaction is too long, else NULL. `size` includes the head of the operation.
     if count > PARTS_MAX:
-        return ERR_LONG
+        return REPLY_ERR_LONG_TRANSACTION
     if size > PARTS_BYTES_MAX and size > resp_parts_bytes_max(c.parser.value_bytes_max) + OP_BYTES + ITEM_BYTES:
-        return ERR_LONG
-    return ERR_MANY_KEYS if keys > REQUEST_KEYS_MAX else NULL
+        return REPLY_ERR_LONG_TRANSACTION
+    return REPLY_ERR_MANY_KEYS if keys > REQUEST_KEYS_MAX else NULL
 
 
 cdef void queue_open(Queue *q) noexcept nogil:

@@ -706,7 +706,7 @@ cdef class Workspace:
             return REPLY_ERR_SCRIPT_WRITE
         if kind != RESP_WRITE or self.may_grow:
             return NULL
-        return ERR_MEMORY if NEEDS_MEMORY[db_op_code(self.op.data)] else NULL
+        return REPLY_ERR_MEMORY if NEEDS_MEMORY[db_op_code(self.op.data)] else NULL
 
 
 cdef bytes workspace_texts(list args):

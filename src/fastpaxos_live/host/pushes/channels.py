@@ -6,6 +6,7 @@ from itertools import chain, islice
 
 from ...codec.glob import Glob
 from ...codec.reply import bulk, integer, null
+from ...spec import errors
 from ...spec.pushes import MARK_SUBSCRIBED, MARK_TRACKED, MARK_WELCOME, SUBSCRIPTIONS_MAX
 from .audience import CHANNEL, KINDS, PATTERN, SHARD, STEP_NAMES, Audience, name_bytes_max
 from .outlets import PUSH_WORK, Listener, Outlets, head
@@ -25,7 +26,7 @@ Receivers = dict[bytes, dict[Listener, None]]  # by the name of a channel or pat
 
 
 class TooMany(Exception):
-    """A request to subscribe exceeds a limit; the text names it."""
+    """A request to subscribe exceeds a limit; the argument is the error reply."""
 
 
 def message_push(resp: int, channel: bytes, value: bytes) -> bytes:
@@ -95,13 +96,14 @@ class Channels:
 
     def _admit(self, listener: Listener, kind: int, names: list[bytes]) -> None:
         if max(map(len, names), default=0) > name_bytes_max(kind):
-            raise TooMany(f"a {'pattern' if kind == PATTERN else 'channel'} has at most {name_bytes_max(kind)} bytes")
+            what = b"pattern" if kind == PATTERN else b"channel"
+            raise TooMany(errors.ERR_CHANNEL_NAME % (what, name_bytes_max(kind)))
         if sum(map(len, listener.names)) + len(names) > NAMES_MAX:
-            raise TooMany(f"a connection has at most {NAMES_MAX} subscriptions; use another one")
+            raise TooMany(errors.ERR_SUBSCRIPTIONS % NAMES_MAX)
         if listener.name_bytes + sum(map(len, names)) > NAMES_BYTES_MAX:
-            raise TooMany(f"the subscriptions of a connection have at most {NAMES_BYTES_MAX} bytes; use another one")
+            raise TooMany(errors.ERR_SUBSCRIBED_BYTES % NAMES_BYTES_MAX)
         if self._bytes + sum(map(len, names)) + SUBSCRIPTION_BYTES * len(names) > BYTES_MAX:
-            raise TooMany(f"the subscriptions at a replica take at most {BYTES_MAX} bytes; use another one")
+            raise TooMany(errors.ERR_ALL_SUBSCRIBED_BYTES % BYTES_MAX)
 
     def unsubscribe(
         self, listener: Listener, kind: int, names: Sequence[bytes], answer: Callable[[bytes], None]

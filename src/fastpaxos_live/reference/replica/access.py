@@ -16,6 +16,7 @@ from ...spec.commands import COMMANDS, Command
 from ...spec.errors import (
     ERR_CHANNEL_DENIED,
     ERR_COMMAND_DENIED,
+    ERR_COST,
     ERR_KEY_DENIED,
     ERR_NO_AUTH,
     ERR_NO_SESSION,
@@ -34,7 +35,7 @@ from ..commands.users import stored_users
 from ..log.paxos import PaxosLog
 from ..store.databases import Databases
 from . import connection as machine
-from .admission import ERR_COST, ClientLimits
+from .admission import ClientLimits
 from .client import Client, Clients, Scheduler, is_exec, is_malformed
 from .clock import Clock
 from .counts import NAMES

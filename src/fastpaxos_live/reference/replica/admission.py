@@ -26,13 +26,18 @@ from ...codec.ops import gives_value, op_code, op_count, op_has, op_keys, op_par
 from ...codec.slots import slot
 from ...spec import refusals
 from ...spec.errors import (
+    ERR_COST,
+    ERR_EXEC_MEMORY,
     ERR_HUGE,
+    ERR_MANY_KEYS,
+    ERR_MEMORY,
     ERR_NO_LONG_STEP,
     ERR_NO_TURN,
     ERR_NOT_FREED,
     ERR_NOT_LARGE,
     ERR_REPLICA,
     ERR_STILL_MOVING,
+    ERR_TOO_LARGE,
 )
 from ...spec.eviction import EVICT_ROOM_SHARE
 from ...spec.formats import HEADER_BYTES, ITEM_BYTES
@@ -112,15 +117,7 @@ AUTO, MOVED, ALWAYS_FORWARD = range(3)  # values of `redirect`
 LEVEL_PASSED_ON, LEVEL_AWAITED, LEVEL_LACKING = range(3)  # verdicts of `admit_level`
 IDLE_US = 1_000_000  # between two checks for idle clients
 
-ERR_TOO_LARGE = (
-    b"-ERR request too large: at most %d bytes an argument and %d in all, which [limits] value_bytes_max and "
-    b"request_bytes_max set\r\n"
-)
-ERR_MANY_KEYS = b"-ERR too many keys: a request or a transaction has at most %d; divide it\r\n" % REQUEST_KEYS_MAX
 ERR_NO_MASTER = b"-CLUSTERDOWN The cell has no master\r\n"
-ERR_MEMORY = b"-OOM command not allowed when used memory > 'maxmemory'.\r\n"
-ERR_EXEC_MEMORY = b"-EXECABORT Transaction discarded because of: " + ERR_MEMORY[1:]
-ERR_COST = b"-ERR nothing was done: this would hold up the cell for too long, divide it into smaller requests\r\n"
 
 
 class _Write(Enum):

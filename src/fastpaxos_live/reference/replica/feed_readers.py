@@ -15,6 +15,7 @@ from ...spec import events
 from ...spec.commands import COMMANDS
 from ...spec.errors import (
     ERR_BEHIND,
+    ERR_COST,
     ERR_NO_AUTH,
     ERR_NO_HISTORY,
     ERR_NO_WATCHING,
@@ -29,7 +30,7 @@ from ..log.paxos import PaxosLog
 from ..store.databases import Databases
 from ..store.feed import Position, Reader
 from . import connection as machine
-from .admission import ERR_COST, ERR_NO_MASTER, Admission
+from .admission import ERR_NO_MASTER, Admission
 from .client import Client
 from .clock import Clock
 from .requests import Requests

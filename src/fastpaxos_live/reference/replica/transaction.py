@@ -26,6 +26,7 @@ from ...codec.ops import (
     op_size,
 )
 from ...codec.reply import OK, null_array
+from ...spec.errors import ERR_LONG_TRANSACTION, ERR_MANY_KEYS
 from ...spec.formats import OP_BYTES
 from ...spec.limits import DATABASES_MAX, NUMBER_BYTES, REQUEST_KEYS_MAX, UNCOUNTED
 from ...spec.numbering import NUMBERS
@@ -38,7 +39,7 @@ from ..commands.sizes import parts_bytes_max
 from ..log.paxos import PaxosLog
 from ..store.databases import Databases
 from . import connection as machine
-from .admission import ERR_MANY_KEYS, Admission
+from .admission import Admission
 from .batch import Batches
 from .client import _NEEDS_OUTCOME, RECALLED, Client, Scheduler, is_malformed, is_reset
 from .clock import Clock
@@ -55,15 +56,12 @@ ERR_ABORTED = b"-EXECABORT Transaction discarded because of previous errors.\r\n
 ERR_EXEC = b"-ERR EXEC without MULTI\r\n"
 ERR_EXEC_ARITY = b"-EXECABORT Transaction discarded because of: wrong number of arguments for 'exec' command\r\n"
 ERR_DISCARD = b"-ERR DISCARD without MULTI\r\n"
-ERR_LONG = (
-    b"-ERR a transaction has at most %d commands and watched keys, of %d bytes in all, or a higher "
-    b"value_bytes_max; divide it, or use a pipeline without MULTI\r\n" % (PARTS_MAX, PARTS_BYTES_MAX))
 
 
 def _refusal(client: Client, count: int, size: int, keys: int) -> bytes:
     # Returns the error if a transaction is too long, else nothing.
     if count > PARTS_MAX or size > parts_bytes_max(client.parser.value_bytes_max):
-        return ERR_LONG
+        return ERR_LONG_TRANSACTION
     return ERR_MANY_KEYS if keys > REQUEST_KEYS_MAX else b""
 
 

@@ -27,6 +27,7 @@ from ...scripts.interface import _EXCESS_OF_MEMORY, _EXCESS_OF_TIME, _EXCESS_OF_
 from ...spec import errors
 from ...spec import operations as spec
 from ...spec.commands import COMMANDS as ROWS
+from ...spec.errors import ERR_MEMORY
 from ...spec.formats import FAULT_SUM
 from ...spec.limits import BATCH_REPLIES_MAX, GROWN_MEANWHILE, HUGE_SCRIPTED_COPIES, INSTANCE_MAX, SCRIPTED
 from ..commands.apply import reads_expired, run
@@ -38,7 +39,6 @@ from ..commands.scratch import Scratch
 from ..commands.sizes import is_oversized, parts_bytes_max
 from ..store.databases import Databases
 from .access import Access
-from .admission import ERR_MEMORY
 from .client import Batch, Client
 from .local import time_reply
 from .pushes import Pushes

@@ -4,7 +4,8 @@ from collections.abc import Callable, Mapping
 
 from ...codec.integer import parse_integer
 from ...codec.reply import OK, array, bulk, integer
-from ..interface import ERR_RELOADING, Outcome, Prepared, View
+from ...spec import errors
+from ..interface import Outcome, Prepared, View
 from ._lua import Exceeded, Interpreter, Limit
 from .compiled import Compiled, Outlines, Routine, _Outlasted, _Paused
 from .functions import OUT_OF_MEMORY, SUBCOMMANDS, c_text
@@ -14,13 +15,6 @@ from .shebang import ALLOW_OOM, NO_WRITES, Refused
 SHA_BYTES = 40
 NO_SCRIPT = b"NOSCRIPT No matching script. Please use EVAL."
 NO_INTEGER = b"ERR value is not an integer or out of range"
-BUDGETS = {
-    Limit.STEPS: b"%d steps" % STEPS_MAX,
-    Limit.MEMORY: b"%d MiB of memory" % (MEMORY_BYTES_MAX >> 20),
-    Limit.TIME: b"%d ms" % (SECONDS_MAX * 1000),
-    Limit.CALLS: b"calls",
-    Limit.BROKEN: b"stack space",
-}
 _SEED_STEP = 0x9E3779B9
 _FEW = {b"%d" % number: number for number in range(64)}
 
@@ -142,12 +136,11 @@ class LuaEngine:
             reply = b"-%b\r\n" % c_text(error.args[0]).strip(b"\r\n").replace(b"\r", b" ").replace(b"\n", b" ")
         except _Paused:
             self._compiled = compiled
-            return Outcome(ERR_RELOADING, False, self.cost_max)
+            return Outcome(errors.ERR_RELOADING, False, self.cost_max)
         except _Outlasted:
             return Outcome(b"", False, self.cost_max)
         except Exceeded as error:
-            what = b"FUNCTION LOAD timeout: the library" if args[0].lower() == b"function" else b"the script"
-            return self._stopped(interpreter, what, error.args[0])
+            return self._stopped(interpreter, args[0].lower() == b"function", error.args[0])
         return self._survived(compiled, reply)
 
     def unload(self, functions: set[bytes]) -> None:
@@ -170,7 +163,7 @@ class LuaEngine:
         compiled, self._compiled = self._compiled, None
         assert compiled is not None
         if isinstance(result, Exceeded):
-            return self._stopped(compiled.interpreter, b"the script", result.args[0])
+            return self._stopped(compiled.interpreter, False, result.args[0])
         if isinstance(result, BaseException):
             raise result
         return self._survived(compiled, result)
@@ -179,10 +172,15 @@ class LuaEngine:
         self._compiled = compiled
         return Outcome(reply, True, RUN_NS + compiled.interpreter.steps * STEP_NS)
 
-    def _stopped(self, interpreter: Interpreter, what: bytes, limit: Limit) -> Outcome:
-        budget = b"%d steps" % interpreter.steps_max if limit == Limit.STEPS else BUDGETS[limit]
-        if limit == Limit.MEMORY:
-            budget = b"%d MiB of memory" % (self._memory_max >> 20)
-        reply = b"-ERR %b exceeded its budget of %b, and has changed nothing\r\n" % (what, budget)
+    def _stopped(self, interpreter: Interpreter, is_library: bool, limit: Limit) -> Outcome:
+        reply = {
+            Limit.STEPS: errors.ERR_BUDGET_STEPS % interpreter.steps_max,
+            Limit.MEMORY: errors.ERR_BUDGET_MEMORY % (self._memory_max >> 20),
+            Limit.TIME: errors.ERR_BUDGET_TIME % (SECONDS_MAX * 1000),
+            Limit.CALLS: errors.ERR_BUDGET_CALLS,
+            Limit.BROKEN: errors.ERR_BUDGET_STACK,
+        }[limit]
+        if is_library:
+            reply = reply.replace(b"-ERR the script ", errors.ERR_LIBRARY_HEAD)
         has_no_time = limit in (Limit.STEPS, Limit.TIME)
         return Outcome(reply, False, self.cost_max if has_no_time else interpreter.steps * STEP_NS)

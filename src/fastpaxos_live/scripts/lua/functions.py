@@ -4,6 +4,7 @@ from collections.abc import Callable
 
 from ...codec.glob import Glob
 from ...codec.reply import OK, SHOWN_BYTES_MAX, array, bulk, integer, line, null, pairs
+from ...spec.errors import ERR_NAME_PATTERN
 from ...spec.limits import NAME_PATTERN_BYTES_MAX
 from ..interface import View
 from . import payload
@@ -138,7 +139,7 @@ def function_list(compiled: Compiled, args: list[bytes], view: View) -> bytes:
         elif (pattern := next(words, None)) is None:
             raise Refused(b"ERR library name argument was not given")
     if pattern is not None and len(pattern) > NAME_PATTERN_BYTES_MAX:
-        raise Refused(b"ERR a pattern has at most %d bytes" % NAME_PATTERN_BYTES_MAX)
+        raise Refused(ERR_NAME_PATTERN[1:-2] % NAME_PATTERN_BYTES_MAX)
     glob = Glob(b"*" if pattern is None else pattern.lower())
     return array([
         _map(

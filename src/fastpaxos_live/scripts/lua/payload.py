@@ -1,6 +1,7 @@
 """The payload of FUNCTION DUMP and RESTORE, in Redis's format: the code of each library as a string of an RDB file."""
 
 from ...codec import rdb
+from ...spec.errors import ERR_PAYLOAD
 from ...spec.limits import LIBRARIES_BYTES_MAX
 from ._lua import checksum
 from .limits import PAYLOAD_BYTES_MAX
@@ -8,7 +9,6 @@ from .shebang import Refused, parse_library
 
 LIBRARY = 245  # before each
 EARLY_LIBRARY = 246  # in the release candidates of Redis 7.0
-TOO_LONG = b"ERR the libraries of a payload have at most %d bytes; use FUNCTION LIST WITHCODE and FUNCTION LOAD"
 
 
 def pack(codes: list[bytes]) -> bytes:
@@ -19,7 +19,7 @@ def pack(codes: list[bytes]) -> bytes:
 def unpack(payload: bytes) -> list[bytes]:
     """Return the code of each library. Raises Refused."""
     if len(payload) > LIBRARIES_BYTES_MAX + rdb.RDB_END_BYTES:
-        raise Refused(TOO_LONG % LIBRARIES_BYTES_MAX)
+        raise Refused(ERR_PAYLOAD[1:-2] % LIBRARIES_BYTES_MAX)
     body = payload[: -rdb.RDB_END_BYTES]
     if not rdb.is_sealed(payload, checksum):
         raise Refused(b"ERR DUMP payload version or checksum are wrong")
@@ -49,7 +49,7 @@ def _string(body: bytes, at: int, room: int) -> tuple[bytes, int]:
     code: bytes | None = None
     if stored <= len(body) - at:
         if is_compressed and size > room:
-            raise Refused(TOO_LONG % PAYLOAD_BYTES_MAX)
+            raise Refused(ERR_PAYLOAD[1:-2] % PAYLOAD_BYTES_MAX)
         code = rdb.expand_lzf(body[at : at + stored], size) if is_compressed else body[at : at + stored]
     if code is None:
         raise Refused(b"ERR Failed loading library payload")

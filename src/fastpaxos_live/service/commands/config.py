@@ -19,6 +19,7 @@ from ...config.settings import BY_NAME
 from ...host.host import Host
 from ...host.settings import FSYNC_GENERATION, FSYNC_POLICY
 from ...spec.commands import COMMANDS
+from ...spec.errors import ERR_PATTERNS
 from ...spec.levels import LEVEL_CELL_SETTINGS, LEVEL_SETTINGS, LEVEL_TRIALS
 from ...spec.rights import USERS_SETTINGS
 from ..arguments import SYNTAX, Args, c_text, matcher, text
@@ -242,7 +243,7 @@ def _asked_for(words: Args, known: Collection[str]) -> dict[str, str]:
         else:
             globs.append(word)
     if len(globs) > PATTERNS_MAX:
-        raise CommandError(f"ERR at most {PATTERNS_MAX} patterns in a request")
+        raise CommandError.of(ERR_PATTERNS % PATTERNS_MAX)
     if len(plain) == 1 and not globs:
         return plain if next(iter(plain)) in known else {}
     wanted = {*plain}

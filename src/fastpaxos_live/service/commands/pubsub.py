@@ -17,6 +17,7 @@ from ...host.pushes.patterns import matches
 from ...spec import rights
 from ...spec.cluster import OWNER_SELF
 from ...spec.commands import COMMANDS, Command
+from ...spec.errors import ERR_CHANNELS_REPLY, ERR_LISTED
 from ...spec.levels import LEVEL_MESSAGES
 from ...spec.operations import REPLY_BYTES_MAX
 from ..arguments import Args, text
@@ -120,7 +121,7 @@ class PubsubCommands:
         try:
             yield from change(listener_of(self._hub, client), kind, names, lambda data: self._confirm(request, data))
         except TooMany as error:
-            raise CommandError(f"ERR nothing was done: {error}") from None
+            raise CommandError.of(error.args[0]) from None
         # The user's rights may have changed between two steps, and the slot may have moved.
         if self._replica.users_revision() != revision:
             self.close_revoked()
@@ -166,7 +167,7 @@ class PubsubCommands:
             )
         names = self._hub.audience.totals[kind]
         if request.is_scripted and len(names) > LISTED_MAX:
-            raise CommandError(f"ERR a script can't list more than {LISTED_MAX} channels; ask outside of it")
+            raise CommandError.of(ERR_LISTED % LISTED_MAX)
         if len(names) > STEP_NAMES:
             yield  # so that no request holds a copy of the names while it waits for its turn
         glob = Glob(args[2]) if len(args) == 3 else None
@@ -178,7 +179,7 @@ class PubsubCommands:
                 reply += bulk(name)
                 count += 1
             if len(reply) > REPLY_BYTES_MAX:
-                raise CommandError(f"ERR reply too large: at most {REPLY_BYTES_MAX} bytes; ask with a narrower pattern")
+                raise CommandError.of(ERR_CHANNELS_REPLY % REPLY_BYTES_MAX)
             work += _NAME_WORK + (0 if glob is None else pattern_work(len(args[2]), len(name)) - glob.work)
             if work > _NAME_WORK * STEP_NAMES:
                 work = 0

@@ -5,6 +5,7 @@ from itertools import pairwise
 from ..._api import ReplicaDriver
 from ...host.pushes.hub import Hub
 from ...host.pushes.tracking import PREFIXES_BYTES_MAX, PREFIXES_MAX, Mode
+from ...spec.errors import ERR_ALL_PREFIXES, ERR_PREFIXES
 from ...spec.levels import LEVEL_MESSAGES
 from ...spec.pushes import MARK_CACHING
 from ..arguments import BAD_INTEGER, SYNTAX, Args, c_text, option, parse_integer
@@ -38,7 +39,7 @@ class TrackingCommands:
         if word == b"ON":
             _check(mode, self._mode_of(request.client))
             if not self._hub.tracking.has_room_for(mode.prefixes):
-                raise CommandError(f"ERR the prefixes at a replica take at most {PREFIXES_BYTES_MAX} bytes")
+                raise CommandError.of(ERR_ALL_PREFIXES % PREFIXES_BYTES_MAX)
         self._hub.track(listener_of(self._hub, request.client), mode if word == b"ON" else None)
         return OK
 
@@ -136,7 +137,7 @@ def _check(mode: Mode, old: Mode | None) -> None:
         raise CommandError(SWITCH.format("OPTIN/OPTOUT mode"))
     existing = [] if old is None else old.prefixes
     if len(existing) + len(mode.prefixes) > PREFIXES_MAX:
-        raise CommandError(f"ERR a connection has at most {PREFIXES_MAX} prefixes; use shorter ones, which cover more")
+        raise CommandError.of(ERR_PREFIXES % PREFIXES_MAX)
     if not any(longer.startswith(prefix) for prefix, longer in pairwise(sorted(existing + mode.prefixes))):
         return  # the search for the pair that Redis names takes quadratic time
     for at, prefix in enumerate(mode.prefixes, 1):

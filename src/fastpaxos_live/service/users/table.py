@@ -9,6 +9,7 @@ from collections.abc import Callable
 
 from ..._api import ReplicaDriver
 from ...codec.users import request_of
+from ...spec.errors import ERR_USERS_BUSY, ERR_USERS_SIZE
 from ...spec.rights import USERS_BYTES_MAX
 from ..reply import CommandError
 from ..waiting import Conditions, Future, Lock
@@ -51,7 +52,7 @@ class UserTable:
         `flags` are those of OP_USERS. `edit` may raise BadRule, and runs again if another change comes first.
         """
         if len(self._lock) >= WAITING_MAX:
-            raise CommandError("TRYAGAIN too many changes of users wait, nothing was done")
+            raise CommandError.of(ERR_USERS_BUSY)
         async with self._lock:
             for _ in range(TRIES_MAX):
                 revision = self._gate.users().revision
@@ -74,7 +75,7 @@ class UserTable:
             raise CommandError(f"ERR {error}") from None
         table = book.table(users.revision + 1, self._replica.levels().current)
         if len(table) > max(USERS_BYTES_MAX, len(users.table)):
-            raise CommandError(f"ERR nothing was done: all users together may take {USERS_BYTES_MAX} bytes")
+            raise CommandError.of(ERR_USERS_SIZE % USERS_BYTES_MAX)
         return book, table
 
     async def _replace(self, login: int, request: bytes) -> bool:

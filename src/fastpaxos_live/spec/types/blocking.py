@@ -1,5 +1,6 @@
 """Waiting for a member (docs/internals/blocking.md)."""
 
+from ..refusals import refusal
 from ..properties import *
 from ..rows import *
 
@@ -36,6 +37,8 @@ HINT_BYTES_MAX = 4096  # of an operation that leaves a hint
 HELD_REPLY_US = 250_000  # for how long an element waits for the invalidations that precede it
 
 ERR_UNBLOCKED = b"-UNBLOCKED client unblocked via CLIENT UNBLOCK\r\n"
-ERR_MANY_WAITERS = b"-ERR too many keys: the clients of a replica wait for at most %d\r\n" % PLACES_MAX
+ERR_MANY_WAITERS = refusal(
+    "subscriptions", b"-ERR too many keys: the clients of a replica wait for at most %d\r\n"
+) % PLACES_MAX
 
 COMMANDS: list[Command] = []

@@ -5,6 +5,7 @@ followed by its score in 8 bytes. A stream has records: a word with a tag and li
 the words of its texts.
 """
 
+from ..refusals import refusal
 from ..properties import *
 from ..rows import *
 
@@ -26,7 +27,8 @@ RESTORE_NUMBERS_MAX = 5
 ERR_RESTORE_FIELDS = b"-ERR Bad data format: hashes with fields that expire are not supported\r\n"  # up to 0.2.0
 ERR_RESTORE_MODULE = b"-ERR Bad data format: the data of modules is not supported\r\n"
 ERR_RESTORE_ARRAY = b"-ERR Bad data format: arrays are not supported\r\n"
-ERR_RESTORE_LARGE = (
+ERR_RESTORE_LARGE = refusal(
+    "value_size",
     b"-ERR the payload expands to more than 300000 members, or to more bytes than a request may have "
     b"(proto-max-bulk-len and 1 MiB): `fastpaxos-live import` copies a collection of any size\r\n"
 )

@@ -1,5 +1,6 @@
 """Hashes, and the operations that they share with sets and sorted sets."""
 
+from ..refusals import refusal
 from .. import properties
 from ..collections import TYPE_HASH
 from ..properties import *
@@ -53,7 +54,9 @@ ERR_HASH_REAL = b"-ERR hash value is not a float\r\n"
 ERR_HASH_INFINITE = b"-ERR value is NaN or Infinity\r\n"
 ERR_MEMBERS_CURSOR = b"-ERR invalid cursor\r\n"
 ERR_RANDOM_COUNT = b"-ERR value is out of range, value must between %d and %d\r\n" % (1 - (1 << 63), (1 << 63) - 1)
-ERR_RANDOM_MANY = b"-ERR value is out of range: a command may choose at most %d random members\r\n" % RANDOM_MEMBERS_MAX
+ERR_RANDOM_MANY = refusal(
+    "work", b"-ERR value is out of range: a command may choose at most %d random members\r\n"
+) % RANDOM_MEMBERS_MAX
 ERR_RANDOM_PAIRS = b"-ERR value is out of range\r\n"
 ERR_NOVALUES = b"-ERR NOVALUES option can only be used in HSCAN\r\n"
 ERR_FIELDS_MISSING = b"-ERR Mandatory argument FIELDS is missing or not at the right position\r\n"

@@ -5,6 +5,7 @@ the dense encoding all registers follow, lowest bits first. In the sparse one ru
 its length less 1: `00llllll` and `01llllll llllllll` are zeros, and `1vvvvvll` has the value v + 1.
 """
 
+from ..refusals import refusal
 from ..properties import *
 from ..rows import *
 
@@ -34,7 +35,9 @@ HLL_DEBUG_BYTES = 8 * HLL_REGISTERS  # of a reply of PFDEBUG, at most
 
 ERR_HLL_TYPE = b"-WRONGTYPE Key is not a valid HyperLogLog string value.\r\n"
 ERR_HLL_CORRUPT = b"-INVALIDOBJ Corrupted HLL object detected\r\n"
-ERR_HLL_KEYS = b"-ERR nothing was done: a command may merge at most %d HyperLogLogs\r\n" % HLL_KEYS_MAX
+ERR_HLL_KEYS = refusal(
+    "work", b"-ERR nothing was done: a command may merge at most %d HyperLogLogs\r\n"
+) % HLL_KEYS_MAX
 ERR_HLL_MISSING = b"-ERR The specified key does not exist\r\n"
 ERR_HLL_DENSE = b"-ERR HLL encoding is not sparse\r\n"
 ERR_HLL_SUBCOMMAND = b"-ERR Unknown PFDEBUG subcommand: use DECODE, ENCODING, GETREG or TODENSE\r\n"
