@@ -39,7 +39,6 @@ class Reader(NamedTuple):
     version: str  # "": it states none
     level: int
     age_s: int  # of its last request
-    is_slowed: bool  # it asks for snapshots in vain
     is_replaced: bool = False  # it is quiet, and a program that is new enough has read the same since
 
     @property
@@ -53,7 +52,6 @@ class Reader(NamedTuple):
         if self.is_replaced:
             return f"{who} may have been too old for level {level}; {last}, and a newer program has read since"
         what = f"has version {self.version}, which is" if self.version else "states no version, and may be"
-        what = "asks for snapshots that it does not read, and may be" if self.is_slowed else what
         needs = f"version {RELEASES[level]} or later" if level in RELEASES else "the cell's version"
         return f"{who} {what} too old for level {level}; {last}. Restart it with {needs}"
 
@@ -61,18 +59,14 @@ class Reader(NamedTuple):
         """Return it for machines."""
         return {
             "host": self.host, "user": self.user, "path": self.path, "version": self.version or None,
-            "level": self.level, "last_request": self.last_request, "slowed": self.is_slowed,
-            "replaced": self.is_replaced,
+            "level": self.level, "last_request": self.last_request, "replaced": self.is_replaced,
         }  # fmt: skip
 
 
 def _listed(info: Info) -> list[Reader]:
     rows = (info[f"reader{number}"] for number in range(1, info.get("readers", 0) + 1) if f"reader{number}" in info)
     return [
-        Reader(
-            row["host"], unquote(row["user"]), row["path"], row["version"], int(row["level"]), int(row["idle"]),
-            row["slowed"] == "1",
-        )
+        Reader(row["host"], unquote(row["user"]), row["path"], row["version"], int(row["level"]), int(row["idle"]))
         for row in rows
     ]  # fmt: skip
 
@@ -81,7 +75,7 @@ def too_old(infos: Sequence[Info | None], level: int) -> list[Reader]:
     """Return the recent readers of these replicas that may not read that level, each once."""
     listed = sorted((reader for info in infos if info for reader in _listed(info)), key=lambda one: -one.age_s)
     latest = {(one.host, one.user, one.path, one.version): one for one in listed}.values()
-    new = [one for one in latest if one.level >= level and not one.is_slowed]
+    new = [one for one in latest if one.level >= level]
 
     def is_replaced(old: Reader) -> bool:
         return old.age_s >= QUIET_S and any(one.path == old.path and one.age_s < old.age_s for one in new)

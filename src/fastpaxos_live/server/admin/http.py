@@ -339,10 +339,8 @@ class Admin(HttpServer):
             answer = 404, f"the disk has refused no snapshot: use BGSAVE and {DOWNLOAD}\n"
         elif all(map(self._is_own, request.authorities)):
             user = user_of(self.gate, request.authorization)
-            if self.readers and (why := self.readers.admit(
-                    request.client, user, request.path, request.agent,
-                    is_of_log=undo.is_of_log(path), is_of_snapshot=undo.is_of_snapshot(path))):
-                return response((403, f"{why}\n"), allowed)  # earlier releases show the text of no other status
+            if self.readers:
+                self.readers.note(request.client, user, request.path, request.agent)
             if self.audit is not None:
                 note = self.audit.note_tool if request.path == undo.PATH else self.audit.note
                 note(f"GET {request.path}", user, request.client)

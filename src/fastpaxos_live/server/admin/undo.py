@@ -26,16 +26,6 @@ DURABLE_S, POLL_S = 2.0, 0.01  # for the applied entries to reach the disk
 _BLOCK = re.compile(r"/undo/([a-z0-9.]+)/([0-9]{1,9})")
 
 
-def is_of_log(path: str) -> bool:
-    """Return whether a path is that of a block of the log."""
-    return file_number(_file_in(path)) is not None
-
-
-def is_of_snapshot(path: str) -> bool:
-    """Return whether a path is that of a block of a snapshot."""
-    return snapshot_instance(_file_in(path)) is not None
-
-
 def _file_in(path: str) -> str:
     # An undo file counts by the name that it had.
     name = found[1] if (found := _BLOCK.fullmatch(path)) else ""

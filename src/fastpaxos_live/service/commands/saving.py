@@ -2,7 +2,6 @@
 
 from ...host.saving import Saving
 from ..arguments import SYNTAX
-from ..readers import Readers
 from ..reply import OK, CommandError, Simple
 from ..request import Request
 from ..waiting import Future
@@ -22,9 +21,8 @@ async def await_snapshot(saving: Saving) -> str:
 class SavingCommands:
     """The commands that take snapshots."""
 
-    def __init__(self, saving: Saving, readers: Readers | None = None) -> None:
+    def __init__(self, saving: Saving) -> None:
         self._saving = saving
-        self._readers = readers
 
     async def save(self, request: Request) -> object:
         # Only this client waits: the replica serves all others meanwhile.
@@ -42,9 +40,6 @@ class SavingCommands:
             raise CommandError(SYNTAX)
         if self._saving.busy and not options:
             raise CommandError(IN_PROGRESS)
-        if options and self._readers is not None:
-            since_last_s = self._saving.wall_ms() / 1000 - self._saving.last
-            self._readers.note_snapshot(request.client.address, request.client.user, since_last_s)
         return Simple(f"Background saving {self._ask(request)}")
 
     def bgrewriteaof(self, request: Request) -> object:

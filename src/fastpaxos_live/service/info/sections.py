@@ -186,7 +186,7 @@ def _readers(view: View) -> Fields:
     return {
         f"reader{number}": (
             f"host={who.host},user={quote(who.user[:64])},path={who.path},version={who.version},level={reader.level},"
-            f"idle={age_s},slowed={int(reader.is_slowed)}"
+            f"idle={age_s},slowed=0"  # `upgrade` of 0.7.0 reads that key
         )
         for number, (who, reader, age_s) in enumerate(view.readers.recent() if view.readers else (), 1)
     }
@@ -966,8 +966,8 @@ cell_section = Section(
     Field(
         "readerN",
         _readers,
-        "The `host`, `user`, `path`, `version` and `level` of each, the seconds since its last request (`idle`), and "
-        "whether it is `slowed` for asking for snapshots in vain. One that states no version has the cell's level.",
+        "The `host`, `user`, `path`, `version` and `level` of each, and the seconds since its last request (`idle`). "
+        "One that states no version has the cell's level.",
     ),
     Field(
         "members",
@@ -1037,7 +1037,7 @@ cell_section = Section(
         "failures_tolerated",
         lambda v: _known(v.assessment.tolerated),
         "How many more replicas [may fail right now](../operate/health.md#failures-tolerated). It is `unknown` at a "
-        "follower that has no report from its master, as always at level 1.",
+        "follower that has no report from its master.",
         metric="fastpaxos_failures_tolerated",
     ),
     Field(
