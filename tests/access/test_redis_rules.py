@@ -151,7 +151,7 @@ def test_the_master_checks_the_twin_of_what_a_follower_forwards(core: str) -> No
 
 
 def test_a_user_that_an_earlier_release_has_stored(core: str) -> None:
-    cell = Guarded(core, level=4, level_max=4)
+    cell = Guarded(core)
     own = cell.connect(cell.serving)
     cell.services[cell.serving].own_newest(1)
     cell[cell.serving].feed_client(own.conn, request_of(bytes.fromhex(STORED_BY_0_4_0), 0, 0))

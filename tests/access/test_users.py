@@ -8,7 +8,6 @@ from tests.kit.hand import config
 
 from fastpaxos_live._select import load_core
 from fastpaxos_live.codec.users import request_of
-from fastpaxos_live.config.logins import configured_login
 from fastpaxos_live.service.users.book import Book
 from fastpaxos_live.service.users.table import WAITING_MAX
 from fastpaxos_live.spec import rights
@@ -103,14 +102,6 @@ def test_a_password_that_nopass_took_ends_if_it_is_not_the_new_one(core: str, wh
     cell.until(lambda: wrong.is_closed() and reset.is_closed())
 
 
-def test_at_level_5_a_connection_stays_and_its_frames_name_one_login(core: str) -> None:
-    cell = Guarded(core, level=5, level_max=5)  # such a replica takes no frame with two
-    client = cell.connect(cell.place("follower"), "AUTH default pw", "SET k v")
-    cell.connect(cell.serving, "ACL SETUSER default >pw")
-    cell.settle()
-    client.must("SET k w")
-
-
 def test_a_name_that_is_used_again_is_another_user(core: str) -> None:
     cell = Guarded(core)
     admin = cell.connect(cell.serving, "ACL SETUSER u on nopass +@all ~*")
@@ -164,16 +155,6 @@ def test_a_replica_with_another_password_opens_nothing(core: str, password: byte
     assert cell[cell.serving].feed_peer(client.id, 1, data)
     cell.run(5)
     assert any(NO_AUTH in data for *_, data in cell.frames) and cell[cell.serving].get(b"k") is None
-
-
-def test_at_level_1_a_password_works_and_users_are_refused(core: str, where: str) -> None:
-    cell = Guarded(core, b"top", level=1)
-    client = cell.connect(cell.place(where))
-    assert client.ask("SET k v") == NO_AUTH
-    client.must("AUTH top", "SET k v")
-    assert b"upgrade finish" in client.ask("ACL SETUSER u")
-    login = configured_login(b"top").to_bytes(8, "little")
-    assert not any(login in data for *_, data in cell.frames)
 
 
 def test_a_request_that_waits_is_checked_again(core: str) -> None:

@@ -7,7 +7,6 @@ from tests.access.guarded import Guarded
 from fastpaxos_live.disk.transfer import Part
 from fastpaxos_live.host.pushes.hub import Hub
 from fastpaxos_live.spec.formats import AUDIENCE, CLIENT_CONTROL
-from fastpaxos_live.spec.levels import LEVEL_MAX
 from fastpaxos_live.testing import request
 
 
@@ -19,8 +18,8 @@ def pipeline(text: str) -> bytes:
 class Talking(Guarded):
     """Does for each replica what an edge does: it answers calls, and passes notices and reports on."""
 
-    def __init__(self, core: str, level: int = LEVEL_MAX, **settings: int) -> None:
-        super().__init__(core, level=level, **settings)
+    def __init__(self, core: str, **settings: int) -> None:
+        super().__init__(core, **settings)
         self.follower, self.other, *_ = (id for id in self.ids if id != self.serving)
         self.places: dict[str, tuple[int, int]] = {}  # by name: replica and connection
 

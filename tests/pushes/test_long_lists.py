@@ -143,10 +143,3 @@ def test_a_silent_replica_is_left_out(cell):
     with_workers(cell)
     cell.down.add(cell.other)
     assert names_in(cell) == [b"", b"w1"]
-
-
-def test_no_replica_is_asked_below_level_4():
-    cell = Talking("cython", level=3, level_max=3)
-    cell.open("a", cell.follower)
-    with_workers(cell)
-    assert names_in(cell) == [b""]

@@ -85,13 +85,12 @@ def test_settings_and_users_change_independently_and_need_their_own_rights(core)
 
 
 def test_with_a_policy_of_eviction_the_limit_is_that_of_the_cell(core):
-    cell = opened(core, level=3, level_max=3)
+    cell = opened(core)
 
     def limits():
         return [cell.replicas[id].memory()["limit"] for id in (cell.serving, cell.follower, cell.other)]
 
-    assert cell.ask("at follower", "CONFIG SET maxmemory 20kb") + cell.ask("master", "CONFIG SET maxmemory 1") == OK * 2
-    assert limits() == [1, 20480, 0]
+    assert cell.ask("at follower", "CONFIG SET maxmemory 20kb") == OK
     assert cell.ask("at follower", "CONFIG SET maxmemory-policy allkeys-lru") == OK
     assert limits() == [20480] * 3
     assert [cell.ask("other", f"SET k{at} {'v' * 1000}") for at in range(40)] == [OK] * 40
@@ -99,7 +98,7 @@ def test_with_a_policy_of_eviction_the_limit_is_that_of_the_cell(core):
     assert 20 < cell.replicas[cell.other].counts()["evicted"] < 30
     assert cell.ask("at other", "CONFIG SET maxmemory 30kb; CONFIG SET maxmemory-policy noeviction") == OK * 2
     assert cell.ask("at other", "CONFIG SET maxmemory 40kb") == OK
-    assert limits() == [30720, 30720, 40960]
+    assert limits() == [40960] * 3
 
 
 def test_a_setting_that_is_not_logged_changes_nothing_else():
@@ -110,13 +109,6 @@ def test_a_setting_that_is_not_logged_changes_nothing_else():
     assert cell.heard("follower").startswith((b"-UNKNOWN", b"-CLUSTERDOWN"))
     assert cell.ask("at follower", "CONFIG GET timeout") == words("timeout", "0")
     assert cell.ask("at follower", f"CONFIG GET {EVENTS}") == words(EVENTS, "")
-
-
-def test_below_level_3_a_replica_keeps_to_itself():
-    cell = opened(level=2, level_max=2)
-    assert cell.ask("follower", f"CONFIG SET {EVENTS} KA; CONFIG GET {EVENTS}") == OK + words(EVENTS, "AK")
-    assert cell.ask("master", f"CONFIG GET {EVENTS}") == words(EVENTS, "")
-    assert cell.ask("master", f"CLIENT KILL ID {cell.client_id('other')}") == b":0\r\n"
 
 
 def test_an_id_names_its_connection_at_any_replica():

@@ -11,7 +11,6 @@ from fastpaxos_live.codec.glob import Glob
 from fastpaxos_live.codec.reply import bulk
 from fastpaxos_live.host.pushes import audience, hub, tracking
 from fastpaxos_live.host.pushes.patterns import Patterns
-from fastpaxos_live.spec.errors import ERR_LEVEL
 from fastpaxos_live.spec.pushes import HELD_BYTES_MAX, NOTICES_BYTES_MAX
 from fastpaxos_live.testing import request
 
@@ -269,16 +268,6 @@ def test_requests_beyond_a_limit_do_nothing(cell: Talking) -> None:
     assert first == b"-ERR nothing was done: a pattern has at most 4096 bytes"
     assert second.startswith(b"-ERR this command takes at most 65538 arguments")
     assert [line[:10] for line in rest] == [b"+OK", b"-ERR Comma", b"-EXECABORT", b":0"]
-
-
-@pytest.mark.parametrize("requests", ["SUBSCRIBE c", "PUBLISH c m", "CLIENT TRACKING ON"])
-def test_a_cell_of_level_1_refuses(requests: str) -> None:
-    cell = Talking("cython", level=1)
-    for id in (cell.serving, cell.follower):
-        cell.open("a", id)
-        cell.send("a", requests)
-        cell.idle(30)
-        assert cell.heard("a") == ERR_LEVEL
 
 
 @pytest.mark.parametrize("requests", ["UNSUBSCRIBE", "SUBSCRIBE c; UNSUBSCRIBE c"])

@@ -47,7 +47,7 @@ class Replica:
         return []
 
     def levels(self) -> Levels:
-        return Levels(1, 1, 2, [])
+        return Levels(7, 7, 8, [])
 
 
 class Served:
@@ -99,7 +99,7 @@ def test_what_is_answered() -> None:
         status, body = await served.get("/status")
         assert (status, json.loads(body)["replica"], json.loads(body)["master"]) == (200, "r1", None)
         assert json.loads(body)["instance_compacted"] == json.loads(body)["log_begins"] == 12
-        assert [json.loads(body)[key] for key in ("level", "level_needed", "level_supported")] == [1, 1, 2]
+        assert [json.loads(body)[key] for key in ("level", "level_needed", "level_supported")] == [7, 7, 8]
         status, body = await served.get("/profile?x=1")
         assert (status, json.loads(body)["rounds"], json.loads(body)["operations"]) == (200, 7, 11)
         assert await served.get("/healthz") == (503, "no master\n")

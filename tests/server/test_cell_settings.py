@@ -63,15 +63,6 @@ def test_the_limit_of_eviction_stays_that_of_the_cell():
     assert request(b"maxmemory", b"1048576", b"cell", b"0") in cell.ask("other", "FPL.CONFIG GET")
 
 
-def test_below_level_4_nothing_more_is_logged():
-    cell = opened(level=3, level_max=3)
-    assert cell.ask("follower", "CONFIG SET timeout 70 maxmemory 1mb hash-max-listpack-entries 512") == OK
-    assert values(cell, "timeout") == ["0", "70", "0"] and values(cell, "maxmemory") == ["0", "1048576", "0"]
-    for line in "FPL.CONFIG SET fsync never", "CONFIG SET window 1":
-        assert b"level" in cell.ask("master", line)
-    assert [cell.ask(place, "WAIT 2 0") for place in PLACES[:2]] == [b":2\r\n", b":1\r\n"]
-
-
 def test_a_restored_cell_has_the_policy_of_its_file_and_a_recovered_one_the_stricter():
     logged = {"fsync": "interval:50", "fsync_generation": "1"}
     same, restored, recovered = (
@@ -177,13 +168,6 @@ def test_a_wait_that_has_begun_needs_no_master():
         service.syncs._own._synced_position = lambda: 1 << 60
     cell.idle(30)
     assert cell.heard("follower") == SYNCED
-
-
-def test_below_level_6_only_always_is_confirmed():
-    cell = opened(level=5, level_max=5)
-    assert [cell.ask(place, "SET a 1; WAITAOF 1 1 0") for place in PLACES] == [OK + SYNCED] * 3
-    assert cell.ask("master", "FPL.CONFIG SET fsync interval:100") == OK
-    assert [cell.ask(place, "SET a 1; WAITAOF 1 1 0") for place in PLACES] == [OK + UNSYNCED] * 3
 
 
 @pytest.mark.parametrize("end", ["DISCARD", "NOSUCH; EXEC", "RESET"])

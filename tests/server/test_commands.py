@@ -23,7 +23,6 @@ from fastpaxos_live.service.info.view import failures_tolerated
 from fastpaxos_live.service.reply import Simple, Verbatim, encode, encode_error
 from fastpaxos_live.service.topology import Cluster
 from fastpaxos_live.spec.commands import COMMANDS
-from fastpaxos_live.spec.errors import ERR_LEVEL
 from fastpaxos_live.spec.limits import CALL_ARGUMENTS_MAX, CALL_BYTES_MAX
 from fastpaxos_live.testing import request
 
@@ -169,10 +168,6 @@ def test_a_refused_bgsave_has_no_effect(solo: Solo) -> None:
 )
 def test_replies(solo: Solo, line: str, reply: str) -> None:
     assert solo.ask(line) == reply.encode() + b"\r\n"
-
-
-def test_a_category_of_a_module_needs_the_level_of_programs_that_know_it() -> None:
-    assert Solo("cython", level_max=2).ask("ACL SETUSER ann on +@all -@JSON") == ERR_LEVEL
 
 
 def test_an_error_stays_one_line(solo: Solo) -> None:

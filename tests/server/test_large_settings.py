@@ -7,10 +7,8 @@ from tests.core.replica.test_large_values import solo_with
 
 from fastpaxos_live.config.cell import CellConfig, ConfigError, parse_config
 from fastpaxos_live.config.fsync import FsyncPolicy
-from fastpaxos_live.config.inherited import inherited
 from fastpaxos_live.ops.health.settings import of_large_values
 from fastpaxos_live.ops.local.cell import config_text
-from fastpaxos_live.spec.levels import LEVEL_LARGE_VALUES
 from fastpaxos_live.testing import request
 
 MIB = 1 << 20
@@ -29,17 +27,10 @@ def test_the_default_election_timeout_follows_the_limit() -> None:
         cell_with(128 * MIB + 1)
 
 
-def test_a_joiner_inherits_the_limit_only_if_each_release_of_the_level_takes_it() -> None:
-    lower, higher = (inherited(cell_with(128 * MIB), LEVEL_LARGE_VALUES + more) for more in (-1, 0))
-    assert "value_bytes_max" not in lower.tables["limits"]
-    assert lower.withheld == [f"FASTPAXOS_VALUE_BYTES_MAX={128 * MIB}"]
-    assert higher.tables["limits"]["value_bytes_max"] == 128 * MIB
-
-
 def test_a_short_timeout_gets_a_hint() -> None:
     def info(name: str, timeout_ms: int) -> dict[str, object]:
         settings = f"value_bytes_max={128 * MIB},request_bytes_max={16 * MIB},election_timeout_ms={timeout_ms}"
-        return {"replica": name, "level": LEVEL_LARGE_VALUES, "settings_of_large_values": settings}
+        return {"replica": name, "settings_of_large_values": settings}
 
     assert not [*of_large_values([info("r1", 2000), info("r2", 3000)])]
     [hint] = of_large_values([info("r1", 2000), info("r2", 600)])

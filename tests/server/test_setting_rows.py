@@ -11,7 +11,7 @@ import structlog
 from structlog.testing import capture_logs
 from tests.access.guarded import OK
 from tests.kit import ROOT
-from tests.releases.recorded import RELEASED_LEVELS
+from tests.releases.recorded import shown
 from tests.server.test_cell_settings import opened, values
 from tests.server.test_config import GOOD
 
@@ -20,9 +20,7 @@ from fastpaxos_live.config.environment import misspelled_variables
 from fastpaxos_live.config.inherited import inherited
 from fastpaxos_live.config.settings import SETTINGS
 from fastpaxos_live.service.settings import Settings
-from fastpaxos_live.spec.levels import LEVEL_MAX
-
-RELEASES = {level: commit for level, commit in RELEASED_LEVELS.items() if level >= 2}  # no earlier one can join
+from fastpaxos_live.spec.levels import LEVEL_MAX, LEVEL_MIN
 
 TOY = (
     (
@@ -78,22 +76,16 @@ def test_a_row_and_its_reader_are_all_that_a_setting_needs(tmp_path):
     assert done.returncode == 0, done.stderr
 
 
-def test_a_row_has_the_level_of_the_first_release_that_knows_its_key():
-    known = {
-        level: {*(ROOT / "tests/releases/data" / release / "interface.txt").read_text().splitlines()}
-        for level, release in RELEASES.items()
-    }
+def test_a_key_that_the_last_release_lacks_has_the_next_level():
+    known = shown("setting")
     for setting in SETTINGS:
-        keys = setting.key, setting.field.name
-        levels = [level for level, lines in known.items() if lines & {f"setting {setting.table}.{key}" for key in keys}]
-        assert max(setting.use.level, 2) == min(levels, default=max(known) + 1), setting.key
+        is_known = f"setting {setting.table}.{setting.key}" in known
+        assert setting.use.level == (LEVEL_MIN if is_known else LEVEL_MAX), setting.key
 
 
-def test_a_joiner_inherits_what_the_level_admits_and_learns_of_the_rest():
-    cell = config('[redis]\nversion = "8.4"\n')
-    assert inherited(cell, LEVEL_MAX).tables["redis"]["version"] == "8.4.0"
-    tables, withheld = inherited(cell, 4)
-    assert "redis" not in tables and withheld == ["FASTPAXOS_REDIS_VERSION=8.4.0"]
+def test_a_joiner_inherits_all_but_the_settings_of_a_machine():
+    tables, withheld = inherited(config('[redis]\nversion = "8.4"\n'), LEVEL_MIN)
+    assert tables["redis"]["version"] == "8.4.0" and not withheld
     assert {"cluster", "cells_per_machine"} <= tables["cell"].keys() and "listen" not in tables["cell"]
 
 

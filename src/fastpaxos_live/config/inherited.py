@@ -3,8 +3,7 @@
 import shlex
 from typing import Any, NamedTuple
 
-from ..spec.levels import LEVEL_LARGE_VALUES
-from ..spec.limits import USUAL_REQUEST_BYTES_MAX, USUAL_VALUE_BYTES_MAX
+from ..spec.levels import LEVEL_MIN
 from .cell import CellConfig
 from .rows import Scope, Setting
 from .settings import SETTINGS
@@ -28,17 +27,11 @@ def inherited(config: CellConfig, level: int) -> Inherited:
     for setting in SETTINGS:
         if setting.use.scope is Scope.MACHINE or (value := _written(config, setting)) is None:
             continue
-        if _level_of(setting, value) <= max(level, 2):  # no release of level 1 can join
+        if setting.use.level <= max(level, LEVEL_MIN):
             found.tables.setdefault(setting.table, {})[setting.key] = value
         elif value != setting.field.default:
             found.withheld.append(f"{setting.variables[0]}={shlex.quote(text_of(value))}")
     return found
-
-
-def _level_of(setting: Setting, value: Any) -> int:
-    # Returns the level from which on all releases accept the key with this value.
-    most = {"value_bytes_max": USUAL_VALUE_BYTES_MAX, "request_bytes_max": USUAL_REQUEST_BYTES_MAX}.get(setting.key)
-    return LEVEL_LARGE_VALUES if most and value > most else setting.use.level
 
 
 def _written(config: CellConfig, setting: Setting) -> object:

@@ -6,6 +6,7 @@ from typing import NamedTuple
 
 from ..spec.eviction import POLICIES
 from .redis_only import OLD_NAMES
+from .rows import Scope
 from .settings import BY_NAME
 
 MAXMEMORY = "maxmemory"
@@ -15,17 +16,14 @@ OBEYS = "obey_appendfsync"
 
 # The log has these marks beside the settings.
 OBEYS_GENERATION = "obey_generation"  # the generation of the cell when its operator set OBEYS
-HAS_MAXMEMORY = "has_maxmemory"  # MAXMEMORY holds also without eviction; level 3 may have left a stale value
+HAS_MAXMEMORY = "has_maxmemory"  # MAXMEMORY holds also without eviction; a table stored at level 3 may have a stale one
 
-# Releases have listed these settings first, and in this order.
+# Lists begin with these settings.
 _FIRST = (
     "fsync obey_appendfsync batch_bytes window maxmemory maxmemory-policy maxmemory-clients client-query-buffer-limit "
     "client-output-buffer-limit timeout tcp-keepalive tracking-table-max-keys notify-keyspace-events"
 ).split()
-_BY_LEVEL = sorted(
-    (name for name in BY_NAME if BY_NAME[name].logged_level), key=lambda name: BY_NAME[name].logged_level
-)
-OF_CELL = tuple(dict.fromkeys([*_FIRST, *_BY_LEVEL]))
+OF_CELL = tuple(dict.fromkeys([*_FIRST, *(name for name, row in BY_NAME.items() if row.use.scope is Scope.CELL)]))
 """The names of the settings that a change sets for the whole cell."""
 
 OF_TRIALS = tuple(name for name in BY_NAME if BY_NAME[name].use.may_be_tried)
@@ -40,7 +38,7 @@ class Row(NamedTuple):
 
     name: str
     value: str
-    source: str  # "cell", "file", "default", "trial", or "replica" for a CONFIG SET that the level has kept there
+    source: str  # "cell", "file", "default" or "trial"
     own: str  # the value at this replica after a reset, or after the trial
 
 

@@ -8,6 +8,7 @@ from typing import Any, Literal, NamedTuple, get_args, get_origin
 from msgspec import Meta
 from msgspec.structs import FieldInfo
 
+from ..spec.levels import LEVEL_MIN
 from ..text import InputError
 from ..text.toml import value_of_text
 from . import values
@@ -47,9 +48,7 @@ class Use:
 
     name: str = ""  # in CONFIG; a row of `[redis]` has its key as the default
     scope: Scope = Scope.REPLICA
-    level: int = 1  # from this level of a cell on, all its releases accept the key
-    logged_level: int = 0  # from this level on, CONFIG SET logs a setting of the cell; 0: from `level` on
-    may_stay_local: bool = False  # below `logged_level`, CONFIG SET changes one process instead of failing
+    level: int = LEVEL_MIN  # from this level of a cell on, all its releases accept the key
     is_fixed: bool = False  # CONFIG only shows the setting
     is_for_operators: bool = False  # only FPL.CONFIG knows the setting, so that no application changes it unawares
     is_set_by_up: bool = False  # `up` chooses the value for a local cell, and ignores the variable
@@ -90,12 +89,6 @@ class Setting(NamedTuple):
     def name(self) -> str:
         """The name in CONFIG, or "" if CONFIG does not know the setting."""
         return self.use.name or (self.key if self.table == "redis" else "")
-
-    @property
-    def logged_level(self) -> int:
-        """The level from which on a change holds for the whole cell, or 0 if no change does."""
-        use = self.use
-        return (use.logged_level or use.level) if use.scope is Scope.CELL else 0
 
     @property
     def variables(self) -> list[str]:

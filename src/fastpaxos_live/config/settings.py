@@ -12,7 +12,6 @@ from msgspec import Meta, Struct, structs
 from ..codec.integer import INTEGER_MAX
 from ..spec.cluster import CELLS_MAX
 from ..spec.eviction import POLICIES
-from ..spec.levels import LEVEL_CELL_SETTINGS, LEVEL_REDIS_TABLE, LEVEL_SETTINGS, LEVEL_TRIALS
 from ..spec.limits import (
     BATCH_BYTES,
     CLIENT_BYTES_MAX,
@@ -58,15 +57,11 @@ def _clients_bytes(machine: Machine) -> int:
 
 
 # The uses that several rows share.
-_of_cell = partial(Use, scope=Scope.CELL, logged_level=LEVEL_CELL_SETTINGS)
+_of_cell = partial(Use, scope=Scope.CELL)
 _tuning = partial(_of_cell, may_be_tried=True)
-_like_redis = partial(_of_cell, may_stay_local=True)  # applications change these at every level
-_redis_of_cell = partial(_like_redis, level=LEVEL_REDIS_TABLE)
-_redis_of_replica = partial(Use, level=LEVEL_REDIS_TABLE)
-_encoding = partial(_redis_of_cell, logged_level=LEVEL_SETTINGS)
 _SET_BY_UP = Use(is_set_by_up=True)
 _OF_MACHINE = Use(scope=Scope.MACHINE, is_set_by_up=True)
-_SOCKET = Use(scope=Scope.MACHINE, level=4)
+_SOCKET = Use(scope=Scope.MACHINE)
 
 
 class Limits(Struct, frozen=True):
@@ -88,18 +83,18 @@ class Limits(Struct, frozen=True):
     client_bytes_max: Annotated[int, _within(
         64 << 20, 16 << 30, "How many bytes of requests a replica buffers for a client that does not read its replies. "
         "If the client sends more, the replica closes the connection."),
-        _like_redis("client-query-buffer-limit", parse=values.size(1 << 20))] = CLIENT_BYTES_MAX
+        _of_cell("client-query-buffer-limit", parse=values.size(1 << 20))] = CLIENT_BYTES_MAX
     clients_bytes_max: Annotated[int, _within(
         0, 1 << 50, "How much memory the requests and replies of all clients may take together. Beyond that, the "
         "replica closes the connections that hold most. With 0, the limit follows from "
         "[what the data has left](../operate/sizing.md#the-default-memory-limit), up to a quarter of the memory."),
-        _like_redis("maxmemory-clients", parse=values.size_or_percent, computed=_clients_bytes)] = 0
+        _of_cell("maxmemory-clients", parse=values.size_or_percent, computed=_clients_bytes)] = 0
     memory_bytes_max: Annotated[int, _within(
         0, 1 << 50, "How much memory the data may take. Beyond that, the master refuses writes that need more. With 0, "
         "the limit [follows from the machine's memory](../operate/sizing.md#the-default-memory-limit). The value may "
         "differ between machines, unless `[redis]` has a policy that evicts. `CONFIG SET maxmemory` replaces it in the "
         "whole cell."),
-        _like_redis("maxmemory", parse=values.size(0, INSTANCE_MAX), computed=_data_bytes)] = 0
+        _of_cell("maxmemory", parse=values.size(0, INSTANCE_MAX), computed=_data_bytes)] = 0
     window: Annotated[int, _within(
         0, WINDOW_MAX, "How many batches of writes the master may send before the first is acknowledged. Leave it at 0 "
         "(automatic): the master then sends them at even intervals, which follow from the times of a sync and a "
@@ -136,54 +131,49 @@ class Limits(Struct, frozen=True):
     )] = 1 << 30
     feed_bytes: Annotated[int, _within(
         1 << 16, 1 << 40, "How much memory a replica uses to remember the latest [changes](../develop/watch.md), once "
-        "a client has asked for them. A change takes 32 bytes plus its key."),
-        Use(level=2)] = FEED_BYTES
+        "a client has asked for them. A change takes 32 bytes plus its key.")] = FEED_BYTES
     busy_ms_max: Annotated[int, _within(
         0, 15_000, "How long a [large script or transaction](limits.md#time) may hold up the cell. The limit is never "
         "more than a quarter of `write_timeout_ms`. The first run, of a sixth of `election_timeout_ms`, comes on "
-        "top. Give all replicas the same value."),
-        Use(level=3)] = 2000
+        "top. Give all replicas the same value.")] = 2000
     undo_s: Annotated[int, _within(
         0, 10 * 366 * 86_400, "How far back [`undo`](../operate/undo.md) and `replay` can go. A replica keeps replaced "
         "snapshots and log files for that long. With 0, it removes them at once, which is the default if `retention_s` "
-        "is set."),
-        Use(level=4)] = 3600
+        "is set.")] = 3600
     undo_bytes: Annotated[int, _within(
         0, 1 << 50, "How much disk space the files that are kept for `undo_s` may take. With 0, the limit is 2 GiB "
-        "plus four times the largest snapshot. They never take more than half of the spare space."),
-        Use(level=4)] = 0
+        "plus four times the largest snapshot. They never take more than half of the spare space.")] = 0
     tcp_keepalive_s: Annotated[int, _within(
         0, 32_767, "When a client has been silent for this long, the kernel probes it, which keeps a firewall from "
         "forgetting the connection. After twice as long without an answer, it closes the connection. With 0, it sends "
         "no probes."),
-        _like_redis("tcp-keepalive", level=4, parse=values.integer(0, 32_767))] = 300
+        _of_cell("tcp-keepalive", parse=values.integer(0, 32_767))] = 300
     io_threads: Annotated[int, _within(
         1, 128, "How many threads read from and send to clients, counting the one that executes the requests. Raise it "
         "if that one is saturated while [cores are idle](../measure/tune.md#io-threads). A replica uses no more "
         "threads than it has processors."),
-        Use("io-threads", level=5, parse=values.integer(1, 128), may_be_tried=True)] = 1
+        Use("io-threads", parse=values.integer(1, 128), may_be_tried=True)] = 1
     batch_requests: Annotated[int, _within(
         0, 1 << 24, "A batch also takes no more writes once it has this many. A transaction, a script and a request of "
         "a session each count as one. With 1, writes are not batched. With 0, only `batch_bytes` limits a batch."),
-        _tuning("batch_requests", level=LEVEL_TRIALS, logged_level=LEVEL_TRIALS)] = 0
+        _tuning("batch_requests")] = 0
     sync_mark: Annotated[bool, Meta(
         description="If true, each sync of a replica's log is followed by one of "
         "[its sync mark](../start/guarantees.md#faults-that-are-handled). It then notices zeroes in its last synced "
         'writes even after a loss of power. Under `fsync = "always"`, each write waits for two syncs instead of one. '
         "A replica that can't write the mark exits."),
-        Use("sync-mark", level=6, parse=values.flag, may_be_tried=True)] = False
+        Use("sync-mark", parse=values.flag, may_be_tried=True)] = False
     io_uring: Annotated[bool, Meta(
         description="If true, a replica's loop reads from many clients in one system call, and sends to them in one, "
         "if [the kernel allows that](../measure/tune.md#the-kernel)."),
-        Use("io-uring", level=7, parse=values.flag, may_be_tried=True)] = True
+        Use("io-uring", parse=values.flag, may_be_tried=True)] = True
     huge_pages: Annotated[bool, Meta(
         description="If true, a replica with at least 1 GiB of memory asks for "
-        "[huge pages](../measure/tune.md#the-kernel) for its data. Any other tells the kernel to give it none."),
-        Use(level=7)] = True
+        "[huge pages](../measure/tune.md#the-kernel) for its data. Any other tells the kernel to give it none.")] = True
 
     @property
     def takes_large(self) -> bool:
-        """Whether the settings for sizes need LEVEL_LARGE_VALUES."""
+        """Whether the settings for sizes allow large values."""
         return self.value_bytes_max > USUAL_VALUE_BYTES_MAX or self.request_bytes_max > USUAL_REQUEST_BYTES_MAX
 
     @property
@@ -222,8 +212,7 @@ class Lease(Struct, frozen=True):
     probe: Annotated[bool, Meta(
         description="If true, the replicas replace a master after only `replica_ms` when its machine acknowledges no "
         "packet, as after a power loss. The price is that a network or a virtual machine that stalls for that long "
-        "causes an election, too."),
-        Use(level=3)] = False
+        "causes an election, too.")] = False
 
 
 _Policy: Any = Literal[tuple(POLICIES)]
@@ -237,76 +226,71 @@ class RedisTable(Struct, frozen=True, rename="kebab"):
         description="The version of Redis that INFO and HELLO report. Some client libraries send a newer command, such "
         "as HSETEX or SET IFEQ, only to a version that has it: `\"8.4.0\"` admits those. A higher version adds no "
         "command, and a library may then try [one that a cell lacks](differences.md). Scripts always see 7.4.0."),
-        Use("redis-version", Scope.CELL, LEVEL_REDIS_TABLE, parse=values.version)] = "7.4.0"
+        Use("redis-version", Scope.CELL, parse=values.version)] = "7.4.0"
     obey_appendfsync: Annotated[bool, Meta(
         description="If true, `CONFIG SET appendfsync` changes the fsync policy of the cell. Otherwise it is ignored, "
         "so that no application relaxes the policy unawares."),
-        _of_cell("obey_appendfsync", level=LEVEL_REDIS_TABLE, is_for_operators=True)] = False
+        _of_cell("obey_appendfsync", is_for_operators=True)] = False
     maxmemory_policy: Annotated[_Policy, Meta(
         description="Which keys the master [evicts](../develop/caches.md) when the memory is full. In a file, a policy "
-        "that evicts needs `[limits] memory_bytes_max`. Give all replicas the same two values. A cell below level 3 "
-        "evicts nothing."),
-        _redis_of_cell(logged_level=LEVEL_SETTINGS)] = "noeviction"
+        "that evicts needs `[limits] memory_bytes_max`. Give all replicas the same two values."),
+        _of_cell()] = "noeviction"
     timeout: Annotated[int, _within(
         0, INT_MAX, "After how many idle seconds a replica closes the connection of a client. With 0, it never does.",
         "s"),
-        _redis_of_cell()] = 0
+        _of_cell()] = 0
     client_output_buffer_limit: Annotated[str, Meta(
         description="How many bytes of messages may wait for a subscriber, in Redis's form. Only the class `pubsub` "
         "has an effect."),
-        _redis_of_cell(parse=values.buffer_limits)] = values.BUFFER_LIMITS
+        _of_cell(parse=values.buffer_limits)] = values.BUFFER_LIMITS
     tracking_table_max_keys: Annotated[int, _within(
         0, INTEGER_MAX, "How many keys a replica tracks for the caches of clients. With 0, only their memory limits "
         "them."),
-        _redis_of_cell()] = TRACKED_KEYS_MAX
+        _of_cell()] = TRACKED_KEYS_MAX
     slowlog_log_slower_than: Annotated[int, _within(
-        -1, INTEGER_MAX, "From how many microseconds on a request enters the slow log. With -1, none does.", "us"),
-        _redis_of_replica()] = 10_000
+        -1, INTEGER_MAX, "From how many microseconds on a request enters the slow log. With -1, none does.", "us",
+    )] = 10_000
     slowlog_max_len: Annotated[int, _within(
-        0, INTEGER_MAX, "How many entries the slow log keeps. It never keeps more than 10,000."),
-        _redis_of_replica()] = 128
+        0, INTEGER_MAX, "How many entries the slow log keeps. It never keeps more than 10,000.")] = 128
     latency_monitor_threshold: Annotated[int, _within(
-        0, INTEGER_MAX, "From how many milliseconds on LATENCY records an event. With 0, it records none.", "ms"),
-        _redis_of_replica()] = 0
+        0, INTEGER_MAX, "From how many milliseconds on LATENCY records an event. With 0, it records none.", "ms")] = 0
     latency_tracking: Annotated[bool, Meta(
-        description="If true, a replica keeps a histogram of the times of each command."),
-        _redis_of_replica()] = True
+        description="If true, a replica keeps a histogram of the times of each command.")] = True
     latency_tracking_info_percentiles: Annotated[str, Meta(
         description="The percentiles that INFO latencystats shows, with spaces between them."),
-        _redis_of_replica(parse=values.percentiles)] = "50 99 99.9"
+        Use(parse=values.percentiles)] = "50 99 99.9"
     acllog_max_len: Annotated[int, _within(
-        0, INTEGER_MAX, "How many entries ACL LOG keeps. It never keeps more than 1,024."),
-        _redis_of_replica()] = 128
+        0, INTEGER_MAX, "How many entries ACL LOG keeps. It never keeps more than 1,024.")] = 128
     hash_max_listpack_entries: Annotated[int, _within(
         0, INTEGER_MAX, _ENCODING % "`listpack` for a hash with at most this many fields"),
-        _encoding()] = 512
+        _of_cell()] = 512
     hash_max_listpack_value: Annotated[int, _within(
         0, INTEGER_MAX, _ENCODING % "`listpack` for a hash whose fields and values have at most this size", "bytes"),
-        _encoding(parse=values.size())] = 64
+        _of_cell(parse=values.size())] = 64
     hll_sparse_max_bytes: Annotated[int, _within(
         0, INTEGER_MAX, "Up to how many bytes a HyperLogLog stays sparse."),
-        _encoding(parse=values.size())] = 3000
+        _of_cell(parse=values.size())] = 3000
     list_max_listpack_size: Annotated[int, _within(
         ~INT_MAX, INT_MAX, _ENCODING % "`listpack` for a list of at most this length; -1 to -5 mean 4 to 64 KiB"),
-        _encoding()] = -2
+        _of_cell()] = -2
     set_max_intset_entries: Annotated[int, _within(
         0, INTEGER_MAX, _ENCODING % "`intset` for a set of at most this many integers"),
-        _encoding()] = 512
+        _of_cell()] = 512
     set_max_listpack_entries: Annotated[int, _within(
         0, INTEGER_MAX, _ENCODING % "`listpack` for a set with at most this many members"),
-        _encoding()] = 128
+        _of_cell()] = 128
     set_max_listpack_value: Annotated[int, _within(
         0, INTEGER_MAX, _ENCODING % "`listpack` for a set whose members have at most this size", "bytes"),
-        _encoding()] = 64
+        _of_cell()] = 64
     stream_node_max_entries: Annotated[int, _within(
         0, INTEGER_MAX, "In steps of how many entries a stream is trimmed with `~`."),
-        _encoding()] = 100
+        _of_cell()] = 100
     zset_max_listpack_entries: Annotated[int, _within(
         0, INTEGER_MAX, _ENCODING % "`listpack` for a sorted set with at most this many members"),
-        _encoding()] = 128
+        _of_cell()] = 128
     zset_max_listpack_value: Annotated[int, _within(
         0, INTEGER_MAX, _ENCODING % "`listpack` for a sorted set whose members have at most this size", "bytes"),
-        _encoding(parse=values.size())] = 64
+        _of_cell(parse=values.size())] = 64
 
 
 class CellTable(Struct, frozen=True):
@@ -345,7 +329,7 @@ class CellTable(Struct, frozen=True):
         pattern=r"^[Ag$lshzxeKEtmdn]*$", extra={"expected": 'letters of `Ag$lshzxeKEtmdn` in quotes, such as "Ex"'},
         description="Which [keyspace events](../develop/pubsub.md#keyspace-events) a replica sends from its start. The "
         "letters are those of Redis's `notify-keyspace-events`."),
-        _like_redis("notify-keyspace-events", level=2, logged_level=LEVEL_SETTINGS, parse=values.event_letters),
+        _of_cell("notify-keyspace-events", parse=values.event_letters),
     ] = ""
     align: Annotated[Literal[64, 4096], Meta(
         description="A replica pads each write to its log to a multiple of this many bytes, 64 or 4096. Choose 4096 if "
@@ -358,19 +342,19 @@ class CellTable(Struct, frozen=True):
     requirepass_file: Annotated[str | None, Meta(
         description="The file with the [password](../operate/security.md) of the default user, which must be the same "
         "on every machine. Without it, whoever reaches the client or admin port can read and write everything."),
-        Use(level=2, is_set_by_up=True, attribute="password_file")] = None
+        Use(is_set_by_up=True, attribute="password_file")] = None
     tls_dir: Annotated[str | None, Meta(
         description="The directory with the certificates for [TLS](../operate/tls.md). If it is set, all three ports "
         "demand TLS."),
-        Use(level=2, is_set_by_up=True)] = None
+        _SET_BY_UP] = None
     tls_optional: Annotated[bool, Meta(
         description="If true, a replica also accepts connections without TLS, and connects to peers that have none. "
         "Use it while you [turn TLS on](../operate/tls.md#turning-it-on-in-a-running-cell)."),
-        Use(level=2, is_set_by_up=True)] = False
+        _SET_BY_UP] = False
     tls_auth_clients: Annotated[bool, Meta(
         description="If true, whoever connects to the client or admin port must show a certificate of the cell's CA, "
         "as peers always must."),
-        Use(level=2, is_set_by_up=True)] = False
+        _SET_BY_UP] = False
     insecure: Annotated[bool, Meta(
         description="If true, a replica may listen beyond loopback although the cell lacks a password or a "
         "secret, and may have a password without a secret."),
@@ -379,7 +363,7 @@ class CellTable(Struct, frozen=True):
         description='Which replicas it takes to create a new cell. With `"all"`, `--new` may stay on the command '
         'line. With `"majority"`, any majority with empty directories does, even if a replica that is down has data, '
         "so use that option for the first start only."),
-        Use(level=2, is_set_by_up=True)] = "all"
+        _SET_BY_UP] = "all"
     listen: Annotated[str, Meta(
         description='The interfaces on which replicas [listen](../operate/configure.md#listening): `"auto"` for those '
         'of their own addresses, `"*"` for all, or a list of hosts with commas. The ports are those of their '
@@ -387,23 +371,20 @@ class CellTable(Struct, frozen=True):
         _OF_MACHINE] = "auto"
     sentinel_name: Annotated[Name, Meta(
         description="The name under which [Sentinel clients](../develop/connect.md#sentinel-mode) ask for the master.",
-    ), Use(level=3)] = SENTINEL_NAME
+    )] = SENTINEL_NAME
     cluster: Annotated[bool, Meta(
         description="If true, the cell serves no keys until it is in a [cluster](../operate/cluster.md). That keeps a "
-        "cell which has lost its data from acting as a single cell that owns all slots."),
-        Use(level=3)] = False
+        "cell which has lost its data from acting as a single cell that owns all slots.")] = False
     prefer: Annotated[Name | None, Meta(
         description="The name of the replica that should be the master. The master hands over once that replica has "
         "been healthy for 30 s, unless slots are moving. Use it to spread the masters of a cluster over the "
-        "machines."),
-        Use(level=3)] = None
+        "machines.")] = None
     cells_per_machine: Annotated[int, _within(
-        1, CELLS_MAX, "How many cells share each machine: the default memory limits are divided by it."),
-        Use(level=3)] = 1
+        1, CELLS_MAX, "How many cells share each machine: the default memory limits are divided by it.")] = 1
     sentinel_public: Annotated[bool, Meta(
         description="If true, a replica answers SENTINEL and announces a new master without a password, for "
         "[clients that send none](../develop/connect.md#sentinel-mode).",
-    ), Use(level=4)] = False
+    )] = False
     unixsocket: Annotated[str | None, Meta(
         description="The path of a [Unix socket](../develop/connect.md#a-unix-socket) for clients. In it, `{name}` and "
         "`{port}` stand for the replica's name and client port."),
@@ -416,9 +397,9 @@ class CellTable(Struct, frozen=True):
     tls_cert_file: Annotated[str | None, Meta(
         description="A certificate with its chain for the client and admin ports only, such as "
         "[one from a public CA](../operate/tls.md#from-a-public-ca)."),
-        Use(level=5, is_set_by_up=True)] = None
+        _SET_BY_UP] = None
     tls_key_file: Annotated[str | None, Meta(description="The key for `tls_cert_file`, unless that file has it."),
-        Use(level=5, is_set_by_up=True)] = None
+        _SET_BY_UP] = None
 
 
 class ReplicaTable(Struct, frozen=True):

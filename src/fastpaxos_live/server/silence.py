@@ -16,7 +16,6 @@ from .._api import ReplicaDriver
 from ..config.settings import Lease
 from ..service.peers import PROBE
 from ..spec.formats import CLIENT_CONTROL
-from ..spec.levels import LEVEL_REMOTE_CLIENTS
 
 log = structlog.get_logger()
 
@@ -68,8 +67,6 @@ class Prober:
             log.warning("the master's machine acknowledges nothing", peer=master)
             self._grant = self._grant._replace(master=0)
             self._drop(master, 0)
-        elif self._replica.levels().current >= LEVEL_REMOTE_CLIENTS and self._replica.send_part(
-            master, CLIENT_CONTROL, 0, 0, PROBE, b""
-        ):
+        elif self._replica.send_part(master, CLIENT_CONTROL, 0, 0, PROBE, b""):
             self._probed_at = self._probed_at or now
         self._touch()

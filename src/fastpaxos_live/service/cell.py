@@ -2,9 +2,8 @@
 
 from .._api import ReplicaDriver
 from ..config.cell import CellConfig
-from ..host.runtime import Runtime
 from ..spec.errors import ERR_LEVEL
-from ..spec.levels import LEVEL_CELL_SETTINGS, LEVEL_SETTINGS
+from ..spec.levels import LEVEL_MIN
 from .readiness import Readiness
 from .reply import CommandError, NotQueued
 from .request import Request
@@ -15,12 +14,11 @@ HEARTBEAT_WAIT_S = 0.2  # of `Cell.catch_up`; tools give up on a replica after a
 class Cell:
     """The configuration under the present members, and the waits for news from the master."""
 
-    def __init__(self, replica: ReplicaDriver, runtime: Runtime, config: CellConfig, name: str) -> None:
+    def __init__(self, replica: ReplicaDriver, config: CellConfig, name: str) -> None:
         self.config = config  # replaced, like `me`, when the members change
         self.me = config.replica(name)
         self.readiness = Readiness(replica, config)
         self._replica = replica
-        self._runtime = runtime
 
     def follow(self, config: CellConfig) -> None:
         """Take the configuration with new members."""
@@ -37,13 +35,6 @@ class Cell:
     def level(self) -> int:
         """The level of the cell at the last entry that this replica has applied."""
         return self._replica.levels().current
-
-    def level_error(self, level: int) -> str:
-        """Return the error for a request that needs this level. A replica that lags can't know the cell's level."""
-        status = self._replica.status()
-        if status["caught_up"] or self._replica.levels().supported < level:
-            return ERR_LEVEL[1:-2].decode()
-        return "TRYAGAIN This replica is catching up" if status["master"] else "CLUSTERDOWN The cell has no master"
 
     def is_current(self) -> bool:
         """Return whether this replica knows that it has applied all acknowledged writes, as a master does."""
@@ -63,44 +54,26 @@ class Cell:
     def _has_heartbeat_after(self, granted_us: int) -> bool:
         return self._replica.status()["granted_us"] != granted_us
 
-    async def require_level(self, request: Request, level: int) -> None:
-        """Raise CommandError if the cell's level is lower. A replica that lags first waits until it can know that."""
+    async def require_level(self, request: Request, level: int = LEVEL_MIN) -> None:
+        """Wait until this replica has applied the rise to that level. Raises CommandError.
+
+        Every cell that serves has LEVEL_MIN, so a replica below it is new or far behind.
+        """
         if self.level >= level:
             return
-        if self._replica.levels().supported < level or request.in_transaction:
-            raise NotQueued(self.level_error(level))
-        patience_s = self.config.limits.wait_master_ms / 1000
-        deadline = self._runtime.now() + patience_s
-        await request.until(self._has_met_master, patience_s, level)
-        granted_us = self._replica.status()["granted_us"]
-        await request.until(self._can_compare_level, deadline - self._runtime.now(), level, granted_us)
+        if request.in_transaction:
+            raise NotQueued(self._level_error(level))
+        await request.until(self._knows_level, self.config.limits.wait_master_ms / 1000, level)
         if self.level < level:
-            raise CommandError(self.level_error(level))
-
-    def _has_met_master(self, level: int) -> bool:
-        status = self._replica.status()
-        return self.level >= level or status["serving"] or status["granted_us"] != 0
-
-    def _can_compare_level(self, level: int, granted_us: int) -> bool:
-        levels = self._replica.levels()
-        status = self._replica.status()
-        is_current = status["serving"] or status["caught_up"] and status["granted_us"] != granted_us
-        return levels.current >= level or is_current and levels.needed < level
-
-    async def await_level_for_settings(self, request: Request, level: int) -> None:
-        """Wait until this replica knows whether the cell has `level`. Raises CommandError after `wait_master_ms`.
-
-        Below its level a setting may stay with one replica, which must not happen by mistake.
-        """
-        patience_s = self.config.limits.wait_master_ms / 1000
-        if not await request.until(self._knows_level, patience_s, max(level, LEVEL_CELL_SETTINGS)):
-            raise CommandError(self.level_error(LEVEL_SETTINGS))
+            raise CommandError(self._level_error(level))
 
     def _knows_level(self, level: int) -> bool:
         levels = self._replica.levels()
-        if levels.current >= min(levels.supported, level):
-            return True
-        status = self._replica.status()
-        is_new = status["instance_applied"] <= 1 and not status["serving"]  # the second entry of a cell has its level
-        is_lagging = bool(status["master"]) and not status["caught_up"]
-        return not (levels.needed > levels.current or is_new or is_lagging)
+        is_final = LEVEL_MIN <= levels.current == levels.needed and self._replica.status()["caught_up"]
+        return levels.current >= level or is_final
+
+    def _level_error(self, level: int) -> str:
+        if self._knows_level(level):
+            return ERR_LEVEL[1:-2].decode()
+        has_master = self._replica.status()["master"]
+        return "TRYAGAIN This replica is catching up" if has_master else "CLUSTERDOWN The cell has no master"

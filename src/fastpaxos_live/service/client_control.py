@@ -4,7 +4,6 @@ from contextlib import suppress
 from functools import partial
 
 from .._api import ReplicaDriver
-from ..spec.levels import LEVEL_REMOTE_CLIENTS
 from ..spec.types.blocking import UNBLOCK_ERROR, UNBLOCK_TIMEOUT
 from .cell import Cell
 from .clients import ID_STEP, Clients
@@ -26,10 +25,9 @@ class ClientControl:
             peers.serve(action, partial(self._respond, action))
 
     def is_elsewhere(self, id: int) -> bool:
-        """Return whether the connection with this id is at a peer, and the cell's level lets this replica ask it."""
+        """Return whether the connection with this id is at a peer."""
         owner = id % ID_STEP
-        is_peer = id > 0 and owner != self._cell.me.id and self._cell.config.by_id(owner) is not None
-        return is_peer and self._cell.level >= LEVEL_REMOTE_CLIENTS
+        return id > 0 and owner != self._cell.me.id and self._cell.config.by_id(owner) is not None
 
     async def apply(self, action: int, id: int) -> bool:
         """Do KILL, UNBLOCK_TIMEOUT or UNBLOCK_ERROR to a connection; return whether that had an effect.

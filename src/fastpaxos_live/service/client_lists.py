@@ -12,7 +12,6 @@ from math import inf
 
 from .._api import ReplicaDriver
 from ..host.runtime import Runtime, Task, join
-from ..spec.levels import LEVEL_CLIENT_LISTS
 from .arguments import text
 from .client_lines import fields_of
 from .clients import Client
@@ -50,8 +49,6 @@ class RemoteLists:
 
     def peers(self) -> list[int]:
         """Return the replicas that can be asked."""
-        if self._replica.levels().current < LEVEL_CLIENT_LISTS:
-            return []
         return [peer for peer in self._replica.status()["linked"] if peer != self._own]
 
     async def fetch(self) -> Sequence[str]:
@@ -80,10 +77,8 @@ class RemoteLists:
                     break
                 after = page.number
 
-    def _page(self, after: int) -> Answer | None:
+    def _page(self, after: int) -> Answer:
         # Returns the lines after that id. The answer's number is the id at which the next page begins, or 0.
-        if self._replica.levels().current < LEVEL_CLIENT_LISTS:
-            return None
         ids = [*self._clients]
         first = bisect_right(ids, after)
         chosen = ids[first : first + PAGE_CLIENTS]

@@ -7,7 +7,6 @@ from .._api import ReplicaDriver, Status
 from ..config.cell import CellConfig
 from ..host.facts import Facts
 from ..host.tolerance import CRASH_WAIT, Assessment, plain
-from ..spec.levels import LEVEL_FACTS
 
 WAITS = "a new cell waits for"
 LOST = "files are lost"
@@ -27,7 +26,7 @@ class Readiness:
     is_learner: bool = False
     assess: Callable[[], Assessment] | None = None  # as `host.health.Health.assessment`
     is_refused_by: Callable[[int], bool] = lambda login: False  # as `users.gate.Gate.is_refused_by`
-    master_login: int = 0  # of the password in the master's file; 0: its release does not say
+    master_login: int = 0  # of the password in the master's file; 0: it is not known
     peer_facts: Callable[[], Mapping[int, Facts]] | None = None  # as `host.health.Health.peer_facts`
     compared_with: int = 0  # the master that has stated `master_login`
     is_blocked: Callable[[int], bool] = lambda id: False  # as `host.health.Health.is_blocked`
@@ -49,7 +48,7 @@ class Readiness:
             awaited=awaited,
             is_learner=self.is_learner,
             has_other_password=is_compared and self.master_login > 0 and self.is_refused_by(self.master_login),
-            awaits_password=is_follower and not is_compared and self._expects_facts(status),
+            awaits_password=is_follower and not is_compared,
             is_blocked=is_follower and self.is_blocked(status["master"]),
             lost_files=self.lost_files(),
             crash_wait="" if status["master"] else self._crash_wait(),
@@ -66,12 +65,6 @@ class Readiness:
         if master != self.compared_with and (facts := self.peer_facts().get(master)):
             self.compared_with, self.master_login = master, facts.login
         return master == self.compared_with
-
-    def _expects_facts(self, status: Status) -> bool:
-        # The second entry of a new cell has its level.
-        levels = self.replica.levels()
-        coming = min(filter(None, levels.peers), default=1) if status["instance_applied"] <= 1 else levels.needed
-        return max(levels.current, coming) >= LEVEL_FACTS
 
 
 def why_not_ready(

@@ -102,7 +102,7 @@ class Service:
         self._system = system
         self._config = config
 
-        self.cell = Cell(replica, runtime, config, host.data_dir.meta.replica)
+        self.cell = Cell(replica, config, host.data_dir.meta.replica)
         me = self.cell.me
         self.settings = Settings(config, me, replica.memory()["limit"], runtime.log)
         self.counters = Counters(runtime.now(), system.random_hex(40), memory_faults=host.faults.known)
@@ -196,7 +196,7 @@ class Service:
             MemberCommands(host.context, cell),
             FailoverCommands(host.context, cell, self.failover),
             UpgradeCommands(host.context, cell),
-            SavingCommands(self.saving, self.readers),
+            SavingCommands(self.saving),
             ShutdownCommands(replica, runtime, system, self.saving),
             SyncCommands(host.context, system, clients, self.hub, self.access.gate, self.saving),
             ToolCommands(runtime, self.hub, self.tools, self.control, self.viewer),

@@ -94,8 +94,6 @@ class Settings:
         own = _shown(name, self._configured[name])
         if name in self._logged:
             return Row(name, value, "cell", own)
-        if value != own:
-            return Row(name, value, "replica", own)
         is_default = setting.table == "redis" and own == text_of(setting.field.default)
         return Row(name, value, "default" if is_default else "file", own)
 
@@ -181,9 +179,8 @@ class Settings:
         if known.get(OBEYS) == "yes" and logged.get(OBEYS_GENERATION) != str(generation):
             del known[OBEYS]  # a backup must not bring it into another cell
         self._logged = {name: value for name, value in known.items() if has_limit(logged) or name != MAXMEMORY}
-        taken = known if evicts(before) else self._logged  # at level 3 the limit is in the change that ends eviction
-        changed = {name: value for name, value in taken.items() if before.get(name) != value}
-        changed |= {name: self._configured[name] for name in before if name not in known}
+        changed = {name: value for name, value in self._logged.items() if before.get(name) != value}
+        changed |= {name: self._configured[name] for name in before if name not in self._logged}
         if changed or self._logged != before:
             self.change(changed)
         for name, value in changed.items():

@@ -13,7 +13,6 @@ from math import inf
 from .._api import ReplicaDriver, Status
 from ..host.runtime import Runtime, Task
 from ..host.settings import ALWAYS, NEVER
-from ..spec.levels import LEVEL_SYNCED
 from .peers import ASK_SYNCED, ASK_SYNCED_COPIES, SYNCED, Answer, Peers, Unreachable
 from .readiness import Readiness
 from .wait import ANSWER_S, CopyCounter, kept_instance
@@ -50,7 +49,7 @@ class SyncedLog:
 class SyncCounter(CopyCounter):
     """Counts the synced copies for the clients that wait at one replica."""
 
-    _question, _level = ASK_SYNCED_COPIES, LEVEL_SYNCED
+    _question = ASK_SYNCED_COPIES
 
     def __init__(
         self,
@@ -73,8 +72,8 @@ class SyncCounter(CopyCounter):
         self._asked_at = -inf
         peers.serve(ASK_SYNCED, self._report)
 
-    def _report(self, _: int) -> Answer | None:
-        return Answer(SYNCED, self._own.instance()) if self._replica.levels().current >= LEVEL_SYNCED else None
+    def _report(self, _: int) -> Answer:
+        return Answer(SYNCED, self._own.instance())
 
     def follow(self, policy: str) -> None:
         """Take the fsync policy of the table that was applied last."""

@@ -13,7 +13,6 @@ from struct import iter_unpack, pack
 
 from .._api import ReplicaDriver, Status
 from ..host.runtime import Event, Runtime, Task, sleep
-from ..spec.levels import LEVEL_WAIT
 from .peers import ASK_COPIES, COPIES, Answer, Peers, Unreachable
 from .readiness import Readiness
 
@@ -42,7 +41,7 @@ def kept_instance(replica: ReplicaDriver, applied: int) -> int:
 class CopyCounter:
     """Counts the copies for the clients that wait at one replica, and answers the followers if it is the master."""
 
-    _question, _level = ASK_COPIES, LEVEL_WAIT  # of a follower, and from when on it may ask that
+    _question = ASK_COPIES  # of a follower
 
     def __init__(self, replica: ReplicaDriver, runtime: Runtime, peers: Peers, readiness: Readiness) -> None:
         self._replica = replica
@@ -86,15 +85,14 @@ class CopyCounter:
     def take_round(self) -> None:
         """Count for all waiting clients, or ask the master to."""
         status = self._replica.status()
-        may_ask = self._replica.levels().current >= self._level
         self._round += 1
         if status["role"] == "master":
             if (ends := self.log_ends(status)) is not None:
                 self._count(self._round, status["instance_applied"], ends)
-        elif may_ask and status["master"]:
+        elif status["master"]:
             # The rounds go on meanwhile, since a question or its answer may be lost.
             Task(self._runtime, partial(self._ask, status["master"], self._round), at_once=True)
-        if self._readiness.is_stopping or not (may_ask or status["serving"]):
+        if self._readiness.is_stopping:
             for waiter in self._waiters:
                 waiter.ended.set()
 

@@ -19,8 +19,7 @@ from ...config.settings import BY_NAME
 from ...host.host import Host
 from ...host.settings import FSYNC_GENERATION, FSYNC_POLICY
 from ...spec.commands import COMMANDS
-from ...spec.errors import ERR_PATTERNS
-from ...spec.levels import LEVEL_CELL_SETTINGS, LEVEL_SETTINGS, LEVEL_TRIALS
+from ...spec.levels import LEVEL_MIN
 from ...spec.rights import USERS_SETTINGS
 from ..arguments import SYNTAX, Args, c_text, matcher, text
 from ..cell import Cell
@@ -95,12 +94,10 @@ class ConfigCommands:
         """Carry out a CONFIG SET whose values `Settings.parse_all` has returned."""
         if policy := changed.pop("appendfsync", None):
             changed |= self._policy_for(request, policy)
-        logged = {}
-        if level := _highest_level(changed):
-            await self._cell.await_level_for_settings(request, level)
-            logged = self._logged_part(changed)
+        logged = {name: value for name, value in changed.items() if name in OF_CELL}
         own = {name: value for name, value in changed.items() if name not in logged}
         if logged:
+            await self._cell.require_level(request, _level_of(logged))
             await request.shield(self._change(request.client.login, logged, (), own))
         else:
             self._settings.change(own)
@@ -119,25 +116,6 @@ class ConfigCommands:
                 fsync=settings[FSYNC_POLICY],
             )
         return {}
-
-    def _logged_part(self, changed: dict[str, str]) -> dict[str, str]:
-        # Returns the changes that the cell's level can log. Raises CommandError if another can't stay with one replica.
-        level = self._cell.level
-        logged = {name: value for name, value in changed.items() if name in OF_CELL}
-        for name in [name for name in logged if level < self._logged_level(name, changed)]:
-            if not BY_NAME[name].use.may_stay_local:
-                raise CommandError(self._cell.level_error(BY_NAME[name].logged_level))
-            del logged[name]
-        if level < LEVEL_SETTINGS and evicts(changed):
-            raise CommandError(self._cell.level_error(LEVEL_SETTINGS))
-        return logged
-
-    def _logged_level(self, name: str, changed: dict[str, str]) -> int:
-        # With eviction the limit must be that of the cell, or a failover to a smaller machine would delete keys. So the
-        # first level with eviction logs it, too, from the change that begins eviction to the one that ends it.
-        if name == MAXMEMORY and (evicts(self._settings.values) or evicts(changed)):
-            return LEVEL_SETTINGS
-        return BY_NAME[name].logged_level
 
     def config_rewrite(self, request: Request) -> object:
         raise CommandError("ERR The server is running without a config file")
@@ -158,7 +136,7 @@ class ConfigCommands:
         if not seconds.isdigit() or len(seconds) > len(str(SECONDS_MAX)) or int(seconds) > SECONDS_MAX:
             raise CommandError(f"ERR a trial lasts 0 to {SECONDS_MAX} whole seconds")
         tried = self._parsed(request, request.args[3:], tried_named)
-        await self._require_level(request, LEVEL_TRIALS)
+        await self._cell.require_level(request, _level_of(tried))
         await request.shield(self._try(request.client.login, tried, int(seconds)))
         return OK
 
@@ -178,14 +156,9 @@ class ConfigCommands:
         return await self._change_for_operator(request, {}, _names(request.args[2:], setting_named))
 
     async def _change_for_operator(self, request: Request, changed: dict[str, str], reset: Collection[str]) -> object:
-        await self._require_level(request, max(LEVEL_CELL_SETTINGS, _highest_level(changed)))
+        await self._cell.require_level(request, _level_of(changed))
         await request.shield(self._change(request.client.login, changed, reset, {}))
         return OK
-
-    async def _require_level(self, request: Request, level: int) -> None:
-        await self._cell.await_level_for_settings(request, level)
-        if self._cell.level < level:
-            raise CommandError(self._cell.level_error(level))
 
     def _warn_if_empty(self, request: Request, name: str, value: str, changed: dict[str, str]) -> None:
         # A variable that a shell script has not set would otherwise lift a limit in silence.
@@ -230,7 +203,7 @@ class ConfigCommands:
             if evicts(logged):
                 raise BadRule("eviction needs one maxmemory for all replicas: reset maxmemory-policy, too")
             logged.pop(HAS_MAXMEMORY, None)
-        elif self._cell.level >= LEVEL_CELL_SETTINGS and (had_limit or MAXMEMORY in changed):
+        elif had_limit or MAXMEMORY in changed:
             logged[HAS_MAXMEMORY] = "yes"
 
 
@@ -252,9 +225,9 @@ def _asked_for(words: Args, known: Collection[str]) -> dict[str, str]:
     return {name: plain.get(name, name) for name in filter(wanted.__contains__, known)}
 
 
-def _highest_level(names: Collection[str]) -> int:
-    # Returns the level that logs all settings of the cell among these, or 0 if there are none.
-    return max([0, *[BY_NAME[name].logged_level for name in names if name in OF_CELL]])
+def _level_of(names: Collection[str]) -> int:
+    # Returns the level from which on all releases know these settings.
+    return max((BY_NAME[name].use.level for name in names), default=LEVEL_MIN)
 
 
 def _names(words: Args, name_of: Callable[[str], str]) -> list[str]:

@@ -17,8 +17,6 @@ from ...host.pushes.patterns import matches
 from ...spec import rights
 from ...spec.cluster import OWNER_SELF
 from ...spec.commands import COMMANDS, Command
-from ...spec.errors import ERR_CHANNELS_REPLY, ERR_LISTED
-from ...spec.levels import LEVEL_MESSAGES
 from ...spec.operations import REPLY_BYTES_MAX
 from ..arguments import Args, text
 from ..cell import Cell
@@ -105,7 +103,7 @@ class PubsubCommands:
         if is_new and self._access.is_for_announcements(client, COMMANDS[_SUBSCRIBES[kind]], request.args):
             self._confirm(request, self._hub.channels.overhear(listener_of(self._hub, client), kind, request.args[1:]))
             return LATER
-        await self._cell.require_level(request, LEVEL_MESSAGES)
+        await self._cell.require_level(request)
         await request.in_steps(self._changing(request, kind, is_new))
         return LATER  # the hub answers, so that the confirmations have their place among the messages
 

@@ -5,8 +5,6 @@ from itertools import pairwise
 from ..._api import ReplicaDriver
 from ...host.pushes.hub import Hub
 from ...host.pushes.tracking import PREFIXES_BYTES_MAX, PREFIXES_MAX, Mode
-from ...spec.errors import ERR_ALL_PREFIXES, ERR_PREFIXES
-from ...spec.levels import LEVEL_MESSAGES
 from ...spec.pushes import MARK_CACHING
 from ..arguments import BAD_INTEGER, SYNTAX, Args, c_text, option, parse_integer
 from ..cell import Cell
@@ -31,7 +29,7 @@ class TrackingCommands:
         self._hub = hub
 
     async def client_tracking(self, request: Request) -> object:
-        await self._cell.require_level(request, LEVEL_MESSAGES)
+        await self._cell.require_level(request)
         mode = self._parse(request.args[3:])
         word = option(request.args[2])
         if word not in (b"ON", b"OFF"):

@@ -7,8 +7,6 @@ from ...config.logins import login_of
 from ...host.runtime import Runtime
 from ...spec import rights as spec
 from ...spec.commands import COMMANDS
-from ...spec.errors import ERR_LEVEL
-from ...spec.levels import LEVEL_REDIS_7_4
 from ..arguments import BAD_INTEGER, Args, c_text, option, parse_integer, text
 from ..cell import Cell
 from ..clients import Client
@@ -46,8 +44,6 @@ class UserCommands:
 
         def edit(book: Book) -> None:
             book.change(name, request.args[3:], self._gate.configured)
-            if self._cell.level < LEVEL_REDIS_7_4 and book.users[name].names_absent_category():
-                raise BadRule(text(ERR_LEVEL[len(b"-ERR ") : -2]))
 
         def log(book: Book, by: dict[str, str]) -> None:
             user = book.users[name]

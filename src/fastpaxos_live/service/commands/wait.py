@@ -4,7 +4,6 @@ from math import inf
 
 from ..._api import ReplicaDriver
 from ...host.runtime import Runtime
-from ...spec.levels import LEVEL_SYNCED
 from ..arguments import BAD_INTEGER, parse_integer, parse_timeout_ms
 from ..cell import Cell
 from ..reply import CommandError
@@ -57,9 +56,6 @@ class WaitCommands:
         if request.is_scripted:
             return self._syncs.known()
         self._syncs.allow_core()
-        if self._replica.levels().current < LEVEL_SYNCED:  # no replica reports its syncs, so only strict ones count
-            count = await self._count(request, wanted, timeout_ms) if self._syncs.known() != NONE else NONE
-            return count if self._syncs.known() != NONE else NONE
         wanted = NONE if request.in_transaction else min(wanted, len(self._cell.config.voters) - 1)
         return await self._syncs.count(wanted, timeout_ms / 1000 or inf)
 

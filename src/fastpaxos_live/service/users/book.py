@@ -10,7 +10,6 @@ from ...config.logins import hash_of, login_of
 from ...spec import rights as spec
 from ...spec.absent import CATEGORIES_ABSENT, is_absent
 from ...spec.commands import COMMANDS
-from ...spec.levels import LEVEL_USER_NAMES
 
 DEFAULT = b"default"
 ALL_CATEGORIES = (1 << 32) - 1  # with those that a later version adds
@@ -208,14 +207,6 @@ class User(Struct, array_like=True):
         else:
             raise BadRule("The password you are trying to remove from the user does not exist")
 
-    def names_absent_category(self) -> bool:
-        """Return whether a rule names a category that only Redis has.
-
-        Programs of level 2 can't compile such a rule, and could then change no user at all.
-        """
-        rules = (rule for selector in self.selectors for rule in selector.commands)
-        return any(rule[1:2] == b"@" and rule[2:].decode() in CATEGORIES_ABSENT for rule in rules)
-
     def flags(self) -> list[str]:
         """Return the user's flags, as ACL GETUSER shows them."""
         payloads = self.payloads or "sanitize-payload"
@@ -239,8 +230,8 @@ class User(Struct, array_like=True):
         return Grant(self.id, False, tuple(rules[1:]))
 
 
-def _named(grant: Grant, name: bytes, level: int) -> Grant:
-    if grant.is_free or level < LEVEL_USER_NAMES:
+def _named(grant: Grant, name: bytes) -> Grant:
+    if grant.is_free:
         return grant
     return grant._replace(rules=(Rule(spec.RULE_NAME, 0, name[: spec.DENIAL_BYTES_MAX]), *grant.rules))
 
@@ -261,10 +252,10 @@ class Book(Struct, array_like=True):
         """Return a new copy of the users in a table, from the part that no core reads."""
         return msgspec.msgpack.decode(rest, type=cls) if rest else cls()
 
-    def table(self, revision: int, level: int = 1) -> bytes:
-        """Return the table for a cell of that level."""
-        grants = [(_named(user.grant(), name, level), user.logins()) for name, user in self.users.items()]
-        rest = msgspec.msgpack.encode(self if self.settings else (self.users, self.last_id))  # as below LEVEL_SETTINGS
+    def table(self, revision: int) -> bytes:
+        """Return the table, as the cores read it."""
+        grants = [(_named(user.grant(), name), user.logins()) for name, user in self.users.items()]
+        rest = msgspec.msgpack.encode(self)
         return table_encode(revision, [each for each in grants if each[1]], rest)
 
     def user(self, name: bytes, configured: bytes) -> User | None:

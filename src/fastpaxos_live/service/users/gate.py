@@ -76,7 +76,7 @@ class Gate:
         return self._checksum[1]
 
     def without_backup(self) -> list[bytes]:
-        """Return the first users that lack only `sync` for a backup, which they could take in version 0.4.0."""
+        """Return the first users that lack only `sync` for a backup."""
         if self._without_backup[0] != (revision := self.users().revision):
             demands = [demand_of(command, args) for args in BACKUP if (command := command_of(args))]
             grants = ((name, user.grant()) for name, user in sorted(self._book.users.items()) if user.is_on)

@@ -73,7 +73,7 @@ class UserTable:
             edit(book)
         except BadRule as error:
             raise CommandError(f"ERR {error}") from None
-        table = book.table(users.revision + 1, self._replica.levels().current)
+        table = book.table(users.revision + 1)
         if len(table) > max(USERS_BYTES_MAX, len(users.table)):
             raise CommandError.of(ERR_USERS_SIZE % USERS_BYTES_MAX)
         return book, table
