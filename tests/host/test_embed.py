@@ -18,7 +18,7 @@ from fastpaxos_live.disk.startup import REFUSALS
 from fastpaxos_live.embed import Busy, Ended, Log
 from fastpaxos_live.embed.submissions import VALUE_COST, WAITING_BYTES_MAX
 from fastpaxos_live.host.host import Host
-from fastpaxos_live.spec.levels import LEVEL_MAX
+from fastpaxos_live.spec.levels import LEVEL_MAX, LEVEL_MIN
 from fastpaxos_live.spec.limits import VALUE_BYTES_MAX
 from fastpaxos_live.testing import HOST, free_ports
 
@@ -174,10 +174,10 @@ def test_a_log_keeps_its_level_until_the_program_finishes_the_upgrade(tmp_path: 
         return json.loads((tmp_path / "meta.json").read_text())["format"]
 
     with monkeypatch.context() as older:
-        older.setattr("fastpaxos_live.embed.log.Host", partial(Host, level_max=1))
-        assert format_after(new=True) == 4
+        older.setattr("fastpaxos_live.embed.log.Host", partial(Host, level_max=LEVEL_MIN))
+        assert format_after(new=True) == format_of(LEVEL_MIN)
     newest = format_of(LEVEL_MAX)
-    assert [format_after(), format_after(finish_upgrade=True), format_after()] == [4, newest, newest]
+    assert [format_after(), format_after(finish_upgrade=True), format_after()] == [format_of(LEVEL_MIN), newest, newest]
 
 
 def test_a_log_that_was_cut_at_a_write_after_a_clean_stop_is_refused(tmp_path: Path) -> None:

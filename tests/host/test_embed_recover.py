@@ -140,7 +140,10 @@ def test_members_keep_the_values_that_they_took_after_the_recovery(member, three
 
 @pytest.mark.long
 def test_changed_members_stay(tmp_path, member, addresses):
-    a = member("a", "a", new=True).start()
+    founder = member("a", "a", new=True).start()
+    founder.submit("founded")
+    stop(founder)
+    a = member("a", "a").start()  # a sole founder must not grow
     b, c = (member(name, name + "a", join=True).start() for name in "bc")
     a.log.change_members(add={name: addresses[name] for name in "bc"}).result(WAIT_S)
     a.log.change_members(promote=["b", "c"]).result(WAIT_S)
@@ -151,7 +154,7 @@ def test_changed_members_stay(tmp_path, member, addresses):
     c.log.recover(yes=True)
     c.start().submit("after")
     assert list(c.log.change_members(remove=["a"], force=True).result(WAIT_S)) == ["b", "c"]
-    agree(["first", "after"], c, member("b", "bc", join=True).start())
+    agree(["founded", "first", "after"], c, member("b", "bc", join=True).start())
 
 
 @pytest.mark.long

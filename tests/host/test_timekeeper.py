@@ -24,7 +24,7 @@ class Master(Bed):
         replica = SimpleNamespace(
             cell_clock=lambda: SimpleNamespace(base_ms=WALL_MS - self.lag_ms, base_us=0, offset_ms=self.offset_ms),
             copy_clock=self._copy,
-            levels=lambda: SimpleNamespace(current=4), advance_clock=self._advance, propose_offset=self._propose)
+            advance_clock=self._advance, propose_offset=self._propose)
         super().__init__(replica, SimpleNamespace(directory=None))
         self.context.roster = SimpleNamespace(seats={id: Seat(id, f"r{id}") for id in (1, 2, 3)})
         self._timekeeper = Timekeeper(self.context)

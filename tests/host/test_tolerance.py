@@ -58,13 +58,13 @@ class Known:
         self.peers[id] |= peer
         return self.cut(*((id, other) for other in self.seats if other != id))
 
-    def at(self, own: int = 1, *, is_complete: bool = True, awaited: tuple[int, ...] = ()) -> Assessment:
+    def at(self, own: int = 1, *, awaited: tuple[int, ...] = ()) -> Assessment:
         hears = self.facts[own].hears
         peers = {
-            id: Peer(self.facts[id] if id in hears and is_complete else None, **{"is_linked": id in hears} | known)
+            id: Peer(self.facts[id] if id in hears else None, **{"is_linked": id in hears} | known)
             for id, known in self.peers.items() if id != own
         }  # fmt: skip
-        evidence = Evidence(self.seats, self.facts[own], peers, is_complete, NOON_MS - 60_000, awaited)
+        evidence = Evidence(self.seats, self.facts[own], peers, NOON_MS - 60_000, awaited)
         verdict = assess(evidence)
         assert assess(coarse(evidence)) == verdict
         assert not any(set(cause.text + cause.remedy) & set(",=\n\x1b") for cause in verdict.causes)
@@ -198,11 +198,6 @@ def test_a_learner_adds_nothing_and_takes_nothing_away() -> None:
     assert known.lose(3).at().tolerated == 0
     lost = Known(4, learners="d").lose(4).at()
     assert (lost.tolerated, [cause.severity for cause in lost.causes]) == (1, ["warning"])
-
-
-def test_without_facts_only_the_master_has_a_number() -> None:
-    known = Known(5).lose(4)
-    assert [known.at(id, is_complete=False)[:3] for id in (1, 2)] == [(1, 2, None), (None, 2, None)]
 
 
 def test_without_a_majority_clients_learn_who_is_missing() -> None:

@@ -14,7 +14,6 @@ The driver accepts no new connections meanwhile, and closes the others afterward
 
 from collections.abc import Callable
 
-from ..spec.levels import LEVEL_HANDOVER
 from ..spec.limits import HANDOVER_COMMITS
 from .context import Context
 from .handover import hand_over_before_stop
@@ -41,7 +40,7 @@ class Drain:
         context, replica, limits = self._context, self._replica, self._limits
         commits_s = context.commits_s(HANDOVER_COMMITS)
         self._deadline = context.now() + limits.drain_s + commits_s
-        if replica.status()["serving"] and replica.levels().current >= LEVEL_HANDOVER:
+        if replica.status()["serving"]:
             handing_over = context.spawn(hand_over_before_stop, context)
             until = context.now() + limits.hand_over_s + commits_s
             await self._wait(lambda: handing_over.ended.is_set or context.now() >= until)

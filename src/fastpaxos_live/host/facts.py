@@ -56,13 +56,6 @@ class Rest(Struct, frozen=True):
     is_over: bool
 
 
-class Lag(Struct, frozen=True):
-    """The master's clock has begun without a copy, perhaps at too early a time (timekeeper.py)."""
-
-    most_ms: Count
-    epoch: Count  # in which it began
-
-
 class Facts(Struct, frozen=True, omit_defaults=True):
     """One replica's own account."""
 
@@ -95,7 +88,6 @@ class Facts(Struct, frozen=True, omit_defaults=True):
     healed: Count = 0  # damages, by this process
     has_sentinels: bool = False  # a client in Sentinel mode has asked one of the cell's replicas
     rests: Annotated[tuple[Rest, ...], Meta(max_length=RESTS_MAX)] = ()
-    clock_lag: Lag | None = None  # only 0.5.0 and 0.4.0 send and read it
     login: Count = 0  # of the default user with the password in its file; 0: it does not say
     blocked: Ids = ()  # peers that get its heartbeats, but not all else that it sends
     lost_files: Text = ""  # why files that are lost can't be made again

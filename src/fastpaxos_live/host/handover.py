@@ -15,9 +15,6 @@ ELECTION_COMMITS = 6  # two promises and the first entry, each perhaps behind an
 REASONS = {
     H.HAND_RELEASED: "the master has stepped down, but no successor has taken over yet",
     H.HAND_NOT_MASTER: "this replica is not the master",
-    H.HAND_LEVEL: (
-        "a hand-over needs a higher level of the cell. When all replicas run the new version, raise it with "
-        "`fastpaxos-live upgrade finish`"),
     H.HAND_UNDER_WAY: "another hand-over is under way",
     H.HAND_NO_VOTER: "only another voting member can take over",
     H.HAND_UNREACHABLE: "the successor is not connected, or does not answer",
@@ -103,7 +100,7 @@ async def hand_over_before_stop(context: Context) -> None:
     try:
         await _complete(context, H.HAND_BEGUN if outcome == H.HAND_UNDER_WAY else outcome, 0, 0)
     except HandOverFailed as error:
-        if error.reason not in (H.HAND_NOT_MASTER, H.HAND_LEVEL, H.HAND_NO_VOTER):
+        if error.reason not in (H.HAND_NOT_MASTER, H.HAND_NO_VOTER):
             context.log.info("stopping without a hand-over", reason=str(error))
 
 

@@ -16,7 +16,6 @@ from ..codec.frames import members_decode
 from ..disk.transfer import Part
 from ..peers.notes import Notes
 from ..spec.formats import FACTS, VOTER
-from ..spec.levels import LEVEL_FACTS
 from ..spec.limits import OUTAGE_BYTES_MAX
 from .context import Context
 from .crash import CrashRecord
@@ -94,8 +93,6 @@ class Health:
         self._started_ms = runtime.wall_ms()
         self._lease_us = 0
         self._contacts: dict[int, Contact] = {}
-        self._level_at: int | None = None  # the level that has facts came into force soon after this
-        self._level_lacked_at = runtime.boot_us()  # when it was last seen not to be in force
         self._position = self._wrote_at = 0  # the end of the log, and when it last moved
         self._told: tuple[Facts, list[int]] | None = None  # the steady facts last sent, and the links then
         self._told_at = LONG_AGO
@@ -108,8 +105,6 @@ class Health:
     def start(self, lease_us: int) -> None:
         """Begin to watch, for a replica that grants this lease."""
         self._lease_us = lease_us
-        if self._replica.levels().current >= LEVEL_FACTS:
-            self._level_at = LONG_AGO
         self._context.spawn(self._watch)
 
     def assessment(self) -> Assessment:
@@ -191,10 +186,6 @@ class Health:
     def _observe(self, status: Status, now: int) -> None:
         if status["log_position"] != self._position:
             self._position, self._wrote_at = status["log_position"], now
-        if self._level_at is None:
-            for id in status["heard"] or status["linked"]:
-                if contact := self._contact(id):
-                    contact.seen_ms = self._context.runtime.wall_ms()
 
     def _contact(self, id: int) -> Contact | None:
         seat, contact = self._context.roster.seats.get(id), self._contacts.get(id)
@@ -246,11 +237,6 @@ class Health:
 
     # --- the exchange
     def _send(self, facts: Facts, peers: list[int], now: int) -> None:
-        if self._level_at is None:
-            if self._replica.levels().current < LEVEL_FACTS:
-                self._level_lacked_at = now
-                return
-            self._level_at = self._level_lacked_at  # not now: the process may have been paused since the level rose
         payload = encode_facts(facts)
         for id in peers:
             if contact := self._contact(id):  # a full channel loses the frame, and the next one follows
@@ -289,11 +275,9 @@ class Health:
                 contact.clock.ahead_ms, contact.clock.drift_ppm)
             for id in seats if (contact := self._contact(id))
         }  # fmt: skip
-        # When the level rises, the peers get a moment to begin. Otherwise each upgrade would end with a false alarm.
-        is_complete = self._level_at is not None and now >= self._level_at + self._age_us
         ahead_ms = facts.clock_ms + status["clock_offset_ms"] - facts.wall_ms if status["serving"] else None
         evidence = coarse(Evidence(
-            dict(seats), facts, peers, is_complete, self._started_ms, tuple(self.awaited()),
+            dict(seats), facts, peers, self._started_ms, tuple(self.awaited()),
             ahead_ms if facts.clock_ms else None))
         if self._verdict is None or self._verdict[0] != evidence:
             self._verdict = evidence, assess(evidence)

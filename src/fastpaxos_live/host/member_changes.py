@@ -14,7 +14,7 @@ from .._api import PeerState
 from ..codec.frames import Member, members_decode, members_encode
 from ..peers.seats import seat_of
 from ..spec.formats import CHANGE_ABSENT, LEARNER, REMOVED, VOTER
-from ..spec.levels import LEVEL_ADDED, LEVEL_MEMBERS
+from ..spec.levels import LEVEL_MEMBERS
 from ..spec.limits import MEMBER_TEXT_BYTES_MAX, REPLICAS_MAX
 from .context import Context
 from .founding import reread_founding
@@ -238,8 +238,7 @@ async def _prepare(context: Context, request: Request) -> tuple[list[Member], li
         context.roster.poll()
         _check_master(context)
         present, is_last = members_in_force(context), context.now() >= deadline
-        added = replica.delivered() if replica.levels().current >= LEVEL_ADDED else 0
-        wanted, peers = next_members(present, request, added), replica.peer_states()
+        wanted, peers = next_members(present, request, replica.delivered()), replica.peer_states()
         _check_founder(context, present, wanted)
         committed = status["instance_committed"]
         unfit = {
@@ -276,9 +275,6 @@ def _check_master(context: Context) -> None:
         master = context.roster.seats.get(context.replica.status()["master"])
         where = f"it is {master.name} at {master.client}" if master else "there is none now"
         raise NotYet(f"only the master changes the members; {where}")
-    if (level := context.replica.levels().current) < LEVEL_MEMBERS:
-        raise Refused(f"the cell has level {level}, and changes of members need level {LEVEL_MEMBERS}: upgrade all "
-                      "replicas, and run `fastpaxos-live upgrade finish`")
 
 
 def _check_founder(context: Context, present: Sequence[Member], wanted: Sequence[Member]) -> None:

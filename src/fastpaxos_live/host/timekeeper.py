@@ -12,14 +12,20 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 from .._api import Status
-from ..spec.levels import LEVEL_CLOCK_OFFSET
 from ..spec.limits import CLOCK_NEAR_MS, FAR_MS
 from .context import Context
-from .facts import Facts, Lag
+from .facts import Facts
 from .tolerance import CLOCK_APART_MS
 
 ROUND_TRIP_US_MAX = 500 * CLOCK_APART_MS  # a reading that took longer could pass for a step
 NEAR_MS = CLOCK_NEAR_MS
+
+
+class Lag(NamedTuple):
+    """The master's clock has begun without a copy, perhaps at too early a time."""
+
+    most_ms: int
+    epoch: int  # in which it began
 
 
 class _Reading(NamedTuple):
@@ -99,7 +105,7 @@ class Timekeeper:
             if not self.number:  # up to the latest time that a promise has shown, which was old when it came
                 self.lag = Lag(status["clock_refused_ms"] + 2 * CLOCK_APART_MS, status["epoch"])
             self.number = status["sequence_number"]
-        if not status["serving"] or self._replica.levels().current < LEVEL_CLOCK_OFFSET:
+        if not status["serving"]:
             self._off_since = None
             return
         walls, present = self._fresh_walls(status, now), status["clock_offset_ms"]

@@ -51,7 +51,6 @@ class Evidence(NamedTuple):
     seats: Mapping[int, Seat]
     own: Facts
     peers: Mapping[int, Peer]  # all other seats
-    is_complete: bool = True  # False at level 1, where replicas send no facts
     started_ms: int = 0  # the wall clock when this process began
     awaited: Collection[int] = ()  # its disk is empty, and it refuses its peers until it has heard from these
     time_ahead_ms: int | None = None  # at the master: how far the cell's time is ahead of its wall clock
@@ -168,12 +167,12 @@ class _Judge:
     def _is_fit(self, id: int) -> bool:
         if id in self.facts:
             return self.facts[id].is_fit
-        return not self.evidence.is_complete or self.master is not None and id in self.master.fit
+        return self.master is not None and id in self.master.fit
 
     def _is_cut(self, one: int, other: int) -> bool:
         # The word of one end is enough, since it has heard an echo; but no end may deny it.
         said = [far in self.facts[near].hears for near, far in ((one, other), (other, one)) if near in self.facts]
-        return self.evidence.is_complete and not (said and all(said))
+        return not (said and all(said))
 
     def numbers(self) -> tuple[int | None, int | None]:
         """Return the failures tolerated of replicas, and of hosts."""
@@ -191,9 +190,7 @@ class _Judge:
 
     # --- what takes away a voter or a link
     def _is_present(self, id: int) -> bool:
-        if id in self.facts or self.reign is not None and id in self.reign.active:
-            return True
-        return not self.evidence.is_complete and self.peers[id].is_linked
+        return id in self.facts or self.reign is not None and id in self.reign.active
 
     def _has_master(self) -> bool:
         reign = self.reign

@@ -7,8 +7,6 @@ from msgspec.structs import replace
 
 from ...peers.handshake import table_hash_seed
 from ...spec import cluster as spec
-from ...spec.levels import LEVEL_CELL_STATUS
-from ...spec.operations import LEVELS, OP_CLUSTER
 from ..context import Context
 from ..pushes.hub import Hub
 from . import calls
@@ -178,8 +176,6 @@ class Agent:
             if not self._replica.status()["lease_us_left"]:  # no step confirms this view, and it may have a successor
                 raise Refusal(calls.NO_LEASE)
             return
-        if self._replica.levels().current < LEVELS[OP_CLUSTER]:
-            raise Refusal(f"ERR a cluster needs level {LEVELS[OP_CLUSTER]}: see `fastpaxos-live upgrade status`")
         is_new_work = isinstance(request, calls.Pull | calls.Create | calls.Join)
         if reign.is_short_of_space() or is_new_work and self._context._lacks_space():
             raise Refusal(calls.DISK_FULL)
@@ -223,8 +219,7 @@ class Agent:
             state = state._replace(map=replace(state.map, own=own, ranges=ranges))
         if (after := repaired(state, request.slots, request.revision, request.cells)) is None:
             raise Refusal("TRYAGAIN this cell is not suspended, or is still deleting keys of other cells")
-        if self._replica.levels().current >= LEVEL_CELL_STATUS:
-            after = after._replace(map=replace(after.map, repair=request.revision))
+        after = after._replace(map=replace(after.map, repair=request.revision))
         return step_to(after, stamp=request.stamp, least_stamp=request.least_stamp, epoch=request.epoch)
 
 

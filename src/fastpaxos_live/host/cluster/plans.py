@@ -5,7 +5,6 @@ from typing import NamedTuple
 
 from ...codec.stamps import EPOCHS, stamp_at
 from ...spec import cluster as spec
-from ...spec.levels import LEVEL_CELL_STATUS, LEVEL_STAMPS
 from .calls import View
 from .slots import NOBODY, UNKNOWN, Range, Ranges, Slots, combined, each, last_revision, owned, runs
 from .state import Cell, is_outranked, is_replaced
@@ -58,8 +57,7 @@ def rivals(views: Collection[View]) -> list[tuple[View, View]]:
     serving = [(view, view.map) for view in views if view.map and not view.is_suspended]
     return [
         (loser, winner) for loser, ours in serving for winner, theirs in serving
-        if is_outranked(ours, theirs.own, theirs.ranges)
-        or loser.level >= LEVEL_CELL_STATUS and is_replaced(theirs, loser.cell)]
+        if is_outranked(ours, theirs.own, theirs.ranges) or is_replaced(theirs, loser.cell)]
 
 
 def least_versions(views: Collection[View], wall_ms: int) -> tuple[int, int]:
@@ -68,9 +66,7 @@ def least_versions(views: Collection[View], wall_ms: int) -> tuple[int, int]:
     As at a restore, each second counts for more writes than a cell can take in it.
     """
     epoch = max(wall_ms // 1000 * EPOCHS, *(view.epoch for view in views)) + EPOCHS
-    if all(view.level >= LEVEL_STAMPS for view in views):
-        return max(stamp_at(epoch, view.stamp, epoch - view.epoch) for view in views), epoch
-    return max(view.stamp + epoch - view.epoch for view in views), epoch
+    return max(stamp_at(epoch, view.stamp, epoch - view.epoch) for view in views), epoch
 
 
 class Repairs(NamedTuple):

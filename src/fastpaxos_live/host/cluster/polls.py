@@ -7,7 +7,6 @@ from msgspec.structs import replace
 from xxhash import xxh3_64_intdigest
 
 from ...spec.cluster import CELLS_MAX
-from ...spec.levels import LEVEL_CELL_DOWN, LEVEL_CELL_STATUS
 from ..runtime import Event, Task, sleep
 from .calls import News, Poll, Polled, Refusal, encode
 from .reign import Reign, step_to
@@ -132,10 +131,6 @@ class Polls:
             else:
                 await reign.change()
 
-    def _has_status(self) -> bool:
-        # Whether each master of this cell will keep `Cell.repair` and `Cell.down` up to date.
-        return self._reign.replica.levels().current >= LEVEL_CELL_STATUS
-
     def _give_way(self, state: State) -> State | None:
         map, checked, self._checked = state.map, self._checked, state.map
         for id, news in self._news.items():
@@ -147,7 +142,7 @@ class Polls:
         return None
 
     def _rival(self, map: Map, news: News) -> Cell | None:
-        for cell in news.cells if self._has_status() else ():
+        for cell in news.cells:
             if cell.id == map.own and cell.repair > map.repair and cell.members:
                 return cell
         return news.cell if is_outranked(map, news.cell.id, news.ranges) else None
@@ -158,7 +153,7 @@ class Polls:
             if is_replaced(state.map, cell):
                 continue
             cells = (*(one for one in others if self._is_news(state.map, one)), cell)
-            state = learned(state, ranges, tuple(map(self._as_logged, cells)))
+            state = learned(state, ranges, cells)
             for other in others:
                 if state.map.cell(other.id) is None and other.id != state.map.own and other.id not in self._news:
                     self._visit(other)
@@ -171,11 +166,7 @@ class Polls:
         cells = tuple(
             replace(cell, down=tuple(sorted(member.id for member in cell.members))) for cell in state.map.cells
             if cell.members and not cell.is_down and self._silent_since.get(cell.id, since) < since)
-        has_level = self._reign.replica.levels().current >= LEVEL_CELL_DOWN
-        return learned(state, None, cells) if cells and has_level else state
-
-    def _as_logged(self, cell: Cell) -> Cell:
-        return cell if self._has_status() else replace(cell, down=())
+        return learned(state, None, cells) if cells else state
 
     def _is_news(self, map: Map, hearsay: Cell) -> bool:
         # Epochs compare only between two repairs: a cell that was wiped begins with low ones.

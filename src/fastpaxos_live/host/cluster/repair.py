@@ -7,7 +7,6 @@ from typing import Protocol
 from msgspec.structs import replace
 
 from ...spec.cluster import PHASE_READY
-from ...spec.levels import LEVEL_CELL_STATUS
 from .calls import Look, Refusal, Repair, Request, View
 from .census import COPY_ALONE, START_EMPTY, Failure, Reach, find_all, title
 from .plans import Repairs, claims, least_versions, may_repair, repairs, rivals, strangers
@@ -139,7 +138,7 @@ class Repairer:
             elif self._cells.now() > until:
                 raise Failure(
                     f"nothing was repaired: {title(loser)} does not give way to the later claim that {title(winner)} "
-                    "has", "It must reach that cell's client ports, and run release 0.4.0 or a later one.")
+                    "has", "It must reach that cell's client ports.")
             self._cells.pause()
         return False
 
@@ -205,8 +204,7 @@ class Repairer:
     def _carry_out(self, views: Sequence[View], plan: Repairs) -> None:
         stamp, epoch = least_versions(views, self._actions.wall_ms())
         cells = tuple(
-            replace(view.cell, repair=plan.revision) if view.is_suspended and view.level >= LEVEL_CELL_STATUS
-            else view.cell for view in views)
+            replace(view.cell, repair=plan.revision) if view.is_suspended else view.cell for view in views)
         repaired = tuple(cell for cell in cells if cell.id in plan.slots)
         # Those in service come first: they refuse a copy, and from then on they overrule the cell that it replaces.
         for view in (view for view in views if view.is_in_service):

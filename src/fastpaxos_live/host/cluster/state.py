@@ -84,7 +84,7 @@ class Map(Struct, frozen=True, omit_defaults=True):
     cells: tuple[Cell, ...] = ()  # the others that own slots, by id
     gifts: tuple[Gift, ...] = ()
     move: Move | None = None
-    repair: int = 0  # the revision of this cell's last repair; 0: it has had none from LEVEL_CELL_STATUS on
+    repair: int = 0  # the revision of this cell's last repair; 0: none is recorded
     rival: Cell | None = None  # to which this cell has given way, until its next repair
 
     def cell(self, id: int) -> Cell | None:

@@ -14,7 +14,6 @@ import msgspec
 
 from ...disk.transfer import Part
 from ...spec.formats import AUDIENCE
-from ...spec.levels import LEVEL_MESSAGES
 from ...spec.operations import PUBLISH_SHARD
 from .driver import Driver
 from .patterns import Patterns
@@ -177,8 +176,6 @@ class Audience:
     def on_frame(self, peer: int, frame: Part) -> None:
         """Take an AUDIENCE frame."""
         id, number, what, payload = frame
-        if self._driver.replica.levels().current < LEVEL_MESSAGES:
-            return  # it may not answer yet; the part will come again
         if what == PART:
             self._on_part(peer, id, number, payload)
         elif (sent := self._sent.get(peer)) and sent.part is not None and (id, number) == (sent.id, sent.number):
