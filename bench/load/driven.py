@@ -68,16 +68,13 @@ class Cores:
     def _started(self, i: int) -> Any:
         config = replica_config(parse_config(CELL, Path("cell.toml")), f"r{i}", SEED + i)
         config["disk_id"] = i
-        has_levels = hasattr(_core.Replica, "levels")
-        if has_levels:
-            config["level_stored"] = 1
+        config["level_stored"] = 1
         replica = _core.Replica(config)
         replica.feed_log(b"")
         replica.start(*self._clock())
         for peer in IDS:
             if peer != i:
-                if has_levels:
-                    replica.meet_level(peer, replica.levels().supported)
+                replica.meet_level(peer, replica.levels().supported)
                 replica.meet_peer(peer, peer, False)
                 for channel in CHANNELS:
                     replica.open_peer(peer, channel)
@@ -99,7 +96,7 @@ class Cores:
     def check_level(self) -> None:
         """Exit unless the cell has the highest level of its program, as each new cell of processes does."""
         master = self._replicas[self.master]
-        if hasattr(master, "levels") and master.levels().current != master.levels().supported:
+        if master.levels().current != master.levels().supported:
             sys.exit(f"the cores stay at level {master.levels().current}")
 
     def join(self, cells: int) -> None:
@@ -165,7 +162,7 @@ class Cores:
         replica.turn(*self._clock())
         if duration := replica.lease_duration_wanted():
             replica.lease_duration_stored(duration)
-        if hasattr(replica, "levels") and (level := replica.level_wanted()):
+        if level := replica.level_wanted():
             replica.level_stored(level)
         if group := replica.drain_disk():
             replica.durable(group[0] + len(group[1]))

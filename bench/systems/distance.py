@@ -78,7 +78,7 @@ def wait_started(cell: Cell) -> None:
 
     def has_highest_level() -> bool:
         info = cell.info(cell.master())
-        return info.get("level") == info.get("level_supported")  # the first release has no levels
+        return info["level"] == info["level_supported"]
 
     wait_until(all_listen, "the replicas to start", START_S)
     cell.wait_ready()

@@ -18,7 +18,6 @@ from fastpaxos_live.ops.errors import CommandFailed
 from fastpaxos_live.ops.health.settings import record_in
 from fastpaxos_live.ops.remote.query import fetch, members_of
 from fastpaxos_live.ops.settings import rows_of
-from fastpaxos_live.spec.levels import LEVEL_TRIALS
 from fastpaxos_live.text import escape, parse_address
 
 from ..load.errors import LoadError
@@ -83,8 +82,7 @@ class RunningCell(SweptCell):
     def _settings(self) -> dict[str, str]:
         master: Any = self.master
         found = {row.name: row.value for row in rows_of(master.execute_command("FPL.CONFIG", "GET"))}
-        defaults = {"batch_requests": "0", "io-threads": "1", "sync-mark": "no"}  # earlier releases lack them
-        return defaults | found | master.config_get("io-threads") | master.config_get("sync-mark")
+        return found | master.config_get("io-threads") | master.config_get("sync-mark")
 
     def _fresh_prefix(self) -> str:
         name = secrets.token_hex(6)
@@ -133,8 +131,6 @@ class RunningCell(SweptCell):
                 f"the cell has a trial of {', '.join(tried)}, perhaps of another sweep: wait for its end, or end it "
                 "with `fastpaxos-live config set --trial 0`"
             )
-        if changes_settings and info.get("level", 1) < LEVEL_TRIALS:
-            raise _SetupError(f"to try settings, the cell needs level {LEVEL_TRIALS}: see `fastpaxos-live upgrade`")
         needs = []
         if changes_settings and not visit.allows_settings:
             needs.append("--allow-settings, since all its clients get the settings that are tried, the slow ones too")

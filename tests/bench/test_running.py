@@ -31,7 +31,6 @@ PIPES = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
 @pytest.fixture(scope="module")
 def running(tmp_path_factory):
     with Cell(tmp_path_factory.mktemp("running"), 1, lease=LONG_LEASE) as cell:
-        wait_until(lambda: cell.client(1).execute_command("FPL.CONFIG", "TRY", 0), "the level")
         yield cell
 
 

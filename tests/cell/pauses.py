@@ -40,6 +40,7 @@ from tests.cell.pauses_listeners import QUEUE, Listeners
 from tests.cell.pauses_strangers import Goners, Strangers
 from tests.kit import ROOT
 from tests.kit.releases import release_env
+from tests.releases.recorded import RELEASES
 
 from fastpaxos_live.testing import HOST, Closed, request
 
@@ -63,7 +64,7 @@ LENGTHS = {"stop": (0.3, 3.0), "kill": (0.2, 1.5), "cut": (0.5, 3.0), "cut one l
 MASTER_SHARE = 0.7  # share of disturbances that happen to the master
 MGET_KEYS = 100
 SIZES = (3, 5)  # of cells in the service test
-OLD_RELEASE = "11d03f4"
+OLD_RELEASE = RELEASES[-1].name
 SHOW_S = 30.0  # between lines of progress, without a terminal
 
 

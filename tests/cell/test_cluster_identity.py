@@ -145,7 +145,7 @@ def test_no_command_goes_from_a_copy_to_the_live_cluster(tmp_path, said, elsewhe
         assert "shows no keys" in said("compare", copy, tmp_path / "all", code=1)
         assert "another cell" in said("cluster", "repair", f"{two.addresses()},{copy.addresses()}", code=1)
         assert two.addresses() in causes(said, copy)["copy"]
-        with pytest.raises(redis.ResponseError, match="is a copy"):  # as the tool of 0.3.0 asks
+        with pytest.raises(redis.ResponseError, match="is a copy"):  # without the checks of the tool
             call(one, calls.Look(0, cells=(call(copy, calls.Look(0)).cell,)))
         with closing(Remote.at(copy.addresses())) as remote:  # a recovered copy may list its original's members
             remote.note_members([Address(HOST, two.ports[1]), *remote.addresses])

@@ -71,7 +71,7 @@ def load(ports: list[int]) -> Iterator[Callable[[], None]]:
 
 
 def ready(cell: Cell) -> int:
-    wait_until(lambda: all(cell.info(i)["ready"] and cell.info(i)["level"] > 1 for i in cell.ids), "a ready cell")
+    wait_until(lambda: all(cell.info(i)["ready"] for i in cell.ids), "a ready cell")
     return cell.master()
 
 
@@ -152,8 +152,7 @@ def test_the_master_of_an_embedded_log_hands_over_when_it_stops(tmp_path: Path, 
         running = [pool.submit(log.run) for log in logs]
         try:
             logs[0].submit(b"first").result(30)
-            wait_until(lambda: all(one and one.levels().current > 1 and one.rows()["acceptor.end_silence"]
-                                   for one in states()), "level 2")
+            wait_until(lambda: all(one and one.rows()["acceptor.end_silence"] for one in states()), "all to vote")
             master = wait_until(states()[0].master, "a master") - 1
             other = (master + 1) % 3
             values = [b"%d" % n for n in range(200)]

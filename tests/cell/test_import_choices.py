@@ -134,7 +134,7 @@ def test_a_source_may_close_an_idle_connection(there):
     url, ask = there
     ask("EVAL", FILL, 0, 2500)
     count = 0
-    for batch in server.all_keys(parse_url(url), Tally(1000, takes_collections=True), False):
+    for batch in server.all_keys(parse_url(url), Tally(1000), False):
         count += batch.count
         ask("CLIENT", "KILL", "TYPE", "normal")
     assert count == 2500

@@ -14,14 +14,11 @@ from tests.cell.test_undo import compact
 from tests.kit import clusters
 from tests.kit.archives import Archiver, Tools
 from tests.kit.following import CAUGHT_UP, Follower
-from tests.kit.releases import release_env
 from tests.redis_server.witness import redis_server
-from tests.releases.recorded import RELEASED_LEVELS
 from xxhash import xxh3_64_hexdigest as digest
 
 from fastpaxos_live.cli.application import run
 from fastpaxos_live.ops import feedback
-from fastpaxos_live.spec.levels import LEVEL_LARGE_VALUES
 from fastpaxos_live.spec.limits import LARGE_VALUE_BYTES_MAX
 from fastpaxos_live.testing import HOST, Cell, Connection, connect, request, wait_until
 
@@ -258,38 +255,6 @@ def test_a_lower_or_unequal_setting_loses_nothing(tmp_path: Path, tool: Tools) -
         with pytest.raises(redis.ResponseError, match="value_bytes_max"):
             client.append("{a}bits", "x")
         assert client.setbit("{a}bits", 0, 1) == 0 and client.save() and client.delete("{a}bits", "{a}jobs") == 2
-
-
-def test_the_level_decides_also_for_open_connections(tmp_path: Path, tool: Tools) -> None:
-    former = release_env(RELEASED_LEVELS[LEVEL_LARGE_VALUES - 1])
-    raised, envs = {"FASTPAXOS_VALUE_BYTES_MAX": str(LARGE_VALUE_BYTES_MAX)}, dict.fromkeys((1, 2, 3), former)
-
-    def switch(env: dict[str, str]) -> list[redis.Redis]:
-        cell.wait_counting()
-        assert [cell.stop(i) for i in cell.ids] == [0, 0, 0]
-        envs.update(dict.fromkeys(envs, env))
-        cell.start()
-        cell.wait_ready()
-        return [cell.client(i, single_connection_client=True) for i in cell.ids]
-
-    with Cell(tmp_path, env=envs, lease=PATIENT) as cell:
-        for client in switch(raised):
-            with pytest.raises(redis.ResponseError, match="upgrade finish"):
-                client.hset("jobs", "job", package())
-            assert client.setbit("bits", BITS // 4 - 1, 1) in (0, 1)
-            for words in ("SETBIT", "bits", BITS // 4, 1), ("APPEND", "bits", "x"):
-                with pytest.raises(redis.ResponseError):
-                    client.execute_command(*words)
-            client.save()
-        tool.code("doctor", cell)
-        assert "values above 32 MiB are refused until" in tool.out
-        assert switch(former)[0].strlen("bits") == 32 * MIB
-        clients = switch(raised)
-        ids = [(client.client_id(), client.strlen("bits")) for client in clients]  # which opens a forwarded stream
-        tool("upgrade", "finish", cell)
-        wait_until(lambda: all(cell.info(i)["level"] >= LEVEL_LARGE_VALUES for i in cell.ids), "the rise")
-        for id, client in zip(ids, clients, strict=True):
-            assert client.set("large", bytes(40 * MIB)) and client.append("bits", "x") and client.client_id() == id[0]
 
 
 @pytest.mark.parametrize("is_forwarded", [False, True])

@@ -10,8 +10,6 @@ import pytest
 from bench.systems.disks import LOGS, Call, Disks, Fault
 from tests.kit import CORES
 from tests.kit.proxy import Line, Proxy
-from tests.kit.releases import release_env
-from tests.kit.sickness import lead
 
 from fastpaxos_live.testing import HOST, Cell, Connection, free_ports, request, wait_until
 
@@ -33,26 +31,16 @@ def limits_for(mib):
 
 
 @contextmanager
-def slowed(folder, replicas, mib, bytes_per_s=GIGABIT, limits=None, old=(), **options):
-    """Yield a cell whose links share one line, as those of a master do, with the line and the disks.
-
-    The replicas in `old` run 0.6.0.
-    """
+def slowed(folder, replicas, mib, bytes_per_s=GIGABIT, limits=None, **options):
+    """Yield a cell whose links share one line, as those of a master do, with the line and the disks."""
     disks, line = Disks(folder, replicas), Line(bytes_per_s)
     ports = dict(enumerate(free_ports(replicas), 1))
     env = {id: disks.env[id] | {"FASTPAXOS_LISTEN_PEER": f"{HOST}:{port}"} for id, port in ports.items()}
-    newest = dict(env)
-    env |= {id: env[id] | release_env("8b30e404") for id in env if old}  # it must begin the cell
     cell = Cell(folder / "cell", replicas, limits=limits_for(mib) | (limits or {}), env=env, **options)
     with ExitStack() as stack:
         for id, port in ports.items():
             stack.enter_context(Proxy(cell.peer_ports[id], port, line))
         stack.enter_context(cell).wait_counting()
-        wait_until(lambda: cell.info(cell.master())["level"] >= (6 if old else 7), "the level")
-        for id in {*cell.ids} - {*old} if old else ():
-            env[id] = newest[id]
-            cell.restart(id)
-            cell.wait_counting()
         disks.strike(SLOW_WRITES)
         yield cell, line, disks
 
@@ -127,13 +115,6 @@ def test_the_master_stays_for_five_timeouts(tmp_path, core):
         write_among_others(cell, 32)
 
 
-@pytest.mark.parametrize(("master", "way_ms"), [(1, 5 * TIMEOUT_MS), (3, TIMEOUT_MS // 2)], ids=["new", "old"])
-def test_a_cell_with_an_earlier_release(tmp_path, master, way_ms):
-    with slowed(tmp_path, 3, 16, 32 * MIB * 1000 // way_ms, {"write_timeout_ms": 30_000}, old=[3]) as (cell, _, _):
-        lead(cell, master)
-        write_among_others(cell, 16)
-
-
 @contextmanager
 def in_the_middle(folder, replicas, mib, share):
     """Yield a cell, its master and its epoch, when that share of an entry has reached the followers."""
@@ -203,7 +184,6 @@ def test_a_write_that_the_disk_can_not_hold_is_refused(tmp_path, core):
     env = {id: small | {"FPL_SMALL_DISK": str((tmp_path / "cell" / f"r{id}").resolve())} for id in (1, 2, 3)}
     with Cell(tmp_path / "cell", core=core, limits=limits_for(128), env=env) as cell:
         master = cell.wait_ready()
-        wait_until(lambda: cell.info(master)["level"] >= 7, "the level")
         assert cell.client(master).set("k", 1)
         with send(cell, master, 128) as connection:
             assert b"disk full, nothing was done" in connection.reply()

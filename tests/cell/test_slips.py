@@ -104,7 +104,7 @@ def test_a_copy_does_not_start_beside_its_original(tmp_path):
             write_fields(directory, path.name, read_fields(directory, path.name) | {"configured": ""})
         assert run("recover", path.parent, "--yes").returncode == 0
         done = run("serve", "--config", tmp_path / "copy/cell.toml", "--name", "r1")
-        assert_one_line(done, 1, "was recovered, but keeps", "0.3.0")
+        assert_one_line(done, 1, "was recovered, but keeps", "this release has run")
 
 
 def test_a_member_that_is_added_again_rebuilds_on_its_old_volume(tmp_path):

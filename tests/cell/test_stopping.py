@@ -12,6 +12,7 @@ from threading import Event
 import pytest
 from tests.kit import CORES
 from tests.kit.releases import release_env
+from tests.releases.recorded import RELEASES
 
 from fastpaxos_live.client import Client
 from fastpaxos_live.host.limits import HostLimits
@@ -81,7 +82,7 @@ def test_a_rolling_restart_leaves_no_outcome_unknown(tmp_path: Path, core: str) 
 
 @pytest.mark.long
 def test_followers_of_the_last_release_learn_each_outcome(tmp_path: Path) -> None:
-    done, old = Event(), release_env("11d03f4")
+    done, old = Event(), release_env(RELEASES[-1].name)
     env = {1: old, 2: old, 3: old}
     with Cell(tmp_path, lease=LEASE, env=env) as cell, ThreadPoolExecutor(2) as pool:
         cell.kill(1)

@@ -11,7 +11,7 @@ from fastpaxos_live.ops.migrate import compound
 from fastpaxos_live.ops.migrate.compound import Compound, Items
 from fastpaxos_live.ops.migrate.entries import Format, fields_of, lines_of
 from fastpaxos_live.ops.migrate.read import files
-from fastpaxos_live.ops.migrate.read.tally import ONLY_STRINGS, Tally
+from fastpaxos_live.ops.migrate.read.tally import Tally
 from fastpaxos_live.text import InputError
 
 # Of the pending entries, one was trimmed, two were deleted, and one is there.
@@ -35,7 +35,7 @@ def read(path, data=None, longest=1 << 20):
     if data is not None:
         path = path / "keys"
         path.write_bytes(data.encode() if isinstance(data, str) else data)
-    tally = Tally(longest, takes_collections=True)
+    tally = Tally(longest)
     return list(files.entries(str(path), tally)), dict(tally.left)
 
 
@@ -134,9 +134,3 @@ def test_dumps_of_other_releases(dump):
     keys, left = read(dump)
     assert sum(isinstance(key, Compound) for key in keys) == 13
     assert left.keys() <= {"of type array", "of type module"}
-
-
-def test_a_cell_of_level_1_gets_only_strings():
-    tally = Tally(1 << 20)
-    assert not any(isinstance(key, Compound) for key in files.entries(str(DUMPS[0]), tally))
-    assert ONLY_STRINGS in tally.notes

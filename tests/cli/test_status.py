@@ -8,6 +8,7 @@ import pytest
 from rich.console import Console
 from tests.kit import ROOT
 
+from fastpaxos_live import __version__
 from fastpaxos_live.cli.doctor import listing
 from fastpaxos_live.cli.output.changes import ENDED, LASTING_S, Changes
 from fastpaxos_live.cli.output.status import cell_table
@@ -21,6 +22,7 @@ from fastpaxos_live.ops.health.verdict import confirmed
 from fastpaxos_live.ops.local.cell import open_cell
 from fastpaxos_live.ops.remote.query import Asker, Info, Member, Survey, info_of, members_of, parse_info
 from fastpaxos_live.ops.words import number_text, size_text
+from fastpaxos_live.spec.levels import LEVEL_MAX, LEVEL_MIN, RELEASES
 from fastpaxos_live.text import Address
 
 MEMBERS = [Member(f"r{i}", Address("127.0.0.1", 7000 + i), f"p{i}", f"a{i}") for i in (1, 2, 3)]
@@ -34,6 +36,7 @@ def info(i: int, role: str = "replica", **changes: object) -> Info:
         "sequence_number": 33619969, "instance_committed": 10, "instance_applied": 9,
         "lease_ms_left": 0, "operations_applied": 5, "reads_answered": 2, "uptime_in_seconds": 18,
         "failures_tolerated": "unknown", "heard": "unknown", "used_memory": 3 << 19,
+        "fastpaxos_version": __version__, "level": LEVEL_MAX, "level_needed": LEVEL_MAX, "level_supported": LEVEL_MAX,
         "db0": "keys=1200,expires=0", "db3": "keys=34,expires=0",
     }  # fmt: skip
     if role == "master":
@@ -222,10 +225,10 @@ def test_the_second_report_must_confirm_the_first() -> None:
 
 
 def test_an_upgrade_is_a_hint_and_no_problem() -> None:
-    new = {"fastpaxos_version": "0.2.0", "level": 1, "level_needed": 1, "level_supported": 2}
+    new = {"level": LEVEL_MIN, "level_needed": LEVEL_MIN}
     assert sound()["hints"] == []
     for result, words in (
-        (sound(**new), "versions 0.1.0, 0.2.0"),
+        (sound(fastpaxos_version=RELEASES[LEVEL_MIN]), f"versions {RELEASES[LEVEL_MIN]}, {__version__}"),
         (report("test", MEMBERS, [info(1, "master", **new), info(2, **new), info(3, **new)]), "upgrade finish 127."),
     ):
         assert result["health"] == "healthy" and words in shown(result, 200)[-1]
@@ -233,7 +236,7 @@ def test_an_upgrade_is_a_hint_and_no_problem() -> None:
 
 def blank(i: int, awaited: str, **changes: object) -> Info:
     """Return INFO of a replica whose cell has not begun."""
-    levels = {"fastpaxos_version": "0.2.0", "level": 1, "level_needed": 1, "level_supported": 2}
+    levels = {"level": 1, "level_needed": 1}
     return info(i, connected_replicas=f"r{i}", not_ready_reason=f"a new cell waits for {awaited}", **levels, **changes)
 
 
@@ -268,7 +271,7 @@ def test_a_replica_that_was_forgotten_in_a_change_of_the_secret_is_named() -> No
     assert (check["result"], check["findings"][0]["text"]) == ("failed", hint)
 
 
-NEW = {"fastpaxos_version": "0.2.0", "level": 2, "level_needed": 2, "level_supported": 2, "instance_applied": 10}
+NEW = {"instance_applied": 10}
 
 
 def cause(kind: str, severity: str, replicas: str, said: str) -> Info:
@@ -277,7 +280,7 @@ def cause(kind: str, severity: str, replicas: str, said: str) -> Info:
 
 
 def told(**master: object) -> dict[str, Any]:
-    """Return the report of a cell at level 2 whose master has these fields."""
+    """Return the report of a cell whose master has these fields."""
     fields = NEW | {"host_failures_tolerated": 1} | master
     return report("test", MEMBERS, [info(1, "master", **fields), info(2, **NEW), info(3, **NEW)])
 
@@ -320,13 +323,6 @@ def test_the_doctor_passes_nothing_that_it_could_not_see() -> None:
     assert failed(result) == {"answers": "failed"} | dict.fromkeys(NEED_ALL, "unknown")
     nobody = report("", [], []) | {"problems": ["no replica answers"]}
     assert failed(nobody) == dict.fromkeys(CHECKS, "unknown") | {"answers": "failed"}
-
-
-def test_at_level_1_each_replica_speaks_for_its_own_disk() -> None:
-    old = NEW | {"level": 1, "level_needed": 1}
-    slow = info(3, **old, **cause("slow_disk", "warning", "r3", "slow"))
-    result = report("test", MEMBERS, [info(1, "master", **old), info(2, **old), slow])
-    assert failed(result) == {"hosts": "unknown", "disks": "failed", "clocks": "unknown", "versions": "failed"}
 
 
 def test_a_learner_is_listed_and_neither_counts_nor_degrades() -> None:

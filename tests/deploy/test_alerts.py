@@ -23,10 +23,10 @@ CASES = {
         {'fastpaxos_fsync_policy policy="never"': 1},
         {'fastpaxos_fsync_policy policy="never"': "_", 'fastpaxos_fsync_policy policy="always"': 1},
     ),
-    "UpgradeUnfinished": ({"fastpaxos_level": 4, "fastpaxos_level_supported": 5}, {"fastpaxos_level": 5}),
+    "UpgradeUnfinished": ({"fastpaxos_level": 7, "fastpaxos_level_supported": 8}, {"fastpaxos_level": 8}),
     "ImportUnfinished": ({"fastpaxos_import_following": 1}, {"fastpaxos_import_following": 0}),
     "FilesDiffer": (
-        {"fastpaxos_level": 5, f"fastpaxos_level {SECOND}": 5, 'fastpaxos_file_setting name="timeout"': 1},
+        {"fastpaxos_level": 8, f"fastpaxos_level {SECOND}": 8, 'fastpaxos_file_setting name="timeout"': 1},
         {f'fastpaxos_file_setting name="timeout",{SECOND}': 1},
     ),
     "UndoShort": (

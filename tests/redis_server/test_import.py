@@ -151,7 +151,7 @@ def test_a_file_of_requests_leaves_what_they_leave_in_a_server(tmp_path, monkeyp
 
 def collections_in(path):
     """Return the collections in a file, without what a server does not log, and the numbers of those left out."""
-    tally, found = Tally(1 << 20, takes_collections=True), {}
+    tally, found = Tally(1 << 20), {}
     for key in files.entries(str(path), tally):
         if isinstance(key, Compound):
             items = [item[:2] if isinstance(item, Group) else item for item in key.items if type(item) is not Consumer]

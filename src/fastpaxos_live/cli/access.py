@@ -9,7 +9,7 @@ import re
 import shlex
 import stat
 from collections.abc import Callable, Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
 from copy import copy
 from functools import wraps
 from inspect import Parameter, signature
@@ -24,6 +24,7 @@ from ..config.environment import CELL, variables
 from ..config.layout import LOCAL_ADDRESSES, LOCAL_DATA, PORT
 from ..ops.errors import CommandFailed
 from ..ops.remote.finding import address_behind, own_addresses
+from ..ops.remote.query import taking_old_cells
 from ..ops.remote.tunnel import through
 from ..text import STANDARD, InputError
 from ..text.addresses import parse_url
@@ -34,6 +35,8 @@ from .serve_early import _at_home, _cell_file
 _PASSWORD_FILE = f"{PASSWORD}_FILE"
 _HOST = re.compile(r"(?![0-9]+\Z)\w[\w.-]*|\[[0-9A-Fa-f:]+\]")
 _ADDRESSES = re.compile(rf".*://.*|(?:.*,)?\s*(?:{_HOST.pattern})?:[0-9]+\s*")
+_SAVING = ("backup", "archive")  # they also run before a cell below LEVEL_MIN is upgraded
+
 _OPTIONS = {
     "config": "The cell's file, for its password, its CA, and its addresses if none is given.",
     "password_file": f"The file with the password. Default: {_PASSWORD_FILE}.",
@@ -101,7 +104,7 @@ def _with_access(name: str, command: Callable[..., None]) -> Callable[..., None]
         if given[place] is None and tables is not None and not (given.get("abandon") and _is_bare(given["source"])):
             given[place] = _addresses_in(tables, config)
         access = _login_of(tables or {}, config, options.get("password_file"), options["tls_dir"])
-        with _variables(access), shared_logins():
+        with _variables(access), shared_logins(), taking_old_cells() if name in _SAVING else nullcontext():
             try:
                 given[place] = _address(name, given, given[place])
                 with through(_gateways(name, given, place)):

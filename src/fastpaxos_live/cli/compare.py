@@ -84,7 +84,7 @@ def compare(
         gaps = _gaps(places, one_node, require_compatible)
         tallies = [
             Tally(
-                BULK_BYTES_MAX, takes_collections=True, selection=each, _extras=Extras(None if no_functions else {}),
+                BULK_BYTES_MAX, selection=each, _extras=Extras(None if no_functions else {}),
                 _databases=math.inf, takes_far_expiry=True)
             for each in (selection, selection.at_target())]
         sources = [keys_at(place, tally, database, one_node) for place, tally in zip(places, tallies, strict=True)]

@@ -23,7 +23,6 @@ from ..ops.members.changes import (
     change,
     check_replacement,
     client_of,
-    has_tls,
     host_text,
     join_steps,
     rows_of,
@@ -235,7 +234,7 @@ def next_steps(before: View, after: View) -> list[str]:
     steps += [
         f"unless the certificate of {row['name']} has its new host, run `fastpaxos-live cert CA_DIR --renew "
         f"{row['name']}={host_text(row)}` (add the hosts that it must keep, with commas), and copy its two files"
-        for row in after["members"] if row["name"] in moved and has_tls(after)
+        for row in after["members"] if row["name"] in moved and after["has_tls"]
     ]  # fmt: skip
     if old != new:
         steps.append(f"check the cell with `{_program()} status --wait 1m {client_of(after)}`")

@@ -24,7 +24,6 @@ from .routing import Args, Steps
 
 BLOCK_S = 10.0  # of one request of a blocking command
 NODE = re.compile(r"\b([0-9a-f]{40}) (\S+)@")  # in CLUSTER NODES: a replica's id, and its address for clients
-_SEVERAL_CELLS = re.compile(r"^cluster_cells:(?!1\b)", re.MULTILINE)  # in INFO
 _READS_OF_ALL = ("dbsize", "keys", "randomkey", "scan")
 
 
@@ -151,14 +150,10 @@ class Seed(Cell):
                 return self._learn(self.address, name_of(listing))
             except redis.ResponseError as error:
                 reason = str(error)
-            if not (yield from self._take_hints(ask)):
-                with suppress(redis.ResponseError):  # this name has no parser
-                    self._denial = reason if _SEVERAL_CELLS.search(name_of((yield from ask(("INFO CLUSTER",))))) else ""
-                return
+            yield from self._take_hints(ask)
         self._denial = reason if "cluster" in state.hints else ""
 
-    def _take_hints(self, ask: Callable[[Args], Steps[Any]]) -> Steps[bool]:
-        # Returns False if the replica is of a release that gives none.
+    def _take_hints(self, ask: Callable[[Args], Steps[Any]]) -> Steps[None]:
         state, before, hints = self._replicas.state, self._replicas.state.hints, None
         with suppress(redis.ResponseError):
             hints = name_of((yield from ask(("HELLO FPL",)))).split()
@@ -166,7 +161,6 @@ class Seed(Cell):
         if "-readwrite" in before - state.hints:  # this connection has begun without it
             with suppress(redis.ResponseError):
                 yield from ask(("READWRITE",))
-        return hints is not None
 
     def _learn(self, address: str, listing: str) -> None:
         # If the replica has another address here than in its cell, there may be a NAT between, and each attempt at a

@@ -1,7 +1,7 @@
 """Shows and changes the settings of a serving cell, or of all cells of its cluster."""
 
 import time
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager
 from typing import Any
 
@@ -12,8 +12,6 @@ from ..client.login import Login
 from ..config.logged import Row, setting_named, tried_named
 from ..config.settings import BY_NAME
 from ..host.settings import FSYNC_POLICY
-from ..spec import phrases
-from ..spec.levels import LEVEL_CELL_SETTINGS, LEVEL_TRIALS
 from ..text import InputError
 from . import feedback
 from .cluster.cells import Cluster, Remote
@@ -53,18 +51,9 @@ class Target:
             with self._login.connect(member.client, socket_timeout=TIMEOUT_S) as connection:
                 return connection.execute_command("FPL.CONFIG", *request)
         except redis.ResponseError as error:
-            if str(error).startswith(phrases.UNKNOWN_COMMAND):
-                raise CommandFailed(f"{member.name} runs a release without settings of the cell: upgrade it") from None
             raise (NotYet if code_of(error) in TRANSIENT else CommandFailed)(f"cell {self.name}: {error}") from None
         except redis.RedisError as error:
             raise NotYet(f"cell {self.name}: {member.name} does not answer: {trouble_text(error)}") from None
-
-    def check_level(self, names: Iterable[str] = (), least: int = LEVEL_CELL_SETTINGS) -> None:
-        level = max([least, *(BY_NAME[name].logged_level for name in names)])
-        if self.info["serving"] and self.info.get("level_needed", 1) < level:
-            raise CommandFailed(
-                f"cell {self.name} has level {self.info.get('level', 1)}, and needs {level} for that: "
-                f"see `fastpaxos-live upgrade status {self.best.client}`")
 
     def check_files(self) -> None:
         """Fail unless all replicas are configured with one policy. Without the cell's they would refuse each other."""
@@ -178,8 +167,6 @@ def begin_trial(
     names = _names([*values], tried_named)
     pairs = (str(word) for pair in zip(names, values.values(), strict=True) for word in pair)
     with _targets(address, is_alone, login) as cells:
-        for cell in cells:
-            cell.check_level(least=LEVEL_TRIALS)
         return _change_all(cells, ["TRY", str(seconds), *pairs], names, wait_s)
 
 
@@ -204,8 +191,6 @@ def _is_size(name: str) -> bool:
 
 
 def _change_all(cells: Sequence[Target], words: Sequence[str], names: Sequence[str], wait_s: float) -> Result:
-    for cell in cells:
-        cell.check_level(names)
     for done, cell in enumerate(cells):
         try:
             cell.change(words, wait_s)

@@ -76,8 +76,8 @@ def _prepare_start(config: CellConfig, name: str, key: bytes, core: str) -> Memb
         runs = f"{name} runs already at {me.client}, its address in the log"
         if kept.generation > original.past.generation:
             raise DataDirError(
-                f"{runs}. {data} was recovered, but keeps that address: for a drill, copy a directory on which 0.3.0 "
-                "or later has run, and give it addresses that the cell never had")
+                f"{runs}. {data} was recovered, but keeps that address: for a drill, copy a directory on which this "
+                "release has run, and give it addresses that the cell never had")
         raise DataDirError(
             f"{runs}, so {data} is a copy: `fastpaxos-live recover` makes a cell of its own from one copy, whose other "
             "replicas start on empty directories")

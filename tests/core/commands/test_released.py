@@ -83,7 +83,7 @@ def test_a_dump_has_the_inner_consumer_only_for_released_entries() -> None:
 def test_a_stream_that_is_built_by_requests_keeps_its_entries_released() -> None:
     ask, id = Jobs(), 1 << 64
     items = [Message(id, [b"f", b"v"]), State(id, 0, 1), Group(b"g", id, 1), Consumer(b"g", b"", 0, -1)]
-    for words in requests_of(b"copy", STREAM, Items([*items, Pending(b"g", b"", id, 0, 7)]), has_xnack=True):
+    for words in requests_of(b"copy", STREAM, Items([*items, Pending(b"g", b"", id, 0, 7)])):
         ask.send(*words)
     assert [ask.consumers("copy"), ask("XPENDING copy g - + 9")] == [{}, [["1-0", NAMELESS, -1, 7]]]
 

@@ -183,7 +183,7 @@ def fetch(taken: Taken, directory: OsDirectory, limit: float | None = None) -> H
             except OSError as error:
                 raise CommandFailed(
                     f"the admin address {taken.admin} of {taken.replica}: {error.strerror or error}") from None
-            if taken.failure and response.status == 404:  # as from a version before 0.4.0
+            if taken.failure and response.status == 404:  # it sends no snapshot from memory
                 raise CommandFailed(
                     f"{taken.failure}. Ask another replica, or stop this one: `fastpaxos-live replay DIR --until "
                     f"{taken.instance} --save FILE` writes a backup of its directory to another disk, and "

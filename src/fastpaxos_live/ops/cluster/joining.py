@@ -5,13 +5,11 @@ from typing import Any
 
 import redis
 
-from ...config.settings import BY_NAME
+from ...config.logged import EVENTS, MAXMEMORY
 from ...host.cluster.calls import Create, Join, Look, View
 from ...host.cluster.plans import claims
 from ...host.cluster.slots import NOBODY, owners
 from ...spec.cluster import CELLS_MAX
-from ...spec.levels import LEVEL_SETTINGS
-from ...spec.operations import LEVELS, OP_CLUSTER
 from ..errors import CommandFailed
 from ..health.settings import record_in
 from ..words import counted
@@ -19,19 +17,12 @@ from .cells import Cluster, Remote
 from .shared import lost_by_mirror, mirror
 
 LEARNING_S = 10.0  # for a new cell to reach the others
-# Level 3 logs these settings, but its INFO does not list them.
-_LOGGED = {name for name, setting in BY_NAME.items() if setting.logged_level == LEVEL_SETTINGS}
 
 
 def check_new(cluster: Cluster, given: Sequence[Remote], is_agreed: bool) -> None:
     """Raise CommandFailed if one of these cells can't be added. Without a map, the first one will have all slots."""
     if len(cluster.cells) > CELLS_MAX:
         raise CommandFailed(f"a cluster has at most {CELLS_MAX} cells, and this would make {len(cluster.cells)}")
-    for cell in given:
-        if cell.view.level < LEVELS[OP_CLUSTER]:
-            raise CommandFailed(
-                f"{cell} has level {cell.view.level}, and a cluster needs {LEVELS[OP_CLUSTER]}: see "
-                "`fastpaxos-live upgrade status`")
     lowest, *others = sorted(cluster.cells.values(), key=lambda cell: cell.view.level)
     if others and lowest.view.level < others[-1].view.level:
         raise CommandFailed(
@@ -100,27 +91,20 @@ def equip(cell: Remote, model: Remote, say: Callable[[str], None], *, is_dry: bo
         mirror(cell, model, say, is_dry=is_dry)
         if not is_dry:
             _copy_logged(cell, model, say)
-        ours, theirs = (_settings(one) for one in (model, cell))
-        for name in (name for name, value in ours.items() if theirs.get(name) != value and not is_dry):
-            cell.ask("CONFIG", "SET", name, ours[name])
     except redis.RedisError as error:
         raise CommandFailed(f"{cell} did not get the users, functions and settings of {model}: {error}") from None
 
 
 def _copy_logged(cell: Remote, model: Remote, say: Callable[[str], None]) -> None:
-    # Copies those that level 3 does not log.
-    ours, theirs = (
-        record_in(info, "settings_of_file") | record_in(info, "settings_of_cell")
-        for info in (model.info(), cell.info()))
+    ours, theirs = _settings(model), _settings(cell)
     for name, value in ours.items():
-        if name in BY_NAME and cell.view.level < BY_NAME[name].logged_level:
-            continue
         # `maxmemory` is not copied, since each cell has the limit that fits its machines.
-        if name not in {*_LOGGED, "maxmemory"} and theirs.get(name) != value:
+        if name != MAXMEMORY and theirs.get(name) != value:
             cell.ask("FPL.CONFIG", "SET", name, value)
             say(f"{cell} has got the cluster's setting {name} = {value}")
 
 
 def _settings(cell: Remote) -> dict[str, Any]:
-    found: Any = cell.connection().config_get(*_LOGGED)
-    return dict(found)
+    info = cell.info()
+    events: Any = cell.connection().config_get(EVENTS)  # INFO lists it only if it is logged
+    return record_in(info, "settings_of_file") | record_in(info, "settings_of_cell") | dict(events)

@@ -2,7 +2,6 @@
 
 from collections.abc import Iterator, Sequence
 
-from ...host.tolerance import _CERTIFICATE_DAYS
 from ..remote.query import Info
 from ..words import counted
 
@@ -13,7 +12,7 @@ def due(infos: Sequence[Info]) -> Iterator[tuple[str, bool]]:
     """Yield a line for each of these replicas, and whether its certificate has expired."""
     for info in infos:
         days = info.get("tls_certificate_days_left")
-        if isinstance(days, int) and info.get("tls_certificate_due", days < _CERTIFICATE_DAYS):  # 0.3.0 does not say
+        if isinstance(days, int) and info["tls_certificate_due"]:
             left = f"in {counted(days, 'day')}" if days else "within a day"
             when = "has expired" if days < 0 else f"expires {left}"
             yield f"the certificate of {info['replica']} or its CA {when}", days < 0

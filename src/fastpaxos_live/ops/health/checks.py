@@ -3,7 +3,6 @@
 from typing import Any
 
 from ...host.tolerance import NOTE, PROBLEM, WARNING
-from ...spec.levels import LEVEL_FACTS
 from . import memory
 from . import verdict as health
 from .findings import EXPLANATION, NO_SERVICE, REPLICA, WEAKENED, Finding, finding_of, records_in
@@ -63,7 +62,7 @@ def diagnosis(report: health.Report, *, is_strict: bool = False) -> dict[str, An
     for finding in findings(report):
         name = CHECK_OF.get(finding["kind"], "voters")  # a later version may know more kinds
         found[name].append(_weighed(finding, is_strict))
-    has_facts = (report["level"] or 1) >= LEVEL_FACTS and report["host_failures_tolerated"] is not None
+    has_facts = report["host_failures_tolerated"] is not None
     has_all = all(row["role"] != "down" for row in report["replicas"] if row["standing"] != "learner")
     has_memory = any(row["role"] == "master" and row["used_memory"] is not None for row in report["replicas"])
 
@@ -124,7 +123,4 @@ def findings(report: health.Report) -> list[Finding]:
             found.append(one | {"remedy": "open the network between their peer addresses"})
         else:
             found.append(one | {"severity": WARNING} if one["severity"] == health.HINT else one | {"kind": REPLICA})
-    if {row["level_supported"] for row in report["replicas"]} - {None} == {1}:
-        too_old = finding_of("version", WARNING, "the replicas are too old to report causes")
-        found.append(too_old | {"remedy": "upgrade them"})
     return found

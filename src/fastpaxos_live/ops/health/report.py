@@ -1,14 +1,12 @@
 """Judges a cell by the answers of its replicas."""
 
 from collections.abc import Iterator, Sequence
-from itertools import combinations
 from typing import Any
 
-from ...host.tolerance import PROBLEM, survived
+from ...host.tolerance import PROBLEM
 from ...service.readiness import LOST, WAITS
-from ...spec.levels import LEVEL_FACTS
 from ..cluster.survey import databases_of
-from ..remote.query import FIRST_VERSION, LEVELS, Info, Member, causes_of, find_master
+from ..remote.query import LEVELS, Info, Member, causes_of, find_master
 from . import certificates, memory, notes, settings
 from . import verdict as health
 from .findings import NO_SERVICE, REPLICA, SILENCE, WEAKENED, Finding, finding_of
@@ -22,12 +20,6 @@ _DATA_DOUBTED = (  # one that is down may have been recovered, and then needs no
     "most replicas have lost their data: start those that are down; if still no master is elected, see "
     "`fastpaxos-live recover --help`, or restore"
 )
-# The causes that a replica knows of itself, also at a level at which it can't tell its peers.
-FIRST_HAND = {
-    "stopping", "disk_stalled", "disk_full", "disk_overdue", "rebuilding", "slow_disk", "diverged", "volatile",
-    "starved", "disk_damaged", "disk_lost", "disk_moved", "disk_healed", "memory_short",
-}  # fmt: skip
-
 COPYING = (
     "a copy from Redis is unfinished, so writes are refused and no key expires: `fastpaxos-live import` ends it with "
     "--cutover or --abandon")
@@ -42,7 +34,7 @@ def report(cell: str, members: Sequence[Member], infos: Sequence[Info | None]) -
     up = {member.name: info for member, info in voters if info}
     master = find_master([info for info in answers if info])
     causes = gather_causes(up, master)
-    tolerated, configured = tolerance(up, master, len(voters)) if master else 0, (len(voters) - 1) // 2
+    tolerated, configured = tolerance(master), (len(voters) - 1) // 2
     serves = master is not None and master.get("lease_held", True)
     reasons = [cause["text"] for cause in causes if cause["severity"] == PROBLEM]
     found = [
@@ -135,27 +127,13 @@ def silence(cell: str, member: Member, info: Info | None) -> str:
 def gather_causes(up: dict[str, Info], master: Info | None) -> list[dict[str, Any]]:
     """Return the causes that the master knows, or else the replica with the most connections."""
     judge = master or max(up.values(), key=lambda info: info.get("connected_replicas", "").count(","), default=None)
-    if judge is None:
-        return []
-    causes = causes_of(judge)
-    if judge.get("level", 1) < LEVEL_FACTS:
-        causes += [
-            cause for name, info in up.items() if info is not judge for cause in causes_of(info)
-            if cause["kind"] in FIRST_HAND and cause["replicas"] == [name]
-        ]  # fmt: skip
-    return causes
+    return causes_of(judge) if judge else []
 
 
-def tolerance(up: dict[str, Info], master: Info, voters: int) -> int:
-    """Return the master's number. At level 1 it knows neither its followers' disks nor their links, which INFO has."""
-    stated = master["failures_tolerated"] if isinstance(master["failures_tolerated"], int) else 0
-    if master.get("level", 1) >= LEVEL_FACTS:
-        return stated
-    names = sorted({*master["heard"].split(",")} - {*master.get("lagging", "").split(",")})
-    sound = [name for name in names if not any(up.get(name, {}).get(key) for key in ("disk_full", "disk_stalled_ms"))]
-    lacking = missing_links(up)
-    cut = [(one, other) for one, other in combinations(range(len(sound)), 2) if (sound[one], sound[other]) in lacking]
-    return min(stated, survived([[at] for at in range(len(sound))], cut, master.get("quorum", voters // 2 + 1)))
+def tolerance(master: Info | None) -> int:
+    """Return the number of failures that the master says the cell tolerates."""
+    stated = master["failures_tolerated"] if master else 0
+    return stated if isinstance(stated, int) else 0
 
 
 def id_problems(up: list[Info], master: Info | None) -> list[str]:
@@ -218,7 +196,7 @@ def _of_certificates(infos: Sequence[Info]) -> Iterator[Finding]:
 
 def loss_hints(infos: Sequence[Info | None], master: Info | None) -> list[str]:
     """Return the way out if so many replicas rebuild that the others, running or not, are no majority."""
-    rebuilding = sum(not info.get("incarnation", 1) for info in infos if info)
+    rebuilding = sum(not info["incarnation"] for info in infos if info)
     if master is not None or not infos or len(infos) - rebuilding > len(infos) // 2:
         return []
     return [DATA_LOST if all(info is not None for info in infos) else _DATA_DOUBTED]
@@ -228,7 +206,7 @@ def replica_problems(member: Member, info: Info, master: Info | None) -> list[st
     problems = []
     if info.get("clients_full"):
         problems.append(f"{member.name} has reached its client limit (`clients_max`)")
-    if not info.get("incarnation", 1):  # the first release has no such field
+    if not info["incarnation"]:
         problems.append(f"{member.name} is rebuilding, and does not vote yet{rebuild_progress(info, master)}")
     elif not info["voting"]:
         problems.append(f"{member.name} does not vote yet")
@@ -291,6 +269,6 @@ def replica_row(member: Member, info: Info | None, master: Info | None) -> dict[
         "instance_applied": info["instance_applied"],
         "lease_ms_left": info["lease_ms_left"],
         "operations": info["operations_applied"] + info["reads_answered"],
-        "version": str(info.get("fastpaxos_version", FIRST_VERSION)),
-        **{name: info.get(name, 1) for name in LEVELS},  # a replica that states none knows only level 1
+        "version": str(info["fastpaxos_version"]),
+        **{name: info[name] for name in LEVELS},
     }

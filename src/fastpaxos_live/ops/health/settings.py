@@ -4,7 +4,6 @@ from collections.abc import Iterator, Sequence
 from typing import Any
 
 from ...config.settings import LARGE_ELECTION_TIMEOUT_MS
-from ...spec.levels import LEVEL_LARGE_VALUES
 from ..cluster.survey import record_of
 from ..remote.query import Info
 
@@ -51,5 +50,3 @@ def of_large_values(answers: Sequence[Info]) -> Iterator[str]:
         yield (
             f"a large value may depose the master: raise election_timeout_ms to {LARGE_ELECTION_TIMEOUT_MS} at "
             f"{', '.join(hasty)}")
-    if max(int(info.get("level", 1)) for info in answers) < LEVEL_LARGE_VALUES:
-        yield "values above 32 MiB are refused until `fastpaxos-live upgrade finish` has raised the cell's level"

@@ -3,7 +3,6 @@
 from collections.abc import Sequence
 from typing import Any
 
-from ...client.login import Trust
 from ...config.settings import ROLES
 from ...host.member_changes import Request
 from ...text import InputError, did_you_mean, parse_address, quoted
@@ -123,7 +122,7 @@ def client_of(view: View) -> str:
 def join_steps(view: View, rows: Sequence[Row]) -> list[str]:
     files = "".join(f" --{what}-file FILE" for what in ("secret", "password") if view[f"has_{what}"])
     steps = []
-    if rows and has_tls(view):
+    if rows and view["has_tls"]:
         files += " --tls-dir DIR"
         hosts = " ".join(f"{row['name']}={host_text(row)}" for row in rows)
         steps.append(
@@ -134,11 +133,6 @@ def join_steps(view: View, rows: Sequence[Row]) -> list[str]:
         f"{client_of(view)} --name {row['name']} --data DIRECTORY{files}`"
         for row in rows
     ]  # fmt: skip
-
-
-def has_tls(view: View) -> bool:
-    # Replicas of 0.2.0 don't say.
-    return bool(view["has_tls"] if "has_tls" in view else Trust.of_environment())
 
 
 def host_text(row: Row) -> str:

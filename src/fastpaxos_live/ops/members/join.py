@@ -64,7 +64,7 @@ class Told(NamedTuple):
     has_password: bool
     replicas: list[str]  # name and addresses of each
     members: dict[str, str]  # as `membership_lines`
-    withheld: Sequence[str] = ()  # as in `config.inherited.Inherited`; releases before 0.5.0 send none
+    withheld: Sequence[str] = ()  # as in `config.inherited.Inherited`
 
     @property
     def known(self) -> Membership | None:

@@ -8,10 +8,11 @@ import redis
 from ...client.login import Login, refusal_of
 from ...host.member_changes import Request
 from ...spec import phrases
+from ...spec.levels import LEVEL_MIN
 from ...text import Address, parse_address
 from ..errors import CommandFailed
 from ..remote.cell import RemoteCell
-from ..remote.query import Asker, trouble_text
+from ..remote.query import Asker, OldCell, trouble_text
 from ..remote.retries import NotYet, Waiting
 
 View = dict[str, Any]
@@ -48,6 +49,8 @@ class Remote(RemoteCell):
         for address in self.candidates():
             try:
                 view = self._list(address)
+            except OldCell:
+                raise
             except CommandFailed as error:
                 troubles[address] = error
                 continue
@@ -75,14 +78,15 @@ class Remote(RemoteCell):
         except redis.ResponseError as error:
             if phrases.UNKNOWN_COMMAND not in str(error):
                 raise CommandFailed(refusal_of(error) or str(error)) from None
-            is_replica = self._quick.ask(address) is not None
-            old = "its version can't change members; `fastpaxos-live upgrade status` shows what to do"
-            raise CommandFailed(old if is_replica else "not a fastpaxos-live replica") from None
+            self._quick.ask(address)  # which refuses an old cell
+            raise CommandFailed("not a fastpaxos-live replica") from None
         except Exception as error:  # redis-py fails in many ways on the replies of other services
             connection.close()
             raise CommandFailed(trouble_text(error)) from None
         if why:
             raise CommandFailed(why)
+        if view["level"] < LEVEL_MIN:
+            self._quick.ask(address)  # the cell is old, or this replica is new
         return view
 
     def master(self) -> View:

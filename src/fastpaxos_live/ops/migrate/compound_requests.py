@@ -12,13 +12,10 @@ ADDS = {HASH: b"HSET", LIST: b"RPUSH", SET: b"SADD", ZSET: b"ZADD"}
 Request = list[bytes]
 
 
-def requests_of(key: bytes, type: str, items: Items, *, has_xnack: bool = False) -> Iterator[Request]:
-    """Yield the requests that give a missing key this value. The consumers of a stream count as seen just now.
-
-    Unless the target `has_xnack`, a consumer with the empty name gets the entries that XNACK has released.
-    """
+def requests_of(key: bytes, type: str, items: Items) -> Iterator[Request]:
+    """Yield the requests that give a missing key this value. The consumers of a stream count as seen just now."""
     if type == STREAM:
-        yield from _of_stream(key, items, has_xnack)
+        yield from _of_stream(key, items)
         return
     for piece in _pieces(items):
         if items._timed:
@@ -50,7 +47,7 @@ def _id(id: int) -> bytes:
     return id_text(id).encode()
 
 
-def _of_stream(key: bytes, items: Items, has_xnack: bool) -> Iterator[Request]:
+def _of_stream(key: bytes, items: Items) -> Iterator[Request]:
     state, *rest = (item for item in items if not isinstance(item, Message))
     assert isinstance(state, State)
     # XCLAIM takes only messages that the stream has, and an empty stream must have had one. So stand-ins come and go.
@@ -69,10 +66,10 @@ def _of_stream(key: bytes, items: Items, has_xnack: bool) -> Iterator[Request]:
         among += [id] * bool(first)
         yield [b"XADD", key, _id(id), b"", b""]
     for item in rest:
-        if has_xnack and isinstance(item, Pending) and not item.consumer and not item.delivered_ms:
+        if isinstance(item, Pending) and not item.consumer and not item.delivered_ms:
             options = [b"RETRYCOUNT", b"%d" % item.deliveries, b"FORCE"]
             yield [b"XNACK", key, item.group, b"FAIL", b"IDS", b"1", _id(item.id), *options]
-        elif not (has_xnack and isinstance(item, Consumer) and not item.name and not item.seen_ms):
+        elif not (isinstance(item, Consumer) and not item.name and not item.seen_ms):
             yield _of_group(key, item)
     yield [b"XTRIM", key, b"MINID", _id(first)] if first else [b"XTRIM", key, b"MAXLEN", b"0"]
     yield from ([b"XDEL", key, _id(id)] for id in among)

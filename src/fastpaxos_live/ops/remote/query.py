@@ -2,9 +2,9 @@
 
 import json
 import re
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
-from contextlib import closing, suppress
+from contextlib import closing, contextmanager, suppress
 from http.client import HTTPException
 from typing import Any, NamedTuple
 
@@ -13,6 +13,7 @@ import redis
 from ...client.login import Login, refusal_of, status_text
 from ...config.layout import PEER_OFFSET
 from ...spec import phrases
+from ...spec.levels import LEVEL_MAX, LEVEL_MIN, RELEASES
 from ...spec.limits import REPLICAS_MAX
 from ...text import Address, parse_address
 from ..errors import CommandFailed
@@ -25,7 +26,6 @@ NAMES = {"cell", "cell_id", "replica", "master", "active_replicas", "heard", "la
 NUMBER = re.compile("-?[0-9]+")
 RECORD = re.compile("(member|cause|reader)[0-9]+")  # INFO fields that consist of key=value
 ADMIN_URL = re.compile(r"\s*https?://([^/]*)(?:/status|/)?\s*", re.IGNORECASE)
-FIRST_VERSION = "0.1.0"  # its /status does not state one
 LEVELS = ("level", "level_needed", "level_supported")
 CLIENTS_FULL = phrases.CLIENTS_FULL
 _OF_PEER_PORTS = ("connection closed", "Connection reset by peer", "not a fastpaxos-live replica")  # as `trouble_text`
@@ -35,6 +35,36 @@ Info = dict[str, Any]
 observers: list[Callable[[Address, Info], None]] = []  # of each answer, while a tool runs (tunnel.py)
 
 ADDRESS_HELP = "A replica's client address, or a comma-separated list; the first that answers is used."
+
+_takes_old_cells = False
+
+
+class OldCell(CommandFailed):
+    """The cell runs below LEVEL_MIN. No further attempt helps."""
+
+
+@contextmanager
+def taking_old_cells() -> Iterator[None]:
+    """Let this process work with cells below LEVEL_MIN, as the tools must that save their data before an upgrade."""
+    global _takes_old_cells
+    _takes_old_cells = True
+    try:
+        yield
+    finally:
+        _takes_old_cells = False
+
+
+def refuse_old_cell(address: Address, fields: Info) -> None:
+    """Raise OldCell if the replica with this INFO or /status runs below LEVEL_MIN."""
+    supported, needed = fields.get("level_supported", 1), fields.get("level_needed", 1)
+    # A replica that is new or rebuilds has a low level in any cell. The second entry of a cell has its level.
+    knows_level = fields.get("serving") or not fields.get("not_ready_reason") and fields.get("instance_applied", 0) > 1
+    is_held_back = supported < LEVEL_MAX and needed < LEVEL_MIN and knows_level
+    if (supported < LEVEL_MIN or is_held_back) and not _takes_old_cells:
+        raise OldCell(
+            f"the replica at {address} runs at level {needed}, and this release works from level {LEVEL_MIN} on: "
+            f"either finish the upgrade with {RELEASES[LEVEL_MIN]} first, or back up, upgrade the archiver, stop all "
+            "replicas, and start them with this release")
 
 
 class Member(NamedTuple):
@@ -65,7 +95,7 @@ class Asker:
         self._refusals: dict[Address, str] = {}  # the same, if that was the user
 
     def ask(self, address: Address) -> Info | None:
-        """Return INFO of the replica at that address; None if it does not answer."""
+        """Return INFO of the replica at that address; None if it does not answer. Raises OldCell."""
         connection = self.connection(address)
         self._refusals.pop(address, None)
         try:
@@ -79,6 +109,7 @@ class Asker:
         if "replica_role" not in info:
             self._errors[address] = "not a fastpaxos-live replica"
             return None
+        refuse_old_cell(address, info)
         for observe in observers:
             observe(address, info)
         return info
@@ -90,10 +121,7 @@ class Asker:
         """
         self._login.check(addresses)
         if url := ADMIN_URL.fullmatch(addresses):
-            info = self._ask_admin(parse_address(url[1]))
-            if "members" not in info:
-                raise CommandFailed(f"the replica at {url[1]} is too old to list its members: use a client address")
-            return info
+            return self._ask_admin(parse_address(url[1]))
         places = self._login.addresses(addresses)
         if found := next(filter(None, map(self.ask, places)), None):
             return found
@@ -105,9 +133,8 @@ class Asker:
 
     def _ask_other_port(self, place: Address) -> Info:
         # It may be an admin port, which waits for the end of a request that it can't read. Raises CommandFailed.
-        with suppress(CommandFailed):
-            if "members" in (info := self._ask_admin(place)):
-                return info
+        if info := self._try_admin(place):
+            return info
         hint = f"; if that is its port for peers, clients usually have {place.port - PEER_OFFSET}"
         may_be_for_peers = place.port > PEER_OFFSET and self._errors[place] in _OF_PEER_PORTS
         raise CommandFailed(self.no_answer(place) + hint * may_be_for_peers)
@@ -126,14 +153,21 @@ class Asker:
         """Do the same as `ask`. If the replica is at its client limit, return the fields that its admin HTTP has."""
         info = self.ask(member.client)
         if info is None and self._errors[member.client] == CLIENTS_FULL:
-            try:
-                return {**self._ask_admin(parse_address(member.admin)), "clients_full": 1}
-            except CommandFailed:
-                return None
+            found = self._try_admin(parse_address(member.admin))
+            return found and {**found, "clients_full": 1}
         return info
+
+    def _try_admin(self, admin: Address) -> Info | None:
+        try:
+            return self._ask_admin(admin)
+        except OldCell:
+            raise
+        except CommandFailed:
+            return None
 
     def _ask_admin(self, admin: Address) -> Info:
         status = fetch(admin, "/status", self._timeout_s, self._login)
+        refuse_old_cell(admin, status)
         try:
             return info_of(status)
         except (KeyError, TypeError):
@@ -197,7 +231,7 @@ class Survey:
             self._first = None
             raise CommandFailed(
                 f"another cell named {first['cell']} has the addresses of the members that {self._address} lists")
-        own = [info for info in infos if info and "members" in info and info["cell_id"] == first["cell_id"]]
+        own = [info for info in infos if info and info["cell_id"] == first["cell_id"]]
         newest = find_master(own) or max(own, key=lambda info: info["instance_applied"], default=first)
         if members_of(newest) != members:
             first = self._first = newest
@@ -266,10 +300,10 @@ def fetch(admin: Address, path: str, timeout_s: float = TIMEOUT_S, login: Login 
 
 
 def info_of(status: dict[str, Any]) -> Info:
-    """Return the fields of INFO that `report` and `ask_master` need, from /status. Earlier versions lack some."""
+    """Return the fields of INFO that `report` and `ask_master` need, from /status."""
     same = (
         "cell", "replica", "serving", "voting", "epoch", "sequence_number", "instance_committed", "instance_applied",
-        "failures_tolerated",
+        "failures_tolerated", "incarnation", "cell_id", "process_id", "uptime_in_seconds", *LEVELS,
     )  # fmt: skip
     info = {name: status[name] for name in same} | {
         "replica_role": status["role"],
@@ -278,23 +312,17 @@ def info_of(status: dict[str, Any]) -> Info:
         "lease_ms_left": status["lease_us_left"] // 1000,
         "operations_applied": status["operations"],
         "reads_answered": status["reads"],
-        "incarnation": status.get("incarnation", 1),
-        "cell_id": status.get("cell_id"),
-        "process_id": status.get("process_id"),
-        "uptime_in_seconds": status.get("uptime_in_seconds"),
         "master": status.get("master") or "",
-        "fastpaxos_version": status.get("version", FIRST_VERSION),
+        "fastpaxos_version": status["version"],
     }
-    optional = ("disk_full", "disk_stalled_ms", "not_ready_reason", "host_failures_tolerated", "quorum", *LEVELS)
+    optional = ("disk_full", "disk_stalled_ms", "not_ready_reason", "host_failures_tolerated", "quorum")
     info |= {name: status[name] for name in optional if name in status}
     for number, cause in enumerate(status.get("causes", ()), 1):
         info[f"cause{number}"] = cause | {"replicas": " ".join(cause["replicas"])}
     if "linked" in status:
         info["connected_replicas"] = ",".join(status["linked"])
-    if members := status.get("members"):
-        info["members"] = len(members)
-        info |= {f"member{number}": member for number, member in enumerate(members, 1)}
-    return info
+    info["members"] = len(members := status["members"])
+    return info | {f"member{number}": member for number, member in enumerate(members, 1)}
 
 
 def parse_info(text: bytes, **_: Any) -> Info:

@@ -5,7 +5,6 @@ from contextlib import closing
 
 from ...disk.tools.past import Past
 from ...peers.lineage import RANDOM_BITS
-from ...spec.levels import LEVEL_UNDO
 from ...text import parse_address
 from ..errors import CommandFailed
 from ..migrate.write.target import Target
@@ -45,9 +44,7 @@ class LiveHistory(History):
         self.now_ms = newest.now_ms + newest.offset_ms
 
     def _too_early(self) -> CommandFailed:
-        advice = (
-            "`[limits] undo_s` and `undo_bytes` say how far back it goes." if self._master["level"] >= LEVEL_UNDO
-            else "It keeps undo files once `fastpaxos-live upgrade finish` has raised its level.")
+        advice = "`[limits] undo_s` and `undo_bytes` say how far back it goes."
         earliest = f"{self.option} '{time_text(self.earliest_ms)}'"
         return CommandFailed(
             f"cell {self.name} does not go back that far: the earliest is {earliest}",

@@ -51,9 +51,9 @@ def _gain(first: Mapping[str, int], second: Mapping[str, int]) -> dict[str, int]
 
 
 def _long_ns(first: Reading, second: Reading, stage: str) -> dict[str, int]:
-    # Returns the activities of a stage that were always timed. A replica of an earlier release does not time waits.
+    # Returns the activities of a stage that were always timed.
     before, after = (
-        {**one["long_ns"]["stages"][stage], "waiting": one["long_ns"].get("waiting", {}).get(stage, 0)}
+        {**one["long_ns"]["stages"][stage], "waiting": one["long_ns"]["waiting"].get(stage, 0)}
         for one in (first, second)
     )
     return _gain(before, after)
@@ -111,9 +111,7 @@ def commands_ns(first: Reading, second: Reading) -> dict[str, float]:
 
 
 def work_between(first: Reading, second: Reading) -> dict[str, Any]:
-    """Return `kinds` and `commands` of a profile; nothing for a replica of a release that does not time them."""
-    if "long_ns" not in first:
-        return {}
+    """Return `kinds` and `commands` of a profile."""
     elapsed_ns = second["time_ns"] - first["time_ns"]
     count = second["operations"] - first["operations"]
     calls = _gain(first["requests"], second["requests"]) | _scripts(first, second, "runs")

@@ -23,7 +23,6 @@ class Batch:
     size: int  # bytes
     longest: int  # no argument of `to_writes` is longer
     memory: int  # about the bytes that a cell needs for them
-    has_collections: bool
 
     def moved_to(self, database: int) -> Batch: ...
     def living(self, time_ms: int) -> Batch: ...

@@ -5,7 +5,6 @@ cdef class Batch:
     """See _dumps.pyi."""
     cdef bytes data
     cdef readonly uint64_t database, count, size, longest, memory
-    cdef readonly bint has_collections
 
     def __cinit__(self, bytes data not None, uint64_t database):
         cdef Text rest = view_of(data)
@@ -17,7 +16,6 @@ cdef class Batch:
             self.count += 1
             self.memory += memory_for(key.head.type, name, key_members(&key), size, key.head.deadline != 0)
             if key.head.type != TYPE_STRING:
-                self.has_collections = True
                 size += RDB_MORE_BYTES + 5 * key.head.words   # each length takes 5 bytes at most
             self.longest = max(self.longest, name, size)
 

@@ -96,8 +96,6 @@ class Destination:
 
     def __init__(self, target: Target, *, cuts_over: bool = False) -> None:
         self.target = target
-        if not target.takes_timed:
-            raise CommandFailed("--follow needs level 3: see `fastpaxos-live upgrade status`")
         target.follow_master()
         self.longest = longest_value(target.client)
         self._owner = ((CUTTING if cuts_over else REPLICA) + secrets.token_urlsafe().encode())[:OWNER_CHARACTERS]
@@ -203,8 +201,7 @@ class Destination:
         self._text = text
 
     def _text_of(self, position: Position) -> bytes:
-        fields = position if any(position.notes) else position[:2]  # 0.3.0 reads only these
-        text = self._owner + json.dumps([self._moves, *fields]).encode()
+        text = self._owner + json.dumps([self._moves, *position]).encode()
         if len(text) > POSITION_BYTES_MAX and position.notes.stale:
             return self._text_of(position._replace(notes=position.notes._replace(stale=(), has_overflowed=True)))
         return text

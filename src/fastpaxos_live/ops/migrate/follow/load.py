@@ -69,7 +69,7 @@ def _commands(found: Entry | Packed | Compound) -> Iterator[Words]:
     elif isinstance(found, Packed):
         yield [b"RESTORE", found.key, b"%d" % found.deadline, found.value, b"REPLACE", b"ABSTTL"]
     else:
-        for words in requests_of(found.key, found.type, found.items, has_xnack=True):
+        for words in requests_of(found.key, found.type, found.items):
             if words[0] in ADDS.values():
                 yield from ([*words[:2], *words[at : at + MEMBER_WORDS]] for at in range(2, len(words), MEMBER_WORDS))
             else:

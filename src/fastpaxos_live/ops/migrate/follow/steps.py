@@ -115,7 +115,7 @@ def _without_spent(words: Words) -> Words:
 
 
 def _without_conditions(words: Words) -> Words:
-    # Of HSETEX. They have held at the source, and a cell below level 6 lacks those of Valkey.
+    # Of HSETEX. They have held at the source.
     options = [*takewhile(lambda word: word.lower() != b"fields", words[2:])]
     kept = [word for word in options if word.lower() not in (b"nx", b"xx", b"fnx", b"fxx")]
     return [*words[:2], *kept, *words[2 + len(options) :]]

@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from ....codec.rdb_items import HASH, TYPES
+from ....codec.rdb_items import HASH
 from ....disk.snapshots import Entry
 from ....spec.limits import DATABASES_MAX, LARGE_VALUE_BYTES_MAX, USUAL_VALUE_BYTES_MAX
 from ....text import escape, quoted
@@ -20,7 +20,6 @@ DEADLINE_MIN = 10**12  # ms since 1970: September 2001. In seconds it is 30,000 
 PASSED = "deadline has passed"
 TOO_LONG = "longer than the cell allows"
 FIELDS_EXPIRE = "with fields that expire"
-ONLY_STRINGS = "the cell takes only strings until `fastpaxos-live upgrade finish` has raised its level"
 STRING = "string"
 MODULE = "module"  # the type of a module's value in a file
 NAMED_MAX = 20  # keys, for each reason
@@ -47,7 +46,6 @@ class Tally:
     longest: int  # bytes of a key or a value
     left: Counter[str] = field(default_factory=Counter)
     notes: list[str] = field(default_factory=list)  # for the operator, about the source
-    takes_collections: bool = False
     show: Callable[[str], None] = lambda text: None  # tells the operator how far the work is
     selection: Selection = field(default=ALL, kw_only=True)
     takes_far_expiry: bool = field(default=False, kw_only=True)  # also times that look like a finer unit
@@ -55,7 +53,6 @@ class Tally:
     is_lone_redis: bool = field(default=False, init=False)  # the source is a server that is in no cluster
     _extras: Extras = field(default_factory=Extras, kw_only=True)
     _databases: float = field(default=DATABASES_MAX, kw_only=True)  # from this number on, values are of no use
-    _takes_timed: bool = field(default=True, kw_only=True)  # fields that expire
     _is_verbatim: bool = field(default=False, kw_only=True)  # no clock changes a deadline, or makes it pass
     _only_measures: bool = field(default=False, kw_only=True)  # a server yields no keys, and only sets `_needed`
     # By reason: the database, the key, and the name of a module's type.
@@ -96,9 +93,8 @@ class Tally:
                 yield from filter(self.admits, keys_of(found))
 
     def _fits(self, batch: Batch) -> bool:
-        has_types = self.takes_collections or not batch.has_collections
         is_short = batch.longest <= min(self.longest, USUAL_VALUE_BYTES_MAX)
-        return has_types and is_short and batch.database < self._databases
+        return is_short and batch.database < self._databases
 
     def admits(self, found: Found) -> bool:
         """Return whether the key is to be written now; count it otherwise."""
@@ -108,14 +104,8 @@ class Tally:
             reason = PASSED  # writing it would delete a key of that name
         elif found.database >= self._databases:
             reason = f"in db{found.database}"
-        elif not isinstance(found, Entry) and not self.takes_collections:
-            reason = f"of type {found.type}"
-            if found.type in TYPES and ONLY_STRINGS not in self.notes:
-                self.notes.append(ONLY_STRINGS)
         elif isinstance(found, Other):
             reason = f"of type {found.type} {'' if module else found.why}".rstrip()
-        elif isinstance(found, Compound) and found.items._timed and not self._takes_timed:
-            reason = f"of type hash {FIELDS_EXPIRE}, before `fastpaxos-live upgrade finish`"
         elif is_too_long(found, self.longest):
             reason = TOO_LONG
             self.note_length(found.key, found.type if isinstance(found, Compound) else STRING, longest_of(found))
@@ -145,8 +135,7 @@ class Tally:
         """Return with which setting the cell would take keys that were too long, or "" if none would help."""
         if not self._needed:
             return ""
-        level = ", and level 7" * (self._needed > USUAL_VALUE_BYTES_MAX)
-        return f"the largest key needs [limits] value_bytes_max = {self._needed} at all replicas{level}"
+        return f"the largest key needs [limits] value_bytes_max = {self._needed} at all replicas"
 
     def new_advice(self) -> str:
         """Return `advice` if it has changed since the last call, and else ""."""

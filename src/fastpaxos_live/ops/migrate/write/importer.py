@@ -132,8 +132,7 @@ def _url_of(source: str, options: Options) -> Url | None:
 def _tally_for(cells: list[Target], options: Options) -> Tally:
     return Tally(
         min((longest_value(cell.client) for cell in cells), default=VALUE_BYTES_MAX),
-        takes_collections=all(cell.takes_collections for cell in cells), selection=options.selection,
-        _takes_timed=all(cell.takes_timed for cell in cells), takes_far_expiry=options.takes_far_expiry,
+        selection=options.selection, takes_far_expiry=options.takes_far_expiry,
         _extras=Extras({} if options.with_libraries else None, {} if options.with_users else None))
 
 

@@ -123,7 +123,7 @@ def write_large(target: Target | Spread, found: Compound, tally: Tally, *, repla
 
     return write_in_pieces(
         lambda *request: cell.at_master(partial(once, *request)), once, found, tally.longest, tally.show,
-        _follow_slot=follow_slot, replaces=replaces, has_xnack=cell.has_xnack)
+        _follow_slot=follow_slot, replaces=replaces)
 
 
 def write_once(target: redis.Redis, batch: Sequence[Batch | Single]) -> None:

@@ -46,12 +46,12 @@ def _draft_of(key: bytes, suffix: bytes, longest: int) -> bytes:
 
 def write_in_pieces(
     ask: Ask, once: Ask, found: Compound, longest: int, show: Callable[[str], None], *,
-    _follow_slot: Callable[[], None] | None = None, replaces: bool = True, has_xnack: bool = False,
+    _follow_slot: Callable[[], None] | None = None, replaces: bool = True,
 ) -> bool:
     """Write a key; `once` sends a request without repetitions. Raises RedisError, CommandFailed.
 
     After `_follow_slot` both functions must reach the cell that has the key's slot now. Unless it `replaces`, a key
-    that exists at the end stays, and the result is False. `has_xnack`: the level of the cell has that command.
+    that exists at the end stays, and the result is False.
     """
     suffix = SUFFIX + secrets.token_hex(8).encode()
     draft = _draft_of(found.key, suffix, longest)
@@ -88,7 +88,7 @@ def write_in_pieces(
     is_timed = found.items._timed > 0
     keep, release = [[b"HSET", draft, suffix, b""]] * is_timed, [[b"HDEL", found.key, suffix]] * is_timed
     try:
-        building = requests_of(draft, found.type, found.items, has_xnack=has_xnack)
+        building = requests_of(draft, found.type, found.items)
         for requests, more in _groups(chain(keep, building)):
             execute([*requests, [b"PEXPIRE", draft, b"%d" % SESSION_MS]])
             size += more

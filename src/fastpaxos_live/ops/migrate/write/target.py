@@ -10,11 +10,7 @@ import redis
 from ....client import code_of
 from ....codec.rdb_write import pack_collection
 from ....disk.snapshots import Entry
-from ....spec.levels import LEVEL_LARGE_VALUES
-from ....spec.limits import USUAL_VALUE_BYTES_MAX, VALUE_BYTES_MAX
-from ....spec.operations import LEVELS
-from ....spec.types.dump import OP_RESTORE_FIELDS, OP_RESTORE_WORDS
-from ....spec.types.streams import OP_XNACK
+from ....spec.limits import VALUE_BYTES_MAX
 from ....text import Address
 from ... import feedback
 from ...errors import CommandFailed
@@ -54,9 +50,6 @@ class Target(RemoteCell):
             raise CommandFailed(asker.no_answer(address))
         self.info = self.named = info
         self.note_members([address, *_master_first(info)])
-        self.takes_collections = int(info.get("level", 1)) >= LEVELS[OP_RESTORE_WORDS]
-        self.takes_timed = int(info.get("level", 1)) >= LEVELS[OP_RESTORE_FIELDS]
-        self.has_xnack = int(info.get("level", 1)) >= LEVELS[OP_XNACK]
 
     @property
     def client(self) -> redis.Redis:
@@ -152,12 +145,7 @@ def longest_value(target: redis.Redis) -> int:
     """Return how long the values of a cell may be. Raises CommandFailed."""
     try:
         setting: Any = target.config_get("proto-max-bulk-len")
-        longest = int(setting["proto-max-bulk-len"])
-        if longest > USUAL_VALUE_BYTES_MAX:
-            info: Any = target.info()
-            if int(info.get("level", LEVEL_LARGE_VALUES)) < LEVEL_LARGE_VALUES:
-                return USUAL_VALUE_BYTES_MAX
-        return longest
+        return int(setting["proto-max-bulk-len"])
     except redis.exceptions.NoPermissionError:
         feedback.warn(f"the cell refuses CONFIG GET, so its limit for values is taken to be {VALUE_BYTES_MAX} bytes")
         return VALUE_BYTES_MAX
