@@ -20,7 +20,7 @@ from fastpaxos_live.ops.health.summary import AWAY, cell_verdict, findings_of
 from fastpaxos_live.ops.health.survey import look
 from fastpaxos_live.ops.health.verdict import confirmed
 from fastpaxos_live.ops.local.cell import open_cell
-from fastpaxos_live.ops.remote.query import Asker, Info, Member, Survey, info_of, members_of, parse_info
+from fastpaxos_live.ops.remote.query import Asker, Info, Member, Survey, members_of, parse_info
 from fastpaxos_live.ops.words import number_text, size_text
 from fastpaxos_live.spec.levels import LEVEL_MAX, LEVEL_MIN, RELEASES
 from fastpaxos_live.text import Address
@@ -53,25 +53,6 @@ def rendered(view: Any, width: int, is_terminal: bool = False) -> list[str]:
 
 def shown(result: dict[str, Any], width: int, rates: dict[str, float] | None = None, paxos: bool = False) -> list[str]:
     return rendered(cell_table(result, rates, paxos=paxos), width)
-
-
-def test_replicas_of_the_first_release_have_no_incarnation() -> None:
-    infos = [info(1, "master"), info(2), info(3)]
-    for each in infos:
-        del each["incarnation"]
-    result = report("test", MEMBERS, infos)
-    assert (result["master"], result["problems"]) == ("r1", [])
-
-
-def test_a_full_master_of_an_earlier_release() -> None:
-    """Its admin HTTP shows neither its process nor the cell's id."""
-    status = {
-        "cell": "test", "replica": "r1", "role": "master", "serving": True, "voting": True, "epoch": 2,
-        "sequence_number": 5, "instance_committed": 9, "instance_applied": 9, "failures_tolerated": 1,
-        "heard": ["r1", "r2", "r3"], "lease_us_left": 200_000, "operations": 1, "reads": 2,
-    }  # fmt: skip
-    result = report("test", MEMBERS, [info_of(status), info(2), info(3)])
-    assert (result["master"], result["problems"], result["replicas"][0]["pid"]) == ("r1", [], None)
 
 
 def test_a_new_cell_has_all_columns_at_80() -> None:
@@ -194,11 +175,11 @@ def sound(**changes: object) -> dict[str, Any]:
 @pytest.mark.parametrize(
     ("changes", "said"),
     [
-        ({"disk_full": 1}, ["tolerates 0 of 1 failures", "the disk of r3 is full"]),
-        ({"disk_stalled_ms": 1500}, ["tolerates 0 of 1 failures", "the disk of r3 is stalled"]),
+        ({"disk_full": 1}, ["the disk of r3 is full"]),
+        ({"disk_stalled_ms": 1500}, ["the disk of r3 is stalled"]),
         ({"not_ready_reason": "stopping"}, ["r3 is not ready: stopping"]),
         ({"master": ""}, ["r3 does not follow r1"]),
-        ({"connected_replicas": "r1,r3"}, ["tolerates 0 of 1 failures", "r2 and r3 are not connected"]),
+        ({"connected_replicas": "r1,r3"}, ["r2 and r3 are not connected"]),
     ],
 )
 def test_a_replica_knows_what_its_master_does_not(changes: dict[str, object], said: list[str]) -> None:
@@ -395,10 +376,10 @@ def test_a_missing_replica_is_one_problem() -> None:
 
 
 def test_only_a_certificate_that_has_expired_fails_the_doctor() -> None:
-    assert failed(told(tls_certificate_days_left=30)) == {}
+    assert failed(told(tls_certificate_days_left=30, tls_certificate_due=0)) == {}
     assert failed(told(tls_certificate_days_left=19, tls_certificate_due=0)) == {}
     for days, said in ((29, "expires in 29 days"), (0, "expires within a day"), (-1, "has expired")):
-        result = told(tls_certificate_days_left=days)
+        result = told(tls_certificate_days_left=days, tls_certificate_due=1)
         assert (result["health"], failed(result)) == ("healthy", {"certificates": "failed" if days < 0 else "note"})
         assert f"of r1 or its CA {said}" in shown(result, 200)[-1]
 
