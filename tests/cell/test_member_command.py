@@ -11,7 +11,6 @@ import redis
 from tests.kit import CORES
 from tests.kit.programs import command
 from tests.kit.terminal import Terminal
-from tests.releases.recorded import FOLDER, unpack
 
 from fastpaxos_live.cli.application import run
 from fastpaxos_live.cli.member import Action, next_steps, request_of
@@ -152,12 +151,9 @@ def test_an_operator_grows_repairs_and_shrinks_a_cell(tmp_path: Path, member: Me
 
 
 @pytest.mark.long
-def test_wrong_requests_change_nothing_and_an_old_cell_needs_its_upgrade(tmp_path: Path, member: Member) -> None:
-    unpack(FOLDER / "11d03f4", tmp_path)
-    with Cell(tmp_path / "three", lease=LONG_LEASE) as cell:
-        assert "upgrade finish" in member("remove", at(cell, 1), "r2", "r3", code=1)
-        assert "upgrade finish" in member("transfer", at(cell, 1), code=1)
-        assert run(["upgrade", "finish", cell.addresses(), "--ignore-readers"]) == 0
+def test_wrong_requests_change_nothing(tmp_path: Path, member: Member) -> None:
+    with Cell(tmp_path, lease=LONG_LEASE) as cell:
+        cell.wait_counting()
         master = cell.master()
         three = [f"{HOST}:{port}" for port in free_ports(3)]
         for words, message in [

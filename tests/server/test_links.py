@@ -43,7 +43,8 @@ class Node:
         self.forgotten: list[str] = []  # what this replica's disk lacks, as its peers say
         greeter = Greeter(Terms(cell, tuple(names), key, {}), own, 1)
         loop = asyncio.get_running_loop()
-        self.links = Links(loop, greeter, own, dict(enumerate(addresses, 1)), counter, self.meet, self.adopt, self.forgotten.append)
+        by_id = dict(enumerate(addresses, 1))
+        self.links = Links(loop, greeter, own, by_id, counter, self.meet, self.adopt, self.forgotten.append)
         self.links.start()
         OPENED.append(self)
 

@@ -45,7 +45,8 @@ def meet(first: Certificates | None, second: Certificates | None, *causes: str) 
     async def test() -> None:
         loop, places, terms = asyncio.get_running_loop(), addresses(2), Terms(CELL, ("r1", "r2"), KEY, {})
         both = [
-            Links(loop, Greeter(terms, id, 1), id, dict(enumerate(places, 1)), 0, lambda *_: None, adopt, print, certificates=own)
+            Links(loop, Greeter(terms, id, 1), id, dict(enumerate(places, 1)), 0, lambda *_: None, adopt, print,
+                  certificates=own)
             for id, own in enumerate((first, second), 1)]
         try:
             for links in both:

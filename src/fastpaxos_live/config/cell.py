@@ -130,11 +130,6 @@ class CellConfig:
     tls_key_file: Path | None = None  # absolute
     is_provisioned: bool = False  # it states `bootstrap = "all"`, as `init` does, which also makes the secret
 
-    def __post_init__(self) -> None:
-        if isinstance(self.reads, Limits):  # the first release takes `limits` and `lease` in these two positions
-            for name, value in {"limits": self.reads, "lease": self.align, "reads": "lease", "align": 64}.items():
-                object.__setattr__(self, name, value)
-
     @property
     def may_be_public(self) -> bool:
         """Whether replicas may listen beyond loopback: both clients and peers are authenticated, or `insecure`."""

@@ -27,7 +27,6 @@ CRASH_WAIT = "crash_wait"  # the kind of cause that /readyz repeats
 LEASE_SYNCS = 6  # a lease should last this many syncs, since each election needs several
 CLOCK_APART_MS = 1000  # from here on a new master distrusts a wall clock
 DRIFT_PPM_MAX = 10_000  # a sound clock is off by a hundredth of this, and the shortest lease margin is five times it
-_CERTIFICATE_DAYS = 30  # with fewer left, the log and the tools ask for a renewal
 DAY_MS = 86_400_000
 
 Link = tuple[int, int]

@@ -70,7 +70,7 @@ class About(msgspec.Struct, frozen=True):
     size: int  # of the base; 0: the empty state, which needs none
     follows_gap: bool = False  # the archiver has missed entries before it
     ranges: Ranges = ()  # of its map, in a cluster
-    # Release 0.5.0 neither writes nor reads the following.
+    # The notes that release 0.5.0 has stored lack the following.
     founding: int = 0  # of the cell
     began_ms: int = 0  # the wall time of the restore or recovery that began the history
     written: tuple[int, int] | None = None  # bounds for the wall time of the last client's write in the base

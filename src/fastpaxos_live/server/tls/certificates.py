@@ -11,7 +11,6 @@ import structlog
 
 from ...config.cell import CellConfig
 from ...config.secret import read_private
-from ...host.tolerance import _CERTIFICATE_DAYS
 from ...text import InputError
 from ...text.tls import CA, REPLICA_URI, authority_names, name_authorities, no_passphrase, replica_files, tls_reason
 from .session import Session
@@ -22,7 +21,7 @@ SETTING = "[cell] tls_dir"
 PUBLIC_SETTING = "[cell] tls_cert_file"
 PUBLIC_ADVICE = f"; a certificate that is only for clients, as from a public CA, belongs in {PUBLIC_SETTING}"
 DAY_S = 86_400
-WARNING_DAYS = _CERTIFICATE_DAYS
+WARNING_DAYS = 30  # with fewer left, the log and the tools ask for a renewal
 WARNING_SHARE = 4  # a short lifetime has its warning only in the last quarter: cert-manager renews with a third left
 FLIGHTS_MAX = 4  # of each side in a handshake
 _RETRY_POLLS = 60  # between two tries of refused files, which may only be not valid yet

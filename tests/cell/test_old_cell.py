@@ -1,0 +1,31 @@
+"""The tools of this release, and a cell that runs below LEVEL_MIN."""
+
+from pathlib import Path
+
+import pytest
+from tests.kit.releases import release_env
+from tests.releases.recorded import RELEASED_LEVELS
+
+from fastpaxos_live.cli.application import run
+from fastpaxos_live.testing import Cell
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("level", [1, 5])
+def test_a_backup_works_and_the_other_tools_name_both_cures(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str], level: int
+) -> None:
+    with Cell(tmp_path / "cell", env=dict.fromkeys((1, 2, 3), release_env(RELEASED_LEVELS[level]))) as cell:
+        assert cell.client(cell.master()).set("k", 1)
+        at, backup = cell.addresses().split(",")[0], str(tmp_path / "backup.fpl")
+        assert run(["backup", at, backup]) == 0
+        for line in (
+            "status AT", "status AT --wait 30", "doctor AT", "snapshot AT", "export AT", "import FILE AT",
+            "compare FILE AT", "member list AT", "member transfer AT", "cluster add AT", "upgrade status AT",
+            "upgrade finish AT", "profile AT", "deletions AT", "config get AT", "config set AT timeout=1",
+            "undo AT --deleted 10m..",
+        ):  # fmt: skip
+            capsys.readouterr()
+            assert run([{"AT": at, "FILE": backup}.get(word, word) for word in line.split()]) == 1, line
+            [said] = capsys.readouterr().err.splitlines()
+            assert "finish the upgrade with" in said and "stop all replicas" in said, line
