@@ -25,26 +25,18 @@ LEVEL_FACTS = 2
 """replicas tell each other the facts about their health"""
 LEVEL_MEMBERS = 2
 """members are changed on request: managed members entries, learners, ENLIST and ENLISTED"""
-LEVEL_HANDOVER = 2
-"""a master hands over: it has its followers pause, and releases their grants"""
 LEVEL_WATCHES = 2
 """a new epoch does not count as a change of all watched keys"""
-LEVEL_MESSAGES = 2
-"""pub/sub: the master sends messages to all replicas, and these report their subscriptions"""
 LEVEL_XXH3 = 2
 """entries with operations have an XXH3 checksum, and their frames do not hash them again"""
 LEVEL_FOUNDING = 3
 """a members entry ends with the founding of its cell"""
-LEVEL_ADDED = 3
-"""the text of an added member says when it was added"""
 LEVEL_BACKLOGS = 3
 """XREADGROUP without COUNT delivers as much as a command may, and ZREMRANGEBY... removes up to VISITED_MAX members"""
 LEVEL_SETTINGS = 3
 """CONFIG SET logs some settings, in the table of users"""
 LEVEL_FIELDS = 3
 """the fields of a hash may have deadlines, HSCAN takes NOVALUES, and ZSCAN NOSCORES"""
-LEVEL_REMOTE_CLIENTS = 3
-"""a replica asks another one to end or unblock a connection, by CLIENT_CONTROL"""
 LEVEL_REDIS_7_4 = 3
 """operations reply as Redis 7.4 does, not as 7.0: short scores, XREAD with +, cursors, and a stream that is gone"""
 LEVEL_USER_NAMES = 3
@@ -55,8 +47,6 @@ LEVEL_XNACK = 3
 """XPENDING shows an entry that XNACK has released with the idle time -1"""
 LEVEL_POLYGONS = 3
 """GEOSEARCH takes BYPOLYGON"""
-LEVEL_CELL_STATUS = 4
-"""the map of a cluster has each cell's last repair, and its members that are down"""
 LEVEL_PRIMARY_ORDER = 4
 """a batch of another epoch, or the no-op for a gap, ends the epoch"""
 LEVEL_REPLICA = 4
@@ -75,30 +65,16 @@ LEVEL_PAGES = 4
 """XREAD, XREADGROUP and XAUTOCLAIM return a part of what exceeds a limit, whatever their COUNT"""
 LEVEL_ADVICE = 4
 """the error of a limit ends with the way around it. Sessions keep replies, so their texts are a part of the state"""
-LEVEL_CLIENT_LISTS = 4
-"""a replica asks the others for their named connections, by CLIENT_CONTROL"""
-LEVEL_CELL_SETTINGS = 4
-"""the fsync policy, the batch limits, and the limits for memory and clients may be logged"""
-LEVEL_WAIT = 4
-"""a follower asks the master how far each replica has the log, by CLIENT_CONTROL"""
 LEVEL_IDLE_SESSIONS = 4
 """at the limit of sessions, a new one ends the one that has been idle longest"""
 LEVEL_RELEASED = 5
 """an entry that XNACK has released has no consumer that a command sees, and counts as idle for any time"""
 LEVEL_ENTRIES_READ = 5
 """ENTRIESREAD of XGROUP is at most the number of entries that the stream has ever had"""
-LEVEL_CELL_DOWN = 5
-"""the map of a cluster lists all members of a silent cell as down, its master too"""
-LEVEL_REDIS_TABLE = 5
-"""a configuration may have the table `[redis]`, and the version of Redis that a cell reports may be logged"""
-LEVEL_TRIALS = 5
-"""settings may be logged with a deadline, at which the master removes them; `batch_requests` may be logged"""
 LEVEL_UNIONS = 5
 """a large SUNION does not copy its largest set, and the error of a read that merges too many members says so"""
 LEVEL_LAG = 6
 """an epoch's entry says by how much its master's clock may lag, and the state keeps that until the next OP_CLOCK"""
-LEVEL_SYNCED = 6
-"""replicas report how far their logs are synced, and WAITAOF waits for that"""
 LEVEL_VALKEY = 6
 """libraries of functions may use `server` as a second name for `redis`, and HSETEX takes NX and XX"""
 LEVEL_PIECES = 6

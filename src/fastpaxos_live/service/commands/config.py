@@ -19,6 +19,7 @@ from ...config.settings import BY_NAME
 from ...host.host import Host
 from ...host.settings import FSYNC_GENERATION, FSYNC_POLICY
 from ...spec.commands import COMMANDS
+from ...spec.errors import ERR_PATTERNS
 from ...spec.levels import LEVEL_MIN
 from ...spec.rights import USERS_SETTINGS
 from ..arguments import SYNTAX, Args, c_text, matcher, text

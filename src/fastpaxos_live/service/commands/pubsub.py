@@ -17,6 +17,7 @@ from ...host.pushes.patterns import matches
 from ...spec import rights
 from ...spec.cluster import OWNER_SELF
 from ...spec.commands import COMMANDS, Command
+from ...spec.errors import ERR_CHANNELS_REPLY, ERR_LISTED
 from ...spec.operations import REPLY_BYTES_MAX
 from ..arguments import Args, text
 from ..cell import Cell
