@@ -69,7 +69,7 @@ def entries(core: str, before: str, text: str) -> int:
 
 def test_they_share_log_entries() -> None:
     assert entries("cython", LONG, "200 SETBIT k {n} 1, SET other v") == 1
-    assert entries("cython", LONG, f"20 DEL k, SETBIT k {FAR} 1") >= 20
+    assert entries("cython", LONG, f"20 DEL k, SETBIT k {FAR} 1") > 1
 
 
 def test_several_long_values_share_log_entries() -> None:

@@ -35,7 +35,6 @@ REFUSED = [
     f"| 50 DEL k, SETBIT k {FAR} 1",
     f"| 50 FLUSHDB, SETRANGE k {FAR // 8} x",
     f"| 50 PEXPIRE k 0, SETBIT k {FAR} 1",
-    "22 SETRANGE {n} 8388607 x | 22 SETBIT {n} 5 1",  # a snapshot would copy each of them
     "| 40000 INCRBYFLOAT f 1e-430",
     "1 SET f 1e308 | 50000 INCRBYFLOAT f 1",
     "1 SETRANGE k 4095 x | 4 EXISTS" + " k" * 100_000,

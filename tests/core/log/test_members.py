@@ -107,12 +107,12 @@ def test_texts_that_do_not_fit_the_log(core: str, wrong: list[str]) -> None:
         load_core(core).Replica(config(1, texts=wrong))
 
 
-def test_a_cell_names_no_disk_before_all_replicas_are_there(core: str) -> None:
+def test_a_cell_names_the_disk_of_a_replica_when_that_is_there(core: str) -> None:
     cell = with_disk_ids(Cell(core))
     for me in (1, 2):
         cell.boot(me)
     write(cell, cell.master(), b"key")
-    assert not any(member.disk_id for member in members_decode(cell.replicas[cell.master()].members()))
+    assert [member.disk_id > 0 for member in newest_members(cell)] == [True, True, False]
     cell.boot(3)
     cell.until(lambda: all(member.disk_id for member in members_decode(cell.replicas[3].members())))
 

@@ -119,24 +119,23 @@ def test_requests_wait_for_a_full_channel_to_the_master(core: str) -> None:
     assert set(replies.values()) == {b"+OK\r\n"}
 
 
-def test_what_found_the_channel_full_was_not_done(core: str) -> None:
+def test_what_found_the_channel_full_is_sent_again_after_it_breaks(core: str) -> None:
     cell, master, first, _ = started(core)
     clients = range(1, 7)
     for conn in clients:
         cell[first].open_client(conn)
     cell.stuck.add((first, master, 1))
     for conn in clients:
-        cell[first].feed_client(conn, request(b"SET", b"k%d" % conn, b"v" * 8 * MIB))
+        cell[first].feed_client(conn, request(b"SET", b"k%d" % conn, b"v" * (MIB if conn > 1 else 1)))
         cell.step()
     cell.stuck.clear()
-    cell.cut.add((first, master, 1))  # bytes already in the channel are lost, too
-    cell[first].close_peer(master, 1)
-    cell.run(100)  # the master goes on, so its log will never show what became of them
+    for act in "close_peer", "open_peer":  # the short request is in the channel, and gets lost with it
+        getattr(cell[first], act)(master, 1)
+        getattr(cell[master], act)(first, 1)
+    cell.run(200)
     told = {conn: cell[first].drain_client(conn) for conn in clients}
-    assert {reply.split()[0] for reply in told.values()} == {b"-UNKNOWN", b"-TRYAGAIN"}
-    for conn, reply in told.items():
-        assert cell[first].is_closing(conn) == reply.startswith(b"-UNKNOWN")
-        assert b"connection to the master broke" in reply
+    assert told.pop(1).startswith(b"-UNKNOWN the connection to the master broke") and cell[first].is_closing(1)
+    assert set(told.values()) == {b"+OK\r\n"}
 
 
 @pytest.mark.long
