@@ -55,7 +55,7 @@ MUTANTS = (
     ),
     Mutant(
         "take a cell with data for a new one", "reference/log/levels",
-        "if self.is_new_cell and self.stored and", "if self.stored and",
+        "is_newest = self.is_new_cell and", "is_newest =",
         "upgrade",
     ),
     Mutant(

@@ -62,7 +62,7 @@ MUTANTS = (
     Mutant(
         "forward only the login that is valid at the follower",
         "reference/replica/forward",
-        "if count and self._names_pair(client):",
+        "if count and client.other_login:",
         "if False:",
         "service",
     ),

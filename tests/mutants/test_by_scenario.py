@@ -160,7 +160,7 @@ MISTAKES = {
         "elif not self.log.serving() and (kind := READ_HOOK) is None:",
         lambda core: LATE_READ(core, "the next master")),
     "a master that is elected again goes on with old streams": (
-        "reference/replica/requests", "self.admission.batches.opened <= client.stream._number and", "True and",
+        "reference/replica/requests", "self.admission.batches.opened <= client.stream._number", "True",
         resuming.test_a_master_that_is_elected_again_does_not_run_an_old_stream),
     "every unmarked write is sent again": (
         "reference/replica/marks", "        _, read, kind, _ = stream._kept[0]\n",
