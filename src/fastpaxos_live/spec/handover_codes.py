@@ -8,8 +8,6 @@ HAND_RELEASED = 1
 # --- it can't begin
 HAND_NOT_MASTER = 2
 """this replica is not the master"""
-HAND_LEVEL = 3
-"""the cell's level is too low"""
 HAND_UNDER_WAY = 4
 """another hand-over is under way"""
 
