@@ -194,7 +194,7 @@ def test_what_the_replicas_must_agree_on(
     tmp_path: Path, change: tuple[str, str], key: str | None, value: str
 ) -> None:
     terms = cell_terms(load(tmp_path, GOOD), None).said()
-    assert terms.keys() == {"members", "fsync", "drift_permille", "member_text"}
+    assert terms.keys() == {"members", "fsync", "slots", "drift_permille", "member_text"}
     other = cell_terms(load(tmp_path, GOOD.replace(*change)), None).said()
     assert {name: other[name] for name in terms if other[name] != terms[name]} == ({key: value} if key else {})
 
