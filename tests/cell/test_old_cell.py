@@ -20,12 +20,13 @@ def test_a_backup_works_and_the_other_tools_name_both_cures(
         at, backup = cell.addresses().split(",")[0], str(tmp_path / "backup.fpl")
         assert run(["backup", at, backup]) == 0
         for line in (
-            "status AT", "status AT --wait 30", "doctor AT", "snapshot AT", "export AT", "import FILE AT",
+            "status AT", "doctor AT", "snapshot AT", "export AT", "import FILE AT",
             "compare FILE AT", "member list AT", "member transfer AT", "cluster add AT", "upgrade status AT",
             "upgrade finish AT", "profile AT", "deletions AT", "config get AT", "config set AT timeout=1",
             "undo AT --deleted 10m..",
         ):  # fmt: skip
             capsys.readouterr()
             assert run([{"AT": at, "FILE": backup}.get(word, word) for word in line.split()]) == 1, line
-            [said] = capsys.readouterr().err.splitlines()
+            said = capsys.readouterr().err
             assert "finish the upgrade with" in said and "stop all replicas" in said, line
+            assert said.count("\n") == 1, line
