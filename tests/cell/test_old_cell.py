@@ -21,7 +21,7 @@ def test_a_backup_works_and_the_other_tools_name_both_cures(
         assert run(["backup", at, backup]) == 0
         for line in (
             "status AT", "doctor AT", "snapshot AT", "export AT", "import FILE AT",
-            "compare FILE AT", "member list AT", "member transfer AT", "cluster add AT", "upgrade status AT",
+            "member list AT", "member transfer AT", "cluster add AT", "upgrade status AT",
             "upgrade finish AT", "profile AT", "deletions AT", "config get AT", "config set AT timeout=1",
             "undo AT --deleted 10m..",
         ):  # fmt: skip

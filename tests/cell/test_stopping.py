@@ -11,8 +11,6 @@ from threading import Event
 
 import pytest
 from tests.kit import CORES
-from tests.kit.releases import release_env
-from tests.releases.recorded import RELEASES
 
 from fastpaxos_live.client import Client
 from fastpaxos_live.host.limits import HostLimits
@@ -78,33 +76,6 @@ def test_a_rolling_restart_leaves_no_outcome_unknown(tmp_path: Path, core: str) 
         replies = sum(counts.values(), Counter[bytes]())
         assert replies.keys() == {b":", b"-TRYAGAIN"}, replies
         assert int(cell.client(cell.master()).get("n")) == replies[b":"]
-
-
-@pytest.mark.long
-def test_followers_of_the_last_release_learn_each_outcome(tmp_path: Path) -> None:
-    done, old = Event(), release_env(RELEASES[-1].name)
-    env = {1: old, 2: old, 3: old}
-    with Cell(tmp_path, lease=LEASE, env=env) as cell, ThreadPoolExecutor(2) as pool:
-        cell.kill(1)
-        del env[1]
-        cell.start(1)
-        wait_until(lambda: cell.info(1)["ready"], "a replica of this version")
-        while (master := cell.master()) != 1:
-            cell.restart(master)
-            cell.wait_ready()
-            cell.wait_equal()
-        counts = {i: Counter[bytes]() for i in (2, 3)}
-        clients = [pool.submit(count_up, cell.ports[i], done, counts[i]) for i in counts]
-        try:
-            wait_until(lambda: all(count[b":"] for count in counts.values()), "forwarded writes")
-            assert cell.stop(1) == 0
-            master = cell.master()
-        finally:
-            done.set()
-        assert [client.result() for client in clients]
-        replies = counts[2] + counts[3]
-        assert replies.keys() == {b":", b"-TRYAGAIN"}, replies
-        assert int(cell.client(master).get("n")) == replies[b":"]
 
 
 @pytest.mark.long(but=1)

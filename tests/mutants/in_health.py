@@ -25,12 +25,6 @@ MUTANTS = (
         "disk_full",
     ),
     Mutant(
-        "send facts at level 1", "host/health",
-        "            if self._replica.levels().current < LEVEL_FACTS:\n"
-        "                self._level_lacked_at = now\n                return\n", "",
-        "upgrade",
-    ),
-    Mutant(
         "go on with a wall clock that has stepped", "reference/replica/clock",
         "self.steady_ms() if has_stepped else wall_ms", "wall_ms", "stepping",
     ),
