@@ -14,7 +14,7 @@ VALUE_MAX = 1 << 16
 def test_doctor_the_log_and_the_metrics_name_the_limits(tmp_path, capsys):
     with Cell(tmp_path, 1, limits={"value_bytes_max": VALUE_MAX, "clients_max": 20}) as cell:
         code, said = ask(capsys, "doctor", cell, 1)
-        assert "limit has refused" not in said
+        assert "ok       no limit has refused" in said
         with Connection(cell.ports[1]) as client:
             assert client.ask(b"HSET", b"h", b"f", bytes(VALUE_MAX + 1)).startswith(b"-ERR request too large")
             crowd = [Connection(cell.ports[1]) for _ in range(21)]
