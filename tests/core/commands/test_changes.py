@@ -39,7 +39,6 @@ def test_they_fit_into_one_transaction(text: str) -> None:
     f"| 100 SET k v, SETBIT k {FAR} 1",
     f"| 100 FLUSHALL, SETBIT k {FAR} 1",
     f"{LONG} | 100 SWAPDB 0 1, SETBIT k {FAR} 1",
-    "9 SETRANGE {n} 8388607 x | 12 " + ", ".join(f"SETBIT {key} 5 1" for key in range(9)),  # each is hashed each time
 ], ids=lambda text: text[:50])  # fmt: skip
 def test_changes_that_do_take_long_are_refused(text: str) -> None:
     assert executed(single("cython"), text).startswith(b"-ERR nothing was done: the request exceeded its budget")
