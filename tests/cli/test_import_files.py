@@ -2,6 +2,7 @@
 
 import gzip
 import json
+from collections import Counter
 from random import Random
 
 import pytest
@@ -156,13 +157,21 @@ def test_an_error_names_its_cause_and_comes_before_any_key(tmp_path, data, words
     assert words in str(caught.value)
 
 
+def strings_in(path):
+    """Return the checksum and the deadline of each string in a file, and how many other keys it has, by type."""
+    keys, left = read(path)
+    strings = [key for key in keys if isinstance(key, Entry)]
+    others = Counter(f"of type {key.type}" for key in keys if not isinstance(key, Entry))
+    for reason, count in left.items():
+        others[" ".join(reason.split()[:3])] += count
+    return {f"{key.database} {key.key.hex()}": [crc64(key.value), key.deadline] for key in strings}, dict(others)
+
+
 @pytest.mark.parametrize("dump", DUMPS, ids=lambda path: path.stem)
 def test_dumps_of_other_releases(dump):
     """Each server has written its dump, and reported its keys: see tests/redis_server/test_import.py."""
     wanted = json.loads(dump.with_suffix(".json").read_text())
-    keys, left = read(dump)
-    assert ({f"{key.database} {key.key.hex()}": [crc64(key.value), key.deadline] for key in keys}, left) == (
-        wanted["strings"], wanted["left_out"])
+    assert strings_in(dump) == (wanted["strings"], wanted["left_out"])
 
 
 def test_a_damaged_dump_gives_no_key(tmp_path):
@@ -181,7 +190,8 @@ def test_types_of_the_latest_releases_are_skipped(tmp_path):
     body = b"\xf2\x07\x02\x01f\x01g" + b"\x20\x01h\x07\x01v\x01w" + b"\x07\x01m\x81" + bytes(8) + module
     body += b"\xfc" + LATE.to_bytes(8, "little") + b"\xf1\xf3\x01kmet" + module + b"\x00\x01a\x041.10"
     dump = b"REDIS0017" + body + b"\xff" + bytes(8)
-    assert read(tmp_path, dump) == (KEYS[:1], {"of type hash": 1, "of type module": 1})
+    assert read(tmp_path, dump) == (
+        KEYS[:1], {"of type hash in an encoding that only its server reads": 1, "of type module": 1})
 
 
 def test_the_checksum_in_lanes_is_that_of_redis():

@@ -11,6 +11,7 @@ from itertools import islice
 from random import Random
 
 import pytest
+from tests.cli.test_import_files import strings_in
 from tests.kit import ROOT
 from tests.redis_server.types.beside import NAMES, generator
 from tests.redis_server.witness import Redis, redis_at_least, redis_server
@@ -64,12 +65,6 @@ def state_of(port):
     return strings, dict(others)
 
 
-def found_in(path):
-    tally = Tally(1 << 20)
-    keys = files.entries(str(path), tally)
-    return {f"{key.database} {key.key.hex()}": [crc64(key.value), key.deadline] for key in keys}, dict(tally.left)
-
-
 def append_only_files(folder):
     return next(path for path in (folder / "appendonlydir", folder / "appendonly.aof") if path.exists())
 
@@ -82,8 +77,8 @@ def test_every_type(tmp_path):
         strings, others = state_of(port)
         info = connect(port, protocol=2).info()
     assert len(strings) == 11 and others["of type hash"] == 4
-    assert found_in(tmp_path / "dump.rdb") == (strings, others)
-    assert found_in(append_only_files(tmp_path)) == (strings, others)
+    assert strings_in(tmp_path / "dump.rdb") == (strings, others)
+    assert strings_in(append_only_files(tmp_path)) == (strings, others)
     if os.environ.get("FPL_REWRITE"):
         name = f"valkey-{info['valkey_version']}" if "valkey_version" in info else f"redis-{info['redis_version']}"
         dumps = ROOT / "tests/data/dumps"
@@ -119,7 +114,7 @@ def test_the_strings_after_random_writes(tmp_path, seed):
             requests = [[random.choice(words.get(word, [word])) for word in random.choice(forms)] for _ in range(300)]
             send(client, [["flushdb"], *requests] if turn % 3 else [["multi"], requests[0], ["exec"], *requests])
             client.execute_command("DEBUG", "LOADAOF")  # Redis logs no BITFIELD that only creates a key
-            assert found_in(append_only_files(tmp_path))[0] == state_of(port)[0]
+            assert strings_in(append_only_files(tmp_path))[0] == state_of(port)[0]
 
 
 @pytest.mark.parametrize("seed", [1, 2, *(pytest.param(seed, marks=pytest.mark.long) for seed in range(3, 9))])
@@ -144,7 +139,7 @@ def test_a_file_of_requests_leaves_what_they_leave_in_a_server(tmp_path, monkeyp
             replies = zip(requests, send(client, requests), strict=True)
             sent += [each for each, reply in replies if not isinstance(reply, Exception)]
             (tmp_path / "keys").write_bytes(b"".join(request(*map(client.get_encoder().encode, one)) for one in sent))
-            strings, others = found_in(tmp_path / "keys")
+            strings, others = strings_in(tmp_path / "keys")
             others.pop("deadline has passed", None)
             assert (strings, others) == state_of(port)
 

@@ -111,7 +111,9 @@ def commands_ns(first: Reading, second: Reading) -> dict[str, float]:
 
 
 def work_between(first: Reading, second: Reading) -> dict[str, Any]:
-    """Return `kinds` and `commands` of a profile."""
+    """Return `kinds` and `commands` of a profile; nothing if the readings lack the times of activities."""
+    if "long_ns" not in first:
+        return {}
     elapsed_ns = second["time_ns"] - first["time_ns"]
     count = second["operations"] - first["operations"]
     calls = _gain(first["requests"], second["requests"]) | _scripts(first, second, "runs")
