@@ -5,7 +5,7 @@ PYTHON ?= python3
 VENV := .venv
 BIN := $(VENV)/bin
 SOURCES := $(shell find src -name '*.pyx' -o -name '*.pxd' -o -name '*.pxi' ! -path '*/generated/*') \
-	$(shell find $(addprefix src/fastpaxos_live/,spec smc mutants _generate.py) tests/mutants -name '*.py' ! -name 'test_*') \
+	$(shell find $(addprefix src/fastpaxos_live/,spec smc mutants generate.py) tests/mutants -name '*.py' ! -name 'test_*') \
 	setup.py tools/units.py
 PIP := $(BIN)/pip install --quiet --disable-pip-version-check
 # $(call install,EXPRESSION[,OPTIONS]): install requirements from pyproject.toml (p), without the project itself.

@@ -60,7 +60,7 @@ EXTENSIONS = {
 # Modules for work on the project itself: single steps of the reference, planted bugs, the code generator. Builds in
 # place and those in separate directories (FPL_TRACE, FPL_SANITIZE) include them; wheels do not.
 WORKSHOP = {
-    "fastpaxos_live._generate", "fastpaxos_live.mutants", "fastpaxos_live.reference.api.probe",
+    "fastpaxos_live.generate", "fastpaxos_live.mutants", "fastpaxos_live.reference.api.probe",
     "fastpaxos_live.spec.sound",
 }  # fmt: skip
 
@@ -425,7 +425,7 @@ sys.path.insert(0, "src")
 from fastpaxos_live.smc.ir import SpecError  # noqa: E402
 
 try:
-    from fastpaxos_live._generate import generate
+    from fastpaxos_live.generate import generate
 
     if wanted():
         with alone():

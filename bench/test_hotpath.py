@@ -16,10 +16,10 @@ from xxhash import xxh3_64_intdigest
 
 from bench.runs.hotpath import Measure
 from fastpaxos_live import _core
-from fastpaxos_live._api import Config
-from fastpaxos_live._select import load_core
 from fastpaxos_live.codec import frames as log_frame
 from fastpaxos_live.codec import ops
+from fastpaxos_live.cores import load_core
+from fastpaxos_live.interfaces import Config
 from fastpaxos_live.reference.api import probe as reference_probe
 from fastpaxos_live.reference.log.machines import ROW_ACCEPTOR_ACCEPT, ROWS
 from fastpaxos_live.spec import formats

@@ -17,7 +17,7 @@ import typer
 from redis import RedisError
 from rich.console import Console
 
-from fastpaxos_live import _busy
+from fastpaxos_live import busy_machine
 from fastpaxos_live.config.cell import ConfigError
 from fastpaxos_live.testing import Cell
 from fastpaxos_live.text import InputError
@@ -119,7 +119,7 @@ def _print(result: dict[str, Any], show: Callable[[dict[str, Any], Console], Non
 def _circumstances(error: Exception, logs: str, out: Path) -> Iterator[str]:
     if not logs:  # no cell was running
         return
-    if isinstance(error, _DELAYS) and not isinstance(error, _SetupError) and (busy := _busy.remark(_busy.share())):
+    if isinstance(error, _DELAYS) and not isinstance(error, _SetupError) and (busy := busy_machine.remark(busy_machine.share())):
         yield busy
     with suppress(OSError):
         out.mkdir(parents=True, exist_ok=True)

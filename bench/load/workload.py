@@ -8,7 +8,7 @@ from hashlib import sha1
 from itertools import islice
 from random import Random
 
-from fastpaxos_live._keys import full_name
+from fastpaxos_live.request_keys import full_name
 from fastpaxos_live.service.commands.introspection import has_key_patterns, keys_and_uses
 from fastpaxos_live.service.reply import CommandError
 from fastpaxos_live.spec.commands import COMMANDS

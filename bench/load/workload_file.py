@@ -11,8 +11,8 @@ from typing import Annotated, Any, TypeVar
 
 from msgspec import Meta, Struct, structs
 
-from fastpaxos_live._keys import full_name
 from fastpaxos_live.reference.commands.parse import Unbalanced, split
+from fastpaxos_live.request_keys import full_name
 from fastpaxos_live.spec.commands import COMMANDS
 from fastpaxos_live.text import InputError, did_you_mean, escape, quoted, read_text
 from fastpaxos_live.text.toml import convert, explain, read_toml

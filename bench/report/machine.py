@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Any
 
 import fastpaxos_live
-from fastpaxos_live import _busy
+from fastpaxos_live import busy_machine
 from fastpaxos_live.text import escape
 
 from ..places import CHECKOUT
@@ -70,16 +70,16 @@ def build(result: dict[str, Any]) -> str:
 
 def _busy_share() -> float:
     # Call it while no process of the benchmark runs. What an earlier one left to the kernel passes: so look twice.
-    if not _busy.remark(share := _busy.share()):
+    if not busy_machine.remark(share := busy_machine.share()):
         return share
     time.sleep(_SETTLE_S)
-    return _busy.share()
+    return busy_machine.share()
 
 
 def _busy_remark(result: dict[str, Any]) -> str:
     # Returns "" for a quiet machine, and for a result of a release that did not look.
     share = result["machine"].get("busy_share")
-    return _busy.remark(share) if isinstance(share, int | float) else ""
+    return busy_machine.remark(share) if isinstance(share, int | float) else ""
 
 
 def _rivals(result: dict[str, Any]) -> dict[str, str]:

@@ -14,8 +14,8 @@ from typing import Any
 import msgspec
 from rich.console import Console
 
-from fastpaxos_live._select import load_core
 from fastpaxos_live.config.cell import Lease
+from fastpaxos_live.cores import load_core
 from fastpaxos_live.sim.cell.plan import Plan
 from fastpaxos_live.sim.runs.plans import duel_plan
 from fastpaxos_live.sim.runs.simulation import Simulation

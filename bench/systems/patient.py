@@ -8,7 +8,7 @@ from typing import Any, TypeVar
 
 import redis
 
-from fastpaxos_live import _busy
+from fastpaxos_live import busy_machine
 from fastpaxos_live.testing import Cell
 
 from ..load import generator, writes
@@ -19,7 +19,7 @@ from .contestants import SHIPPED, master_port
 
 # A starved master renews the default lease too late to serve, and can't end a hand-over in it. A start waits for one
 # lease. Rare heartbeats keep an idle cell quiet.
-LEASE = {"replica_ms": 2000, "master_ms": 1800, "heartbeat_ms": 100, **_busy.LEASE}
+LEASE = {"replica_ms": 2000, "master_ms": 1800, "heartbeat_ms": 100, **busy_machine.LEASE}
 # Without undo files, old log files go at once, as in a cell that has run for long; they would take gigabytes.
 LIMITS = {**SHIPPED, "write_timeout_ms": 60_000, "wait_master_ms": 60_000, "undo_s": 0}
 ATTEMPTS = 20  # a master that hardly gets a processor hands over, at first after seconds and then ever more rarely

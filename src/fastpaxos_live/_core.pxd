@@ -1,4 +1,4 @@
-"""The C interface of the compiled core for server/edge/_edge.pyx: `_api.ReplicaDriver` without the GIL.
+"""The C interface of the compiled core for server/edge/_edge.pyx: `interfaces.ReplicaDriver` without the GIL.
 
 No function here raises. Pointers stay valid until the next call for the same object.
 """
@@ -99,7 +99,7 @@ cdef size_t log_output_bytes(Log *log, uint32_t peer, uint32_t channel) noexcept
 cdef size_t log_output(Log *log, uint32_t peer, uint32_t channel, const char **data) noexcept nogil
 cdef void log_sent(Log *log, uint32_t peer, uint32_t channel, size_t size) noexcept nogil
 
-# See the methods of `_api.ReplicaDriver` with these names.
+# See the methods of `interfaces.ReplicaDriver` with these names.
 cdef uint64_t log_members_instance(Log *log) noexcept nogil
 cdef bint replica_wants_record(ReplicaState *replica) noexcept nogil
 cdef uint32_t replica_log_divergence(ReplicaState *replica, uint64_t *instance) noexcept nogil

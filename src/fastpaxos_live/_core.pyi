@@ -1,12 +1,12 @@
-"""The compiled core: the same names as `_reference`, and single steps and counts for tests and benchmarks."""
+"""The compiled core: the same names as `reference_core`, and single steps and counts for tests and benchmarks."""
 
 from collections.abc import Callable
 from typing import Any
 
-from . import _api
+from . import interfaces
 
-LogMember: type[_api.LogMember]
-Replica: type[_api.Replica]
+LogMember: type[interfaces.LogMember]
+Replica: type[interfaces.Replica]
 Probe: Any  # as in `reference.api.probe`, which wheels lack
 ForestProbe: Any
 ROW_NAMES: tuple[str, ...]
@@ -21,7 +21,7 @@ def split_huge_pages() -> None: ...
 def give_back_pages(block: int, size: int) -> None: ...
 def use_vectors(is_wanted: bool) -> bool: ...
 def xxh3_variants(data: bytes, start: int, seed: int) -> dict[str, int]: ...
-def drain_packed(member: _api.LogMember) -> bytes:
+def drain_packed(member: interfaces.LogMember) -> bytes:
     """Do what `drain_values` does, but return the entries packed: each is its size in 4 bytes, and its value."""
 
 def walk_packed(data: bytes, hash: int, most: int) -> tuple[int, int, int, int]:
@@ -48,7 +48,7 @@ class Replayer:
 
     time_ms: int  # of the last entry applied
 
-    def __init__(self, replica: _api.Replica, is_wall: bool) -> None: ...
+    def __init__(self, replica: interfaces.Replica, is_wall: bool) -> None: ...
     def apply(self, data: bytes, at: int, until_instance: int, until_ms: int) -> int:
         """Apply the entries from that byte up to that instance and time; return the next byte. Raises ValueError."""
     def watch(self, losses: Losses | None) -> None:

@@ -38,7 +38,7 @@ include "core/api/all.pxi"
 
 
 cdef class Replica(LogInterface):
-    """One replica of a cell; `_api.Replica` documents its methods."""
+    """One replica of a cell; `interfaces.Replica` documents its methods."""
     cdef ReplicaState state
     cdef object count_receivers  # of set_audience
     cdef object script_driver    # of answer_scripts
@@ -163,7 +163,7 @@ cdef class Replica(LogInterface):
         while buf_size(noted):
             memcpy(&complaint, noted.data + noted.start, sizeof(Complaint))
             buf_take(noted, sizeof(Complaint))
-            complaints.append(_api.Complaint(complaint.conn, complaint.what))
+            complaints.append(interfaces.Complaint(complaint.conn, complaint.what))
         return complaints
 
     def drain_calls(self) -> list:
@@ -171,7 +171,7 @@ cdef class Replica(LogInterface):
         cdef const char *data
         cdef uint32_t i
         if tap_has_news(&self.state.tap):
-            return [new_record(_api.Call, (_api.TAPPED, []))]
+            return [new_record(interfaces.Call, (interfaces.TAPPED, []))]
         calls = []
         while not calls and self.state.call_work < self.state.settings.work_max:
             c = client_pop(&self.state.calls)
@@ -182,7 +182,7 @@ cdef class Replica(LogInterface):
                 self.state.call_work += WORK_CALL
                 data = c.input.data + c.input.start
                 arguments = [resp_arg(&c.parser, data, i)[:c.parser.args[i].size] for i in range(c.parser.argc)]
-                calls.append(new_record(_api.Call, (c.id, arguments)))
+                calls.append(new_record(interfaces.Call, (c.id, arguments)))
             client_unref(c)
         return calls
 
@@ -226,7 +226,7 @@ cdef class Replica(LogInterface):
             if c == NULL:
                 break
             key = change_key(c)[:c.key_size]
-            changes.append(_api.Change(c.after.instance, c.after.number, c.event, c.database, key, c.version))
+            changes.append(interfaces.Change(c.after.instance, c.after.number, c.event, c.database, key, c.version))
         return changes
 
     def users(self) -> bytes:
@@ -243,7 +243,7 @@ cdef class Replica(LogInterface):
         while buf_size(noted):
             memcpy(&one, noted.data + noted.start, sizeof(Denial))
             buf_take(noted, sizeof(Denial))
-            denials.append(_api.Denial(
+            denials.append(interfaces.Denial(
                 one.conn, one.user, one.reason, one.command.decode("latin-1"), one.key[:one.key_size], one.database,
                 one.in_multi, self.state.now - one.at, one.in_script))
         return denials
@@ -320,7 +320,7 @@ cdef class Replica(LogInterface):
         cdef Client *c = self.client(conn)
         queued = c.queue.counts[1] if transaction_queues(c) else -1
         fields = resp_command_name(c.request.command), self.state.now - c.active_at, c.database, queued
-        return new_record(_api.ClientInfo, fields)
+        return new_record(interfaces.ClientInfo, fields)
 
     def set_address(self, uint32_t id, str address):
         cdef bytes text = address.encode()[:sizeof(self.state.addresses[0]) - 1]
@@ -417,14 +417,14 @@ cdef class Replica(LogInterface):
 
     def waiting(self):
         cdef Waiters *all = &self.state.waiters
-        return new_record(_api.Waiting, (all.blocked, deadlines_count(all), all.own_keys))
+        return new_record(interfaces.Waiting, (all.blocked, deadlines_count(all), all.own_keys))
 
     def unblock_client(self, uint32_t conn, int how) -> bool:
         return blocking_unblock(&self.state, self.client(conn), how)
 
     def backlog(self):
         cdef Backlog backlog = replica_backlog(&self.state)
-        return new_record(_api.Backlog, (backlog.taken, backlog.unsent))
+        return new_record(interfaces.Backlog, (backlog.taken, backlog.unsent))
 
     def memory(self) -> dict:
         cdef ReplicaState *replica = &self.state
@@ -487,7 +487,7 @@ cdef class Replica(LogInterface):
         cdef uint32_t me = replica.settings.log.replica, id
         log_status(&replica.log, &seen)
         ids = range(1, log_replicas(&replica.log) + 1)
-        databases = {number: new_record(_api.DatabaseSize, size) for number, size in db_sizes(&replica.dbs).items()}
+        databases = {number: new_record(interfaces.DatabaseSize, size) for number, size in db_sizes(&replica.dbs).items()}
         timed_hashes = {}
         for number in databases:
             timed_hashes[number] = replica.dbs.of[<uint32_t>number].by_field.sum.count
@@ -510,7 +510,7 @@ cdef class Replica(LogInterface):
             "quorum": log_quorum(&replica.log),
             "heard": [id for id in ids if seen.heard[id]],
             "lagging": [id for id in ids if seen.heard[id] and seen.lags[id]],
-            "followers": {id: new_record(_api.Follower, (seen.acked[id], seen.silent_us[id])) for id in peers},
+            "followers": {id: new_record(interfaces.Follower, (seen.acked[id], seen.silent_us[id])) for id in peers},
             "linked": [id for id in ids if seen.linked[id]],
             "databases": databases,
             "timed_hashes": timed_hashes,
@@ -545,11 +545,11 @@ cdef class Replica(LogInterface):
         }
 
     def effort(self):
-        return new_record(_api.Effort, (self.state.effort, self.state.heaviest))
+        return new_record(interfaces.Effort, (self.state.effort, self.state.heaviest))
 
     def glance(self):
         cdef Log *log = &self.state.log
-        return new_record(_api.Progress, (
+        return new_record(interfaces.Progress, (
             log_applied(log), log_chosen(log), log_promised(log), self.state.dbs.shared.epoch,
             db_state_sum(&self.state.dbs), bool(replica_serving(&self.state)), log_lease_left(log),
         ))
@@ -557,19 +557,19 @@ cdef class Replica(LogInterface):
     def work(self):
         cdef Work *work = &self.state.dbs.shared.work
         fields = self.state.operations, work.added, work.moved, work.swept, work.removed, work.bytes
-        return new_record(_api.StoreWork, fields)
+        return new_record(interfaces.StoreWork, fields)
 
     def begin_snapshot(self):
         cdef ReplicaState *state = &self.state
         if not db_begin_snapshot(&state.dbs):
             return None
-        return _api.SnapshotHandle(
+        return interfaces.SnapshotHandle(
             log_applied(&state.log), log_hash(&state.log), state.time_ms, state.dbs.shared.epoch, state.opened,
             db_entries(&state.dbs), db_state_sum(&state.dbs),
         )
 
     def step_snapshot(self):
-        return new_record(_api.SnapshotStep, db_next_chunk(&self.state.dbs))
+        return new_record(interfaces.SnapshotStep, db_next_chunk(&self.state.dbs))
 
     def end_snapshot(self):
         if not cluster_is_copying(&self.state.dbs.shared.cluster):
@@ -579,7 +579,7 @@ cdef class Replica(LogInterface):
         return cluster_state(&self.state)
 
     def cell_clock(self):
-        return _api.CellClock(self.state.clock.base_ms, self.state.clock.base_us, self.state.dbs.shared.offset_ms)
+        return interfaces.CellClock(self.state.clock.base_ms, self.state.clock.base_us, self.state.dbs.shared.offset_ms)
 
     def copy_clock(self, uint64_t base_ms, uint64_t base_us, uint64_t number=0) -> bool:
         if log_leads(&self.state.log):
@@ -627,7 +627,7 @@ cdef class Replica(LogInterface):
         return bool(db_begin_export(&self.state.dbs, slots, bytes_max))
 
     def _step_export(self):
-        return new_record(_api.SnapshotStep, cluster_step_export(&self.state.dbs))
+        return new_record(interfaces.SnapshotStep, cluster_step_export(&self.state.dbs))
 
     def _take_writes(self, uint64_t bytes_max) -> bytes:
         return cluster_take_writes(self.state.dbs.shared.cluster.export, bytes_max)
@@ -676,7 +676,7 @@ cdef class Replica(LogInterface):
 
     def fault(self):
         fault = db_fault(&self.state.dbs)
-        return None if fault is None else new_record(_api.MemoryFault, fault)
+        return None if fault is None else new_record(interfaces.MemoryFault, fault)
 
     def checks(self) -> dict:
         cdef Comparing *c = &self.state.comparing

@@ -37,7 +37,7 @@ import redis
 import redis.asyncio
 from redis.exceptions import MovedError, RedisClusterException
 
-from ._keys import first_key as _first_key
+from .request_keys import first_key as _first_key
 
 REDIRECTS_MAX = 8  # attempts of a cluster client
 

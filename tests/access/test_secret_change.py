@@ -19,7 +19,7 @@ from fastpaxos_live.ops.local.cell import config_text
 from fastpaxos_live.ops.setup.secret import Step, after_step
 from fastpaxos_live.peers.handshake import Greeter, Refused, handshake_key
 from fastpaxos_live.peers.secret import Secret
-from fastpaxos_live.server.joining import hello_of
+from fastpaxos_live.server.peers.joining import hello_of
 from fastpaxos_live.testing import HOST, LONG_LEASE, Cell, wait_until
 from fastpaxos_live.text import Address
 

@@ -6,8 +6,8 @@ from structlog.testing import capture_logs
 from tests.access.guarded import OK, Guarded
 from tests.kit.hand import config
 
-from fastpaxos_live._select import load_core
 from fastpaxos_live.codec.users import request_of
+from fastpaxos_live.cores import load_core
 from fastpaxos_live.service.users.book import Book
 from fastpaxos_live.service.users.table import WAITING_MAX
 from fastpaxos_live.spec import rights

@@ -18,7 +18,7 @@ from bench.systems.contestants import Workload
 from rich.console import Console
 from tests.kit import ROOT
 
-from fastpaxos_live import _busy
+from fastpaxos_live import busy_machine
 from fastpaxos_live.ops.profile.labels import stage_label
 from fastpaxos_live.server.admin.work import KINDS
 from fastpaxos_live.server.edge.stages import DOES
@@ -89,7 +89,7 @@ def test_other_figures_are_no_loss_for_the_real_pages():
 
 
 def test_a_moment_of_work_is_not_a_busy_machine(monkeypatch):
-    monkeypatch.setattr(_busy, "share", iter([0.9, 0.0]).__next__)
+    monkeypatch.setattr(busy_machine, "share", iter([0.9, 0.0]).__next__)
     monkeypatch.setattr(machine, "_SETTLE_S", 0)
     assert machine._busy_share() == 0
 

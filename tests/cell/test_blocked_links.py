@@ -12,7 +12,7 @@ from bench.systems.disks import Call, Disks, Fault
 from tests.kit.programs import run
 from tests.kit.sickness import causes, lead, lose_large_packets, lose_packets
 
-from fastpaxos_live.server.blockages import HALF_OPEN_POLLS, Blockages, loses_large_packets
+from fastpaxos_live.server.peers.blockages import HALF_OPEN_POLLS, Blockages, loses_large_packets
 from fastpaxos_live.service.readiness import BLOCKED
 from fastpaxos_live.testing import HOST, Cell, wait_until
 

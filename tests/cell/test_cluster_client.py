@@ -13,9 +13,9 @@ from redis.crc import key_slot
 from tests.kit import clusters
 from tests.kit.clusters import cells, cluster, key_in, slots_of, tool, waiting_cells
 
-from fastpaxos_live._keys import first_key
 from fastpaxos_live.client import AsyncClient, Client, CursorLost
 from fastpaxos_live.multiop import MultiOp, absent, epoch, value
+from fastpaxos_live.request_keys import first_key
 from fastpaxos_live.spec.commands import COMMANDS
 from fastpaxos_live.testing import HOST, wait_until
 

@@ -22,7 +22,7 @@ from tests.redis_server.witness import redis_server
 from fastpaxos_live.cli.application import run
 from fastpaxos_live.ops.files import ReadFile
 from fastpaxos_live.ops.migrate.read.rdb import Rdb
-from fastpaxos_live.server.rdb_file import rdb_of
+from fastpaxos_live.server.rdb.file import rdb_of
 from fastpaxos_live.testing import HOST, LONG_LEASE, WAIT_S, Cell, Connection, connect, request, wait_until
 
 LATE = 4_000_000_000_000

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from fastpaxos_live.server.files import allocates_safely
-from fastpaxos_live.server.links import BAD_FRAMES
+from fastpaxos_live.server.peers.links import BAD_FRAMES
 from fastpaxos_live.testing import LONG_LEASE, Cell, Connection, request, wait_until
 
 MIB = 1 << 20

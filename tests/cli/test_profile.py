@@ -4,7 +4,7 @@ import numpy as np
 import pytest
 import typer
 
-from fastpaxos_live import _busy
+from fastpaxos_live import busy_machine
 from fastpaxos_live.cli.profile import DOES, MEASURES, distributions, profile, table
 from fastpaxos_live.ops.errors import CommandFailed
 from fastpaxos_live.server.admin.profile import BUCKETS, bounds, difference, parts, quantile
@@ -113,7 +113,7 @@ def test_a_flame_graph_gets_no_name_of_another_type(tmp_path):
 
 def test_a_busy_machine_is_not_blamed_for_a_missing_program(tmp_path, monkeypatch):
     monkeypatch.setenv("PATH", str(tmp_path))
-    monkeypatch.setattr(_busy, "share", lambda: 1.0)
+    monkeypatch.setattr(busy_machine, "share", lambda: 1.0)
     with pytest.raises(CommandFailed, match=r"needs redis-benchmark \([^;]*$"):
         profile(start=True)
 

@@ -10,11 +10,11 @@ import pytest
 import redis
 from redis.exceptions import MovedError
 
-from fastpaxos_live._keys import text_of
 from fastpaxos_live.client import AsyncClient, Client
 from fastpaxos_live.client import cell as module
 from fastpaxos_live.client.pipelines import _request
 from fastpaxos_live.client.replicas import Use
+from fastpaxos_live.request_keys import text_of
 
 
 class Replicas:

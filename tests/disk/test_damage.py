@@ -9,7 +9,7 @@ import pytest
 from tests.kit import CORES
 from tests.kit.hand import CELL_ID, Cell, config
 
-from fastpaxos_live._select import load_core
+from fastpaxos_live.cores import load_core
 from fastpaxos_live.disk.datadir import Identity, open_data_dir
 from fastpaxos_live.disk.segments import SEGMENT_HEADER_BYTES, file_name
 from fastpaxos_live.disk.startup import start_up

@@ -10,8 +10,8 @@ import pytest
 from tests.disk.test_damage import META, disks, opened, started, written
 from tests.kit.hand import CELL_ID
 
-from fastpaxos_live._select import load_core
 from fastpaxos_live.codec.frames import frame_encode, value_encode
+from fastpaxos_live.cores import load_core
 from fastpaxos_live.disk.names import snapshot_name
 from fastpaxos_live.disk.removal import discard
 from fastpaxos_live.disk.storage import Storage

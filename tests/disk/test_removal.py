@@ -20,7 +20,7 @@ MAY_DESTROY = {
     "disk/removal.py": None,  # all of it
     "host/removals.py": None,  # frees the files that disk/removal.py hands to it
     "server/files.py": {"os.unlink", "os.ftruncate"},  # implements Directory.unlink and Runtime.truncate
-    "server/watcher.py": {"os.ftruncate"},  # gives its shared memory a size
+    "server/peers/watcher.py": {"os.ftruncate"},  # gives its shared memory a size
     "server/unix_socket.py": {"os.unlink"},  # its own socket, or one at which nobody listens
     "ops/local/background.py": {"path.unlink"},  # up.pid
     "config/secret.py": {"os.unlink"},  # its temporary file

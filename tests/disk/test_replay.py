@@ -6,13 +6,13 @@ import pytest
 from tests.disk.test_damage import SEGMENT, written
 from tests.kit.hand import CELL_ID, Cell, config
 
-from fastpaxos_live._api import Replica
-from fastpaxos_live._select import load_core
+from fastpaxos_live.cores import load_core
 from fastpaxos_live.disk.datadir import Identity, open_data_dir
 from fastpaxos_live.disk.snapshots import Entry, entries_in, load_snapshot, snapshot_name
 from fastpaxos_live.disk.startup import start_up
 from fastpaxos_live.disk.tools.replay import Moment, differences, entries, replay_until, write_snapshot
 from fastpaxos_live.disk.tools.restore import restore_replica
+from fastpaxos_live.interfaces import Replica
 from fastpaxos_live.sim.cell.disk import Disk
 from fastpaxos_live.spec.limits import SESSIONS_AT
 

@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 from tests.kit.hand import CELL_ID, config
 
-from fastpaxos_live._select import load_core
+from fastpaxos_live.cores import load_core
 from fastpaxos_live.disk.snapshots import (
     KEPT,
     BadSnapshot,

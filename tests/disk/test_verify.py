@@ -7,7 +7,7 @@ import pytest
 from tests.disk.test_damage import LOG, META, SEGMENT, disks, opened, written
 from tests.kit.hand import CELL_ID, Cell
 
-from fastpaxos_live._select import load_core
+from fastpaxos_live.cores import load_core
 from fastpaxos_live.disk.compaction import beginning_after
 from fastpaxos_live.disk.datadir import read_meta
 from fastpaxos_live.disk.groups import BLOCK_BYTES

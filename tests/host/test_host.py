@@ -7,7 +7,7 @@ from types import SimpleNamespace
 import pytest
 from tests.host.bed import Bed
 
-from fastpaxos_live._select import load_core
+from fastpaxos_live.cores import load_core
 from fastpaxos_live.disk.datadir import read_meta
 from fastpaxos_live.disk.files import UNFINISHED
 from fastpaxos_live.host.rebuild import keep_notes

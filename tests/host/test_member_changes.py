@@ -4,7 +4,6 @@ from itertools import combinations, product
 
 import pytest
 
-from fastpaxos_live._api import PeerState
 from fastpaxos_live.codec.frames import Member, members_are_sound, members_encode
 from fastpaxos_live.host.member_changes import (
     NoSuchMember,
@@ -14,6 +13,7 @@ from fastpaxos_live.host.member_changes import (
     next_members,
     why_unfit,
 )
+from fastpaxos_live.interfaces import PeerState
 from fastpaxos_live.spec.formats import LEARNER, REMOVED, RETURNING, VOTER
 from fastpaxos_live.spec.limits import MEMBER_TEXT_BYTES_MAX
 

@@ -4,7 +4,7 @@ from collections.abc import Callable
 
 import pytest
 
-from fastpaxos_live._api import Levels
+from fastpaxos_live.interfaces import Levels
 from fastpaxos_live.peers.notes import Forgotten, Note, Notes, Past, past_lines, past_of, what_is_lost
 
 DISK = 77

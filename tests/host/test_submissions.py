@@ -5,8 +5,8 @@ from random import Random
 import pytest
 from tests.kit.hand import CELL_ID, Cell, config
 
-from fastpaxos_live._select import load_core
 from fastpaxos_live.codec.frames import frame_encode, value_encode, value_header
+from fastpaxos_live.cores import load_core
 from fastpaxos_live.disk.progress import TICKETS_MAX, Moment, Progress
 from fastpaxos_live.embed.driven import Driven
 from fastpaxos_live.embed.submissions import Busy, Submissions

@@ -12,7 +12,7 @@ from tests.disk.test_snapshots import MEMBERS, take
 from tests.host.bed import Bed
 from tests.kit.hand import CELL_ID, config
 
-from fastpaxos_live._select import load_core
+from fastpaxos_live.cores import load_core
 from fastpaxos_live.disk.compaction import Beginning
 from fastpaxos_live.disk.datadir import InstallFailed, NoSpaceToStart, read_meta
 from fastpaxos_live.disk.files import ARRIVING

@@ -2,8 +2,8 @@
 
 from tests.kit.hand import WALL_MS, config
 
-from fastpaxos_live._api import Config, Replica
-from fastpaxos_live._select import load_core
+from fastpaxos_live.cores import load_core
+from fastpaxos_live.interfaces import Config, Replica
 
 DEFAULTS = config(1, cell_id=9, boost_us=10_000_000_000, window=1)
 

@@ -5,8 +5,8 @@ from typing import Any
 from tests.kit.hand import CLIENT, Cell
 from tests.redis_server.witness import Reader
 
-from fastpaxos_live._api import Change
 from fastpaxos_live.host.changes import parse_query
+from fastpaxos_live.interfaces import Change
 from fastpaxos_live.spec.levels import LEVEL_MAX
 from fastpaxos_live.testing import request
 

@@ -7,9 +7,9 @@ record on the disks.
 from collections.abc import Callable, Iterator
 from typing import Any, NamedTuple
 
-from fastpaxos_live._api import Config
-from fastpaxos_live._select import load_core
 from fastpaxos_live.codec.frames import Frame, frame_decode, frame_length
+from fastpaxos_live.cores import load_core
+from fastpaxos_live.interfaces import Config
 from fastpaxos_live.spec.formats import HEADER_BYTES
 
 CELL_ID = 77

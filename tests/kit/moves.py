@@ -7,10 +7,10 @@ from typing import Any
 from tests.kit.feed import Watched
 from tests.kit.hand import CELL_ID, CLIENT, config
 
-from fastpaxos_live._api import ClusterState
 from fastpaxos_live.codec.slots import key_slot
 from fastpaxos_live.disk.groups import learned_group, members_value
 from fastpaxos_live.host.cluster.reign import Step, steps_encode
+from fastpaxos_live.interfaces import ClusterState
 from fastpaxos_live.sim.cell.link import Error, decode
 from fastpaxos_live.spec import cluster as spec
 from fastpaxos_live.spec.formats import ENTRIES_VERSION, SECTION_END, SNAPSHOT_MORE

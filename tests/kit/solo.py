@@ -5,9 +5,9 @@ from pathlib import Path
 
 from tests.kit.bare import Clock, bare_service
 
-from fastpaxos_live._select import load_core
 from fastpaxos_live.config.cell import CellConfig, parse_config, replica_config
 from fastpaxos_live.config.fsync import FsyncPolicy
+from fastpaxos_live.cores import load_core
 from fastpaxos_live.ops.local.cell import config_text
 from fastpaxos_live.testing import request
 

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 from tests.kit import ROOT
 
-from fastpaxos_live import _api, _core, _reference
+from fastpaxos_live import _core, interfaces, reference_core
 from fastpaxos_live.reference.log import machines
 from fastpaxos_live.reference.log.paxos import PaxosLog
 from fastpaxos_live.spec import CONNECTION, MOVE, SPECS, operations, types
@@ -24,19 +24,19 @@ GENERATED = PACKAGE / "generated"  # made by the build from files that keep the 
 FUNCTION_MAX = 70
 
 # The packages and modules of the project that each may import; the others may import all.
-BOTTOM = {"_api", "_core", "_reference", "_select", "codec", "reference", "spec"}
+BOTTOM = {"interfaces", "_core", "reference_core", "cores", "codec", "reference", "spec"}
 MAY_IMPORT = {
-    "_api": set(),
-    "_select": set(),
-    "_reference": {"reference"},
+    "interfaces": set(),
+    "cores": set(),
+    "reference_core": {"reference"},
     "generated": set(),
     "spec": {"smc", "spec"},
     "check": {"check", "host", "smc", "spec"},
-    "mutants": {"_select", "check", "mutants", "reference", "sim", "smc", "spec"},
-    "_generate": {"mutants", "smc", "spec"},
+    "mutants": {"cores", "check", "mutants", "reference", "sim", "smc", "spec"},
+    "generate": {"mutants", "smc", "spec"},
     "smc": {"smc"},
     "codec": {"codec", "spec"},
-    "reference": {"_api", "codec", "generated", "reference", "scripts", "spec"},
+    "reference": {"interfaces", "codec", "generated", "reference", "scripts", "spec"},
     "scripts": {"codec", "scripts", "spec"},
     "disk": BOTTOM | {"disk", "peers"},
     "peers": BOTTOM | {"peers"},
@@ -44,25 +44,26 @@ MAY_IMPORT = {
     "config": BOTTOM | {"config", "disk", "peers", "text"},
     "service": BOTTOM | {"config", "disk", "host", "peers", "scripts", "service", "text", "__init__"},
     "ops": BOTTOM | {"client", "config", "disk", "host", "ops", "peers", "scripts", "server", "text", "__init__"}
-    | {"_busy", "multiop", "service", "testing"},
+    | {"busy_machine", "multiop", "service", "testing"},
     "cli": BOTTOM | {"check", "cli", "client", "config", "disk", "host", "ops", "peers", "server", "sim", "text"}
-    | {"_busy", "mutants", "smc", "__init__"},
+    | {"busy_machine", "mutants", "smc", "__init__"},
     "server": BOTTOM | {"config", "disk", "host", "peers", "scripts", "server", "service", "text", "__init__"},
     "sim": BOTTOM | {"config", "disk", "host", "mutants", "peers", "service", "sim", "smc", "spec", "text", "__init__"},
-    "client": {"_keys", "client", "multiop", "spec", "text", "watch"},
-    "_keys": {"spec"},
+    "client": {"request_keys", "client", "multiop", "spec", "text", "watch"},
+    "request_keys": {"spec"},
     "text": {"text"},
-    "multiop": {"_keys"},
+    "multiop": {"request_keys"},
     "watch": set(),
     "testing": set(),
 }
 BELOW_SERVER = (
-    "_api", "_reference", "_select", "generated", "spec", "codec", "reference", "disk", "peers", "host", "service")
+    "interfaces", "reference_core", "cores", "generated", "spec", "codec", "reference", "disk", "peers", "host",
+    "service")
 OUTSIDE_WORLD = {
     "asyncio", "datetime", "multiprocessing", "os", "platform", "random", "resource", "secrets", "select", "selectors",
     "socket", "ssl", "structlog", "subprocess", "threading", "time", "uvloop",
 }  # fmt: skip
-READS_ENVIRONMENT = {"_select"}  # chooses the core by FASTPAXOS_CORE
+READS_ENVIRONMENT = {"cores"}  # chooses the core by FASTPAXOS_CORE
 C_LIBRARY = {"libc.stdint", "libc.stdio", "libc.stdlib", "libc.string"}
 NO_IO = "from posix.mman cimport MADV_DONTNEED, MADV_HUGEPAGE, MADV_NOHUGEPAGE, madvise\n"  # as free() does, too
 RESIDENT = "from posix.mman cimport mincore\n"  # which pages of its own heap a server has
@@ -76,7 +77,7 @@ C_HEADERS |= {"malloc.h"}  # the settings of the allocator
 # Files that only one core has. Python has all of core/base built in.
 C_ONLY = {
     "replica/runner", "replica/direct",  # a short way around scripts/runner.py
-    "replica/notice",  # the reference has `_api.Notice`
+    "replica/notice",  # the reference has `interfaces.Notice`
     "commands/named", "commands/partial",  # Python has sets, and shares its strings
     "store/typed",  # the reference has this in store/entry and store/store
     "commands/args",  # ... and this in commands/call and commands/request
@@ -507,10 +508,10 @@ def public(kind: type) -> set[str]:
     return {name for name in dir(kind) if not name.startswith("_")}
 
 
-@pytest.mark.parametrize("module", [_core, _reference], ids=["cython", "python"])
+@pytest.mark.parametrize("module", [_core, reference_core], ids=["cython", "python"])
 def test_both_cores_have_the_interface(module: object) -> None:
     for name in ("Replica", "LogMember"):
-        asked = public(getattr(_api, name))
+        asked = public(getattr(interfaces, name))
         assert asked <= public(getattr(module, name))
         if module is _core:
             assert public(getattr(_core, name)) == asked

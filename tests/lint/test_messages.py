@@ -18,7 +18,7 @@ OF_CHECKOUT = re.compile(
     rf"|\bmake (?:{'|'.join(TARGETS)})\b")
 # The links in these files are for the manual's pages; /metrics leaves them out.
 FOR_THE_MANUAL = {
-    PACKAGE / "config/settings.py", PACKAGE / "service/info/sections.py", ROOT / "bench/report/markdown.py"}
+    PACKAGE / "config/settings.py", *PACKAGE.glob("service/info/sections/*.py"), ROOT / "bench/report/markdown.py"}
 ONLY_IN_A_CHECKOUT = {(ROOT / "bench/places.py", "python -m bench")}
 
 

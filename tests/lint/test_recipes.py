@@ -83,12 +83,12 @@ assert [cell.rows(other, "election.greeted") for other in cell.others(master)] =
              "    toy_ms: Annotated[int, _within(1, 1000, 'A toy.')] = 5\n    wait_master_ms: "),
             ("config/cell.py", "        wait_master_us=cell",
              "        toy_us=cell.limits.toy_ms * 1000,\n        wait_master_us=cell"),
-            ("_api.py", "    wait_master_us: int", "    toy_us: int\n    wait_master_us: int"),
+            ("interfaces/", "    wait_master_us: int", "    toy_us: int\n    wait_master_us: int"),
             ("reference/replica/state.py", "        self.config = config",
              '        self.toy_us = config.get("toy_us", 0)\n        self.config = config'),
         ),
         """
-from fastpaxos_live._reference import Replica
+from fastpaxos_live.reference_core import Replica
 from fastpaxos_live.config.cell import parse_config, replica_config
 from pathlib import Path
 text = '[cell]\\nname = "c"\\nid = 1\\n[limits]\\ntoy_ms = 7\\n[[replica]]\\nname = "r1"\\n'
@@ -112,7 +112,7 @@ def test_the_recipes_work(tmp_path: Path) -> None:
             text = (package / file).read_text()
             assert text.count(old) == 1, (name, file, old)
             (package / file).write_text(text.replace(old, new))
-    generate = "from fastpaxos_live._generate import generate\ngenerate(mutants=False)\n"
+    generate = "from fastpaxos_live.generate import generate\ngenerate(mutants=False)\n"
     steps = [generate, *(toy.program for toy in TOYS.values())]
     path = os.pathsep.join([str(tmp_path / "src"), str(ROOT)])
     done = subprocess.run(

@@ -240,7 +240,7 @@ IN_PROGRAMS = {
         "host/snapshot_files", "await self._begin_after(handles[kept[-1]], self._undo.keep)", "pass",
         lambda folder: scrub.test_two_damaged_logs_do_not_stop_the_cell(folder, "cython")),
     "the watcher takes a stopped master for dead": (
-        "server/watcher_program", LOCK, LOOK_AT_PARENT + LOCK, failover.test_nothing_else_proves_a_death),
+        "server/peers/watcher_program", LOCK, LOOK_AT_PARENT + LOCK, failover.test_nothing_else_proves_a_death),
     "the memory limit is taken only with eviction": (
         "config/logged", "HAS_MAXMEMORY in logged or evicts(logged)", "evicts(logged)",
         settings.test_the_memory_limit_of_a_follower_is_that_of_the_cell),

@@ -25,7 +25,7 @@ from fastpaxos_live.mutants.bugs import (
 from fastpaxos_live.mutants.scopes import MUTANTS, NOTHING_FORGOTTEN, SCOPE_OF, UNEXPLORED
 from tests.kit import ROOT, rest
 
-from fastpaxos_live._select import load_core
+from fastpaxos_live.cores import load_core
 from fastpaxos_live.mutants import specification, sub_leases
 from fastpaxos_live.mutants.core_mutant import PACKAGE, SPEC, Mutant
 from fastpaxos_live.mutants.score import SECONDS, SEEDS, SEEDS_FILE, catch, seeds_for

@@ -92,7 +92,7 @@ def test_the_source_distribution_is_the_tree(built: Path) -> None:
 
 def test_the_wheel_has_no_code_of_tests(built: Path) -> None:
     names = names_of_wheel(built)
-    of_tests = re.compile("probe|mutant|planted|catching|^tests|^bench|_generate|/test_|conftest")
+    of_tests = re.compile("probe|mutant|planted|catching|^tests|^bench|/generate\\.|/test_|conftest")
     assert [name for name in names if of_tests.search(name)] == []
     assert sorted(name for name in names if re.search(r"\.(pyx|pxd|pxi|c|h)$", name)) == C_FILES
     assert sorted(Path(name).name.partition(".")[0] for name in names if name.endswith(".so")) == (

@@ -29,7 +29,7 @@ LEVELS = pytest.mark.parametrize("level", range(1, LEVEL_MAX + 1))
 ADVICE = "this must not change within a level: see the head of this file"
 # Layouts in which a later level took bytes that were always 0 for a new field, and what they were at level 1.
 SPLIT = {("ValueHead", "<QQQIHH"): "<QQQII"}
-# Constants of the records that no stored byte depends on: a term of HELLO, and a flag of a request that is never logged.
+# Constants of the records that no stored byte depends on: a term of HELLO, and a flag that is never logged.
 RETIRED = {"LAST", "SCRIPT_FORMER"}
 
 # Each case runs on GIVEN. "n * command" is a MultiOp with that many of them, {session} is an open session, and {dump}

@@ -13,9 +13,9 @@ from structlog.testing import capture_logs
 from tests.kit.solo import cell_of
 from tests.server.test_commands import STATUS, status_of
 
-from fastpaxos_live._api import Levels
 from fastpaxos_live.config.cell import Address
 from fastpaxos_live.disk.snapshots import snapshot_name
+from fastpaxos_live.interfaces import Levels
 from fastpaxos_live.server.admin import http as admin_module
 from fastpaxos_live.server.admin.http import CONNECTIONS_MAX, HEAD_BYTES_MAX, Admin
 from fastpaxos_live.server.admin.starting import answering_probes

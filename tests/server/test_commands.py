@@ -12,9 +12,9 @@ import pytest
 from structlog.testing import capture_logs
 from tests.kit.solo import WALL_MS, Solo, cell_of
 
-from fastpaxos_live._api import Checks, Counts, Memory, Status
 from fastpaxos_live.codec.slots import key_slot
 from fastpaxos_live.host.saving import Saving
+from fastpaxos_live.interfaces import Checks, Counts, Memory, Status
 from fastpaxos_live.service.arguments import parse_integer
 from fastpaxos_live.service.commands.client import CLIENTS_LISTED_MAX
 from fastpaxos_live.service.commands.config import PATTERNS_MAX

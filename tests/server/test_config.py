@@ -4,7 +4,6 @@ from pathlib import Path
 
 import pytest
 
-from fastpaxos_live._api import Config
 from fastpaxos_live.config.cell import (
     Address,
     CellConfig,
@@ -18,6 +17,7 @@ from fastpaxos_live.config.cell import (
     replica_config,
 )
 from fastpaxos_live.config.fsync import FsyncPolicy, parse_fsync
+from fastpaxos_live.interfaces import Config
 
 GOOD = """
 [cell]

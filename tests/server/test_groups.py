@@ -6,8 +6,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from fastpaxos_live._select import load_core
 from fastpaxos_live.config import memory
+from fastpaxos_live.cores import load_core
 from fastpaxos_live.disk.reconstruct import replay_config
 from fastpaxos_live.ops.archive.generation import Generation
 from fastpaxos_live.ops.archive.store import open_store

@@ -5,7 +5,7 @@ import time
 
 import pytest
 
-from fastpaxos_live.server.liveness import Liveness
+from fastpaxos_live.server.peers.liveness import Liveness
 from fastpaxos_live.testing import HOST, wait_until
 
 PATIENCE_S = 0.15

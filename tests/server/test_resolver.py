@@ -9,7 +9,7 @@ from structlog.testing import capture_logs
 from tests.kit.names import Names
 from tests.server.test_links import NAMES, Node, addresses, run, until
 
-from fastpaxos_live.server import links, resolver
+from fastpaxos_live.server.peers import links, resolver
 from fastpaxos_live.server.sockets import Listener
 from fastpaxos_live.testing import HOST
 

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from fastpaxos_live._select import load_core
+from fastpaxos_live.cores import load_core
 from fastpaxos_live.disk.datadir import Identity, open_data_dir
 from fastpaxos_live.disk.recovery import CHUNK_BYTES
 from fastpaxos_live.disk.segments import SEGMENT_HEADER_BYTES

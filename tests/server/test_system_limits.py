@@ -12,7 +12,7 @@ import threading
 import pytest
 from tests.kit.names import Names
 
-from fastpaxos_live.server import resolver
+from fastpaxos_live.server.peers import resolver
 from fastpaxos_live.server.sockets import Listener
 from fastpaxos_live.testing import HOST, WAIT_S, free_ports
 

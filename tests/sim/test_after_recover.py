@@ -5,7 +5,7 @@ from random import Random
 
 import pytest
 
-from fastpaxos_live._select import load_core
+from fastpaxos_live.cores import load_core
 from fastpaxos_live.disk.tools.recover import recover_cell
 from fastpaxos_live.sim.cell.clock import WALL_MS
 from fastpaxos_live.sim.cell.plan import Plan

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from fastpaxos_live._select import load_core
+from fastpaxos_live.cores import load_core
 from fastpaxos_live.sim.cell.link import Link, decode, encode
 from fastpaxos_live.sim.cell.plan import Plan
 from fastpaxos_live.sim.cell.streams import REPLIES_BYTES_MAX

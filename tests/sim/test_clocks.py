@@ -6,7 +6,7 @@ from random import Random
 
 import pytest
 
-from fastpaxos_live._select import load_core
+from fastpaxos_live.cores import load_core
 from fastpaxos_live.mutants.core_mutant import load_mutant
 from fastpaxos_live.sim.cell.plan import Plan, drift_bound_ppm
 from fastpaxos_live.sim.runs.plans import LEASES, PLANS

@@ -6,7 +6,7 @@ from random import Random
 
 import pytest
 
-from fastpaxos_live._select import load_core
+from fastpaxos_live.cores import load_core
 from fastpaxos_live.reference.replica.clock import CLOCK_BOUND_MS
 from fastpaxos_live.sim.cell.plan import LEASE_PERCENTS, Plan
 from fastpaxos_live.sim.faults.process import DAY_MS, WRONG_MS

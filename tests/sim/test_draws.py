@@ -5,7 +5,7 @@ from random import Random
 
 import pytest
 
-from fastpaxos_live._select import load_core
+from fastpaxos_live.cores import load_core
 from fastpaxos_live.sim.cell.plan import Plan
 from fastpaxos_live.sim.runs import plans
 from fastpaxos_live.sim.runs.draws import Draws, by_name

@@ -7,8 +7,8 @@ from random import Random
 
 import pytest
 
-from fastpaxos_live._select import load_core
 from fastpaxos_live.codec.frames import frame_encode, value_encode, value_header
+from fastpaxos_live.cores import load_core
 from fastpaxos_live.mutants.core_mutant import load_mutant
 from fastpaxos_live.reference.commands import apply
 from fastpaxos_live.reference.commands.dispatch import encode

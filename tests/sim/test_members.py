@@ -5,9 +5,9 @@ from random import Random
 
 import pytest
 
-from fastpaxos_live._select import load_core
 from fastpaxos_live.cli.application import run
 from fastpaxos_live.codec.frames import Member, frame_encode, members_encode
+from fastpaxos_live.cores import load_core
 from fastpaxos_live.reference.log.disk import LogDisk
 from fastpaxos_live.sim.cell.machine import Machine, seat_at
 from fastpaxos_live.sim.checks.invariants import CellCheck, Chosen, Violation

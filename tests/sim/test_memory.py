@@ -8,7 +8,7 @@ from unittest.mock import Mock
 import pytest
 from tests.kit.hand import LEASE_US, Cell
 
-from fastpaxos_live._select import load_core
+from fastpaxos_live.cores import load_core
 from fastpaxos_live.sim.cell.memory import Memory
 from fastpaxos_live.sim.cell.plan import Plan
 from fastpaxos_live.sim.checks.invariants import Violation

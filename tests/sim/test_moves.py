@@ -5,7 +5,7 @@ from functools import partial
 
 import pytest
 
-from fastpaxos_live._select import load_core
+from fastpaxos_live.cores import load_core
 from fastpaxos_live.host.cluster import calls
 from fastpaxos_live.host.cluster.calls import Refusal
 from fastpaxos_live.sim.cluster.cells import SLOTS, Cells

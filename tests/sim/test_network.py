@@ -9,8 +9,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from fastpaxos_live._api import Levels
 from fastpaxos_live.codec.frames import frame_encode
+from fastpaxos_live.interfaces import Levels
 from fastpaxos_live.peers.handshake import (
     CALLED_HELLO,
     COUNTER_SHIFT,

@@ -5,8 +5,8 @@ from dataclasses import replace
 
 import pytest
 
-from fastpaxos_live._select import load_core
 from fastpaxos_live.codec.frames import value_encode
+from fastpaxos_live.cores import load_core
 from fastpaxos_live.sim.cell.link import Error
 from fastpaxos_live.sim.checks.history import Clocks, Log, check_answers
 from fastpaxos_live.sim.checks.requests import DATABASES, FOREVER, OK, Kind, Parts, Request

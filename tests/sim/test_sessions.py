@@ -5,7 +5,7 @@ from collections import Counter
 import pytest
 from tests.sim.test_history import MS, batch, request, verdict
 
-from fastpaxos_live._select import load_core
+from fastpaxos_live.cores import load_core
 from fastpaxos_live.sim.checks.invariants import Violation
 from fastpaxos_live.sim.checks.linear import check_history
 from fastpaxos_live.sim.checks.requests import FOREVER, LATER_REQUEST, NO_SESSION, OK, Kind, Numbered

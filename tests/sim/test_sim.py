@@ -11,7 +11,7 @@ from random import Random
 import pytest
 from tests.kit.sampling import MORE
 
-from fastpaxos_live._select import load_core
+from fastpaxos_live.cores import load_core
 from fastpaxos_live.reference.log import machines
 from fastpaxos_live.sim.checks.excuses import Excuse, overused
 from fastpaxos_live.sim.checks.outcome import Outcome

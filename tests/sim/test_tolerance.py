@@ -6,7 +6,7 @@ from random import Random
 
 import pytest
 
-from fastpaxos_live._select import load_core
+from fastpaxos_live.cores import load_core
 from fastpaxos_live.sim.cell.node import Node
 from fastpaxos_live.sim.cell.plan import Plan
 from fastpaxos_live.sim.checks.tolerance import search

@@ -6,9 +6,9 @@ from random import Random
 import pytest
 from tests.sim.test_history import MS, batch, request, verdict
 
-from fastpaxos_live._select import load_core
 from fastpaxos_live.codec.frames import value_header
 from fastpaxos_live.codec.ops import op_multiop
+from fastpaxos_live.cores import load_core
 from fastpaxos_live.reference.commands import apply
 from fastpaxos_live.reference.commands.dispatch import encode
 from fastpaxos_live.reference.commands.multiop import watch

@@ -4,7 +4,7 @@ from contextlib import suppress
 
 import pytest
 
-from fastpaxos_live._select import load_core
+from fastpaxos_live.cores import load_core
 from fastpaxos_live.disk.datadir import read_meta
 from fastpaxos_live.disk.names import undo_name
 from fastpaxos_live.disk.tools.past import Gap, Past, Replay

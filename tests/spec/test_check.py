@@ -13,10 +13,10 @@ from pathlib import Path
 import pytest
 from fastpaxos_live.mutants.scopes import MUTANTS, Known
 
-from fastpaxos_live._generate import GENERATED
 from fastpaxos_live.check import run
 from fastpaxos_live.check.scopes import BEYOND, LASTING_EPOCH, PAPER, SCOPES, SNAPSHOT_MISTAKES, Scope
 from fastpaxos_live.cli import application as cli
+from fastpaxos_live.generate import GENERATED
 from fastpaxos_live.mutants import model_check as catching
 from fastpaxos_live.mutants.core_mutant import load_mutant
 from fastpaxos_live.mutants.spec_mutant import SpecMutant

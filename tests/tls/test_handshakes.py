@@ -15,7 +15,7 @@ from tests.tls.files import EXPIRED, config_with, directory_of
 from fastpaxos_live.client.login import Trust
 from fastpaxos_live.ops.setup.authority import Issued, for_client, for_replica, new_authority
 from fastpaxos_live.peers.handshake import Greeter, Terms
-from fastpaxos_live.server.links import Links
+from fastpaxos_live.server.peers.links import Links
 from fastpaxos_live.server.sockets import Listener
 from fastpaxos_live.server.tls import clients, native
 from fastpaxos_live.server.tls.certificates import Certificates, _meet

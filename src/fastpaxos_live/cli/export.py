@@ -20,7 +20,7 @@ from ..ops.files import ReadFile, file_name, read
 from ..ops.migrate.entries import Format, lines_of
 from ..ops.migrate.export import keys_of
 from ..ops.remote.query import answering
-from ..server.rdb_file import Unportable, _rdb_of_all
+from ..server.rdb.file import Unportable, _rdb_of_all
 from ..text import STANDARD, InputError, escape
 from .output.privacy import make_output_private
 from .places import Part, Until, as_backup

@@ -11,7 +11,7 @@ import typer
 from rich.table import Table
 from rich.text import Text
 
-from .. import _busy
+from .. import busy_machine
 from ..host.tolerance import NOTE
 from ..ops import feedback
 from ..ops.errors import CommandFailed
@@ -75,7 +75,7 @@ def profile(
     """
     _check_outputs(out, flame, follower)
     earlier = read_earlier(against) if against else None
-    busy = _busy.remark(_busy.share()) if start else ""
+    busy = busy_machine.remark(busy_machine.share()) if start else ""
     try:
         with _progress() as say:
             say("starting a cell" if start else "asking the cell")

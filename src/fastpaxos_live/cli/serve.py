@@ -17,10 +17,10 @@ from typing import Annotated, TypeVar
 
 import typer
 
-from .._select import CORES
 from ..config.cell import CellConfig, ConfigError
 from ..config.environment import CONFIG, NAME, load_settings, path_in, with_options
 from ..config.password import read_password
+from ..cores import CORES
 from ..disk.names import JOINED
 from ..ops.errors import CommandFailed
 from ..peers.seats import Membership

@@ -17,8 +17,8 @@ from typing import Any
 import redis
 from redis.exceptions import AuthenticationError, AuthorizationError, BusyLoadingError, NoPermissionError
 
-from .._keys import full_name
 from ..multiop import split
+from ..request_keys import full_name
 from ..spec import phrases
 from ..text import InputError, parse_address
 from ..watch import LOST, CursorLost

@@ -11,7 +11,7 @@ from typing import Any
 import redis
 import redis.asyncio
 
-from .._keys import full_name, text_of
+from ..request_keys import full_name, text_of
 from .password import Password
 from .routing import Args
 

@@ -9,8 +9,8 @@ import redis
 import redis.asyncio
 from redis.client import EMPTY_RESPONSE, NEVER_DECODE
 
-from .._keys import full_name
 from ..multiop import split
+from ..request_keys import full_name
 from ..spec import phrases
 from ..spec.limits import REQUEST_KEYS_MAX
 from ..spec.operations import PARTS_MAX

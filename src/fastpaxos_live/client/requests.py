@@ -9,8 +9,8 @@ from typing import Any, NamedTuple
 import redis
 from redis.exceptions import ClusterDownError, MovedError, NoPermissionError, OutOfMemoryError, TryAgainError
 
-from .. import _keys
-from .._keys import READ_OPTIONS, full_name
+from .. import request_keys
+from ..request_keys import READ_OPTIONS, full_name
 from ..spec import phrases
 from ..spec.commands import COMMANDS
 from .routing import Args
@@ -74,7 +74,7 @@ def is_write(name: str | bytes) -> bool:
 
 def is_read(words: Sequence[Any]) -> bool:
     """Return whether this command only reads data, and is no script."""
-    command = COMMANDS.get(_keys.text_of(words[0]).lower())
+    command = COMMANDS.get(request_keys.text_of(words[0]).lower())
     return command is not None and "readonly" in command.flags.split() and command.name not in READING_SCRIPTS
 
 
@@ -82,7 +82,7 @@ def needs_time(words: Sequence[Any]) -> bool:
     """Return whether a request may take long, and a second copy would not just get the reply to the first."""
     name = full_name(words)
     if name == "fpl.multiop":
-        return len(words) > LONG_WORDS or not any(is_write(full_name(part)) for part in _keys.parts(words))
+        return len(words) > LONG_WORDS or not any(is_write(full_name(part)) for part in request_keys.parts(words))
     return name in SENT_ONCE
 
 
@@ -116,7 +116,7 @@ def wait_of(words: list[Any]) -> Wait | None:
     at, per_second, streams = TIMEOUTS.get(name, 0), 1, 0
     with suppress(IndexError, ValueError):
         if name in ("xread", "xreadgroup"):
-            options = _keys.read_options(words)
+            options = request_keys.read_options(words)
             keys_at = options.pop(b"STREAMS")
             if not options.keys() <= READ_OPTIONS.keys():
                 return None

@@ -18,8 +18,8 @@ from redis.crc import REDIS_CLUSTER_HASH_SLOTS as SLOTS
 from redis.crc import key_slot
 from redis.exceptions import ClusterDownError, MovedError, NoPermissionError
 
-from .._keys import first_key, full_name, parts, text_of
 from ..multiop import split
+from ..request_keys import first_key, full_name, parts, text_of
 from ..text import InputError, parse_address
 from ..watch import CursorLost
 

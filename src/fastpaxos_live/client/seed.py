@@ -11,8 +11,8 @@ import redis
 from redis.connection import Encoder
 from redis.exceptions import ClusterDownError, NoPermissionError
 
-from .._keys import full_name
 from ..multiop import split
+from ..request_keys import full_name
 from ..text import InputError, parse_address
 from . import routing
 from .attempts import WAIT_S_MAX, Attempt

@@ -39,7 +39,7 @@ class TooLarge(Exception):
 
 
 def type_of(kind: int, is_valkey: bool) -> str | None:
-    """Return the type of the collections with this encoding, or None if `Reader.items` does not read it."""
+    """Return the type of the collections with this encoding, or None if `ValueReader.items` does not read it."""
     return None if is_valkey and kind > _SHARED_MAX else _TYPES.get(kind)
 
 
@@ -48,7 +48,7 @@ def has_expiring_fields(kind: int, is_valkey: bool) -> bool:
     return 22 <= kind <= (22 if is_valkey else 25)
 
 
-class Reader(ABC):
+class ValueReader(ABC):
     """Reads values from the bytes that `take` gives. Each method raises Malformed.
 
     No count is trusted: each step of a loop takes bytes. Duplicates are not noticed here.
@@ -222,14 +222,14 @@ class Reader(ABC):
         self._id()  # two counters
 
 
-class Payload(Reader):
+class Payload(ValueReader):
     """A reader of bytes in memory."""
 
     def __init__(self, data: bytes, room: int) -> None:
         self._data, self._at, self.room = data, 0, room
 
     def take(self, size: int) -> bytes:
-        """See `Reader`."""
+        """See `ValueReader`."""
         self._at += size
         if self._at > len(self._data):
             raise Malformed("the payload is cut short")

@@ -15,7 +15,7 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from .._api import Config
+from ..interfaces import Config
 from ..peers.handshake import Terms, handshake_key, table_hash_seed
 from ..peers.seats import Seat
 from ..peers.secret import Secret

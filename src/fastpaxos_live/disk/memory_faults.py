@@ -25,7 +25,7 @@ _OTHER = "the value or the version of {entry} is not as it was written"  # more 
 
 
 class Fault(NamedTuple):
-    """What `_api.Replica.fault` returns."""
+    """What `interfaces.Replica.fault` returns."""
 
     what: int  # FAULT_VALUE and so on
     database: int

@@ -16,7 +16,7 @@ from contextlib import suppress
 from itertools import count
 from typing import Generic, NamedTuple, Protocol, TypeVar
 
-from .._api import Config, LogMember
+from ..interfaces import Config, LogMember
 from ..spec.formats import HEADER_BYTES
 from ..spec.limits import REPLICAS_MAX
 from .compaction import Beginning

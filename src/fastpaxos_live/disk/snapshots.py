@@ -70,7 +70,7 @@ class BadSnapshot(Exception):
 
 
 class Handle(NamedTuple):
-    """The state that a snapshot shows: what `_api.Replica.begin_snapshot` returns, and `members`."""
+    """The state that a snapshot shows: what `interfaces.Replica.begin_snapshot` returns, and `members`."""
 
     instance: int  # the last one applied
     history: int  # the log hash up to there
@@ -218,7 +218,7 @@ class SnapshotWriter:
             self._unsynced, self.syncs = 0, self.syncs + 1
 
     def add(self, section: int, database: int, count: int, payload: bytes) -> None:
-        """Write the next chunk, as `_api.Replica.step_snapshot` returns it."""
+        """Write the next chunk, as `interfaces.Replica.step_snapshot` returns it."""
         head = _CHUNK.pack(0, len(payload), section, _VERSIONS[section], database, self._number, count)
         checksum = _checksum(head, payload, self._cell_id)
         if len(payload) > _SHORT_BYTES:

@@ -5,8 +5,8 @@ from functools import partial
 from types import SimpleNamespace
 from typing import Any
 
-from .._api import LogMember
 from ..disk.progress import Moment
+from ..interfaces import LogMember
 from .submissions import Submissions
 
 

@@ -18,8 +18,6 @@ from typing import Any, BinaryIO, cast
 import structlog
 from structlog.stdlib import LoggerFactory
 
-from .._api import Config, Replica
-from .._select import CORES, load_core
 from ..config.cell import (
     CellConfig,
     Lease,
@@ -32,6 +30,7 @@ from ..config.cell import (
 )
 from ..config.fsync import parse_fsync
 from ..config.settings import NAME
+from ..cores import CORES, load_core
 from ..disk.datadir import DataDirError, Identity
 from ..disk.files import Directory
 from ..disk.progress import Moment, Progress, embedded_name, read_moment
@@ -42,14 +41,15 @@ from ..host.host import Host
 from ..host.limits import HostLimits
 from ..host.member_changes import Refused, Request
 from ..host.roster import Roster, recall
+from ..interfaces import Config, Replica
 from ..peers.handshake import SECRET_BYTES, handshake_key
 from ..peers.seats import Membership, Seat
 from ..server.edge.interface import Hooks
 from ..server.edge.plain import Edge
 from ..server.files import ReadOnlyDirectory, warn_of_copy_on_write
-from ..server.links import Links
 from ..server.members import at_start
-from ..server.roll_call import call_roll, level_to_raise
+from ..server.peers.links import Links
+from ..server.peers.roll_call import call_roll, level_to_raise
 from ..server.runtime import AsyncioRuntime
 from ..server.sockets import local_endpoints
 from ..spec.limits import GROUP_ALIGN, REPLICAS_MAX

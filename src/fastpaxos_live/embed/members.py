@@ -10,13 +10,13 @@ from typing import cast
 
 import structlog
 
-from .._api import LogMember
 from ..host.context import Context
 from ..host.member_changes import NotYet, Refused, Request, change
 from ..host.runtime import Event
+from ..interfaces import LogMember
 from ..peers.handshake import Refused as NoPeer
 from ..peers.seats import Membership
-from ..server.joining import hello_of
+from ..server.peers.joining import hello_of
 from ..text import Address
 from .submissions import about_members
 

@@ -14,9 +14,9 @@ from collections.abc import Callable
 from struct import Struct
 from typing import NamedTuple
 
-from .._api import LogMember
 from ..codec.frames import value_encode, value_header
 from ..disk.progress import Moment, Progress
+from ..interfaces import LogMember
 from ..spec.formats import EPOCH, NOOP, OPERATIONS, VALUE_BYTES
 from ..spec.limits import VALUE_BYTES_MAX
 

@@ -3,8 +3,8 @@
 import re
 from collections.abc import Sequence
 
-from .._api import ChangesQuery
 from ..codec.integer import parse_integer
+from ..interfaces import ChangesQuery
 from ..spec.errors import ERR_INTEGER, ERR_PATTERN, ERR_SYNTAX
 from ..spec.limits import CHANGES_COUNT, PATTERN_BYTES_MAX
 

@@ -5,9 +5,9 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Any, TypeVar
 
-from .._api import ReplicaDriver
 from ..disk.datadir import DataDir
 from ..disk.storage import Storage
+from ..interfaces import ReplicaDriver
 from .exits import Fatal
 from .limits import HostLimits
 from .roster import Roster

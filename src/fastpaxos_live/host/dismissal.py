@@ -11,7 +11,7 @@ lost mastership, ends a connection once: a client that comes back has no choice.
 from collections.abc import Mapping
 from math import inf
 
-from .._api import Status
+from ..interfaces import Status
 from .context import Context
 from .facts import Facts
 from .sickness import lossy_peers, slowness

@@ -11,9 +11,9 @@ from functools import lru_cache
 
 from msgspec.structs import replace
 
-from .._api import Status
 from ..codec.frames import members_decode
 from ..disk.transfer import Part
+from ..interfaces import Status
 from ..peers.notes import Notes
 from ..spec.formats import FACTS, VOTER
 from ..spec.limits import OUTAGE_BYTES_MAX

@@ -15,13 +15,13 @@ from contextlib import suppress
 from functools import partial
 from typing import Any, Protocol, cast
 
-from .._api import Config, ReplicaDriver
 from ..disk.datadir import Identity, open_data_dir
 from ..disk.files import Directory, LostState
 from ..disk.groups import Progress
 from ..disk.log_mark import LogMark, begin_mark, read_mark
 from ..disk.startup import SMALLER, Load, R, Started, start_up
 from ..disk.transfer import Part
+from ..interfaces import Config, ReplicaDriver
 from ..peers.handshake import COUNTER_SHIFT, Greeter, Terms
 from ..peers.lineage import new_founding
 from ..peers.seats import Membership, Seat

@@ -9,7 +9,7 @@ from collections import deque
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from .._api import Status
+from ..interfaces import Status
 from ..spec.formats import FACTS
 from ..spec.limits import SNAPSHOT_PART_BYTES
 from .context import Context

@@ -10,8 +10,8 @@ A request states a goal, so it may be repeated after a lost reply.
 from collections.abc import Collection, Mapping, Sequence
 from typing import NamedTuple
 
-from .._api import PeerState
 from ..codec.frames import Member, members_decode, members_encode
+from ..interfaces import PeerState
 from ..peers.seats import seat_of
 from ..spec.formats import CHANGE_ABSENT, LEARNER, REMOVED, VOTER
 from ..spec.levels import LEVEL_MEMBERS

@@ -1,7 +1,7 @@
 """What a replica tells peers of another lineage: how its generation began, and when it has last taken a write."""
 
-from .._api import ReplicaDriver
 from ..disk.datadir import Meta
+from ..interfaces import ReplicaDriver
 from ..peers.lineage import RANDOM_BITS, is_recovered, restored_disk_id
 
 

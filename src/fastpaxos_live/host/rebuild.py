@@ -73,7 +73,7 @@ async def watch_rebuild(context: Context) -> None:
         if await context.stopping.wait(context.limits.vote_check_s):
             return
         if (me := context.roster.me) is not None and not me.is_voter:
-            was_learner = True  # that may last; `server/joining.py` shows its progress
+            was_learner = True  # that may last; `server/peers/joining.py` shows its progress
         elif context.now() - logged_at >= context.limits.progress_s:
             logged_at = context.now()
             context.log.info("rebuilding from the peers", instance=context.replica.highest())

@@ -17,11 +17,11 @@ from collections.abc import Callable, Iterable
 from contextlib import suppress
 from typing import NamedTuple, Protocol
 
-from .._api import PeerState, Progress
 from ..codec.frames import members_decode, members_managed
 from ..disk.datadir import DataDir, DataDirError, read_fields, read_meta
 from ..disk.files import Directory, LostState
 from ..disk.names import MEMBERS
+from ..interfaces import PeerState, Progress
 from ..peers.handshake import Hello
 from ..peers.lineage import (
     LOST,
@@ -46,7 +46,7 @@ _OF_RESTORES = Dispute.RESTORED, Dispute.NOT_RESTORED, Dispute.OTHER_BACKUP
 
 
 class Follows(Protocol):
-    """The part of `_api.LogInterface` that this module needs."""
+    """The part of `interfaces.LogInterface` that this module needs."""
 
     def members(self) -> bytes: ...
     def members_instance(self) -> int: ...

@@ -14,7 +14,7 @@ class Saving:
     instance: int = 0  # the last instance in the newest snapshot, 0: there is no snapshot
     taken: int = 0  # since the start
     begun: int = 0  # since the start, with those that failed and the one under way
-    covers: int = 0  # changes of the data before the last one, as `_api.Counts` counts them
+    covers: int = 0  # changes of the data before the last one, as `interfaces.Counts` counts them
     failed: bool = False  # whether the last one did
     error: str = ""  # why it did, in one line
     seconds: int = -1  # that the last one took; -1: there was none

@@ -11,10 +11,10 @@ from dataclasses import dataclass
 from math import inf
 from typing import TypeVar
 
-from .._api import Status
 from ..disk.names import snapshot_name, snapshots
 from ..disk.scrub import Damaged, Lost
 from ..disk.snapshots import KEPT, BadSnapshot, Handle, SnapshotWriter, read_handle
+from ..interfaces import Status
 from ..spec.formats import SNAPSHOT_GIVEN_UP, SNAPSHOT_MORE, SNAPSHOT_TURN
 from .context import Context
 from .exits import reason_of

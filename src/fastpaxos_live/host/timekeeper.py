@@ -11,7 +11,7 @@ relies on the lagging clock, or the master changes, the lag becomes an offset: a
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from .._api import Status
+from ..interfaces import Status
 from ..spec.limits import CLOCK_NEAR_MS, FAR_MS
 from .context import Context
 from .facts import Facts

@@ -3,10 +3,10 @@
 from contextlib import suppress
 from functools import partial
 
-from .._api import ReplicaDriver
 from ..disk import undo
 from ..disk.files import OBSOLETE
 from ..disk.names import undo_name
+from ..interfaces import ReplicaDriver
 from .context import Context
 from .headroom import SPARE_FILES
 from .removals import retire

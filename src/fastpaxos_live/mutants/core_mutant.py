@@ -13,7 +13,7 @@ from pathlib import Path
 from types import CodeType, FunctionType, ModuleType
 
 from .. import reference
-from .._select import load_core
+from ..cores import load_core
 from ..smc.emit_python import emit_python
 from ..smc.emit_steps import emit_steps
 from ..spec import CONNECTION, MOVE, compiled_with

@@ -30,7 +30,7 @@ def check_level(info: Info) -> None:
         )
 
 
-class Reader(NamedTuple):
+class Program(NamedTuple):
     """A program that may be too old."""
 
     host: str
@@ -63,21 +63,21 @@ class Reader(NamedTuple):
         }  # fmt: skip
 
 
-def _listed(info: Info) -> list[Reader]:
+def _listed(info: Info) -> list[Program]:
     rows = (info[f"reader{number}"] for number in range(1, info.get("readers", 0) + 1) if f"reader{number}" in info)
     return [
-        Reader(row["host"], unquote(row["user"]), row["path"], row["version"], int(row["level"]), int(row["idle"]))
+        Program(row["host"], unquote(row["user"]), row["path"], row["version"], int(row["level"]), int(row["idle"]))
         for row in rows
     ]  # fmt: skip
 
 
-def too_old(infos: Sequence[Info | None], level: int) -> list[Reader]:
+def too_old(infos: Sequence[Info | None], level: int) -> list[Program]:
     """Return the recent readers of these replicas that may not read that level, each once."""
     listed = sorted((reader for info in infos if info for reader in _listed(info)), key=lambda one: -one.age_s)
     latest = {(one.host, one.user, one.path, one.version): one for one in listed}.values()
     new = [one for one in latest if one.level >= level]
 
-    def is_replaced(old: Reader) -> bool:
+    def is_replaced(old: Program) -> bool:
         return old.age_s >= QUIET_S and any(one.path == old.path and one.age_s < old.age_s for one in new)
 
     return [one._replace(is_replaced=is_replaced(one)) for one in latest if one not in new]

@@ -14,7 +14,7 @@ from ..text import parse_address
 from .errors import CommandFailed
 from .health.survey import surveyed
 from .health.verdict import Report, Waiting
-from .readers import QUIET_S, Reader, blind_spots, too_old
+from .readers import QUIET_S, Program, blind_spots, too_old
 from .remote.query import Asker, Survey, trouble_text
 
 Row = dict[str, Any]
@@ -30,7 +30,7 @@ class Heeded(Enum):
     RECENT = auto()  # also the quiet ones, until a new one of their kind has read
 
 
-def progress_of(cell: Report, readers: Sequence[Reader] = ()) -> dict[str, Any]:
+def progress_of(cell: Report, readers: Sequence[Program] = ()) -> dict[str, Any]:
     """Return the JSON of `upgrade`, from that of `status` and from `old_readers`."""
     return {
         "cell": cell["cell"],
@@ -45,12 +45,12 @@ def progress_of(cell: Report, readers: Sequence[Reader] = ()) -> dict[str, Any]:
     }
 
 
-def old_readers(survey: Survey, cell: Report) -> list[Reader]:
+def old_readers(survey: Survey, cell: Report) -> list[Program]:
     """Return the recent readers that may be too old for the end of the upgrade, as of that report."""
     return too_old(survey.infos, target_of(cell))
 
 
-def _warnings(cell: Report, readers: Sequence[Reader]) -> list[str]:
+def _warnings(cell: Report, readers: Sequence[Program]) -> list[str]:
     # What the end of the upgrade will break, and afterwards what it has broken.
     target = target_of(cell)
     if all(row["level"] == target for row in answering(cell)):
@@ -89,7 +89,7 @@ def release_of(version: str) -> list[int]:
     return [int(number) for number in re.findall("[0-9]{1,9}", version)[:3]]
 
 
-def next_step(cell: Report, readers: Sequence[Reader] = ()) -> tuple[str, str | None, str]:
+def next_step(cell: Report, readers: Sequence[Program] = ()) -> tuple[str, str | None, str]:
     """Return the action, the replica that it concerns, and a line for the operator."""
     up, target = answering(cell), target_of(cell)
     newest = max([__version__, *(row["version"] for row in up)], key=release_of)

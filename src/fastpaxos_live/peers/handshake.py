@@ -30,8 +30,8 @@ from hmac import compare_digest, digest
 from struct import Struct
 from typing import NamedTuple, Protocol
 
-from .._api import Levels
 from ..codec.frames import BadFrame, frame_decode, frame_encode
+from ..interfaces import Levels
 from ..spec.formats import (
     CHALLENGE,
     FIRST_FOUNDING,

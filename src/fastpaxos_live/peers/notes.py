@@ -14,7 +14,7 @@ They also exchange the lineage of their logs (`lineage.py`); notes count only wi
 from collections.abc import Callable, Sequence
 from typing import NamedTuple, Protocol
 
-from .._api import Levels
+from ..interfaces import Levels
 from ..spec.formats import FIRST_GENERATION
 from .lineage import LOST, REFUSED, Dispute, Lineage, dispute, is_restored
 
@@ -53,7 +53,7 @@ class Past(NamedTuple):
 
 
 class Knows(Protocol):
-    """The part of `_api.LogInterface` that this module needs."""
+    """The part of `interfaces.LogInterface` that this module needs."""
 
     def highest(self) -> int: ...
     def incarnation(self) -> int: ...

@@ -2,9 +2,9 @@
 
 import structlog
 
-from .._api import ReplicaDriver, Status
+from ..interfaces import ReplicaDriver, Status
 from ..service.readiness import Readiness
-from .joining import LearnerLog
+from .peers.joining import LearnerLog
 
 log = structlog.get_logger()
 

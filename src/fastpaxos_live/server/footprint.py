@@ -13,9 +13,9 @@ from collections import deque
 from collections.abc import Callable, Iterator
 from typing import NamedTuple
 
-from .._api import ReplicaDriver
 from ..config.memory import PROCESS_BYTES, held_in, memory_bytes, smallest_group
 from ..host.health import Health
+from ..interfaces import ReplicaDriver
 from .memory import drop_pages
 
 POLL_S = 0.25

@@ -21,7 +21,7 @@ from typing import Any
 
 import structlog
 
-from .._api import COMPLAINTS, ReplicaDriver
+from ..interfaces import COMPLAINTS, ReplicaDriver
 from ..service.rate_limit import LogLimit
 from .events import keep_event
 from .json_lines import JsonLines, json_line, stderr_as_json, timestamp

@@ -18,14 +18,13 @@ import structlog
 import uvloop
 from msgspec import structs
 
-from .._api import Config, Replica
-from .._select import load_core
 from ..config.cell import CellConfig, ReplicaConfig, cell_terms, replica_config
 from ..config.environment import misspelled_variables
 from ..config.logged import MAXMEMORY, evicts
 from ..config.memory import memory_bytes
 from ..config.password import with_password
 from ..config.secret import cell_secret
+from ..cores import load_core
 from ..disk.compaction import Retention
 from ..disk.datadir import Identity, LevelTooHigh, NoSpaceToStart
 from ..disk.files import EXHAUSTED, TRANSIENT, LostState
@@ -37,6 +36,7 @@ from ..host.drain import Drain
 from ..host.exits import AGAIN, STAY_DOWN, Fatal, LevelUnsupported, LogDiverged, Moved, Removed, _NoSpaceToBegin
 from ..host.host import Host
 from ..host.limits import HostLimits
+from ..interfaces import Config, Replica
 from ..peers.handshake import handshake_key
 from ..peers.seats import Membership, Seat
 from ..peers.tokens import TOKEN_BYTES
@@ -44,34 +44,35 @@ from ..service.commands.introspection import fill_caches
 from ..service.service import Service
 from ..spec.limits import REPLAY_WORK_MAX, REPLICAS_MAX, REQUEST_SLACK, VALUE_BYTES_DEFAULT
 from ..text import escape
-from . import losses
 from .admin.http import Admin
 from .admin.starting import answering_probes
-from .blockages import Blockages
 from .cells import Lines
 from .changes import Changes
 from .disk_use import DiskGauge
-from .dumps import Converter
 from .edge.interface import Hooks, load_edge
 from .files import OsDirectory, warn_of_copy_on_write
 from .footprint import Footprint
 from .json_lines import stderr_as_json
 from .linger import REFUSAL_S, close_gently
-from .links import Links
 from .listening import _when_routed
 from .logging import DisconnectLog, RowLog, configure_logging, drain_stderr, queue_stderr
 from .loopback import Loopback
 from .members import Listening, _prepare_start, at_start, log_differences
 from .memory import choose_pages, give_back, request_bytes, restore_pages, settle
 from .monitors import FullMemory, SlowDisk
+from .peers import losses
+from .peers.blockages import Blockages
+from .peers.links import Links
+from .peers.roll_call import call_roll, level_to_raise
+from .peers.silence import Prober
+from .peers.watcher import Watcher, reap_earlier
 from .processors import ThreadUse
+from .rdb.converter import Converter
 from .restart import STOPS, Restart
-from .roll_call import call_roll, level_to_raise
 from .runtime import AsyncioRuntime
 from .scripts import interpreter_options
 from .shortage import shortage_of, try_files
 from .signals import Stopped, StopRequest, on_hangup, survive_signals
-from .silence import Prober
 from .site import site_of
 from .sockets import KEEPALIVE_S, Binding, Listener, address_text, keep_alive
 from .system import OsSystem
@@ -80,7 +81,6 @@ from .tls.certificates import DAY_S, Certificates, certificates_of
 from .tls.clients import ClientHandshakes
 from .tls.session import Session
 from .unix_socket import UnixSocket
-from .watcher import Watcher, reap_earlier
 
 log = structlog.get_logger()
 

@@ -6,10 +6,10 @@ from contextlib import closing, suppress
 
 import structlog
 
-from .._select import load_core
 from ..config.cell import CellConfig, ReplicaConfig
 from ..config.members import with_seats
 from ..config.settings import ROLES
+from ..cores import load_core
 from ..disk.datadir import DataDirError, lock
 from ..host.relocation import relocate
 from ..host.roster import _newest, _was_added_again, recall
@@ -17,8 +17,8 @@ from ..peers.handshake import Hello, Refused
 from ..peers.seats import Membership, Seat
 from ..text import InputError, parse_address
 from .files import OsDirectory, kernel_boot_id
-from .joining import hello_of
 from .listening import binding
+from .peers.joining import hello_of
 from .sockets import address_text, is_in_use
 from .tls.certificates import certificates_of
 

@@ -5,9 +5,9 @@ from collections.abc import Callable
 
 import structlog
 
-from .._api import ReplicaDriver
 from ..config.memory import PROCESS_BYTES, memory_bytes
 from ..host.tolerance import LEASE_SYNCS
+from ..interfaces import ReplicaDriver
 
 CHECK_S = 1.0  # between two checks of the memory
 CALM_S = 60.0  # without a refused write, until the memory counts as free again

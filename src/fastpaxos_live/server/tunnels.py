@@ -8,7 +8,7 @@ from contextlib import suppress
 
 from ..service.system import DumpSink
 from ..text import parse_address
-from .dumps import PART_BYTES, NotSent, pass_on
+from .rdb.converter import PART_BYTES, NotSent, pass_on
 
 CONNECT_S = 5.0
 

@@ -1,7 +1,7 @@
 """Logs who asks for something that can destroy, reveal or stop all data."""
 
-from .._api import ReplicaDriver
 from ..host.runtime import Runtime
+from ..interfaces import ReplicaDriver
 from .arguments import Args, text
 from .cell import Cell
 from .clients import Client, Clients

@@ -1,7 +1,7 @@
 """The cell as one replica knows it: its members and level, and whether that knowledge is current."""
 
-from .._api import ReplicaDriver
 from ..config.cell import CellConfig
+from ..interfaces import ReplicaDriver
 from ..spec.errors import ERR_LEVEL
 from ..spec.levels import LEVEL_MIN
 from .readiness import Readiness

@@ -3,7 +3,7 @@
 from contextlib import suppress
 from functools import partial
 
-from .._api import ReplicaDriver
+from ..interfaces import ReplicaDriver
 from ..spec.types.blocking import UNBLOCK_ERROR, UNBLOCK_TIMEOUT
 from .cell import Cell
 from .clients import ID_STEP, Clients

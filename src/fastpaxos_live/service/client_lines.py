@@ -3,9 +3,9 @@
 import re
 from collections.abc import Container, Iterable, Iterator
 
-from .._api import ReplicaDriver
 from ..host.pushes.hub import Hub
 from ..host.runtime import Runtime
+from ..interfaces import ReplicaDriver
 from .clients import Client
 from .tools.tools import Tools
 

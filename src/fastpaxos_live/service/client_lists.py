@@ -10,8 +10,8 @@ from contextlib import suppress
 from functools import partial
 from math import inf
 
-from .._api import ReplicaDriver
 from ..host.runtime import Runtime, Task, join
+from ..interfaces import ReplicaDriver
 from .arguments import text
 from .client_lines import fields_of
 from .clients import Client

@@ -3,9 +3,9 @@
 from contextlib import suppress
 from dataclasses import dataclass
 
-from .._api import ReplicaDriver
 from ..host.pushes.hub import Hub
 from ..host.runtime import Runtime, Task
+from ..interfaces import ReplicaDriver
 from ..spec.limits import SCRIPTED
 from ..spec.rights import LOGIN_ANONYMOUS
 

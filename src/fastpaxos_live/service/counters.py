@@ -3,7 +3,7 @@
 from collections import Counter
 from dataclasses import dataclass, field
 
-from .._api import Counts as CoreCounts
+from ..interfaces import Counts as CoreCounts
 from .refusals import Refusals
 
 

@@ -8,8 +8,8 @@ from collections.abc import Callable, Iterable
 from functools import partial
 from types import CoroutineType
 
-from .._api import TAPPED, ReplicaDriver
 from ..host.runtime import Runtime, Task
+from ..interfaces import TAPPED, ReplicaDriver
 from ..spec.commands import COMMANDS, Command
 from ..spec.errors import ERR_SCRIPT_ARITY, ERR_SCRIPT_BARRED, ERR_SCRIPT_DENIED, ERR_SCRIPT_UNKNOWN
 from ..spec.limits import SCRIPTED

@@ -2,10 +2,10 @@
 
 from collections.abc import Callable
 
-from .._api import ReplicaDriver
 from ..config.logged import EVENTS, MAXMEMORY
 from ..host.pushes.hub import Hub
 from ..host.pushes.outlets import OTHER_LIMIT, BufferLimit
+from ..interfaces import ReplicaDriver
 from .settings import BUFFERS, Settings
 
 CLIENTS_BYTES_MIN = 128 << 10  # as in Redis, a lower `maxmemory-clients` counts as this

@@ -3,9 +3,9 @@
 from collections.abc import Callable
 from typing import NamedTuple
 
-from .._api import ReplicaDriver
 from ..disk.transfer import Part
 from ..host.runtime import Runtime
+from ..interfaces import ReplicaDriver
 from ..spec.formats import CLIENT_CONTROL
 from .waiting import Future
 

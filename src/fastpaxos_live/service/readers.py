@@ -19,7 +19,7 @@ class Who(NamedTuple):
     version: str  # "": it states neither that nor its level, as `curl` does
 
 
-class Reader(NamedTuple):
+class LastRead(NamedTuple):
     """What a reader has done."""
 
     level: int  # the highest that it can read. If it states none: the cell's, at its last request
@@ -31,9 +31,9 @@ class Readers:
 
     def __init__(self, now: Callable[[], float], level: Callable[[], int]) -> None:
         self._now, self._level = now, level
-        self._readers: dict[Who, Reader] = {}  # the latest last
+        self._readers: dict[Who, LastRead] = {}  # the latest last
 
-    def recent(self) -> list[tuple[Who, Reader, int]]:
+    def recent(self) -> list[tuple[Who, LastRead, int]]:
         """Return each reader with the seconds since its last request."""
         ages = ((who, reader, self._now() - reader.seen_at) for who, reader in self._readers.items())
         return [(who, reader, int(age_s)) for who, reader, age_s in ages if age_s < RECENT_S]
@@ -43,6 +43,6 @@ class Readers:
         stated = _AGENT.fullmatch(agent)
         who = Who(address.rpartition(":")[0], user, path, stated[1] if stated else "")
         self._readers.pop(who, None)
-        self._readers[who] = Reader(int(stated[2]) if stated else self._level(), self._now())
+        self._readers[who] = LastRead(int(stated[2]) if stated else self._level(), self._now())
         if len(self._readers) > READERS_MAX:
             del self._readers[next(iter(self._readers))]

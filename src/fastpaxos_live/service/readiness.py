@@ -3,10 +3,10 @@
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 
-from .._api import ReplicaDriver, Status
 from ..config.cell import CellConfig
 from ..host.facts import Facts
 from ..host.tolerance import CRASH_WAIT, Assessment, plain
+from ..interfaces import ReplicaDriver, Status
 
 WAITS = "a new cell waits for"
 LOST = "files are lost"

@@ -6,12 +6,12 @@ lets them go (`host/dismissal.py`).
 
 from collections.abc import Callable
 
-from .._api import ReplicaDriver, Status
 from ..config.cell import ReplicaConfig
 from ..host.dismissal import usable_master
 from ..host.handover import ELECTION_COMMITS
 from ..host.pushes.hub import Hub
 from ..host.runtime import Runtime
+from ..interfaces import ReplicaDriver, Status
 from .cell import Cell
 from .request import Request
 

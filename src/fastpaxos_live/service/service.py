@@ -9,7 +9,6 @@ service.start()                           # then the driver calls `handle`, `pol
 from collections.abc import Callable
 from typing import NamedTuple
 
-from .._api import ReplicaDriver
 from ..config.cell import CellConfig
 from ..config.logged import POLICY
 from ..config.members import with_seats
@@ -23,6 +22,7 @@ from ..host.pushes.driver import Driver
 from ..host.pushes.hub import Hub
 from ..host.saving import Saving
 from ..host.settings import FSYNC_POLICY, settings_in
+from ..interfaces import ReplicaDriver
 from ..spec.eviction import POLICIES
 from . import limits
 from .arguments import Args

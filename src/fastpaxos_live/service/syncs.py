@@ -10,9 +10,9 @@ from contextlib import suppress
 from functools import partial
 from math import inf
 
-from .._api import ReplicaDriver, Status
 from ..host.runtime import Runtime, Task
 from ..host.settings import ALWAYS, NEVER
+from ..interfaces import ReplicaDriver, Status
 from .peers import ASK_SYNCED, ASK_SYNCED_COPIES, SYNCED, Answer, Peers, Unreachable
 from .readiness import Readiness
 from .wait import ANSWER_S, CopyCounter, kept_instance

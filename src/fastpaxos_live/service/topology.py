@@ -5,11 +5,11 @@ from functools import lru_cache
 from hashlib import sha1
 from typing import NamedTuple
 
-from .._api import Status
 from ..codec.slots import key_slot
 from ..config.cell import CellConfig, ReplicaConfig
 from ..host.cluster.slots import ALL_SLOTS, Slots, count, last_revision, owned, owners, slots_text
 from ..host.cluster.state import Cell, State
+from ..interfaces import Status
 from ..spec.errors import ERR_CROSSSLOT, ERR_SUSPENDED, ERR_UNSERVED
 from ..text import Address, parse_address
 from .arguments import Args, text

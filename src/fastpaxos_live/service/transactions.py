@@ -8,8 +8,8 @@ from contextlib import suppress
 
 import msgspec
 
-from .._api import DEFERRED, ReplicaDriver
 from ..host.runtime import sleep
+from ..interfaces import DEFERRED, ReplicaDriver
 from ..spec.commands import Command
 from ..spec.limits import LARGE_VALUE_BYTES_MAX, REQUEST_SLACK
 from ..spec.operations import PARTS_BYTES_MAX

@@ -11,8 +11,8 @@ from dataclasses import dataclass, field
 from functools import partial
 from struct import iter_unpack, pack
 
-from .._api import ReplicaDriver, Status
 from ..host.runtime import Event, Runtime, Task, sleep
+from ..interfaces import ReplicaDriver, Status
 from .peers import ASK_COPIES, COPIES, Answer, Peers, Unreachable
 from .readiness import Readiness
 

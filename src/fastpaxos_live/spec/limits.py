@@ -227,7 +227,7 @@ REMOVED_KEYS_EACH = 2  # more for each write: it adds at most one deadline, so e
 REMOVED_FIELDS = 512  # expired fields removed after each log entry, besides as many as it has given a deadline
 REMOVED_BYTES = 16 << 20  # bytes of these keys and their values, in one step
 
-# Operators' tools: see _api.ReplicaTools.
+# Operators' tools: see interfaces.ReplicaTools.
 WORK_TAP = 2 << 10  # for each request that the driver is shown
 WORK_TAP_BYTE = 4  # for each byte of such a request
 STOPWATCH_LONG = WORK_MAX // 2  # a profile always times an activity with this much work

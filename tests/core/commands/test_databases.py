@@ -10,12 +10,12 @@ from tests.core.store.probes import PROBES, SEED, T, apply, set_operation
 from tests.kit.hand import CELL_ID, config
 from tests.kit.solo import Solo
 
-from fastpaxos_live._api import Replica
-from fastpaxos_live._select import load_core
 from fastpaxos_live.codec.chunks import state_decode, state_encode
 from fastpaxos_live.codec.frames import value_encode
 from fastpaxos_live.codec.ops import op_encode, op_place
+from fastpaxos_live.cores import load_core
 from fastpaxos_live.disk.groups import learned_group, members_value
+from fastpaxos_live.interfaces import Replica
 from fastpaxos_live.spec.formats import EPOCH, FEATURES, OPERATIONS, SECTION_ENTRIES, SECTION_STATE, SNAPSHOT_MORE
 from fastpaxos_live.spec.limits import DATABASES_MAX, REMOVED_KEYS
 from fastpaxos_live.spec.operations import FLAG_NX, OP_MOVE, OP_SET

@@ -7,9 +7,9 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 from tests.kit.hand import CELL_ID, LEASE_US, WALL_MS, Cell, config
 
-from fastpaxos_live._select import load_core
 from fastpaxos_live.codec.frames import frame_encode, value_encode
 from fastpaxos_live.codec.ops import op_encode, op_multiop
+from fastpaxos_live.cores import load_core
 from fastpaxos_live.spec.formats import (
     ACCEPT,
     ACK,

@@ -7,8 +7,8 @@ log is damaged, says so.
 import pytest
 from tests.kit.hand import CELL_ID, Cell, config, frames_of
 
-from fastpaxos_live._select import load_core
 from fastpaxos_live.codec.frames import frame_encode
+from fastpaxos_live.cores import load_core
 from fastpaxos_live.spec.formats import FETCH, FETCHED, HEARTBEAT
 
 ME, MASTER = 2, 5

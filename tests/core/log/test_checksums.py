@@ -11,9 +11,9 @@ from tests.kit.hand import CELL_ID, CLIENT, LEASE_US, config
 from xxhash import xxh3_64_intdigest, xxh64_intdigest
 
 from fastpaxos_live import _core
-from fastpaxos_live._select import load_core
 from fastpaxos_live.codec.frames import frame_encode, value_encode, value_hash, value_header, value_level
 from fastpaxos_live.codec.ops import op_encode
+from fastpaxos_live.cores import load_core
 from fastpaxos_live.spec.formats import (
     ACCEPT,
     ENTRY,

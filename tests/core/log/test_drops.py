@@ -6,9 +6,9 @@ from typing import Any
 import pytest
 from tests.kit.hand import BEAT_US, CELL_ID, LEASE_US, WALL_MS, Cell, config
 
-from fastpaxos_live._api import LogInterface
-from fastpaxos_live._select import load_core
 from fastpaxos_live.codec.frames import frame_encode, value_encode
+from fastpaxos_live.cores import load_core
+from fastpaxos_live.interfaces import LogInterface
 from fastpaxos_live.spec.drops import DROPS
 from fastpaxos_live.spec.formats import (
     ACCEPT,

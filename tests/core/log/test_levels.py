@@ -3,8 +3,8 @@
 import pytest
 from tests.kit.hand import CELL_ID, LEASE_US, Cell, config, parts_of
 
-from fastpaxos_live._select import load_core
 from fastpaxos_live.codec.frames import Member, frame_encode, members_encode, value_header, value_level
+from fastpaxos_live.cores import load_core
 from fastpaxos_live.spec.formats import ACCEPT, HEARTBEAT_ACK, LEARN, OPERATIONS, STREAM_DATA, STREAM_UNMARKED
 from fastpaxos_live.spec.levels import LEVEL_MAX, LEVEL_MIN
 

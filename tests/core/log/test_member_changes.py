@@ -5,7 +5,6 @@ from collections.abc import Iterator
 import pytest
 from tests.kit.hand import BEAT_US, CELL_ID, CLIENT, LEASE_US, Cell, config
 
-from fastpaxos_live._select import load_core
 from fastpaxos_live.codec.frames import (
     Member,
     frame_encode,
@@ -14,6 +13,7 @@ from fastpaxos_live.codec.frames import (
     members_encode,
     members_managed,
 )
+from fastpaxos_live.cores import load_core
 from fastpaxos_live.spec import formats as F
 from fastpaxos_live.spec.formats import LEARNER, REMOVED, RETURNING, VOTER
 from fastpaxos_live.spec.limits import REPLICAS_MAX

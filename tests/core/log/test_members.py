@@ -3,7 +3,6 @@
 import pytest
 from tests.kit.hand import CELL_ID, LEASE_US, Cell, config
 
-from fastpaxos_live._select import load_core
 from fastpaxos_live.codec.frames import (
     _members_founding,
     frame_encode,
@@ -12,6 +11,7 @@ from fastpaxos_live.codec.frames import (
     members_decode,
     value_encode,
 )
+from fastpaxos_live.cores import load_core
 from fastpaxos_live.spec.formats import ACCEPT, LEARN, MEMBERS, MemberRecord, packing
 from fastpaxos_live.spec.limits import GROUP_ALIGN, MEMBER_TEXT_BYTES_MAX
 

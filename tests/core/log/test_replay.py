@@ -9,9 +9,9 @@ import pytest
 from tests.kit.hand import CELL_ID, WALL_MS, Cell, config
 from xxhash import xxh64_intdigest
 
-from fastpaxos_live._select import load_core
 from fastpaxos_live.codec.frames import frame_encode, value_encode
 from fastpaxos_live.codec.ops import op_encode
+from fastpaxos_live.cores import load_core
 from fastpaxos_live.disk.recovery import LogCorrupt, recover
 from fastpaxos_live.spec.formats import (
     ACCEPT,

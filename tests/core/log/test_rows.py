@@ -6,8 +6,8 @@ import logging
 import pytest
 from tests.kit.hand import LEASE_US, config
 
-from fastpaxos_live._api import Replica
-from fastpaxos_live._select import load_core
+from fastpaxos_live.cores import load_core
+from fastpaxos_live.interfaces import Replica
 from fastpaxos_live.server import logging as rows
 from fastpaxos_live.server.logging import RowLog
 from fastpaxos_live.spec.limits import TRANSITIONS_MAX

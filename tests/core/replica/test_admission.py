@@ -9,9 +9,9 @@ from tests.kit import CORES
 from tests.kit.allocator import in_use
 from tests.kit.hand import CLIENT, LEASE_US, Cell
 
-from fastpaxos_live._api import COMPLAINTS, CROWDED, HTTP, TLS, UNTAKEN
 from fastpaxos_live.codec.crc64 import crc64
 from fastpaxos_live.codec.frames import value_header
+from fastpaxos_live.interfaces import COMPLAINTS, CROWDED, HTTP, TLS, UNTAKEN
 from fastpaxos_live.reference.replica import admission
 from fastpaxos_live.server.memory import give_back
 from fastpaxos_live.spec import limits

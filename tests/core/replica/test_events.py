@@ -8,8 +8,8 @@ from tests.kit.feed import Watched
 from tests.kit.hand import WALL_MS
 from tests.redis_server.resp_requests import Sensible, wild
 
-from fastpaxos_live._api import Change
 from fastpaxos_live.codec.chunks import entries_of, records_of
+from fastpaxos_live.interfaces import Change
 from fastpaxos_live.spec import events
 from fastpaxos_live.spec.commands import COMMANDS
 from fastpaxos_live.spec.formats import SECTION_ENTRIES, SNAPSHOT_MORE

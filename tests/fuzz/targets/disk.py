@@ -10,12 +10,12 @@ from tests.fuzz.target import Mutate, Target, one_line
 from tests.kit.hand import CELL_ID, WALL_MS, Cell, config
 from xxhash import xxh64_hexdigest, xxh64_intdigest
 
-from fastpaxos_live import _core, _reference
-from fastpaxos_live._api import Replica
+from fastpaxos_live import _core, reference_core
 from fastpaxos_live.disk.datadir import Identity, open_data_dir
 from fastpaxos_live.disk.segments import SEGMENT_HEADER_BYTES
 from fastpaxos_live.disk.startup import REFUSALS, start_up
 from fastpaxos_live.disk.storage import NoSpace
+from fastpaxos_live.interfaces import Replica
 from fastpaxos_live.sim.cell.disk import Disk, SimFile
 
 ME = 1
@@ -58,7 +58,7 @@ class Groups(Target):
         return bytes(out)
 
     def check(self, data: bytes) -> None:
-        pair: list[Replica] = [core.Replica(config(ME)) for core in (_core, _reference)]
+        pair: list[Replica] = [core.Replica(config(ME)) for core in (_core, reference_core)]
         taken = [made.feed_log(data) for made in pair]
         assert taken[0] == taken[1] <= len(data) and taken[0] % 64 == 0
         for made in pair:
@@ -157,7 +157,7 @@ class Directories(Target):
         return seal_meta(changed) if name == "meta.json" and random.random() < 0.8 else changed
 
     def check(self, data: bytes) -> None:
-        first = [self._start(unpack(data), core) for core in (_core, _reference)]
+        first = [self._start(unpack(data), core) for core in (_core, reference_core)]
         assert first[0][:2] == first[1][:2]
         _, found, files = first[0]
         if found is None:

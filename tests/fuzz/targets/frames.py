@@ -7,7 +7,7 @@ from tests.fuzz import reseal
 from tests.fuzz.target import Mutate, Target
 from tests.kit.hand import CELL_ID, LEASE_US, WALL_MS, config
 
-from fastpaxos_live import _core, _reference
+from fastpaxos_live import _core, reference_core
 from fastpaxos_live.codec.frames import BadFrame, frame_decode, frame_encode, frame_length, value_encode
 from fastpaxos_live.codec.ops import op_encode, op_multiop
 from fastpaxos_live.reference.api import probe as reference_probe
@@ -183,7 +183,7 @@ class Peer(Target):
         return bytes(out)
 
     def check(self, data: bytes) -> None:
-        pair = [core.Replica(config(ME)) for core in (_core, _reference)]
+        pair = [core.Replica(config(ME)) for core in (_core, reference_core)]
         for made in pair:
             made.start(1_000_000, WALL_MS)
             for peer in (PEER, THIRD):

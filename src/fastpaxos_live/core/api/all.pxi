@@ -1,5 +1,5 @@
-# What drivers and tests use besides the class Replica; `_api.py` documents it. Only classes need the GIL.
-from . import _api
+# What drivers and tests use besides the class Replica; `interfaces/` documents it. Only classes need the GIL.
+from . import interfaces
 
 include "../../generated/drop_names.pxi"
 include "counts.pyx"

@@ -1,10 +1,10 @@
-# The parts of `_api._ReplicaCluster` that make Python objects.
+# The parts of `interfaces._ReplicaCluster` that make Python objects.
 
 cdef object cluster_state(ReplicaState *replica):
     cdef const Shared *shared = &replica.dbs.shared
     cdef const ClusterRecord *record = &shared.cluster.record
     cdef const Export *export = shared.cluster.export
-    return new_record(_api.ClusterState, (
+    return new_record(interfaces.ClusterState, (
         record.steps, record.phase, bool(record.is_suspended), u64_max(record.epoch, shared.epoch), db_stamp(shared),
         shared.time_ms, replica_master_ms(replica), export != NULL and not export.is_broken,
         export.queued_bytes if export != NULL else 0,

@@ -1,4 +1,4 @@
-# The driver's notes in a transaction; `_api.ReplicaDriver.answer` documents them.
+# The driver's notes in a transaction; `interfaces.ReplicaDriver.answer` documents them.
 
 cdef bytes deferred_note(const char *part):
     # Return the note, or None for any other part.

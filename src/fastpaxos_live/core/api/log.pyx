@@ -1,11 +1,11 @@
-# The driver's interface to a log, for both LogMember and Replica. See `_api.LogInterface`.
+# The driver's interface to a log, for both LogMember and Replica. See `interfaces.LogInterface`.
 
 cdef extern from *:
     const int PyBUF_SIMPLE
     int PyObject_GetBuffer(object owner, Py_buffer *view, int flags) except -1
     void PyBuffer_Release(Py_buffer *view)
 
-# new_record(kind, fields) makes a named tuple of `_api` without running Python code.
+# new_record(kind, fields) makes a named tuple of `interfaces` without running Python code.
 cdef object new_record = tuple.__new__
 
 
@@ -66,7 +66,7 @@ cdef list parts_take(Buf *b, kind):
 
 
 cdef class LogInterface:
-    """The compiled implementation of `_api.LogInterface`."""
+    """The compiled implementation of `interfaces.LogInterface`."""
     cdef Log *log   # set by the subclass
 
     cdef int check(self, uint32_t peer, uint32_t channel) except -1:
@@ -146,7 +146,7 @@ cdef class LogInterface:
         parts = []
         for peer, frame in parts_take(log_parts(self.log), tuple):
             memcpy(&h, <const char *>frame, HEADER_BYTES)
-            parts.append(_api.SnapshotFrame(peer, h.type, h.instance, h.extra, h.sent, frame[HEADER_BYTES:]))
+            parts.append(interfaces.SnapshotFrame(peer, h.type, h.instance, h.extra, h.sent, frame[HEADER_BYTES:]))
         return parts
 
     def send_part(self, uint32_t peer, int type, uint64_t instance, uint64_t offset, uint64_t size, bytes part) -> bool:
@@ -181,7 +181,7 @@ cdef class LogInterface:
 
     def peer_states(self) -> list:
         cdef uint32_t id
-        return [_api.PeerState(**<object>log_peer_state(self.log, id)) for id in range(REPLICAS_MAX + 1)]
+        return [interfaces.PeerState(**<object>log_peer_state(self.log, id)) for id in range(REPLICAS_MAX + 1)]
 
     def beyond(self) -> int:
         return log_unconfigured_members(self.log)
@@ -201,16 +201,16 @@ cdef class LogInterface:
     def stored(self) -> list:
         cdef uint32_t peer
         cdef uint64_t instance, disk
-        stored = [_api.PeerDisk(0, 0)]
+        stored = [interfaces.PeerDisk(0, 0)]
         for peer in range(1, log_replicas(self.log) + 1):
             instance = log_stored(self.log, peer, &disk)
-            stored.append(_api.PeerDisk(disk, instance))
+            stored.append(interfaces.PeerDisk(disk, instance))
         return stored
 
     def log_divergence(self):
         cdef uint64_t instance
         cdef uint32_t master = log_diverged(self.log, &instance)
-        return new_record(_api.Divergence, (master, instance))
+        return new_record(interfaces.Divergence, (master, instance))
 
     def is_taken(self, uint32_t peer, uint64_t disk_id) -> bool:
         self.check(peer, 0)
@@ -254,7 +254,7 @@ cdef class LogInterface:
         for peer in range(1, log_replicas(self.log) + 1):
             for channel in range(2):
                 if log_output(self.log, peer, channel, &data):
-                    found.append(new_record(_api.Channel, (peer, channel)))
+                    found.append(new_record(interfaces.Channel, (peer, channel)))
         return found
 
     def drain_peer(self, uint32_t peer, uint32_t channel) -> bytes:
@@ -275,14 +275,14 @@ cdef class LogInterface:
         cdef const char *data
         cdef bint sync
         cdef size_t size = log_drain(self.log, &position, &data, &sync)
-        return new_record(_api.DiskWrite, (position, data[:size], bool(sync))) if size else None
+        return new_record(interfaces.DiskWrite, (position, data[:size], bool(sync))) if size else None
 
     def drain_reads(self) -> list:
         cdef uint64_t position
         cdef uint32_t length
         reads = []
         while log_read_next(self.log, &position, &length):
-            reads.append(_api.DiskRead(position, length))
+            reads.append(interfaces.DiskRead(position, length))
         return reads
 
     def limit_log(self, uint64_t position, uint64_t end=0):
@@ -306,7 +306,7 @@ cdef class LogInterface:
     def levels(self):
         cdef uint32_t peer
         peers = [0] + [log_peer_level(self.log, peer) for peer in range(1, log_replicas(self.log) + 1)]
-        return _api.Levels(log_level(self.log), log_level_needed(self.log), log_level_supported(self.log), peers)
+        return interfaces.Levels(log_level(self.log), log_level_needed(self.log), log_level_supported(self.log), peers)
 
     def meet_level(self, uint32_t peer, uint32_t level_max):
         self.check(peer, 0)
@@ -332,7 +332,7 @@ cdef class LogInterface:
         log_give_up_hand_over(self.log, HAND_ABORTED)
 
     def hand_over_state(self):
-        return _api.HandOverState(log_hand_over_outcome(self.log), log_master(self.log))
+        return interfaces.HandOverState(log_hand_over_outcome(self.log), log_master(self.log))
 
     def rows(self) -> dict:
         cdef uint32_t i
@@ -354,5 +354,5 @@ cdef class LogInterface:
             for i, name in enumerate(SNAPSHOT_NAMES):
                 if t.before[i] != t.after[i]:
                     changed[name] = (t.before[i], t.after[i])
-            rows.append(new_record(_api.Transition, (t.now, ROW_NAMES[t.row - 1], MESSAGE_NAMES[t.type], changed)))
+            rows.append(new_record(interfaces.Transition, (t.now, ROW_NAMES[t.row - 1], MESSAGE_NAMES[t.type], changed)))
         return rows

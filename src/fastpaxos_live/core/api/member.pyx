@@ -97,7 +97,7 @@ cdef void member_clock(Member *m, uint64_t boot_us, uint64_t wall_ms) noexcept n
 
 
 cdef class LogMember(LogInterface):
-    """The compiled implementation of `_api.LogMember`."""
+    """The compiled implementation of `interfaces.LogMember`."""
     cdef Member member
 
     def __cinit__(self, config: dict):
@@ -155,7 +155,7 @@ cdef class LogMember(LogInterface):
         return True
 
     def drain_values(self) -> list:
-        return parts_take(&self.member.chosen, _api.ChosenEntry)
+        return parts_take(&self.member.chosen, interfaces.ChosenEntry)
 
     def send(self, uint32_t peer, bytes data) -> bool:
         cdef Head h = log_head(&self.member.log, STREAM_DATA, 0)
@@ -165,7 +165,7 @@ cdef class LogMember(LogInterface):
         return log_offer(&self.member.log, peer, 1, &h, <const char *>data, len(data))
 
     def drain_heard(self) -> list:
-        return parts_take(&self.member.heard, _api.Message)
+        return parts_take(&self.member.heard, interfaces.Message)
 
     def master(self) -> int:
         return log_master(&self.member.log)

@@ -253,7 +253,7 @@ cdef class Probe(LogSteps):
         self.dbs.level = level
 
     def limit_encodings(self, limits: dict) -> None:
-        """Change the settings of encodings, as `_api.Replica.limit_encodings` does."""
+        """Change the settings of encodings, as `interfaces.Replica.limit_encodings` does."""
         limit_encodings(limits)
 
     def state(self) -> tuple:
@@ -289,7 +289,7 @@ cdef class Probe(LogSteps):
         return db_stored(&self.dbs)
 
     def weighed(self) -> tuple:
-        """Return the memory of the store, as `_api.Replica.weighed` does, and the part of it that is for tables."""
+        """Return the memory of the store, as `interfaces.Replica.weighed` does, and the part of it that is for tables."""
         return self.dbs.shared.memory, db_all_weighed(&self.dbs), db_tables_memory(&self.dbs)
 
     # --- the steps of a request, one by one
@@ -366,7 +366,7 @@ cdef class Probe(LogSteps):
         return bool(db_begin_snapshot(&self.dbs))
 
     def step_snapshot(self) -> tuple:
-        """Go on with the snapshot, as `_api.Replica.step_snapshot` does."""
+        """Go on with the snapshot, as `interfaces.Replica.step_snapshot` does."""
         return db_next_chunk(&self.dbs)
 
     def kept(self) -> int:
@@ -378,7 +378,7 @@ cdef class Probe(LogSteps):
         db_end_snapshot(&self.dbs)
 
     def load(self, int section, int version, uint32_t database, uint32_t count, bytes chunk) -> bool:
-        """Load a chunk, as `_api.Replica.feed_snapshot` does."""
+        """Load a chunk, as `interfaces.Replica.feed_snapshot` does."""
         return bool(db_load_chunk(&self.dbs, section, version, database, chunk, len(chunk), count))
 
     def version(self, key: bytes, database: int = 0) -> int:
@@ -387,12 +387,12 @@ cdef class Probe(LogSteps):
 
     # --- memory corruption
     def flip(self, uint32_t database, uint64_t place, uint64_t bit):
-        """Change a bit, as `_api.Replica.flip` does."""
+        """Change a bit, as `interfaces.Replica.flip` does."""
         cdef Entry *entry = db_flip(self.dbs.of[database], place, bit)
         return None if entry == NULL else (db_key(entry)[:db_key_size(entry)], db_deadline_of(entry))
 
     def flip_fact(self, uint32_t database, uint64_t place, uint64_t bit):
-        """Change a bit, as `_api.Replica.flip_fact` does."""
+        """Change a bit, as `interfaces.Replica.flip_fact` does."""
         cdef Entry *entry = db_flip_fact(self.dbs.of[database], place, bit)
         return None if entry == NULL else db_key(entry)[:db_key_size(entry)]
 
@@ -401,7 +401,7 @@ cdef class Probe(LogSteps):
         return self.dbs.shared.edits.hashed
 
     def fault(self):
-        """Return the fault that was found, as `_api.Replica.fault` does."""
+        """Return the fault that was found, as `interfaces.Replica.fault` does."""
         return db_fault(&self.dbs)
 
     def scrub(self) -> tuple:

@@ -1,4 +1,4 @@
-# Records for operators' tools, as Python has them; `_api.ReplicaTools` documents the methods that return them.
+# Records for operators' tools, as Python has them; `interfaces.ReplicaTools` documents the methods that return them.
 
 cdef list tap_arguments(const TapRecord *r, list whole_sizes):
     cdef const char *at = <const char *>(r + 1)
@@ -19,7 +19,7 @@ cdef list tap_drain_shown(Buf *records):
     shown = []
     while buf_size(records):
         r = tap_record_at(records, 0)
-        shown.append(new_record(_api.Tapped, (
+        shown.append(new_record(interfaces.Tapped, (
             r.conn, r.peer, r.database, bool(r.in_multi), r.error[:r.error_size], tap_arguments(r, None))))
         buf_take(records, r.size)
     buf_rest(records, IDLE_BYTES)
@@ -32,7 +32,7 @@ cdef list tap_drain_audited(Tap *tap):
     audited = []
     for i in range(tap.audited_count):
         r = &tap.audited[i]
-        audited.append(new_record(_api.Audited, (r.conn, r.peer, r.login, resp_command_name(r.command))))
+        audited.append(new_record(interfaces.Audited, (r.conn, r.peer, r.login, resp_command_name(r.command))))
     tap.audited_count = 0
     return audited
 
@@ -43,7 +43,7 @@ cdef list tap_drain_timed(Buf *records):
     while buf_size(records):
         r = tap_record_at(records, 0)
         sizes = []
-        timed.append(new_record(_api.Timed, (
+        timed.append(new_record(interfaces.Timed, (
             r.conn, resp_command_name(r.command), r.calls, r.time_us, r.error[:r.error_size], tap_arguments(r, sizes),
             sizes, r.argc)))
         buf_take(records, r.size)
@@ -59,7 +59,7 @@ cdef object client_buffers(const Client *c):
         for i in range(c.parser.argc):
             arguments += c.parser.args[i].size
     queued = buf_size(&q.op) + buf_size(&q.commands) + buf_size(&q.watched) + buf_size(&q.recalled)
-    return new_record(_api.Buffers, (buf_size(&c.input), arguments, queued, buf_size(&c.output), client_bytes(c)))
+    return new_record(interfaces.Buffers, (buf_size(&c.input), arguments, queued, buf_size(&c.output), client_bytes(c)))
 
 
 cdef str name_of_command(uint32_t number):

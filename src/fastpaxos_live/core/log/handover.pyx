@@ -90,7 +90,7 @@ cdef void handover_send(Log *log, uint32_t id, uint8_t flags, uint64_t wait_us) 
 
 # At the master.
 cdef uint32_t log_hand_over(Log *log, uint32_t to) noexcept nogil:
-    # See _api.LogInterface.hand_over.
+    # See interfaces.LogInterface.hand_over.
     cdef HandOverPause *o = &log.pause
     cdef uint32_t obstacle
     if not log_serving(log):

@@ -14,7 +14,7 @@ cdef struct MemberInfo:   # what a members entry says of one replica
     uint64_t disk_id      # with which it votes; 0: any
     Buf text              # its name and addresses; empty: unknown
 
-cdef struct PeerState:    # see `_api.PeerState`
+cdef struct PeerState:    # see `interfaces.PeerState`
     bint connected        # on both channels
     uint64_t disk_id      # that it stated in the handshake
     uint64_t answered_us  # when it last answered
@@ -282,7 +282,7 @@ cdef uint32_t members_want(Log *log, const char *value, size_t size) noexcept no
 
 
 cdef uint32_t log_change_members(Log *log, const char *value, size_t size) noexcept nogil:
-    # See `_api.LogInterface.change_members`.
+    # See `interfaces.LogInterface.change_members`.
     cdef Message m = paxos_event(log, M_REQUEST)
     cdef uint32_t refusal
     expect(records_are_sound(value, size, REMOVED), b"a requested entry must be validated")

@@ -4,7 +4,7 @@
 # transaction is checked again as a whole. The master checks what other replicas forward, since they may lag. Applying a
 # log entry checks nothing. Requests that the driver answers are checked there.
 
-cdef struct Denial:              # for ACL LOG: see _api.Denial
+cdef struct Denial:              # for ACL LOG: see interfaces.Denial
     uint32_t conn                # or COMPLAINT_FORWARDED
     uint32_t user                # its id
     int reason                   # DENIED_COMMAND, DENIED_KEY or DENIED_CHANNEL
@@ -45,7 +45,7 @@ cdef void access_free(Access *access) noexcept nogil:
 
 
 cdef void access_hold_log_after(ReplicaState *replica, uint64_t revision) noexcept nogil:
-    # See `_api.ReplicaDriver.hold_log_after`.
+    # See `interfaces.ReplicaDriver.hold_log_after`.
     cdef const Buf *table = &replica.access.users.table
     replica.access.followed = revision
     log_await_policy(&replica.log, users_revision(table.data, buf_size(table)) > revision)

@@ -685,7 +685,7 @@ cdef void replica_cut(ReplicaState *replica, Client *c) noexcept nogil:
 
 
 cdef void replica_dismiss(ReplicaState *replica, bint is_on, bint keeps_subscribers) noexcept nogil:
-    # See _api.ReplicaDriver.dismiss_clients.
+    # See interfaces.ReplicaDriver.dismiss_clients.
     cdef Client *c
     cdef uint32_t i
     replica.is_dismissing = is_on

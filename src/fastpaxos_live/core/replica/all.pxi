@@ -22,7 +22,7 @@ include "long_steps.pyx"
 include "room.pyx"
 
 # Unit: scripts
-include "readers.pyx"
+include "reading_scripts.pyx"
 include "scripts.pyx"
 
 # Unit: features

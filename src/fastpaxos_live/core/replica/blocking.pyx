@@ -253,7 +253,7 @@ cdef void blocking_drop(ReplicaState *replica, Client *c) noexcept nogil:
 
 
 cdef bint blocking_unblock(ReplicaState *replica, Client *c, int how) noexcept nogil:
-    # See `_api.ReplicaTools.unblock_client`.
+    # See `interfaces.ReplicaTools.unblock_client`.
     cdef Waiter *w = c.waiter
     c.has_hung_up |= how == UNBLOCK_HUNG_UP
     if w == NULL or w.state == WAITER_ANSWERED or (w.state == WAITER_DUE and not w.is_blocked):

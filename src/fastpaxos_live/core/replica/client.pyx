@@ -61,7 +61,7 @@ cdef struct Answers:     # batches applied here and not read yet, for profiles
     uint32_t first       # index of the oldest
     uint32_t count       # not read yet
 
-cdef enum:  # why a connection was ended, as in _api.COMPLAINTS
+cdef enum:  # why a connection was ended, as in interfaces.COMPLAINTS
     COMPLAINT_UNTAKEN
     COMPLAINT_CROWDED
     COMPLAINT_HTTP
@@ -209,7 +209,7 @@ cdef struct Client:         # a connection to this replica, or one that a peer f
     uint8_t is_within_reply  # the bytes that have left may end inside a reply
     uint8_t is_dismissed    # the connection ends as soon as that does no harm
     uint8_t has_hung_up     # its FIN has come, perhaps behind unread requests
-    uint8_t ignores_replies  # as _api.ReplicaDriver.ignores_replies
+    uint8_t ignores_replies  # as interfaces.ReplicaDriver.ignores_replies
     # The last errors of a connection that ends, as far as they are not in `output` yet.
     uint32_t unknowns_owed  # the number of -UNKNOWN replies among them
     uint32_t untried        # that of -TRYAGAIN replies, which follow

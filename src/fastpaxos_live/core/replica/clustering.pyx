@@ -8,7 +8,7 @@ cdef enum:
 
 cdef struct Clustering:
     bint is_alert      # all requests about data must pass clustering_admit
-    bint needs_map     # see _api.Config
+    bint needs_map     # see interfaces.Config
     bint holds_writes  # for the end of a move
     Buf steps          # for the next batch
     Buf error          # the last one of clustering_refusal

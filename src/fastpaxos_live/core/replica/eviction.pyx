@@ -43,7 +43,7 @@ cdef struct Victims:
 
 
 cdef void eviction_choose(ReplicaState *replica, uint32_t policy, uint64_t revision) noexcept nogil:
-    # See `_api.ReplicaDriver.choose_eviction`.
+    # See `interfaces.ReplicaDriver.choose_eviction`.
     cdef uint32_t order = policy & ~POLICY_VOLATILE
     cdef Uses *uses = &replica.dbs.uses
     expect(order <= POLICY_TTL, b"a policy must be known")

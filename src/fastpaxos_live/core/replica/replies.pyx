@@ -170,7 +170,7 @@ cdef void client_resume(ReplicaState *replica, Client *c) noexcept nogil:
 
 # Pushes.
 cdef size_t replica_push(ReplicaState *replica, Client *c, const char *data, size_t size) noexcept nogil:
-    # See _api.ReplicaDriver.push.
+    # See interfaces.ReplicaDriver.push.
     cdef int what = connection_push(c) if size else 0
     debug_expect(not c.peer, b"only a local client gets pushes")
     if what & DO_DEFER:
@@ -221,7 +221,7 @@ cdef void replica_omit(ReplicaState *replica, Client *c) noexcept nogil:
 
 
 cdef void replica_mute(ReplicaState *replica, Client *c, int how) noexcept nogil:
-    # Execute CLIENT REPLY: see _api.Replica.mute_client.
+    # Execute CLIENT REPLY: see interfaces.Replica.mute_client.
     expect(connection_quiet(c), b"CLIENT REPLY must wait for earlier replies")
     if c.hearing != HEARING_ALL:
         replica_omit(replica, c)

@@ -359,7 +359,7 @@ cdef bint request_call(ReplicaState *replica, Client *c) noexcept nogil:
 cdef void replica_answer_call(
     ReplicaState *replica, Client *c, const char *reply, size_t size, bint close, bint refused
 ) noexcept nogil:
-    # See `_api.ReplicaDriver.answer`.
+    # See `interfaces.ReplicaDriver.answer`.
     debug_expect(not c.peer, b"only a client of this replica makes calls")
     replica.call_work += size
     if c.transaction == TRANSACTION_OUTSIDE:

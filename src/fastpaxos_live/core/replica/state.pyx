@@ -12,7 +12,7 @@ cdef struct Applied:   # a log entry, for tests
     uint64_t instance  # of the entry
     uint64_t checksum  # of the entry
 
-cdef struct Settings:           # see _api.Config
+cdef struct Settings:           # see interfaces.Config
     LogSettings log             # settings of the log
     uint64_t hash_seed          # of the keys' hashes; equal on all replicas
     uint32_t window             # maximum of batches in flight; 0: by the round trip

@@ -3,7 +3,7 @@
 
 cdef const char *ERR_STOPPING = b"-TRYAGAIN this replica is stopping, nothing was done\r\n"
 
-cdef struct Backlog:  # see _api.Backlog
+cdef struct Backlog:  # see interfaces.Backlog
     uint32_t taken    # connections that wait for an outcome
     uint32_t unsent   # other connections with something to answer or to send
 
@@ -20,7 +20,7 @@ cdef bint replica_refuse_stopping(ReplicaState *replica, Client *c) noexcept nog
 
 
 cdef void replica_abandon(ReplicaState *replica) noexcept nogil:
-    # See _api.ReplicaDriver.abandon_requests.
+    # See interfaces.ReplicaDriver.abandon_requests.
     cdef Client *c
     cdef uint32_t i
     for i in range(replica.clients.capacity):

@@ -1,4 +1,4 @@
-# The tap: it shows requests to the driver, and times some of them (_api.ReplicaTools). A request that is not wanted
+# The tap: it shows requests to the driver, and times some of them (interfaces.ReplicaTools). A request that is not wanted
 # costs one comparison, of its work with `least`. No clock is read for a timed one: it takes its times from the clocks
 # that the driver feeds anyway.
 
@@ -7,7 +7,7 @@ cdef enum Audit:
     AUDIT_REQUEST
     AUDIT_PARTS
 
-cdef struct AuditRecord:            # see _api.Audited
+cdef struct AuditRecord:            # see interfaces.Audited
     uint64_t login
     uint32_t conn
     uint32_t peer

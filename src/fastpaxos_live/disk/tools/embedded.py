@@ -2,8 +2,8 @@
 
 from collections.abc import Callable
 
-from ..._select import load_core
 from ...codec.frames import group_decode, group_encode, value_header
+from ...cores import load_core
 from ...spec.formats import OPERATIONS
 from ...spec.limits import GROUP_ALIGN
 from ..datadir import Meta

@@ -10,8 +10,8 @@ from struct import Struct
 from typing import NamedTuple, Protocol
 
 from ... import _core
-from ..._api import ChosenEntry, Config, LogMember, Replica
 from ...codec.frames import frame_encode, group_encode, value_header
+from ...interfaces import ChosenEntry, Config, LogMember, Replica
 from ...spec.formats import LEARN
 from ...spec.limits import GROUP_ALIGN, INSTANCE_MAX
 from ..datadir import Meta

@@ -10,9 +10,9 @@ from functools import partial
 from itertools import zip_longest
 from typing import NamedTuple
 
-from ..._api import Config, LogMember, Replica
 from ...codec.frames import members_decode, value_header
 from ...codec.times import shifted, shifted_chunk
+from ...interfaces import Config, LogMember, Replica
 from ...spec.formats import ACCEPT, ENTRIES_VERSION, MEMBERS, OPERATIONS, SECTION_ENTRIES, SNAPSHOT_MORE, VOTER
 from ...spec.limits import DATABASES_MAX, INSTANCE_MAX, USERS_AT
 from ..compaction import TIME_MAX

@@ -6,9 +6,9 @@ from typing import NamedTuple
 
 import msgspec
 
-from ..._api import Config, LogInterface, Replica
 from ...codec.frames import group_encode, members_decode
 from ...codec.stamps import EPOCHS
+from ...interfaces import Config, LogInterface, Replica
 from ...peers.lineage import Lineage
 from ...spec.formats import VOTER
 from ...spec.limits import GROUP_ALIGN, SEGMENT_BYTES, USERS_AT

@@ -10,7 +10,7 @@ from functools import partial
 from itertools import groupby
 from typing import NamedTuple
 
-from ..._api import Config, LogMember
+from ...interfaces import Config, LogMember
 from ...spec.limits import GROUP_ALIGN
 from ..datadir import Meta, damaged_texts, read_meta
 from ..files import Directory, LostState

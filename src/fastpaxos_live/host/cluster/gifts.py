@@ -1,7 +1,7 @@
 """When a source gave its slots away. The keys that had expired by then are its to report, the others the target's."""
 
-from ..._api import ReplicaDriver
 from ...disk.tools.slots import RECORD_KEY
+from ...interfaces import ReplicaDriver
 from ...spec.cluster import PHASE_IDLE, PHASE_SWEEPING, ClusterRecord
 from ...spec.formats import packing
 from ...spec.limits import USERS_AT

@@ -4,8 +4,8 @@ from collections.abc import Callable, Coroutine
 from contextlib import suppress
 from typing import Any, NamedTuple, TypeVar
 
-from ..._api import ClusterState, ReplicaDriver
 from ...codec.ops import op_encode
+from ...interfaces import ClusterState, ReplicaDriver
 from ...spec import cluster as spec
 from ...spec.formats import packing
 from ...spec.operations import OP_CLUSTER

@@ -13,7 +13,7 @@ from libc.stdint cimport int64_t, uint8_t, uint16_t, uint32_t, uint64_t
 from libc.stdlib cimport free
 from libc.string cimport memcpy, memset, strlen
 
-from ... import _api
+from ... import interfaces
 from . import audience, channels, keyspace, outlets, patterns, tracking
 
 include "../../core/base/all.pxi"

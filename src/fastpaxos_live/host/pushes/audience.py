@@ -80,7 +80,7 @@ class Audience:
         self._matched = 0  # work of this turn
 
     def count(self, channel: bytes, flags: int) -> tuple[int, int]:
-        """See `_api.ReplicaDriver.set_audience`."""
+        """See `interfaces.ReplicaDriver.set_audience`."""
         if flags & PUBLISH_SHARD:
             receivers = self.totals[SHARD].get(channel, 0)
             return receivers, COUNT_WORK + RECEIVER_WORK * receivers

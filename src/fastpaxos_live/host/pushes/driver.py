@@ -3,7 +3,7 @@
 from collections.abc import Callable
 from typing import Any, NamedTuple
 
-from ..._api import ReplicaDriver
+from ...interfaces import ReplicaDriver
 from ..limits import HostLimits
 
 

@@ -4,9 +4,9 @@ from collections import deque
 from collections.abc import Callable
 from typing import TYPE_CHECKING, NamedTuple
 
-from ..._api import Notice
-from ..._select import CORES
 from ...codec.users import table_revision
+from ...cores import CORES
+from ...interfaces import Notice
 from ...spec import pushes as spec
 from ...spec.events import EVENT_LOST, EVENT_NEW
 from ...spec.operations import PUBLISH_SHARD

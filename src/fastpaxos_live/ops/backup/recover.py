@@ -7,7 +7,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
-from ..._select import load_core
+from ...cores import load_core
 from ...disk.datadir import Identity
 from ...disk.tools.embedded import is_embedded
 from ...disk.tools.recover import next_generation, recover_cell

@@ -2,7 +2,7 @@
 
 from pathlib import Path
 
-from ..._select import load_core
+from ...cores import load_core
 from ...disk.tools.replay import Moment, PointInTime, TooEarly, replay_until
 from .. import feedback
 from ..errors import CommandFailed

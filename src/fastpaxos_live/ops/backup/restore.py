@@ -11,13 +11,13 @@ from itertools import count
 from pathlib import Path
 from typing import NamedTuple
 
-from ..._select import load_core
 from ...config.cell import CellConfig, ConfigError, ReplicaConfig, config_file_text, load_config, parse_config
 from ...config.environment import variable_of
 from ...config.fsync import FsyncPolicy
 from ...config.logged import OBEYS, OF_CELL, has_limit
 from ...config.secret import cell_secret, make_secret
 from ...config.settings import BY_NAME
+from ...cores import load_core
 from ...disk.datadir import DataDirError, Identity, lock, unknown_files
 from ...disk.files import Directory, Readable
 from ...disk.names import is_of_volume

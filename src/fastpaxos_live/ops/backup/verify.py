@@ -2,7 +2,7 @@
 
 from pathlib import Path
 
-from ..._select import load_core
+from ...cores import load_core
 from ...disk.reconstruct import Damage
 from ...disk.snapshots import BadSnapshot, cell_of, check_snapshot
 from ...disk.tools.verify import Verified

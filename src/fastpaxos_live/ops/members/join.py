@@ -35,8 +35,8 @@ from ...host.member_changes import Request
 from ...peers.handshake import FSYNC_CURE, FSYNC_LOGGED, Refused, handshake_key
 from ...peers.seats import Membership, Seat, membership_of, seat_of
 from ...server.files import OsDirectory
-from ...server.joining import hello_of
 from ...server.listening import ANY_PORT, binding, facing
+from ...server.peers.joining import hello_of
 from ...server.sockets import error_text, is_in_use, local_endpoints, resolve
 from ...server.tls.certificates import _hosts_in, _is_valid_for, certificates_of
 from ...spec.formats import VOTER

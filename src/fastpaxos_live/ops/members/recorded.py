@@ -6,10 +6,10 @@ from typing import Any
 
 import tomli_w
 
-from ..._select import load_core
 from ...codec.frames import members_decode
 from ...config.cell import parse_cell_id, read_tables
 from ...config.settings import ROLES
+from ...cores import load_core
 from ...disk.datadir import DataDirError, read_meta
 from ...disk.files import LostState
 from ...disk.snapshots import _handle, cell_of

@@ -10,7 +10,7 @@ from contextlib import ExitStack, closing, contextmanager, suppress
 from pathlib import Path
 from typing import Any
 
-from ... import _busy
+from ... import busy_machine
 from ...client.login import Login
 from ...server.admin.profile import difference
 from ...text import Address, escape, parse_address
@@ -33,7 +33,7 @@ def loaded_cell(clients: int, depth: int, command: str, below: Path | None = Non
     if not shutil.which("redis-benchmark"):
         raise CommandFailed("--start needs redis-benchmark (apt-get install redis-tools)")
     with ExitStack() as stack:
-        cell = Cell(stack.enter_context(tempfile.TemporaryDirectory(dir=below)), lease=_busy.LEASE, with_parent=True)
+        cell = Cell(stack.enter_context(tempfile.TemporaryDirectory(dir=below)), lease=busy_machine.LEASE, with_parent=True)
         cell._launch = launch_traceable  # type: ignore[method-assign]
         logs = cell._log_output = io.StringIO()
         try:

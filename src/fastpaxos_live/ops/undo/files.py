@@ -5,8 +5,8 @@ from http.client import HTTPException
 
 import msgspec
 
-from ..._select import load_core
 from ...client.login import Login, refusal_of, status_text
+from ...cores import load_core
 from ...disk.tools.past import Past
 from ...disk.undo import BLOCK_BYTES, Manifest
 from ...text import Address

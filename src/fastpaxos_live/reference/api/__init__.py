@@ -1,1 +1,1 @@
-"""The classes that a driver uses; `_api.py` documents them."""
+"""The classes that a driver uses; `interfaces/` documents them."""

@@ -1,6 +1,6 @@
-"""The reference core's `_api._ReplicaCluster`."""
+"""The reference core's `interfaces._ReplicaCluster`."""
 
-from ..._api import CellClock, ClusterState, SnapshotStep
+from ...interfaces import CellClock, ClusterState, SnapshotStep
 from ...spec import cluster as spec
 from ...spec.formats import SNAPSHOT_LAST, SNAPSHOT_MORE, ItemHead, packing
 from ...spec.limits import DATABASES_MAX, FAR_MS, SCAN_BYTES_MAX, SCAN_SLOTS_MAX

@@ -1,8 +1,8 @@
-"""The part of the driver's interface that belongs to the log; `_api.LogInterface` documents it."""
+"""The part of the driver's interface that belongs to the log; `interfaces.LogInterface` documents it."""
 
 from collections.abc import Iterable
 
-from ... import _api
+from ... import interfaces
 from ...codec.frames import members_are_sound, members_decode, members_encode
 from ...spec.drops import DROPS
 from ...spec.formats import OF_DRIVER
@@ -13,7 +13,7 @@ from ..log.paxos import PaxosLog
 
 
 class LogInterface:
-    """The reference implementation of `_api.LogInterface`."""
+    """The reference implementation of `interfaces.LogInterface`."""
 
     log: PaxosLog
 
@@ -75,7 +75,7 @@ class LogInterface:
     def reads_ahead(self) -> int:
         return self.log.reads_ahead()
 
-    def drain_parts(self) -> list[_api.SnapshotFrame]:
+    def drain_parts(self) -> list[interfaces.SnapshotFrame]:
         return self.log.drain_parts()
 
     def send_part(self, peer: int, type: int, instance: int, offset: int, size: int, part: bytes) -> bool:
@@ -100,7 +100,7 @@ class LogInterface:
     def is_changing(self) -> bool:
         return self.log.is_changing()
 
-    def peer_states(self) -> list[_api.PeerState]:
+    def peer_states(self) -> list[interfaces.PeerState]:
         return self.log.peer_states()
 
     def beyond(self) -> int:
@@ -118,10 +118,10 @@ class LogInterface:
     def newest(self) -> int:
         return self.log.newest()
 
-    def stored(self) -> list[_api.PeerDisk]:
+    def stored(self) -> list[interfaces.PeerDisk]:
         return self.log.stored()
 
-    def log_divergence(self) -> _api.Divergence:
+    def log_divergence(self) -> interfaces.Divergence:
         return self.log.diverged()
 
     def is_taken(self, peer: int, disk_id: int) -> bool:
@@ -151,7 +151,7 @@ class LogInterface:
         self.log.check(peer, channel)
         return self.log.feed(peer, channel, data)
 
-    def drain_peers(self) -> list[_api.Channel]:
+    def drain_peers(self) -> list[interfaces.Channel]:
         return self.log.outputs()
 
     def drain_peer(self, peer: int, channel: int) -> bytes:
@@ -161,10 +161,10 @@ class LogInterface:
     def durable(self, position: int) -> None:
         self.log.durable(position)
 
-    def drain_disk(self) -> _api.DiskWrite | None:
+    def drain_disk(self) -> interfaces.DiskWrite | None:
         return self.log.drain()
 
-    def drain_reads(self) -> list[_api.DiskRead]:
+    def drain_reads(self) -> list[interfaces.DiskRead]:
         return self.log.reads()
 
     def limit_log(self, position: int, end: int = 0) -> None:
@@ -185,10 +185,10 @@ class LogInterface:
     def _appended_position(self) -> int:
         return self.log._appended_position()
 
-    def levels(self) -> _api.Levels:
+    def levels(self) -> interfaces.Levels:
         log = self.log
         peers = log.peer_levels()
-        return _api.Levels(log.level(), log.level_needed(), log.level_supported(), peers)
+        return interfaces.Levels(log.level(), log.level_needed(), log.level_supported(), peers)
 
     def meet_level(self, peer: int, level_max: int) -> None:
         self.log.check(peer, 0)
@@ -211,8 +211,8 @@ class LogInterface:
     def abort_hand_over(self) -> None:
         self.log.abort_hand_over()
 
-    def hand_over_state(self) -> _api.HandOverState:
-        return _api.HandOverState(self.log.hand_over_outcome(), self.log.master())
+    def hand_over_state(self) -> interfaces.HandOverState:
+        return interfaces.HandOverState(self.log.hand_over_outcome(), self.log.master())
 
     def rows(self) -> dict[str, int]:
         return dict(zip(ROWS, self.log.taken(), strict=True))
@@ -223,9 +223,9 @@ class LogInterface:
     def trace_rows(self, on: bool) -> None:
         self.log.trace(on)
 
-    def drain_rows(self) -> list[_api.Transition]:
+    def drain_rows(self) -> list[interfaces.Transition]:
         return [
-            _api.Transition(now, ROWS[row - 1], MESSAGES[type], {
+            interfaces.Transition(now, ROWS[row - 1], MESSAGES[type], {
                 name: (old, new) for name, old, new in zip(SNAPSHOT, before, after, strict=True) if old != new
             })
             for now, row, type, before, after in self.log.transitions()

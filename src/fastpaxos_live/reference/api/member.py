@@ -3,8 +3,8 @@
 The log knows no keys and no clients. The application that proposes a value seals it (`codec.frames.value_encode`).
 """
 
-from ..._api import ChosenEntry, Message
 from ...codec.frames import Frame, members_are_sound, value_encode, value_hash, value_header, value_is_intact
+from ...interfaces import ChosenEntry, Message
 from ...spec.formats import EPOCH, HASH_XXH3, HEADER_BYTES, MEMBERS, NOOP, STREAM_DATA, VALUE_BYTES
 from ...spec.levels import LEVEL_XXH3
 from ...spec.limits import FLIGHT_BYTES_MAX, HEARD_BYTES_MAX, USUAL_FRAME_BYTES_MAX
@@ -66,7 +66,7 @@ class Member:
 
 
 class LogMember(LogInterface):
-    """The reference implementation of `_api.LogMember`."""
+    """The reference implementation of `interfaces.LogMember`."""
 
     def __init__(self, config: dict) -> None:
         self.host = Member(config["cell_id"])

@@ -182,7 +182,7 @@ class Probe(LogSteps):
         self._dbs.level = level
 
     def limit_encodings(self, limits: dict[str, int]) -> None:
-        """Change the settings of encodings, as `_api.Replica.limit_encodings` does."""
+        """Change the settings of encodings, as `interfaces.Replica.limit_encodings` does."""
         limit_encodings(limits)
 
     def state(self) -> tuple[int, int, int, int]:
@@ -216,7 +216,7 @@ class Probe(LogSteps):
         return self._dbs.stored
 
     def weighed(self) -> tuple[int, int, int]:
-        """Return the memory of the store, as `_api.Replica.weighed` does, and the part of it that is for tables."""
+        """Return the memory of the store, as `Replica.weighed` does, and the part of it that is for tables."""
         return self._dbs.shared.memory, self._dbs.weighed(), self._dbs.table_memory
 
     # --- single steps of a request
@@ -263,7 +263,7 @@ class Probe(LogSteps):
         return self._dbs.begin_snapshot()
 
     def step_snapshot(self) -> tuple[int, int, int, int, bytes]:
-        """Go on with the snapshot, as `_api.Replica.step_snapshot` does."""
+        """Go on with the snapshot, as `interfaces.Replica.step_snapshot` does."""
         return self._dbs.step_snapshot()
 
     def kept(self) -> int:
@@ -275,7 +275,7 @@ class Probe(LogSteps):
         self._dbs.end_snapshot()
 
     def load(self, section: int, version: int, database: int, count: int, chunk: bytes) -> bool:
-        """Load a chunk, as `_api.Replica.feed_snapshot` does."""
+        """Load a chunk, as `interfaces.Replica.feed_snapshot` does."""
         return self._dbs.load(section, version, database, count, chunk)
 
     def version(self, key: bytes, database: int = 0) -> int:
@@ -284,15 +284,15 @@ class Probe(LogSteps):
 
     # --- memory corruption
     def flip(self, database: int, place: int, bit: int) -> tuple[bytes, int] | None:
-        """Change a bit, as `_api.Replica.flip` does."""
+        """Change a bit, as `interfaces.Replica.flip` does."""
         return flip(self._dbs.of(database), place, bit)
 
     def flip_fact(self, database: int, place: int, bit: int) -> bytes | None:
-        """Change a bit, as `_api.Replica.flip_fact` does."""
+        """Change a bit, as `interfaces.Replica.flip_fact` does."""
         return flip_fact(self._dbs.of(database), place, bit)
 
     def fault(self) -> tuple[int, int, bytes, bytes, int] | None:
-        """Return the fault that was found, as `_api.Replica.fault` does."""
+        """Return the fault that was found, as `interfaces.Replica.fault` does."""
         return self._dbs.fault()
 
     def scrub(self) -> tuple[int, int, int]:

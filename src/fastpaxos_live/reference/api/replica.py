@@ -1,10 +1,10 @@
-"""The interface of the reference core for a driver; `_api.Replica` documents every public method."""
+"""The interface of the reference core for a driver; `interfaces.Replica` documents every public method."""
 
 from collections.abc import Callable
 from itertools import islice
 from typing import Any
 
-from ... import _api
+from ... import interfaces
 from ...spec.limits import (
     INLINE_BYTES_MAX,
     INSTANCE_MAX,
@@ -27,7 +27,7 @@ from .tools import ReplicaTools
 
 
 class Replica(LogInterface, ReplicaTools, ReplicaCluster):
-    """One replica of a cell; the reference implementation of `_api.Replica`."""
+    """One replica of a cell; the reference implementation of `interfaces.Replica`."""
 
     def feed_log(self, data: bytes | memoryview) -> int:
         consumed = super().feed_log(data)
@@ -122,11 +122,11 @@ class Replica(LogInterface, ReplicaTools, ReplicaCluster):
             self.replies.on_drained(client)
         return output
 
-    def drain_complaints(self) -> list[_api.Complaint]:
+    def drain_complaints(self) -> list[interfaces.Complaint]:
         complaints, self.clients.complaints = self.clients.complaints, []
         return complaints
 
-    def drain_calls(self) -> list[_api.Call]:
+    def drain_calls(self) -> list[interfaces.Call]:
         return self.requests.drain_calls()
 
     def answer(self, conn: int, reply: bytes, close: bool = False, refused: bool = False) -> None:
@@ -147,13 +147,13 @@ class Replica(LogInterface, ReplicaTools, ReplicaCluster):
         client.packs, client.other_login = packs, other
         self.access.log_in(client, login)
 
-    def watch_changes(self, conn: int, query: _api.ChangesQuery) -> None:
+    def watch_changes(self, conn: int, query: interfaces.ChangesQuery) -> None:
         self.watchers.add(self.clients.local[conn], query)
 
     def listen_to_changes(self, is_heard: bool) -> None:
         self.dbs.shared.feed.listen(is_heard)
 
-    def drain_changes(self, most: int) -> list[_api.Change]:
+    def drain_changes(self, most: int) -> list[interfaces.Change]:
         return list(islice(iter(self.dbs.shared.feed.next_unheard, None), most))
 
     def users(self) -> bytes:
@@ -162,7 +162,7 @@ class Replica(LogInterface, ReplicaTools, ReplicaCluster):
     def users_revision(self) -> int:
         return self.access.users.revision
 
-    def drain_denials(self) -> list[_api.Denial]:
+    def drain_denials(self) -> list[interfaces.Denial]:
         denials = [denial._replace(age_us=self.times.now - denial.age_us) for denial in self.access.denials]
         self.access.denials.clear()
         return denials
@@ -210,7 +210,7 @@ class Replica(LogInterface, ReplicaTools, ReplicaCluster):
     def has_notices(self) -> bool:
         return bool(self.pushes.notices)
 
-    def drain_notices(self) -> list[_api.Notice]:
+    def drain_notices(self) -> list[interfaces.Notice]:
         return self.pushes.drain()
 
     def omitted_bytes(self, conn: int) -> int:
@@ -219,10 +219,10 @@ class Replica(LogInterface, ReplicaTools, ReplicaCluster):
     def select_client(self, conn: int, database: int) -> None:
         self.clients.local[conn].database = database
 
-    def client_seen(self, conn: int) -> _api.ClientInfo:
+    def client_seen(self, conn: int) -> interfaces.ClientInfo:
         client = self.clients.local[conn]
         queued = client.queue.counts[1] if machine.transaction_queues(client) else -1
-        return _api.ClientInfo(client.command, self.times.now - client.active_at, client.database, queued)
+        return interfaces.ClientInfo(client.command, self.times.now - client.active_at, client.database, queued)
 
     def set_address(self, id: int, address: str) -> None:
         if not 1 <= id <= REPLICAS_MAX:
@@ -267,7 +267,7 @@ class Replica(LogInterface, ReplicaTools, ReplicaCluster):
     def abandon_requests(self) -> None:
         abandon(self.replies)
 
-    def backlog(self) -> _api.Backlog:
+    def backlog(self) -> interfaces.Backlog:
         return backlog(self.clients)
 
     # --- peers
@@ -302,29 +302,29 @@ class Replica(LogInterface, ReplicaTools, ReplicaCluster):
     def checks(self) -> dict[str, int]:
         return self.comparing.checks()
 
-    def glance(self) -> _api.Progress:
+    def glance(self) -> interfaces.Progress:
         log = self.log
-        return _api.Progress(
+        return interfaces.Progress(
             log.applied(), log.chosen(), log.promised(), self.dbs.shared.epoch, self.dbs.state_sum, log.serving(),
             log.lease_left())
 
-    def fault(self) -> _api.MemoryFault | None:
-        return _api.MemoryFault(*fault) if (fault := self.dbs.fault()) else None
+    def fault(self) -> interfaces.MemoryFault | None:
+        return interfaces.MemoryFault(*fault) if (fault := self.dbs.fault()) else None
 
     def newest(self) -> int:
         return self.log.newest() or self.batches.opened
 
     # --- snapshots
-    def begin_snapshot(self) -> _api.SnapshotHandle | None:
+    def begin_snapshot(self) -> interfaces.SnapshotHandle | None:
         dbs, log = self.dbs, self.log
         if not dbs.begin_snapshot():
             return None
-        return _api.SnapshotHandle(
+        return interfaces.SnapshotHandle(
             log.applied(), log.hash(), self.times.time_ms, dbs.shared.epoch, self.batches.opened, dbs.all_keys,
             dbs.state_sum)
 
-    def step_snapshot(self) -> _api.SnapshotStep:
-        return _api.SnapshotStep(*self.dbs.step_snapshot())
+    def step_snapshot(self) -> interfaces.SnapshotStep:
+        return interfaces.SnapshotStep(*self.dbs.step_snapshot())
 
     def end_snapshot(self) -> None:
         if not self.dbs._is_copying():
@@ -343,7 +343,7 @@ class Replica(LogInterface, ReplicaTools, ReplicaCluster):
     def feed_snapshot(self, section: int, version: int, database: int, count: int, chunk: bytes) -> bool:
         return self.dbs.load(section, version, database, count, chunk)
 
-    # --- `_api.ReplicaTesting`
+    # --- `interfaces.ReplicaTesting`
     def get(self, key: bytes, database: int = 0) -> bytes | None:
         entry = self.dbs.of(database).peek(key)
         return None if entry is None else entry.value
@@ -356,11 +356,11 @@ class Replica(LogInterface, ReplicaTools, ReplicaCluster):
     def weighed(self) -> tuple[int, int]:
         return self.dbs.shared.memory, self.dbs.weighed()
 
-    def effort(self) -> _api.Effort:
-        return _api.Effort(self.scheduler.total, self.scheduler.heaviest)
+    def effort(self) -> interfaces.Effort:
+        return interfaces.Effort(self.scheduler.total, self.scheduler.heaviest)
 
-    def work(self) -> _api.StoreWork:
-        return _api.StoreWork(self.batches.operations, *self.dbs.shared.work())
+    def work(self) -> interfaces.StoreWork:
+        return interfaces.StoreWork(self.batches.operations, *self.dbs.shared.work())
 
     def flip(self, database: int, place: int, bit: int) -> tuple[bytes, int] | None:
         return flip(self.dbs.of(database), place, bit)
@@ -376,9 +376,9 @@ class Replica(LogInterface, ReplicaTools, ReplicaCluster):
 
 
 def status(replica: ReplicaState) -> dict[str, Any]:
-    """Return the status as `_api.Status` has it."""
+    """Return the status as `interfaces.Status` has it."""
     seen, serving = replica.log.status(), replica.log.serving()
-    databases = {number: _api.DatabaseSize(*size) for number, size in replica.dbs.sizes().items()}
+    databases = {number: interfaces.DatabaseSize(*size) for number, size in replica.dbs.sizes().items()}
     peers = seen.silent_us.keys() - {replica.config["replica"]} if serving else ()
     return {
         "role": "master" if serving else "candidate" if replica.log.candidate() else "replica",
@@ -398,7 +398,7 @@ def status(replica: ReplicaState) -> dict[str, Any]:
         "quorum": seen.quorum,
         "heard": seen.heard,
         "lagging": seen.lagging,
-        "followers": {id: _api.Follower(seen.acked[id], seen.silent_us[id]) for id in sorted(peers)},
+        "followers": {id: interfaces.Follower(seen.acked[id], seen.silent_us[id]) for id in sorted(peers)},
         "linked": seen.linked,
         "databases": databases,
         "timed_hashes": {number: len(replica.dbs.of(number)._by_field) for number in databases},

@@ -1,6 +1,6 @@
-"""The reference core's `_api.ReplicaTools`."""
+"""The reference core's `interfaces.ReplicaTools`."""
 
-from ..._api import Audited, Buffers, Tapped, Timed, Waiting
+from ...interfaces import Audited, Buffers, Tapped, Timed, Waiting
 from ..commands.request import NOTHING
 from ..replica import connection as machine
 from ..replica.state import ReplicaState

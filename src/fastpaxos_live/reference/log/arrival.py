@@ -66,7 +66,7 @@ class Arrival:
     pause: HandOverPause
 
     def feed(self, id: int, channel: int, data: bytes) -> bool:
-        """See `_api.LogInterface.feed_peer`."""
+        """See `interfaces.LogInterface.feed_peer`."""
         link, seed = self.peers[id].links[channel], self.settings.cell_id
         if not link.up:
             return True

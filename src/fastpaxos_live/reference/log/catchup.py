@@ -9,8 +9,8 @@ from collections import deque
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from ..._api import DiskRead
 from ...codec.frames import BadFrame, Frame, frame_decode
+from ...interfaces import DiskRead
 from ...spec.drops import DROP_ASKED, DROP_BUSY, DROP_NEEDLESS
 from ...spec.formats import (
     ACCEPT,
@@ -185,7 +185,7 @@ class CatchUp:
         return id == self.peer and not (sent and frame.instance <= self.first)
 
     def snapshot_sources(self) -> list[int]:
-        """See `_api.LogInterface.lacks`."""
+        """See `interfaces.LogInterface.lacks`."""
         if self.missing != self.acceptor.chosen + 1 or self.skip < self.missing_skip + len(self._sources()):
             return []
         return [id for id, peer in enumerate(self.peers) if peer.compacted]

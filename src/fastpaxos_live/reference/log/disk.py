@@ -9,8 +9,8 @@ Invariants:
 
 from dataclasses import dataclass, field
 
-from ..._api import DiskWrite
 from ...codec.frames import WriteGroup, frame_encode, group_encode
+from ...interfaces import DiskWrite
 from ...spec.formats import HEADER_BYTES, PROMISED
 from ...spec.limits import DISK_BYTES_HIGH, GROUP_ALIGN, SEAL_US, SECTOR_BYTES, SEGMENT_BYTES, SLOW_KEPT_US, SYNC_US_MAX
 from .settings import LogSettings
@@ -67,12 +67,12 @@ class LogDisk:
     huge_group: int = 0  # the group with that frame
 
     def note_limit(self, position: int, end: int) -> None:
-        """See `_api.LogInterface.limit_log`."""
+        """See `interfaces.LogInterface.limit_log`."""
         self.space, self.out_of_space = (position, end), False
         self.limit, self.end = (1, 0) if self.is_unlinked else self.space  # elections go on, so that reads do
 
     def note_unlinked(self, is_unlinked: bool) -> None:
-        """See `_api.LogInterface.note_unlinked`."""
+        """See `interfaces.LogInterface.note_unlinked`."""
         self.is_unlinked = is_unlinked
         self.note_limit(*self.space)
 

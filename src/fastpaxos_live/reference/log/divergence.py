@@ -7,7 +7,7 @@ instance that this replica knows as chosen, and this replica must stop.
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from ... import _api
+from ... import interfaces
 from ...codec.frames import Frame
 from ...spec.formats import HASH_RECORD_BYTES, HashRecord, packing
 from .entries import LOW_HALF, Entries
@@ -33,7 +33,7 @@ class Divergence:
     clock: Clock
     acceptor: Acceptor
     entries: Entries
-    found: _api.Divergence = _api.Divergence(0, 0)
+    found: interfaces.Divergence = interfaces.Divergence(0, 0)
     same_number: int = 0  # of the master whose heartbeat was compared last
     same_sent: int = 0  # when that heartbeat was sent (us); 0: the states differed
     early: Hashes = Hashes(0, 0, 0)  # of a heartbeat that came before its instance was applied
@@ -54,7 +54,7 @@ class Divergence:
         entries = self.entries
         instance, hash, state = _RECORD.unpack_from(heartbeat.payload)
         if entries.is_indexed(instance) and entries.hash_at(instance) != hash:
-            self.found = _api.Divergence(master, instance)
+            self.found = interfaces.Divergence(master, instance)
         elif state and instance == entries.applied:
             self.same_number = heartbeat.number
             self.same_sent = heartbeat.sent if self.host.hear_state(master, state) else 0
@@ -72,4 +72,4 @@ class Divergence:
     def note_refusal(self, peer: int, instance: int) -> None:
         """Note that a peer refused a FETCH, since its log hash up to this instance differs. Only a master is right."""
         if self.acceptor.master == peer and self.clock.now < self.acceptor.until:
-            self.found = _api.Divergence(peer, instance)
+            self.found = interfaces.Divergence(peer, instance)

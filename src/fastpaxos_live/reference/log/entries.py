@@ -125,14 +125,14 @@ class Entries:
         return self.compacted_hash if instance == self.compacted else self.place(instance).hash
 
     def is_durable(self, instance: int) -> bool:
-        """See `_api.LogInterface.keeps`."""
+        """See `interfaces.LogInterface.keeps`."""
         if instance <= self.compacted:
             return True
         place = self.place(instance)
         return place.position + place.length <= self.disk.durable_position
 
     def needs_from(self, instance: int) -> int:
-        """See `_api.LogInterface.needs_from`.
+        """See `interfaces.LogInterface.needs_from`.
 
         An entry is accepted at most SLOTS above the commit index, so the records of higher instances come after all
         those chosen up to here. While an entry's last record is not durable, the one that it replaces is needed, too:
@@ -148,7 +148,7 @@ class Entries:
         return disk.start(min([disk.durable_position, *positions]))
 
     def compact(self, instance: int, position: int) -> None:
-        """See `_api.LogInterface.forget_log`."""
+        """See `interfaces.LogInterface.forget_log`."""
         self.compacted_hash = self.hash_at(instance)
         del self.index[: instance - self.compacted]
         self.compacted = instance

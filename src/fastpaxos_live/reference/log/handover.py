@@ -97,7 +97,7 @@ class HandOverPause:
 
     # --- at the master
     def begin(self, to: int) -> int:
-        """See `_api.LogInterface.hand_over`."""
+        """See `interfaces.LogInterface.hand_over`."""
         if not self.events.is_serving():
             return H.HAND_NOT_MASTER
         if self.machines.handover.state != M.HANDOVER_IDLE:

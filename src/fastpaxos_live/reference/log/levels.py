@@ -37,7 +37,7 @@ class Levels:
             self.disk.is_held = self.stored > 0
 
     def note_stored(self, level: int) -> None:
-        """See `_api.LogInterface.level_stored`."""
+        """See `interfaces.LogInterface.level_stored`."""
         self.stored = max(self.stored, level)
         self.disk.is_held &= self.stored < self.needed
 

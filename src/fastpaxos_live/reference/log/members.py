@@ -90,7 +90,7 @@ class Members:
         return is_named and member.standing == VOTER
 
     def is_taken(self, id: int, disk_id: int) -> bool:
-        """See `_api.LogInterface.is_taken`."""
+        """See `interfaces.LogInterface.is_taken`."""
         peer = self.peers[id]
         is_named = peer.disk_id != 0 and peer.disk_id == self.records[id].disk_id
         return is_named and peer.disk_id != disk_id and peer.links[0].up
@@ -208,7 +208,7 @@ class Members:
         return self._seal(members, self.levels.needed, self.managed)
 
     def value(self) -> bytes:
-        """See `_api.LogInterface.members`."""
+        """See `interfaces.LogInterface.members`."""
         members = self.records[1 : self.count + 1]
         return self._seal(members, self.levels.current, self.managed)
 
@@ -228,7 +228,7 @@ class Members:
         self.has_moved = any(self._next_text(id) != self.records[id].text for id in self.ids)
 
     def raise_level(self) -> list[int]:
-        """See `_api.LogInterface.raise_level`."""
+        """See `interfaces.LogInterface.raise_level`."""
         levels = self.levels
         voters = [id for id in self.ids if self.records[id].standing == VOTER]
         against = [id for id in voters if levels.of_peer(id) < levels.supported]

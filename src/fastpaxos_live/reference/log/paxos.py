@@ -18,9 +18,9 @@ gets what it uses, and uses only those before it:
 from collections import deque
 from typing import Any, NamedTuple
 
-from ... import _api
-from ..._api import Channel, DiskRead, DiskWrite, PeerDisk, PeerState, SnapshotFrame
+from ... import interfaces
 from ...codec.frames import Member
+from ...interfaces import Channel, DiskRead, DiskWrite, PeerDisk, PeerState, SnapshotFrame
 from ...spec.drops import DROP_REASONS
 from ...spec.formats import CHANGE_BUSY, CHANGE_NOT_MASTER, REMOVED, VOTER
 from ...spec.handover_codes import HAND_ABORTED
@@ -105,7 +105,7 @@ def _peers(s: LogSettings, texts: list[str], dropped: list[int]) -> list[Peer]:
 class PaxosLog:
     """One replica's log. The layer above calls its methods, and reads no fields.
 
-    `_api.LogInterface` documents the methods without a docstring; reference/api/log.py maps its names to these.
+    `interfaces.LogInterface` documents the methods without a docstring; reference/api/log.py maps its names to these.
     """
 
     def __init__(self, config: dict, host: Host) -> None:
@@ -160,7 +160,7 @@ class PaxosLog:
         self.disk.writing_since = self.time.now
 
     def note_crash(self, partners: int, wait_us: int) -> None:
-        """See `_api.LogInterface.note_crash`; the partners are bits."""
+        """See `interfaces.LogInterface.note_crash`; the partners are bits."""
         self.events.raise_event(M.M_CRASHED, partners=partners, wait=wait_us)
 
     def has_crashed(self) -> bool:
@@ -416,7 +416,7 @@ class PaxosLog:
         entries = self.entries
         return entries.compacted <= instance <= entries.applied and entries.hash_at(instance) == hash & LOW_HALF
 
-    def diverged(self) -> _api.Divergence:
+    def diverged(self) -> interfaces.Divergence:
         return self.divergence.found
 
     # --- members

@@ -11,8 +11,8 @@ from collections import deque
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from ..._api import SnapshotFrame
 from ...codec.frames import Frame
+from ...interfaces import SnapshotFrame
 from ...spec.drops import DROP_DISK_LATE
 from ...spec.formats import ACCEPT, FETCHED, HEADER_BYTES, LEARN
 from ...spec.limits import PENDING_BYTES_MAX, SNAPSHOT_PARTS_BYTES_MAX

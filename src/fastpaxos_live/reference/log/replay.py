@@ -78,7 +78,7 @@ class Replay:
     events: Events
 
     def begin(self, position: int, instance: int, hash: int, members: bytes) -> None:
-        """See `_api.LogInterface.begin_log`."""
+        """See `interfaces.LogInterface.begin_log`."""
         entries, disk = self.entries, self.disk
         assert not entries.applied and not disk.base
         entries.compacted = entries.applied = entries.highest = instance
@@ -89,7 +89,7 @@ class Replay:
         self.events.reconfigure()
 
     def feed(self, data: bytes | memoryview) -> int:
-        """See `_api.LogInterface.feed_log`."""
+        """See `interfaces.LogInterface.feed_log`."""
         s, entries, at, work = self.settings, self.entries, 0, self.pending.work
         while not 0 < s.replay_work_max <= self.pending.work - work:
             group = group_decode(s.cell_id, s.replica, self.disk.base, data, at)

@@ -10,7 +10,7 @@ from ...spec.limits import APPLY_WORK_MAX, FETCH_BYTES, GROUP_ALIGN, LONG_FRAME_
 
 @dataclass(frozen=True, slots=True)
 class LogSettings:
-    """The keys of `_api.Config` that the log uses; it documents them."""
+    """The keys of `interfaces.Config` that the log uses; it documents them."""
 
     cell_id: int
     replica: int

@@ -8,9 +8,9 @@ log entry checks nothing. Requests that the driver answers are checked there.
 from collections import deque
 from collections.abc import Iterable, Iterator
 
-from ..._api import FORWARDED, Denial
 from ...codec.ops import is_read, op_code, op_counts, op_decode, op_parts, op_size
 from ...codec.users import Check, Demand, Grant, Users, command_of, demand_of, demands_in, keys_in
+from ...interfaces import FORWARDED, Denial
 from ...spec import rights as spec
 from ...spec.commands import COMMANDS, Command
 from ...spec.errors import (
@@ -71,7 +71,7 @@ class Access:
                 self.log_in(client, client.login, patience_us=0)
 
     def hold_log_after(self, revision: int) -> None:
-        """See `_api.ReplicaDriver.hold_log_after`."""
+        """See `interfaces.ReplicaDriver.hold_log_after`."""
         self._followed = revision
         self.log.await_policy(self.users.revision > revision)
 

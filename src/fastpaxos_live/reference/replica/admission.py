@@ -21,9 +21,9 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from enum import Enum, auto
 
-from ..._api import CROWDED, UNTAKEN
 from ...codec.ops import gives_value, op_code, op_count, op_has, op_keys, op_parts, op_places, op_size
 from ...codec.slots import slot
+from ...interfaces import CROWDED, UNTAKEN
 from ...spec import refusals
 from ...spec.errors import (
     ERR_COST,
@@ -659,7 +659,7 @@ class ClientLimits:
         self.clients.account(client)
 
     def dismiss(self, is_on: bool, keeps_subscribers: bool) -> None:
-        """See `_api.ReplicaDriver.dismiss_clients`."""
+        """See `interfaces.ReplicaDriver.dismiss_clients`."""
         self.is_dismissing = is_on
         for client in self.clients.local.values():
             client.is_dismissed = is_on and not client.packs and not (keeps_subscribers and client.marks & MARK_LISTENS)

@@ -234,7 +234,7 @@ class Blocking:
             client.attempt, client.waits = TRY_FIRST, _WAITS_REPLIES
 
     def unblock(self, client: Client, how: int) -> bool:
-        """See `_api.ReplicaTools.unblock_client`."""
+        """See `interfaces.ReplicaTools.unblock_client`."""
         waiter = client.waiter
         client.has_hung_up |= how == UNBLOCK_HUNG_UP
         if waiter is None or waiter.state == ANSWERED or waiter.state == DUE and not waiter.is_blocked:

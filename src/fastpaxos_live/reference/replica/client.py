@@ -5,9 +5,9 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from ..._api import FORWARDED, Complaint
 from ...codec.ops import op_code
 from ...codec.users import Grant
+from ...interfaces import FORWARDED, Complaint
 from ...spec.formats import ITEM_BYTES, OP_BYTES
 from ...spec.limits import (
     ARGUMENT_BYTES,
@@ -343,7 +343,7 @@ class Client:
     is_within_reply: bool = field(default=False, kw_only=True)  # the bytes that have left may end inside a reply
     is_dismissed: bool = field(default=False, kw_only=True)  # the connection ends as soon as that does no harm
     has_hung_up: bool = field(default=False, kw_only=True)  # its FIN has come, perhaps behind unread requests
-    ignores_replies: bool = field(default=False, kw_only=True)  # as `_api.ReplicaDriver.ignores_replies`
+    ignores_replies: bool = field(default=False, kw_only=True)  # as `interfaces.ReplicaDriver.ignores_replies`
     # The last errors of a connection that ends, as far as they are not in `output` yet.
     unknowns_owed: int = field(default=0, kw_only=True)  # the number of -UNKNOWN replies among them
     untried: int = field(default=0, kw_only=True)  # that of -TRYAGAIN replies, which follow

@@ -145,7 +145,7 @@ class Comparing:
             self.diverged = 0
 
     def checks(self) -> dict:
-        """Return the checks so far, as `_api.Checks` has them."""
+        """Return the checks so far, as `interfaces.Checks` has them."""
         return {
             "sweeps": self.scrubber.sweeps,
             "entries": self.scrubber.entries,

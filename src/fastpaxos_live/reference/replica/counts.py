@@ -80,7 +80,7 @@ class Counts:
             self.rate_from = self.requests
 
     def report(self, shared: Shared) -> dict:
-        """Return the counters as `_api.Counts` has them."""
+        """Return the counters as `interfaces.Counts` has them."""
         return {
             "requests": self.requests,
             "requests_per_s": self.rate,

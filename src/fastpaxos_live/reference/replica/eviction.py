@@ -71,7 +71,7 @@ class Eviction:
         admission._lacks_slots, admission._wait_at_ceiling = self._lacks_slots, self._wait_at_ceiling
 
     def choose(self, policy: int, revision: int) -> None:
-        """See `_api.ReplicaDriver.choose_eviction`."""
+        """See `interfaces.ReplicaDriver.choose_eviction`."""
         order = policy & ~spec.POLICY_VOLATILE
         self._policy, self._revision, self._retry_at = policy, revision, 0
         self._dbs._uses = self._dbs._uses or Uses() if order in (spec.POLICY_LRU, spec.POLICY_LFU) else None

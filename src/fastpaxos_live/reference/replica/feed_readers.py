@@ -7,10 +7,10 @@ them nor a long search holds up the replica.
 from collections import deque
 from dataclasses import dataclass
 
-from ..._api import Change, ChangesQuery
 from ...codec.glob import Glob, pattern_work
 from ...codec.reply import array, bulk, integer, line, null
 from ...codec.users import Check, Demand
+from ...interfaces import Change, ChangesQuery
 from ...spec import events
 from ...spec.commands import COMMANDS
 from ...spec.errors import (

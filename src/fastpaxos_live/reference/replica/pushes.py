@@ -7,10 +7,10 @@ happened here. Messages go from the master to all peers, outside of the log.
 from collections import deque
 from collections.abc import Callable
 
-from ..._api import Notice
 from ...codec.check import sound_size
 from ...codec.frames import Frame
 from ...codec.ops import op_decode, op_encode, op_places, op_size
+from ...interfaces import Notice
 from ...spec import pushes as spec
 from ...spec.errors import ERR_CALL
 from ...spec.formats import PUBLISHED

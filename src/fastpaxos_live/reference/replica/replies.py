@@ -138,7 +138,7 @@ class Replies:
 
     # --- pushes
     def push(self, client: Client, data: bytes) -> int:
-        """See `_api.ReplicaDriver.push`."""
+        """See `interfaces.ReplicaDriver.push`."""
         what = machine.connection_push(client) if data else 0
         if what & machine.DO_DEFER:
             client.pushes += data
@@ -179,7 +179,7 @@ class Replies:
             self.on_drained(client)
 
     def mute(self, client: Client, how: int) -> None:
-        """Execute CLIENT REPLY, as `_api.Replica.mute_client` describes."""
+        """Execute CLIENT REPLY, as `interfaces.Replica.mute_client` describes."""
         assert machine.connection_quiet(client)
         if client.hearing != machine.HEARING_ALL:
             self.omit(client)

@@ -10,9 +10,9 @@ outstanding ones, which runs when that batch is applied.
 
 from collections import deque
 
-from ..._api import HTTP, TAPPED, TLS, Call
 from ...codec.ops import op_has, op_level
 from ...codec.reply import OK
+from ...interfaces import HTTP, TAPPED, TLS, Call
 from ...spec.errors import ERR_EXEC_LEVEL, ERR_LEVEL
 from ...spec.limits import OUTPUT_BYTES_MAX, WORK_ARGUMENT, WORK_CALL, WORK_HEAVY, WORK_REFUSED, WORK_REQUEST, WORK_TRY
 from ...spec.operations import PUBLISHES, SCRIPTS
@@ -340,7 +340,7 @@ class Requests:
         self.scheduler.queue(client)
 
     def answer_deferred(self, client: Client, replies: list[bytes]) -> None:
-        """See `_api.ReplicaDriver.answer_deferred`."""
+        """See `interfaces.ReplicaDriver.answer_deferred`."""
         if client.connection != machine.CONNECTION_CALLING:
             return
         self.call_work += sum(map(len, replies))

@@ -44,7 +44,7 @@ from .clock import Clock
 from .connection import DO_RUN, connection_hears, connection_read
 from .long_steps import ANNOUNCED, READY, LongSteps
 from .marks import mark_script, mark_write
-from .readers import Readers
+from .reading_scripts import Readers
 from .reads import _awaits_heartbeat
 from .watched_keys import renew
 from .workspace import Workspace, _Driver

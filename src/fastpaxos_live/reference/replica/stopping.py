@@ -3,7 +3,7 @@
 `host/drain.py` has the course of a stop.
 """
 
-from ..._api import Backlog
+from ...interfaces import Backlog
 from . import connection as machine
 from .client import IN_READY, Client, Clients
 from .replies import CLOSED, ERR_NOT_DONE, MASTER_CHANGED, Replies
@@ -17,14 +17,14 @@ def stopping_error(client: Client) -> bytes:
 
 
 def abandon(replies: Replies) -> None:
-    """See `_api.ReplicaDriver.abandon_requests`."""
+    """See `interfaces.ReplicaDriver.abandon_requests`."""
     for client in replies.clients.by_id():
         if machine.connection_hears(client) and (client.open_requests() or client.sending == machine.SENDING_HELD):
             replies.close(client, CLOSED)
 
 
 def backlog(clients: Clients) -> Backlog:
-    """See `_api.ReplicaDriver.backlog`."""
+    """See `interfaces.ReplicaDriver.backlog`."""
     taken = unsent = 0
     for table in (clients.local, *clients.forwarded):
         for client in table.values():

@@ -1,12 +1,12 @@
-"""The tap: it shows requests to the driver, and times some of them (`_api.ReplicaTools`).
+"""The tap: it shows requests to the driver, and times some of them (`interfaces.ReplicaTools`).
 
 No clock is read for a timed request: it takes its times from the clocks that the driver feeds anyway.
 """
 
 from dataclasses import dataclass
 
-from ..._api import Audited, Tapped, Timed
 from ...codec.ops import op_code, op_decode, op_parts
+from ...interfaces import Audited, Tapped, Timed
 from ...spec.limits import (
     AUDITED_MAX,
     TAPPED_ERROR_BYTES,

@@ -11,7 +11,6 @@ requests. Once that stream has ended, the next EXEC replies as if a key had chan
 a hand-over (handover.py).
 """
 
-from ..._api import DEFERRED
 from ...codec.ops import (
     op_code,
     op_counts,
@@ -26,6 +25,7 @@ from ...codec.ops import (
     op_size,
 )
 from ...codec.reply import OK, null_array
+from ...interfaces import DEFERRED
 from ...spec.errors import ERR_LONG_TRANSACTION, ERR_MANY_KEYS
 from ...spec.formats import OP_BYTES
 from ...spec.limits import DATABASES_MAX, NUMBER_BYTES, REQUEST_KEYS_MAX, UNCOUNTED
@@ -175,7 +175,7 @@ class Transactions:
         client.write(reply if refused else self._add(client, self._literal(reply)))
 
     def notes(self, client: Client) -> list[bytes]:
-        """See `_api.ReplicaDriver.deferred`."""
+        """See `interfaces.ReplicaDriver.deferred`."""
         parts = bytes(client.queue.parts or b"")
         return [note for at in op_places(parts, 0) if (note := _note_at(parts, at))]
 

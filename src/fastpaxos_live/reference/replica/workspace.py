@@ -5,7 +5,6 @@
 
 from collections.abc import Callable, Iterator
 
-from ..._api import Tapped
 from ...codec.ops import (
     is_read,
     op_code,
@@ -23,6 +22,7 @@ from ...codec.ops import (
 from ...codec.refusals import limit_of
 from ...codec.reply import OK, integer
 from ...codec.times import shifted
+from ...interfaces import Tapped
 from ...scripts.interface import _EXCESS_OF_MEMORY, _EXCESS_OF_TIME, _EXCESS_OF_WRITES, _NO_EXCESS, EXCESS_OF_ROOM
 from ...spec import errors
 from ...spec import operations as spec
@@ -44,7 +44,7 @@ from .local import time_reply
 from .pushes import Pushes
 from .tap import Tap
 
-_Driver = Callable[[list[bytes], int, int], bytes]  # see `_api.ReplicaDriver.answer_scripts`
+_Driver = Callable[[list[bytes], int, int], bytes]  # see `interfaces.ReplicaDriver.answer_scripts`
 
 
 class Workspace:

@@ -8,8 +8,8 @@ from bisect import bisect_right
 from collections.abc import Callable
 from dataclasses import dataclass, field
 
-from ..._api import Change
 from ...codec.ops import Operation
+from ...interfaces import Change
 from ...spec import events
 from ...spec.limits import CHANGE_HEAD_BYTES, DATABASES_MAX, FEED_BYTES, FEED_CHUNK_BYTES
 from ...spec.operations import FLAG_ABSOLUTE, FLAG_RELATIVE, NAMES, OP_COPY, OP_RENAME, OP_SET

@@ -24,14 +24,15 @@ import h11
 import structlog
 
 from ... import __version__
-from ..._api import ReplicaDriver
 from ...config.cell import CellConfig
 from ...disk.files import Directory, File
 from ...disk.snapshots import snapshot_name, snapshots
 from ...host.host import Host
 from ...host.saving import Saving
+from ...interfaces import ReplicaDriver
 from ...service.audit import Audit
-from ...service.info.sections import ALIASES, STANDINGS
+from ...service.info.sections import ALIASES
+from ...service.info.sections.cell import STANDINGS
 from ...service.info.view import View, assessment_of, state_checksum
 from ...service.readers import Readers
 from ...service.readiness import Readiness

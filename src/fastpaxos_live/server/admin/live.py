@@ -4,10 +4,10 @@ import asyncio
 from collections.abc import AsyncGenerator
 from typing import Self, cast
 
-from ..._api import ReplicaDriver
 from ...disk.files import Directory
 from ...disk.snapshots import Handle, SnapshotWriter
 from ...host.saving import Saving
+from ...interfaces import ReplicaDriver
 from ...spec.formats import SNAPSHOT_GIVEN_UP, SNAPSHOT_MORE
 
 POLL_S = 0.05

@@ -13,7 +13,8 @@ from types import ModuleType, SimpleNamespace
 from typing import Any, NamedTuple
 
 from ...service.info.fields import Field
-from ...service.info.sections import SECTIONS, UNKNOWN
+from ...service.info.sections import SECTIONS
+from ...service.info.sections.common import UNKNOWN
 from ...service.info.view import View
 
 CONTENT_TYPE = "text/plain; version=0.0.4"

@@ -8,10 +8,10 @@ from importlib import import_module
 from socket import IPPROTO_TCP, socket
 from typing import Any, NamedTuple, Protocol
 
-from ..._api import MemoryFault, ReplicaDriver, SnapshotFrame
 from ...disk.files import PASSING
 from ...host.exits import Fatal
 from ...host.settings import LogWriter
+from ...interfaces import MemoryFault, ReplicaDriver, SnapshotFrame
 from ...service.system import IoThreads
 from ...spec.limits import BULK_WAITING_BYTES
 from ..linger import Linger
@@ -50,15 +50,15 @@ class Hooks(NamedTuple):
     on_close: Callable[[int], None]  # the client is gone
     on_peer_lost: Callable[[int, int, bool], None]  # (replica, channel, whether it was closed for an invalid frame)
     on_failed: Callable[[EdgeFailed], None]  # at most once; the edge does nothing afterwards
-    on_divergence: Callable[[int, int], None]  # instead of on_failed: see `_api.ReplicaDriver.log_divergence`
-    on_fault: Callable[[MemoryFault], None]  # instead of on_failed: see `_api.ReplicaDriver.fault`
+    on_divergence: Callable[[int, int], None]  # instead of on_failed: see `interfaces.ReplicaDriver.log_divergence`
+    on_fault: Callable[[MemoryFault], None]  # instead of on_failed: see `interfaces.ReplicaDriver.fault`
     on_disk_full: Callable[[str], None]  # why the log can't grow; "": it can again
     on_complaint: Callable[[int, int], None]  # a client is closed for its own fault: (connection, index in COMPLAINTS)
-    on_parts: Callable[[list[SnapshotFrame]], None]  # see `_api.ReplicaDriver.drain_parts`
+    on_parts: Callable[[list[SnapshotFrame]], None]  # see `interfaces.ReplicaDriver.drain_parts`
     store_lease_duration: Callable[[int], None]  # make it durable; runs in a thread, one call at a time
     read_at: Callable[[float, int, int], float]  # see `CatchUpThrottle`; the times are those of `time.monotonic`
     store_level: Callable[[int], None] = _no_directory  # like `store_lease_duration`
-    on_notices: Callable[[], None] = lambda: None  # see `_api.ReplicaDriver.drain_notices`
+    on_notices: Callable[[], None] = lambda: None  # see `interfaces.ReplicaDriver.drain_notices`
     context: Any = None  # the `Service` of `handle_call`: the compiled edge answers the usual calls itself
     # Called after each turn that `watch_turns` has asked for, and after each that may have changed the replica's place
     # in its cell; the argument says whether this one may have. Returns whether the event loop has got work.

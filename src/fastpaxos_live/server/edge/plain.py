@@ -1,4 +1,4 @@
-"""The plain edge: asyncio protocols and two worker threads drive a replica through `_api.ReplicaDriver`.
+"""The plain edge: asyncio protocols and two worker threads drive a replica through `interfaces.ReplicaDriver`.
 
 Everything that arrives in one iteration of the loop is fed to the replica at once. The next iteration takes the turn
 and starts its outputs, the disk first, because the others must wait for it.
@@ -17,10 +17,10 @@ from heapq import heappop, heappush
 from socket import socket
 from typing import Any
 
-from ..._api import DiskWrite, ReplicaDriver
 from ...config.fsync import FsyncPolicy, parse_fsync
 from ...disk.storage import NoSpace, Storage, StorageError, log_damaged
 from ...host.lingering import LINGER_S
+from ...interfaces import DiskWrite, ReplicaDriver
 from ...peers.handshake import CHANNELS
 from ...service.system import IoThreads
 from ...spec.limits import BULK_WAITING_BYTES, UNSYNCED_BYTES

@@ -5,8 +5,8 @@ from contextlib import suppress
 from math import inf
 from typing import Any
 
-from ..._api import ReplicaDriver
 from ...host.runtime import Runtime
+from ...interfaces import ReplicaDriver
 from ..arguments import SYNTAX, Args, c_text, option, parse_integer, parse_name, text
 from ..client_control import ClientControl
 from ..client_lines import ClientLines, fields_of

@@ -4,10 +4,10 @@ A client that sends CLUSTER knows clusters, and gets MOVED from then on: the Pyt
 Only CLUSTER INFO does not count, since monitors send it and follow no MOVED.
 """
 
-from ..._api import ReplicaDriver
 from ...codec.slots import key_slot
 from ...host.cluster.agent import Agent
 from ...host.cluster.calls import Refusal
+from ...interfaces import ReplicaDriver
 from ...spec.rights import LOGIN_CELL
 from ..cell import Cell
 from ..clients import Clients

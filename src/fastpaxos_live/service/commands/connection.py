@@ -1,10 +1,10 @@
 """HELLO, AUTH, RESET and other commands about the connection itself."""
 
-from ..._api import ReplicaDriver
 from ...codec.users import command_of, demand_of
 from ...host.cluster.agent import Agent
 from ...host.pushes.audience import STEP_NAMES
 from ...host.pushes.hub import Hub
+from ...interfaces import ReplicaDriver
 from ..arguments import SYNTAX, Args, c_text, option, parse_integer, parse_name
 from ..cell import Cell
 from ..clients import Client, Clients

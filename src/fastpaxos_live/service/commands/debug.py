@@ -1,7 +1,7 @@
 """DEBUG: the subcommands that the core does not answer."""
 
-from ..._api import ReplicaDriver
 from ...host.runtime import Runtime, sleep
+from ...interfaces import ReplicaDriver
 from ..arguments import c_text, option, text
 from ..cell import Cell
 from ..info.view import state_checksum

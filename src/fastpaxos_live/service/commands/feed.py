@@ -2,8 +2,8 @@
 
 from collections.abc import Callable
 
-from ..._api import ReplicaDriver
 from ...host.changes import BadQuery, parse_query
+from ...interfaces import ReplicaDriver
 from ..reply import LATER, CommandError
 from ..request import Request
 

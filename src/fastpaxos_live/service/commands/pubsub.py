@@ -3,7 +3,6 @@
 import re
 from collections.abc import Iterator, Sequence
 
-from ..._api import ReplicaDriver
 from ...codec.glob import Glob, pattern_work
 from ...codec.reply import bulk
 from ...codec.slots import key_slot
@@ -14,6 +13,7 @@ from ...host.pushes.channels import TooMany
 from ...host.pushes.hub import Hub
 from ...host.pushes.outlets import Listener
 from ...host.pushes.patterns import matches
+from ...interfaces import ReplicaDriver
 from ...spec import rights
 from ...spec.cluster import OWNER_SELF
 from ...spec.commands import COMMANDS, Command

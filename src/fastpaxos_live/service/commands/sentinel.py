@@ -1,9 +1,9 @@
 """SENTINEL: each replica tells clients in Sentinel mode where the master is (docs/develop/connect.md)."""
 
-from ..._api import ReplicaDriver, Status
 from ...codec.reply import null_array
 from ...config.cell import ReplicaConfig
 from ...host.runtime import Runtime
+from ...interfaces import ReplicaDriver, Status
 from ..arguments import text
 from ..cell import Cell
 from ..rate_limit import LogLimit

@@ -1,6 +1,6 @@
 """INFO, ROLE, TIME and their relatives: the state of the server."""
 
-from ..._api import ReplicaDriver
+from ...interfaces import ReplicaDriver
 from ..arguments import text
 from ..cell import Cell
 from ..counters import Counters

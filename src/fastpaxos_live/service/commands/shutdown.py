@@ -1,8 +1,8 @@
 """SHUTDOWN: the same stop as after SIGTERM."""
 
-from ..._api import ReplicaDriver
 from ...host.runtime import Runtime
 from ...host.saving import Saving
+from ...interfaces import ReplicaDriver
 from ..arguments import SYNTAX, option
 from ..reply import OK, CommandError
 from ..request import Request

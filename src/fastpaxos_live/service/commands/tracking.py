@@ -2,9 +2,9 @@
 
 from itertools import pairwise
 
-from ..._api import ReplicaDriver
 from ...host.pushes.hub import Hub
 from ...host.pushes.tracking import PREFIXES_BYTES_MAX, PREFIXES_MAX, Mode
+from ...interfaces import ReplicaDriver
 from ...spec.errors import ERR_ALL_PREFIXES, ERR_PREFIXES
 from ...spec.pushes import MARK_CACHING
 from ..arguments import BAD_INTEGER, SYNTAX, Args, c_text, option, parse_integer

@@ -2,8 +2,8 @@
 
 from math import inf
 
-from ..._api import ReplicaDriver
 from ...host.runtime import Runtime
+from ...interfaces import ReplicaDriver
 from ..arguments import BAD_INTEGER, parse_integer, parse_timeout_ms
 from ..cell import Cell
 from ..reply import CommandError

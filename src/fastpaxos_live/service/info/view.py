@@ -7,8 +7,6 @@ from functools import cached_property
 from hashlib import sha256
 from zlib import crc32
 
-from ..._api import Checks, Levels, Memory, Status, Waiting
-from ..._api import Counts as CoreCounts
 from ...config.cell import CellConfig, ReplicaConfig
 from ...config.logged import Row
 from ...host.cluster.agent import Agent
@@ -22,6 +20,8 @@ from ...host.saving import Saving
 from ...host.settings import FSYNC_POLICY
 from ...host.tolerance import Assessment
 from ...host.transfers import Progress
+from ...interfaces import Checks, Levels, Memory, Status, Waiting
+from ...interfaces import Counts as CoreCounts
 from ...peers.secret import Secret
 from ...scripts import catalog
 from ...spec.commands import COMMANDS

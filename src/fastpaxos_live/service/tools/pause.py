@@ -3,8 +3,8 @@
 from collections.abc import Callable
 from contextlib import suppress
 
-from ..._api import ReplicaDriver
 from ...host.runtime import Runtime, Timer
+from ...interfaces import ReplicaDriver
 from ...spec.limits import PAUSE_NONE
 
 PAUSE_MS_MAX = 10 * 366 * 86_400_000  # timers take no more, and nobody waits for that long

@@ -5,8 +5,8 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Any
 
-from ..._api import ReplicaDriver
 from ...host.runtime import Runtime
+from ...interfaces import ReplicaDriver
 
 SAMPLES_MAX = 160  # of an event, one for each second, as in Redis
 GRAPH_COLUMNS = 80

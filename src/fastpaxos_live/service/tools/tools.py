@@ -4,8 +4,8 @@ from collections import defaultdict
 from collections.abc import Callable, Mapping
 from typing import Protocol
 
-from ..._api import ReplicaDriver, Tapped, Timed
 from ...host.runtime import Runtime
+from ...interfaces import ReplicaDriver, Tapped, Timed
 from ...spec.limits import INSTANCE_MAX, SCRIPTED
 from ..rate_limit import LogLimit
 from ..system import System

@@ -4,11 +4,11 @@ from collections.abc import Iterable
 from contextlib import suppress
 from hmac import compare_digest
 
-from ..._api import ReplicaDriver
 from ...codec.users import Grant, command_of, demand_of
 from ...config.logins import hash_of, login_of
 from ...host.cluster.agent import Agent
 from ...host.runtime import Runtime
+from ...interfaces import ReplicaDriver
 from ...spec import rights as spec
 from ...spec.commands import Command
 from ...spec.errors import ERR_CHANNEL_DENIED, ERR_COMMAND_DENIED, ERR_KEY_DENIED

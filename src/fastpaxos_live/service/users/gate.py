@@ -5,9 +5,9 @@ from hmac import compare_digest
 from itertools import islice
 from zlib import crc32
 
-from ..._api import ReplicaDriver
 from ...codec.users import Check, Demand, Grant, Rule, Users, command_of, demand_of
 from ...config.logins import configured_login, hash_of, login_of
+from ...interfaces import ReplicaDriver
 from ...spec import rights as spec
 from .book import DEFAULT, Book, User
 

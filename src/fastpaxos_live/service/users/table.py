@@ -7,8 +7,8 @@ other write.
 
 from collections.abc import Callable
 
-from ..._api import ReplicaDriver
 from ...codec.users import request_of
+from ...interfaces import ReplicaDriver
 from ...spec.errors import ERR_USERS_BUSY, ERR_USERS_SIZE
 from ...spec.rights import USERS_BYTES_MAX
 from ..reply import CommandError

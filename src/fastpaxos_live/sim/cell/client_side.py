@@ -3,8 +3,8 @@
 from collections.abc import Iterable
 from typing import Protocol
 
-from ..._api import COMPLAINTS
 from ...host.lingering import Lingering
+from ...interfaces import COMPLAINTS
 from ...service.service import Service
 from ..checks import trace as t
 from ..checks.invariants import Violation

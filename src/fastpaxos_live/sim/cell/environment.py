@@ -4,10 +4,10 @@ from collections.abc import Callable, Sequence
 from random import Random
 from typing import Any, Protocol
 
-from ..._api import Config, Replica
 from ...host.drain import Drain
 from ...host.host import Host
 from ...host.saving import Saving
+from ...interfaces import Config, Replica
 from ...peers.seats import Membership
 from ..checks.invariants import CellCheck
 from ..checks.levels import LevelCheck

@@ -12,7 +12,6 @@ from functools import partial
 from random import Random
 from typing import Any, Protocol
 
-from ..._api import Config
 from ...disk.compaction import Beginning
 from ...disk.datadir import DataDir, Identity, LevelTooHigh, NoSpaceToStart, open_data_dir
 from ...disk.names import LOCK, META
@@ -26,11 +25,11 @@ from ...host.exits import Fatal, Installed, LevelUnsupported, Removed
 from ...host.host import Host
 from ...host.runtime import Task
 from ...host.saving import Saving
+from ...interfaces import Config
 from ...peers.seats import Seat
 from ...service.service import Service
 from ...spec.formats import HEADER_BYTES
 from ...spec.limits import APPLY_WORK_MAX, FETCH_BYTES
-from ..cell.plan import draw_settings
 from ..checks import trace as t
 from ..checks.invariants import Violation
 from ..checks.log_mark import check_mark
@@ -44,6 +43,7 @@ from .memory import Memory
 from .outbound import Cell
 from .peer_side import PeerSide
 from .place import Place
+from .plan import draw_settings
 from .program import Program
 from .replay import Replay
 from .runtime import VirtualRuntime, small_limits

@@ -3,7 +3,7 @@
 from collections.abc import Callable
 from typing import Any
 
-from ..._api import Replica
+from ...interfaces import Replica
 
 REPLAY_BYTES = 64 << 10
 

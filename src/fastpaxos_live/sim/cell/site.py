@@ -14,7 +14,6 @@ from itertools import count
 from random import Random
 from typing import Any, cast
 
-from ..._api import Config, Replica
 from ...disk.datadir import DataDirError, Identity
 from ...disk.files import LostState
 from ...disk.snapshots import load_snapshot
@@ -23,6 +22,7 @@ from ...host.host import Host
 from ...host.relocation import relocate
 from ...host.roster import recall
 from ...host.saving import Saving
+from ...interfaces import Config, Replica
 from ...peers.handshake import CHANNELS, NONCE_BYTES, Hello, Refused, Terms
 from ...peers.notes import Forgotten
 from ...peers.seats import Membership, Seat

@@ -6,8 +6,8 @@ that happens between two commands is left to the model: expiry, transactions, sc
 
 from typing import NamedTuple
 
-from ..._api import Change
 from ...codec import ops
+from ...interfaces import Change
 from ...reference.commands.apply import run
 from ...reference.store import entry as reference
 from ...reference.store import fields

@@ -8,10 +8,10 @@ from collections.abc import Callable
 
 from xxhash import xxh64_intdigest
 
-from ..._api import Change
 from ...codec import ops
 from ...codec.frames import Value
 from ...codec.stamps import stamp_at
+from ...interfaces import Change
 from ...spec import operations
 from ...spec.formats import EPOCH, MEMBERS, OPERATIONS, VALUE_BYTES
 from ...spec.levels import LEVEL_PRIMARY_ORDER, LEVEL_STAMPS

@@ -4,8 +4,8 @@ from collections.abc import Callable
 from random import Random
 from typing import TYPE_CHECKING, NamedTuple
 
-from ..._api import CellClock
 from ...host.tolerance import CLOCK_APART_MS
+from ...interfaces import CellClock
 from ...spec.limits import CLOCK_NEAR_MS
 from ..cell.clock import PPM, WALL_MS
 from .invariants import Violation

@@ -13,7 +13,6 @@ from itertools import count
 from random import Random
 from typing import TYPE_CHECKING
 
-from ..._api import Config, Replica
 from ...codec.frames import members_decode, members_managed, value_header
 from ...disk.datadir import DataDir, Identity, open_data_dir
 from ...disk.files import UNFINISHED
@@ -26,6 +25,7 @@ from ...disk.tools.backup import Master, Saving, SnapshotFailed, Unavailable, ch
 from ...disk.tools.recover import recover_cell
 from ...disk.tools.restore import Refused, Restore
 from ...disk.tools.survey import FoundLog, survey_all
+from ...interfaces import Config, Replica
 from ...peers.seats import Membership, seat_of
 from ...spec.formats import ACCEPT, HEADER_BYTES, LEARN
 from ..cell.clock import WALL_MS

@@ -10,7 +10,7 @@ from time import process_time
 from types import ModuleType
 from typing import Any
 
-from ..._select import load_core
+from ...cores import load_core
 from ..cell.plan import Plan
 from ..checks.outcome import Outcome
 from ..faults.permanent import PERMANENT

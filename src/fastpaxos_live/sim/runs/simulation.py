@@ -13,8 +13,8 @@ from time import process_time
 from types import ModuleType
 from typing import cast
 
-from ..._api import Config, Replica
 from ...disk.startup import Started
+from ...interfaces import Config, Replica
 from ...reference.replica.clock import CLOCK_BOUND_MS
 from ...spec.levels import LEVEL_MAX, LEVEL_MIN
 from ...spec.limits import REPLICAS_MAX

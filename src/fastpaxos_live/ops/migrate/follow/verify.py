@@ -18,7 +18,7 @@ from ....text import Url
 from ...errors import CommandFailed
 from ..compare.comparison import Comparison
 from ..read.pipeline import ask_each
-from ..read.server import DUMP_TIMEOUT_S, STEP_KEYS, CellUrl, Reader, connect
+from ..read.server import DUMP_TIMEOUT_S, STEP_KEYS, CellUrl, KeyReader, connect
 from ..read.tally import NAMED_MAX, Tally, key_text, now_ms
 from .copy import Copy
 from .pages import Pages
@@ -35,7 +35,7 @@ class Verifier:
         self._copy, self._stack = copy, stack
         self._urls = {cell: CellUrl.of(str(cell.target.addresses[0])) for cell in copy.cells.all}
         self._tally = Tally(BULK_BYTES_MAX, _databases=math.inf, _is_verbatim=True)
-        self._clients: dict[tuple[str, int], tuple[redis.Redis, Reader]] = {}
+        self._clients: dict[tuple[str, int], tuple[redis.Redis, KeyReader]] = {}
         self.count = 0  # keys of the source that it has read
 
     def check(self) -> None:
@@ -97,11 +97,11 @@ class Verifier:
         keys = self._of(url, database)[0].scan_iter(count=STEP_KEYS)
         return iter(lambda: [*islice(keys, STEP_KEYS)], [])
 
-    def _of(self, url: Url, database: int) -> tuple[redis.Redis, Reader]:
+    def _of(self, url: Url, database: int) -> tuple[redis.Redis, KeyReader]:
         if (str(url), database) not in self._clients:
             client = self._stack.enter_context(closing(connect(url, database)))
             patient = self._stack.enter_context(closing(connect(url, database, DUMP_TIMEOUT_S)))
             patient.response_callbacks.clear()
             # A comparison has one database at a time, whose number may differ between the sides.
-            self._clients[str(url), database] = client, Reader(client, patient, 0, self._tally)
+            self._clients[str(url), database] = client, KeyReader(client, patient, 0, self._tally)
         return self._clients[str(url), database]

@@ -12,7 +12,7 @@ from typing import Any
 
 from ....codec.rdb_items import HASH, SET, STREAM, TYPES, sound_stream
 from ....codec.rdb_packed import Malformed
-from ....codec.rdb_read import Reader, has_expiring_fields, type_of
+from ....codec.rdb_read import ValueReader, has_expiring_fields, type_of
 from ....disk.snapshots import Entry
 from ....disk.tools.crc64 import extend
 from ....text import InputError
@@ -64,7 +64,7 @@ OF_MODULES: dict[int, Layout] = {1: ("n",), 2: ("n",), 3: (4,), 4: (8,), 5: ("s"
 OF_ARRAYS: dict[int, Layout] = {0: ("s",), 1: (8,), 2: (8,), 3: ("s",)}
 
 
-class Rdb(Reader):
+class Rdb(ValueReader):
     """A reader of a dump. It takes no byte after the end, where the requests of an append-only file may follow."""
 
     def __init__(self, file: BufferedIOBase, label: str) -> None:
@@ -210,7 +210,7 @@ class Rdb(Reader):
         return table[tag]
 
     def take(self, size: int) -> bytes:
-        """See `Reader`. Raises InputError."""
+        """See `ValueReader`. Raises InputError."""
         if size > PART_BYTES:  # a damaged length must not allocate more than the file has
             return b"".join(self.take(min(PART_BYTES, size - at)) for at in range(0, size, PART_BYTES))
         data = self.read(size)

@@ -381,7 +381,7 @@ def _of_database(url: Url, database: int, identity: object, tally: Tally) -> Ite
         closing(connect(url, database, DUMP_TIMEOUT_S)) as patient,
     ):
         patient.response_callbacks.clear()
-        reader = Reader(server, patient, place, tally)
+        reader = KeyReader(server, patient, place, tally)
         cursor, seen = b"", 0
         while cursor != b"0":
             cursor, found = _ask(server, b"SCAN", cursor or b"0", b"COUNT", b"%d" % STEP_KEYS)
@@ -400,7 +400,7 @@ def _unread(keys: list[bytes], database: int) -> Iterator[Found]:
     return (Other(key, "unknown", 0, database) for key in keys)
 
 
-class Reader:
+class KeyReader:
     """Reads keys of one database. Each gets a value that it had at one instant. Each method raises RedisError."""
 
     def __init__(self, server: redis.Redis, patient: redis.Redis, database: int, tally: Tally) -> None:

@@ -11,7 +11,7 @@ from threading import Thread
 
 import structlog
 
-from .sockets import Endpoint, error_text, is_ip_address, resolve
+from ..sockets import Endpoint, error_text, is_ip_address, resolve
 
 log = structlog.get_logger()
 

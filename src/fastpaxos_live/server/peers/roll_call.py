@@ -7,17 +7,17 @@ from typing import cast
 
 import structlog
 
-from ..config.cell import CellConfig, cell_terms
-from ..disk.datadir import DataDirError, has_entries, read_meta
-from ..disk.files import LostState
-from ..host.exits import LevelUnsupported
-from ..peers.handshake import Greeter
-from ..peers.roll_call import RollCall, needs_roll_call
-from ..spec.levels import LEVEL_MIN
-from .files import ReadOnlyDirectory
+from ...config.cell import CellConfig, cell_terms
+from ...disk.datadir import DataDirError, has_entries, read_meta
+from ...disk.files import LostState
+from ...host.exits import LevelUnsupported
+from ...peers.handshake import Greeter
+from ...peers.roll_call import RollCall, needs_roll_call
+from ...spec.levels import LEVEL_MIN
+from ..files import ReadOnlyDirectory
+from ..sockets import Binding
+from ..tls.certificates import Certificates
 from .links import HANDSHAKE_S, INQUIRE_MAX_S, Links
-from .sockets import Binding
-from .tls.certificates import Certificates
 
 log = structlog.get_logger()
 

@@ -9,13 +9,13 @@ from secrets import token_bytes
 
 import structlog
 
-from .._api import Status
-from ..config.cell import CellConfig, ReplicaConfig
-from ..peers.handshake import NONCE_BYTES, Handshake, Hello, Refused
-from ..text import Address
-from ..text.tls import tls_reason
+from ...config.cell import CellConfig, ReplicaConfig
+from ...interfaces import Status
+from ...peers.handshake import NONCE_BYTES, Handshake, Hello, Refused
+from ...text import Address
+from ...text.tls import tls_reason
+from ..tls.certificates import Certificates
 from .links import HANDSHAKE_S
-from .tls.certificates import Certificates
 
 log = structlog.get_logger()
 

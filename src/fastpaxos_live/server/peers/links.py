@@ -27,17 +27,17 @@ from typing import Any
 
 import structlog
 
-from ..host.roster import Roster
-from ..peers.handshake import CHANNELS, NONCE_BYTES, Greeter, Handshake, Hello, Inquiry, Refused
-from ..peers.notes import Forgotten
-from ..peers.tokens import MESSAGE_BYTES, token_in
-from ..text import InputError, parse_address
+from ...host.roster import Roster
+from ...peers.handshake import CHANNELS, NONCE_BYTES, Greeter, Handshake, Hello, Inquiry, Refused
+from ...peers.notes import Forgotten
+from ...peers.tokens import MESSAGE_BYTES, token_in
+from ...text import InputError, parse_address
+from ..sockets import Binding, Endpoint, Listener, address_text, error_text, tune
+from ..tls.certificates import Certificates
+from ..tls.peers import PeerHandshakes, check_name
+from ..tls.stream import Stream, TlsError, Unanswered
 from .liveness import Liveness
 from .resolver import Resolver
-from .sockets import Binding, Endpoint, Listener, address_text, error_text, tune
-from .tls.certificates import Certificates
-from .tls.peers import PeerHandshakes, check_name
-from .tls.stream import Stream, TlsError, Unanswered
 
 log = structlog.get_logger()
 

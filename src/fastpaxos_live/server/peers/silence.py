@@ -12,10 +12,10 @@ from typing import NamedTuple
 
 import structlog
 
-from .._api import ReplicaDriver
-from ..config.settings import Lease
-from ..service.peers import PROBE
-from ..spec.formats import CLIENT_CONTROL
+from ...config.settings import Lease
+from ...interfaces import ReplicaDriver
+from ...service.peers import PROBE
+from ...spec.formats import CLIENT_CONTROL
 
 log = structlog.get_logger()
 

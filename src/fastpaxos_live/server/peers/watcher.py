@@ -15,9 +15,9 @@ from contextlib import suppress
 
 import structlog
 
-from ..peers.tokens import message_of
+from ...peers.tokens import message_of
+from ..sockets import Endpoint
 from . import watcher_program as program
-from .sockets import Endpoint
 
 log = structlog.get_logger()
 

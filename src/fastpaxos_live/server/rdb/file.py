@@ -6,10 +6,10 @@ own.
 
 from collections.abc import Callable, Iterator, Sequence
 
-from ..codec.rdb import RDB_STRING, RDB_VALKEY, RDB_VERSION, packed_length, packed_string
-from ..codec.rdb_items import ID_HALF, Group, Item, Message, State
-from ..codec.rdb_read import _RDB_TIMED_HASH, ID_BYTES, RDB_STREAM_2
-from ..codec.rdb_write import (
+from ...codec.rdb import RDB_STRING, RDB_VALKEY, RDB_VERSION, packed_length, packed_string
+from ...codec.rdb_items import ID_HALF, Group, Item, Message, State
+from ...codec.rdb_read import _RDB_TIMED_HASH, ID_BYTES, RDB_STREAM_2
+from ...codec.rdb_write import (
     _KINDS,
     _RDB_VERSION_TIMED,
     RDB_NODE_BYTES,
@@ -19,20 +19,20 @@ from ..codec.rdb_write import (
     _id,
     _time,
 )
-from ..disk.files import Readable
-from ..disk.snapshots import BadSnapshot
-from ..disk.tools.crc64 import extend
-from ..disk.tools.dumps._dumps import Batch, members_to_dump, records_in, to_dump, to_listpack
-from ..disk.tools.dumps.snapshot import Pieces, Single, batches_in
-from ..disk.tools.walk import time_of
-from ..reference.commands.dump_items import NAMES, items_in
-from ..reference.commands.streams_fields import expanded, templates_in, texts_of
-from ..reference.commands.streams_records import id_of
-from ..reference.store.fields import deadlines_in
-from ..scripts.catalog import _unpack, holds_libraries
-from ..spec.collections import TREE_EXTRA, TREE_MAIN, TYPE_HASH, TYPE_STREAM
-from ..spec.limits import DATABASES_MAX
-from ..text import quoted
+from ...disk.files import Readable
+from ...disk.snapshots import BadSnapshot
+from ...disk.tools.crc64 import extend
+from ...disk.tools.dumps._dumps import Batch, members_to_dump, records_in, to_dump, to_listpack
+from ...disk.tools.dumps.snapshot import Pieces, Single, batches_in
+from ...disk.tools.walk import time_of
+from ...reference.commands.dump_items import NAMES, items_in
+from ...reference.commands.streams_fields import expanded, templates_in, texts_of
+from ...reference.commands.streams_records import id_of
+from ...reference.store.fields import deadlines_in
+from ...scripts.catalog import _unpack, holds_libraries
+from ...spec.collections import TREE_EXTRA, TREE_MAIN, TYPE_HASH, TYPE_STREAM
+from ...spec.limits import DATABASES_MAX
+from ...text import quoted
 
 PART_BYTES = 1 << 20
 LIBRARY, DEADLINE_MS, SELECT, END = b"\xf5", b"\xfc", b"\xfe", b"\xff"

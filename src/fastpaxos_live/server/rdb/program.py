@@ -30,8 +30,8 @@ def main() -> None:
     with suppress(OSError):  # the replica comes first, for the processor and for memory
         os.nice(NICENESS)
         Path("/proc/self/oom_score_adj").write_text("1000")
-    from ..disk.snapshots import BadSnapshot  # late: the replica imports this module, and must not load numpy
-    from .rdb_file import Unportable, rdb_of
+    from ...disk.snapshots import BadSnapshot  # late: the replica imports this module, and must not load numpy
+    from .file import Unportable, rdb_of
 
     try:
         with open(sys.stdout.fileno(), "wb") as output:

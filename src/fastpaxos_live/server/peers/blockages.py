@@ -14,10 +14,10 @@ from contextlib import suppress
 
 import structlog
 
-from ..peers.tokens import TOKEN_BYTES, message_of
+from ...peers.tokens import TOKEN_BYTES, message_of
+from ..sockets import Endpoint
 from .liveness import Liveness
 from .losses import POLL_S, TIMEOUTS_MIN, counts_of
-from .sockets import Endpoint
 
 log = structlog.get_logger()
 

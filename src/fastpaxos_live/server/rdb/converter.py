@@ -1,6 +1,6 @@
 """Converts a snapshot to a dump.rdb, for `redis-cli --rdb`.
 
-Another process does the work (`rdb_program.py`). The loop only passes the bytes on as fast as the client takes them.
+Another process does the work (`program.py`). The loop only passes the bytes on as fast as the client takes them.
 """
 
 import asyncio
@@ -14,11 +14,11 @@ from pathlib import Path
 
 import structlog
 
-from ..disk.names import snapshot_name
-from ..host.exits import reason_of
-from ..service.commands.sync import CLIENT_GONE
-from ..service.system import DumpSink
-from . import rdb_program as program
+from ...disk.names import snapshot_name
+from ...host.exits import reason_of
+from ...service.commands.sync import CLIENT_GONE
+from ...service.system import DumpSink
+from . import program
 
 log = structlog.get_logger()
 
@@ -103,5 +103,10 @@ def _start(snapshot: Path, output: socket.socket, with_keys: bool) -> tuple[subp
     with snapshot.open("rb") as file:
         size = os.fstat(file.fileno()).st_size
         return subprocess.Popen(
-            command, stdin=file, stdout=output.fileno(), stderr=subprocess.PIPE, start_new_session=True,
-            env=os.environ | {"OPENBLAS_NUM_THREADS": "1"}), size  # numpy would start a thread for each processor
+            command,
+            stdin=file,
+            stdout=output.fileno(),
+            stderr=subprocess.PIPE,
+            start_new_session=True,
+            env=os.environ | {"OPENBLAS_NUM_THREADS": "1"},
+        ), size  # numpy would start a thread for each processor

@@ -4,7 +4,7 @@ import os
 from importlib import import_module
 from types import ModuleType
 
-CORES = {"cython": "fastpaxos_live._core", "python": "fastpaxos_live._reference"}
+CORES = {"cython": "fastpaxos_live._core", "python": "fastpaxos_live.reference_core"}
 
 
 def load_core(name: str | None = None) -> ModuleType:

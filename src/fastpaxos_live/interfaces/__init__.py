@@ -1,0 +1,67 @@
+"""The interface of a replica, which both cores implement with the same names and the same bytes.
+
+In one turn, a driver (the edge or the simulator) calls `clock`, any number of feeds, `turn`, then the drains. A replica
+never calls the driver. Everything is single-threaded.
+"""
+
+from .cluster import CellClock, ClusterState, SnapshotStep, _ReplicaCluster
+from .config import Config
+from .log import (
+    Channel,
+    ChosenEntry,
+    DiskRead,
+    DiskWrite,
+    Divergence,
+    HandOverState,
+    Levels,
+    LogInterface,
+    LogMember,
+    Message,
+    PeerDisk,
+    PeerState,
+    SnapshotFrame,
+    Transition,
+)
+from .replica import (
+    COMPLAINTS,
+    CROWDED,
+    DEFERRED,
+    FORWARDED,
+    HTTP,
+    TAPPED,
+    TLS,
+    UNTAKEN,
+    Backlog,
+    Call,
+    Change,
+    ChangesQuery,
+    Checks,
+    ClientInfo,
+    Complaint,
+    Counts,
+    DatabaseSize,
+    Denial,
+    Effort,
+    Follower,
+    Memory,
+    MemoryFault,
+    Notice,
+    Progress,
+    Replica,
+    ReplicaDriver,
+    ReplicaTesting,
+    SnapshotHandle,
+    Status,
+    StoreWork,
+)
+from .tools import Audited, Buffers, ReplicaTools, Tapped, Timed, Waiting
+
+__all__ = [
+    "Audited", "Backlog", "Buffers", "COMPLAINTS", "CROWDED", "Call", "CellClock", "Change", "ChangesQuery", "Channel",
+    "Checks", "ChosenEntry", "ClientInfo", "ClusterState", "Complaint", "Config", "Counts", "DEFERRED", "DatabaseSize",
+    "Denial", "DiskRead", "DiskWrite", "Divergence", "Effort", "FORWARDED", "Follower", "HTTP", "HandOverState",
+    "Levels", "LogInterface", "LogMember", "Memory", "MemoryFault", "Message", "Notice", "PeerDisk", "PeerState",
+    "Progress", "Replica", "ReplicaDriver", "ReplicaTesting", "ReplicaTools", "SnapshotFrame", "SnapshotHandle",
+    "SnapshotStep", "Status", "StoreWork", "TAPPED", "TLS", "Tapped", "Timed", "Transition", "UNTAKEN", "Waiting",
+    "_ReplicaCluster",
+]  # fmt: skip

@@ -1,0 +1,1 @@
+"""The conversion of a snapshot to a dump.rdb."""

@@ -1,0 +1,25 @@
+"""What several sections of INFO share."""
+
+from collections.abc import Callable, Mapping
+
+from ..fields import Field, Series
+from ..view import View
+
+UNKNOWN = "unknown"  # the value of a field that this replica can't know
+AS_IN_REDIS = "As in Redis."
+CONSTANT = "Constant, for monitors that expect Redis's fields."
+
+
+def _constants(**values: object) -> list[Field]:
+    def constant(name: str) -> Field:
+        return Field(name, lambda _: values[name], CONSTANT, is_constant=True)
+
+    return [constant(name) for name in values]
+
+
+def _by(label: str, name: str, values: Callable[[View], Mapping[str, float]]) -> Series:
+    return Series(name, (label,), lambda v: {(key,): value for key, value in values(v).items()})
+
+
+def _names(view: View, ids: list[int]) -> str:
+    return ",".join(replica.name for replica in view.cell.replicas if replica.id in ids)
